@@ -4,7 +4,9 @@ pkg_check_modules(NATS REQUIRED IMPORTED_TARGET libnats)
 pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
 pkg_check_modules(SMARTCOLS REQUIRED IMPORTED_TARGET smartcols)
 
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
+add_subdirectory(load) # a library of its own, for tests/bench
+
+file(GLOB sources CONFIGURE_DEPENDS *.c base/*.c print/*.c client/*.c query/*.c commands/*/*.c)
 list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(natter_cli STATIC ${sources})
 target_link_libraries(natter_cli

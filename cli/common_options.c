@@ -22,10 +22,6 @@
     {0, "nkey", "FILE", ARGS_TEXT, 0, FIELD(nkey), "file with a user's NKey seed"}, \
     {0, "creds", "FILE", ARGS_TEXT, 0, FIELD(creds), \
      "credentials file (a user's JWT and NKey seed)"}
-#define LOOKUPD_ROW \
-    {'l', "lookupd", "URL", ARGS_URL, 0, FIELD(lookupd), \
-     "host[:port] or http[s]://host:port; separate several\n" \
-     "with commas; they are tried in this order"}
 #define TLS_CA_ROW \
     {0, "tlsca", "FILE", ARGS_TEXT, 0, FIELD(tls_ca), \
      "verify the server with these CA certificates (PEM)"}
@@ -73,7 +69,7 @@ static const struct args_option daemon_rows[] = {
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(is_json),
      "print the daemon's answer as one line of JSON"},
     WIDE_ROW,
-    LOOKUPD_ROW,
+    DAEMON_LOOKUPD_ROW,
     CONTEXT_ROW,
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, DAEMON_FIELD(timeout_ms),
      "wait this long for each answer"},
@@ -109,7 +105,7 @@ const struct args_group daemon_list_group = {
 };
 
 static const struct args_option program_options[] = {
-    SERVER_ROW,  LOOKUPD_ROW,
+    SERVER_ROW,  DAEMON_LOOKUPD_ROW,
     CONTEXT_ROW, CREDENTIALS_ROWS,
     TLS_CA_ROW,  TLS_CERT_ROW,
     TLS_KEY_ROW, QUIET_ROW,

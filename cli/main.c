@@ -8,6 +8,7 @@
 #include "cli/commands/local/completion.h"
 #include "cli/help.h"
 #include "cli/man.h"
+#include "cli/print/output.h"
 #include "lib/base/buffer.h"
 #include "lib/base/secret.h"
 #include "lib/base/system_file.h"
@@ -104,22 +105,23 @@ static enum command_status report_usage_error(const struct command *command,
     return command != NULL && command->is_check ? COMMAND_CHECK_UNKNOWN : COMMAND_USAGE;
 }
 
-/* Rejects options before the command that the command does not support. */
-static bool check_program_options(const struct command *command,
-                                  const struct command_common *common, struct args_error *error)
+/* Rejects the options for another kind of peer. */
+static bool check_peer_options(const struct command *command, enum command_peer peer,
+                               const struct command_common *common, struct args_error *error)
 {
-    bool is_of_server = command->peer != COMMAND_OF_LOOKUPD;
+    const char *how = peer != command->peer ? " with these options" : "";
+    bool is_of_server = peer != COMMAND_OF_LOOKUPD;
 
-    if (command->peer == COMMAND_OF_USER) /* `natter context add` takes both */
+    if (peer == COMMAND_OF_USER) /* `natter context add` takes both */
         return true;
     if (!is_of_server && (common->nkey != NULL || common->creds != NULL)) {
-        snprintf(error->text, sizeof error->text, "'%s' does not support --nkey and --creds",
-                 command->name);
+        snprintf(error->text, sizeof error->text, "'%s'%s does not support --nkey and --creds",
+                 command->name, how);
         return false;
     }
     if ((is_of_server ? common->lookupd : common->server) == NULL)
         return true;
-    snprintf(error->text, sizeof error->text, "'%s' uses --%s, not --%s", command->name,
+    snprintf(error->text, sizeof error->text, "'%s'%s uses --%s, not --%s", command->name, how,
              is_of_server ? "server" : "lookupd", is_of_server ? "lookupd" : "server");
     return false;
 }
@@ -190,10 +192,14 @@ static enum command_status parse_and_run(const struct command *command, int argc
         !check_common_options(common, &error))
         return report_usage_error(command, &error);
     report_open(common->is_quiet);
-    if (peer == COMMAND_OF_SYSTEM && common->lookupd != NULL)
-        peer = COMMAND_OF_LOOKUPD; /* `natter top --lookupd` */
+    if (command->asks_lookupd != NULL && command->asks_lookupd(options))
+        peer = COMMAND_OF_LOOKUPD;
+    if (!check_peer_options(command, peer, common, &error))
+        return report_usage_error(command, &error);
     if (peer != COMMAND_OF_USER && !context_apply(common, peer))
         return command->is_check ? COMMAND_CHECK_UNKNOWN : COMMAND_USAGE;
+    if (!output_open(common))
+        return COMMAND_USAGE;
     status = command->run(options);
     if (connection_is_left_open())
         _exit((int)status);
@@ -205,7 +211,6 @@ static enum command_status run_command(int argc, char **argv, const struct comma
 {
     int word_count;
     const struct command *command = command_find(argc, argv, &word_count);
-    struct args_error error;
     void *options;
     enum command_status status;
 
@@ -216,8 +221,6 @@ static enum command_status run_command(int argc, char **argv, const struct comma
         report_unknown_command(argc, argv);
         return COMMAND_USAGE;
     }
-    if (!check_program_options(command, common, &error))
-        return report_usage_error(command, &error);
     options = malloc(command->options_bytes);
     if (options == NULL) {
         report_error("out of memory");

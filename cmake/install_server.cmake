@@ -9,12 +9,6 @@ foreach(folder BINDIR DOCDIR SYSCONFDIR)
     get_filename_component(${folder} "${${folder}}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}")
 endforeach()
 
-# Only a lookup daemon keeps something: its incidents_file.
-set(STATE "")
-if(SERVER STREQUAL "lookupd")
-    set(STATE "StateDirectory=natter-lookupd\nStateDirectoryMode=0750\n")
-endif()
-
 # systemd reads these folders in /usr and in /usr/local, whatever CMAKE_INSTALL_LIBDIR is.
 configure_file(${templates}/natter-SERVER.service.in ${written}/natter-${SERVER}.service @ONLY)
 file(INSTALL ${written}/natter-${SERVER}.service DESTINATION "${CMAKE_INSTALL_PREFIX}/lib/systemd/system")

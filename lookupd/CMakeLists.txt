@@ -1,9 +1,8 @@
 add_subdirectory(registry)
-add_subdirectory(api)
-add_subdirectory(access)
-add_subdirectory(relay)
-add_subdirectory(dns)
-add_subdirectory(page)
+add_subdirectory(http)
+add_subdirectory(gate)
+add_subdirectory(discovery)
+add_subdirectory(console)
 add_subdirectory(server)
 
 add_executable(natter-lookupd main.c)

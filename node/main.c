@@ -143,5 +143,5 @@ static int run(struct settings *settings)
 
 int main(int argc, char **argv)
 {
-    return settings_main(&node_program, argc, argv, run);
+    return settings_main(node_program(), argc, argv, run);
 }

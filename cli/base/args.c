@@ -3,6 +3,7 @@
 #include "lib/base/bytes.h"
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
+#include "lib/base/minmax.h"
 
 #include <assert.h>
 #include <getopt.h>
@@ -201,11 +202,6 @@ static bool set_option(const struct args_option *row, char *value, void *target,
     return false;
 }
 
-static size_t min(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 /* The number of letters to insert, remove, replace or swap with the next one to turn <a> into
  * <b>. Both are at most ARGS_NAME_MAX long. */
 static size_t count_edits(const char *a, const char *b)
@@ -221,10 +217,10 @@ static size_t count_edits(const char *a, const char *b)
                 edits[i][j] = i + j;
                 continue;
             }
-            edits[i][j] = min(min(edits[i - 1][j], edits[i][j - 1]) + 1,
-                              edits[i - 1][j - 1] + (a[i - 1] != b[j - 1]));
+            edits[i][j] = min_of(min_of(edits[i - 1][j], edits[i][j - 1]) + 1,
+                                 edits[i - 1][j - 1] + (a[i - 1] != b[j - 1]));
             if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
-                edits[i][j] = min(edits[i][j], edits[i - 2][j - 2] + 1);
+                edits[i][j] = min_of(edits[i][j], edits[i - 2][j - 2] + 1);
         }
     }
     return edits[a_len][b_len];

@@ -52,6 +52,7 @@ static const struct missing_command {
     {"server check meta", NULL, NULL},
     {"account report", "rep",
      "'natter server report connections' or 'natter server report accounts'"},
+    {"context edit", "vi", "'natter context add', which also changes a context"},
     {"service serve", NULL, "'natter reply SUBJECT --echo --service NAME'"},
     {"auth", NULL, "'natter nkey' or 'natter passwd'; natter-nodes do not accept JWTs"},
     {"latency", "lat", "'natter bench request' or 'natter rtt'"},

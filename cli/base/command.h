@@ -25,18 +25,14 @@
     X(service_list)                                                                                \
     X(service_info)                                                                                \
     X(service_stats)                                                                               \
-    X(service_ping)                                                                                \
     X(bench_pub)                                                                                   \
     X(bench_sub)                                                                                   \
     X(bench_request)                                                                               \
     X(nodes)                                                                                       \
     X(lookup)                                                                                      \
     X(subjects)                                                                                    \
-    X(services)                                                                                    \
     X(queues)                                                                                      \
     X(accounts)                                                                                    \
-    X(incidents)                                                                                   \
-    X(watch)                                                                                       \
     X(drain)                                                                                       \
     X(undrain)                                                                                     \
     X(tombstone)                                                                                   \
@@ -44,7 +40,6 @@
     X(server_list)                                                                                 \
     X(server_info)                                                                                 \
     X(server_account)                                                                              \
-    X(server_ping)                                                                                 \
     X(server_check_connection)                                                                     \
     X(server_check_server)                                                                         \
     X(server_report_connections)                                                                   \
@@ -64,7 +59,6 @@
     X(context_info)                                                                                \
     X(context_select)                                                                              \
     X(context_unselect)                                                                            \
-    X(context_edit)                                                                                \
     X(context_remove)                                                                              \
     X(passwd)                                                                                      \
     X(nkey_gen)                                                                                    \
@@ -88,7 +82,7 @@ enum command_peer {
 
 /* X(name, alias, peer, summary): the words with which the names of several commands begin. */
 #define COMMAND_GROUPS(X)                                                                          \
-    X("service", "micro", COMMAND_OF_SERVER, "list, ping and inspect micro-services")              \
+    X("service", "micro", COMMAND_OF_SERVER, "list services with their health, and inspect them")  \
     X("bench", NULL, COMMAND_OF_SERVER, "measure the speed of a server")                           \
     X("server", "srv", COMMAND_OF_SYSTEM, "list, check, report on and reload servers")             \
     X("server report", "rep", COMMAND_OF_SYSTEM,                                                   \
@@ -172,6 +166,8 @@ struct command {
     const void *defaults;                   /* an options struct of <options_bytes> */
     size_t options_bytes;
     enum command_status (*run)(const void *options); /* reports errors itself */
+    /* Whether these options make it ask a lookup daemon instead of its <peer>. NULL: none do. */
+    bool (*asks_lookupd)(const void *options);
     bool is_check; /* its exit statuses are those of a monitoring plugin; see COMMAND_CHECKS */
 };
 

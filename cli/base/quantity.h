@@ -21,8 +21,4 @@ void quantity_write_count(char out[QUANTITY_SIZE], uint64_t count);
 /* "0.031 ms", "12.40 ms", "250.0 ms": always the same unit, so that they are easy to compare */
 void quantity_write_latency(char out[QUANTITY_SIZE], uint64_t ns);
 
-/* Converts an RFC 3339 time ("2026-11-30T22:55:26.123Z", "...+01:00") to milliseconds since
- * 1970. Returns false and leaves *out_ms unchanged if <text> is invalid. */
-bool quantity_read_time(struct bytes text, int64_t *out_ms);
-
 #endif

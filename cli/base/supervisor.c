@@ -56,6 +56,9 @@ static void exec_program(const struct supervisor *s)
     /* A shell starts background jobs with these two ignored. */
     signal(SIGINT, SIG_DFL);
     signal(SIGQUIT, SIG_DFL);
+    /* output_open() ignores these two. */
+    signal(SIGPIPE, SIG_DFL);
+    signal(SIGXFSZ, SIG_DFL);
     sigprocmask(SIG_SETMASK, &s->earlier_mask, NULL);
     execvp(program->items[0], words);
     error = errno;

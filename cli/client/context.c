@@ -50,7 +50,7 @@ static char *find_path(const char *name)
     return path_in_folder(rest);
 }
 
-char *context_path(const char *name)
+static char *make_context_path(const char *name)
 {
     char *path;
 
@@ -182,7 +182,7 @@ static void report_unknown(const char *name)
     json_decref(names);
 }
 
-json_t *context_read(const char *path)
+static json_t *read_context_file(const char *path)
 {
     json_error_t error;
     json_t *context = json_load_file(path, 0, &error);
@@ -201,7 +201,7 @@ json_t *context_read(const char *path)
 
 json_t *context_load(const char *name)
 {
-    char *path = context_path(name);
+    char *path = make_context_path(name);
     json_t *context;
 
     if (path == NULL)
@@ -211,14 +211,14 @@ json_t *context_load(const char *name)
         free(path);
         return NULL;
     }
-    context = context_read(path);
+    context = read_context_file(path);
     free(path);
     return context;
 }
 
 bool context_save(const char *name, const json_t *context)
 {
-    char *path = context_path(name);
+    char *path = make_context_path(name);
     char *text = path != NULL ? json_dumps(context, JSON_INDENT(2)) : NULL;
     bool is_saved = text != NULL && replace_file(path, bytes_of_str(text));
 
@@ -231,7 +231,7 @@ bool context_save(const char *name, const json_t *context)
 
 bool context_remove(const char *name)
 {
-    char *path = context_path(name);
+    char *path = make_context_path(name);
     char *selected = context_selected();
     bool is_allowed = path != NULL && may_remove(path);
     bool is_removed = is_allowed && unlink(path) == 0;

@@ -45,19 +45,12 @@ bool context_select(const char *name);
 /* Returns an object, or NULL after reporting the error. */
 json_t *context_load(const char *name);
 
-/* The same for the file at <path>. */
-json_t *context_read(const char *path);
-
 /* Whether a context with this name exists. */
 bool context_exists(const char *name);
 
 /* Replaces or creates the file, or the target of a symbolic link. Removing a link leaves its target. */
 bool context_save(const char *name, const json_t *context);
 bool context_remove(const char *name);
-
-/* The path of its file. The caller frees it. NULL if the name is invalid or memory runs out, after reporting the
- * error. */
-char *context_path(const char *name);
 
 /* A copy for printing, without passwords, tokens, and the users in URLs. Its member "secrets" names
  * the members that had some, such as ["password","url"]. */

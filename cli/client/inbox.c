@@ -33,7 +33,7 @@ static size_t size_of(natsMsg *msg)
 }
 
 /* Adds <msg> unless there is no room. The caller holds the lock. */
-static bool add(natsMsg *msg, bool is_reply)
+static bool add(natsMsg *msg)
 {
     struct waiting *added;
 
@@ -42,8 +42,7 @@ static bool add(natsMsg *msg, bool is_reply)
     added = malloc(sizeof *added);
     if (added == NULL)
         return false;
-    *added = (struct waiting){
-        .message = {.msg = msg, .arrived_ns = clock_wall_ns(), .is_reply = is_reply}};
+    *added = (struct waiting){.message = {.msg = msg, .arrived_ns = clock_wall_ns()}};
     if (inbox.last == NULL)
         inbox.last = &inbox.first;
     *inbox.last = added;
@@ -54,7 +53,7 @@ static bool add(natsMsg *msg, bool is_reply)
 }
 
 /* Runs on the thread of libnats. It reports the loss at once, because the main thread may be
- * blocked writing to standard output. <arg> is NULL except for replies. */
+ * blocked writing to standard output. */
 static void on_message(natsConnection *nats, natsSubscription *sub, natsMsg *msg, void *arg)
 {
     bool is_added;
@@ -62,8 +61,9 @@ static void on_message(natsConnection *nats, natsSubscription *sub, natsMsg *msg
 
     (void)nats;
     (void)sub;
+    (void)arg;
     pthread_mutex_lock(&inbox.lock);
-    is_added = add(msg, arg != NULL);
+    is_added = add(msg);
     if (is_added)
         pthread_cond_signal(&inbox.has_arrived);
     else if (!inbox.is_closed)
@@ -85,14 +85,14 @@ static void on_complete(void *arg)
     pthread_mutex_unlock(&inbox.lock);
 }
 
-static natsStatus subscribe(struct connection *c, const char *subject, const char *queue,
-                            uint32_t count_max, void *arg)
+natsStatus inbox_subscribe(struct connection *c, const char *subject, const char *queue,
+                           uint32_t count_max)
 {
     natsSubscription *sub = NULL;
     natsStatus s =
         queue != NULL
-            ? natsConnection_QueueSubscribe(&sub, c->nats, subject, queue, on_message, arg)
-            : natsConnection_Subscribe(&sub, c->nats, subject, on_message, arg);
+            ? natsConnection_QueueSubscribe(&sub, c->nats, subject, queue, on_message, NULL)
+            : natsConnection_Subscribe(&sub, c->nats, subject, on_message, NULL);
 
     if (s != NATS_OK)
         return s;
@@ -106,17 +106,6 @@ static natsStatus subscribe(struct connection *c, const char *subject, const cha
     if (s == NATS_OK && count_max > 0)
         s = natsSubscription_AutoUnsubscribe(sub, (int)count_max);
     return s;
-}
-
-natsStatus inbox_subscribe(struct connection *c, const char *subject, const char *queue,
-                           uint32_t count_max)
-{
-    return subscribe(c, subject, queue, count_max, NULL);
-}
-
-natsStatus inbox_subscribe_to_replies(struct connection *c, const char *subject)
-{
-    return subscribe(c, subject, NULL, 0, &inbox);
 }
 
 natsStatus inbox_subscribe_briefly(struct connection *c, const char *subject,

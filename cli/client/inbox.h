@@ -21,9 +21,6 @@
 natsStatus inbox_subscribe(struct connection *c, const char *subject, const char *queue,
                            uint32_t count_max);
 
-/* Subscribes to replies for other clients. Their messages have <is_reply> set. */
-natsStatus inbox_subscribe_to_replies(struct connection *c, const char *subject);
-
 /* Subscribes for a short time. The caller ends <*sub> with connection_unsubscribe(), also after an error. Its messages
  * may still be taken after that. */
 natsStatus inbox_subscribe_briefly(struct connection *c, const char *subject,
@@ -32,7 +29,6 @@ natsStatus inbox_subscribe_briefly(struct connection *c, const char *subject,
 struct inbox_message {
     natsMsg *msg;
     uint64_t arrived_ns; /* wall-clock time */
-    bool is_reply;
 };
 
 /* Returns the next message, which the caller destroys. Its <msg> is NULL if none has arrived

@@ -8,8 +8,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define SHOW_MS 1000
-
 /* Why listening ends. After the last two, messages that the server had already sent are still
  * handled. */
 enum listen_end { NOT_YET, ENOUGH, FAILED, OUT_OF_TIME, INTERRUPTED };
@@ -19,7 +17,6 @@ struct listener {
     const struct listen_options *options;
     uint64_t deadline_ns;      /* 0: none */
     uint64_t silent_ns;        /* when silence_ms is over; 0: never */
-    uint64_t show_ns;          /* when to call show() again */
     enum listen_end drain_for; /* NOT_YET: not draining */
     uint64_t message_count;
     uint64_t byte_count;
@@ -35,8 +32,6 @@ static natsStatus subscribe(struct listener *l)
 
     for (size_t i = 0; i < o->subjects->count && s == NATS_OK; i++)
         s = inbox_subscribe(l->connection, o->subjects->items[i], o->queue, count_max);
-    if (s == NATS_OK && o->replies != NULL)
-        s = inbox_subscribe_to_replies(l->connection, o->replies);
     return s;
 }
 
@@ -88,46 +83,29 @@ static enum listen_end check_limits(struct listener *l)
     return NOT_YET;
 }
 
-static bool has_enough(const struct listener *l)
-{
-    return l->options->count > 0 && l->message_count == l->options->count;
-}
-
 static enum listen_end handle_message(struct listener *l, const struct inbox_message *message,
                                       listen_fn *fn, void *arg)
 {
     const struct listen_options *o = l->options;
     bool is_handled = true;
-    bool is_counted = !message->is_reply && !has_enough(l) &&
-                      (o->accepts == NULL || o->accepts(message->msg, arg));
 
-    if (is_counted) {
+    if (o->accepts == NULL || o->accepts(message->msg, arg)) {
         l->message_count++;
         l->byte_count += (uint64_t)natsMsg_GetDataLength(message->msg);
         is_handled = fn(message, l->message_count, arg);
         l->silent_ns = time_after(o->silence_ms);
-    } else if (message->is_reply) {
-        is_handled = fn(message, 0, arg);
     }
     natsMsg_Destroy(message->msg);
     if (!is_handled)
         return FAILED;
-    if (!has_enough(l))
-        return NOT_YET;
-    if (o->replies == NULL || !o->awaits_replies(arg))
-        return ENOUGH;
-    if (is_counted && o->silence_ms == 0)
-        l->silent_ns = time_after(LISTEN_REPLIES_MS);
-    return NOT_YET;
+    return o->count > 0 && l->message_count == o->count ? ENOUGH : NOT_YET;
 }
 
 /* Called when no message is waiting: flushes the output and checks whether to stop. */
 static enum listen_end check_idle(struct listener *l)
 {
-    if (!output_flush() || output_is_closed()) {
-        output_explain_failure();
+    if (!output_flush() || output_is_closed())
         return FAILED;
-    }
     if (l->drain_for != NOT_YET && (connection_is_lost() || is_late(l) || inbox_is_drained()))
         return l->drain_for;
     if (inbox_dropped_count() > 0 && l->options->count > 0)
@@ -169,13 +147,7 @@ static enum listen_end run_until_end(struct listener *l, listen_fn *fn, void *ar
         }
         if (end == NOT_YET)
             end = check_limits(l);
-        if (end == NOT_YET && l->options->show != NULL && clock_now_ns() >= l->show_ns) {
-            end = l->options->show(false, arg) ? NOT_YET : FAILED;
-            l->show_ns = time_after(SHOW_MS);
-        }
     }
-    if (l->options->show != NULL && !l->options->show(true, arg))
-        return FAILED;
     return end;
 }
 
@@ -192,10 +164,8 @@ static enum command_status finish(const struct listener *l, enum listen_end end)
     bool is_short = l->options->count > 0 && l->message_count < l->options->count;
     uint64_t dropped_count = inbox_dropped_count();
 
-    if (end != FAILED && !output_flush()) {
-        output_explain_failure();
+    if (end != FAILED && !output_flush())
         end = FAILED;
-    }
     report_notice("received %" PRIu64 " message%s, %" PRIu64 " byte%s", l->message_count,
                   REPORT_PLURAL(l->message_count), l->byte_count, REPORT_PLURAL(l->byte_count));
     if (dropped_count > 0)
@@ -234,7 +204,6 @@ enum command_status listen_run(struct connection *c, const struct listen_options
         report_subjects(options);
         l.deadline_ns = time_after(options->timeout_ms);
         l.silent_ns = time_after(options->silence_ms);
-        l.show_ns = time_after(SHOW_MS);
         status = finish(&l, run_until_end(&l, handle_fn, arg));
     }
     inbox_close();

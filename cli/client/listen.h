@@ -17,11 +17,8 @@
 /* How long to wait for the server while draining. */
 #define LISTEN_DRAIN_MS 3000
 
-/* How long to wait for missing replies after --count messages. */
-#define LISTEN_REPLIES_MS 5000
-
-/* Handles a message, which the listener frees afterwards. <number> counts from 1, and is 0 for
- * replies. Returns false to stop after an error, which the handler has reported. */
+/* Handles a message, which the listener frees afterwards. <number> counts from 1.
+ * Returns false to stop after an error, which the handler has reported. */
 typedef bool listen_fn(const struct inbox_message *message, uint64_t number, void *arg);
 
 struct listen_options {
@@ -32,12 +29,6 @@ struct listen_options {
     int64_t silence_ms; /* so long without a message counts as a timeout; 0: no limit */
     /* Returns false for messages that are ignored, and not counted. NULL: there are none. */
     bool (*accepts)(natsMsg *msg, const void *arg);
-    /* A further subscription, such as "_INBOX.>", whose messages are not counted. NULL: none. After
-     * <count> messages the listener handles only these, as long as awaits_replies() is true. */
-    const char *replies;
-    bool (*awaits_replies)(const void *arg);
-    /* Called once a second, and at the end; may be NULL. Returns false like a handler. */
-    bool (*show)(bool is_last, void *arg);
 };
 
 /* Reports dropped messages and returns the exit status for them. */

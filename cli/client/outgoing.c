@@ -7,14 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool has_space(struct bytes text)
-{
-    for (size_t i = 0; i < text.len; i++)
-        if ((unsigned char)text.data[i] <= ' ' || text.data[i] == 0x7f)
-            return true;
-    return false;
-}
-
 static bool is_wildcard(struct bytes token)
 {
     return subject_is_star(token) || subject_is_tail(token);
@@ -25,7 +17,7 @@ static const char *find_fault(struct bytes token, bool is_last, enum outgoing_su
 {
     if (token.len == 0)
         return "contains an empty token";
-    if (has_space(token))
+    if (!bytes_is_word(token))
         return "contains a space or a control character";
     if (use == OUTGOING_TO_PUBLISH && is_wildcard(token))
         return "contains a wildcard; only subscriptions may";
@@ -49,7 +41,7 @@ bool outgoing_check_subject(const char *what, const char *subject, enum outgoing
 
 bool outgoing_check_queue(const char *queue)
 {
-    if (*queue != '\0' && !has_space(bytes_of_str(queue)))
+    if (*queue != '\0' && bytes_is_word(bytes_of_str(queue)))
         return true;
     report_error("--queue '%s' is empty or contains a space", queue);
     return false;

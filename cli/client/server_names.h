@@ -1,6 +1,6 @@
 /* server_names: which names in the certificate of a server count.
  *
- * libnats, libcurl and lib/load check certificates with OpenSSL. All three would also find the host in the subject's
+ * libnats, libcurl and cli/load check certificates with OpenSSL. All three would also find the host in the subject's
  * CN, which nodes and nats-server ignore. libnats has no option against that. So this module adds a check to each TLS
  * context that the process creates.
  *

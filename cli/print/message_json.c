@@ -21,7 +21,7 @@ static char *encode_base64(struct bytes in)
 }
 
 /* Makes a JSON string. Text that is not UTF-8 is read as Latin-1. */
-json_t *json_of_text(const char *text)
+static json_t *json_of_text(const char *text)
 {
     size_t len = strlen(text);
     json_t *string = json_stringn(text, len); /* NULL if it is not UTF-8 */

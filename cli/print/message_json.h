@@ -12,8 +12,6 @@
 
 #include <jansson.h>
 
-/* These return NULL if memory runs out. */
-json_t *json_of_text(const char *text);
 json_t *json_of_message(const struct output_message *m);
 
 #endif

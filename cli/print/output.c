@@ -30,7 +30,7 @@
 static enum { AS_TEXT, AS_PAYLOAD, AS_JSON } form;
 static bool is_coloured;
 static bool is_wide;
-static int write_errno; /* of the first write that failed */
+static bool has_failed;
 
 /* Messages and answers are UTF-8, so measure characters as UTF-8, whatever the locale is. */
 static void use_utf8(void)
@@ -117,11 +117,12 @@ static void print_readable_message(const struct output_message *m)
     putchar('\n');
 }
 
-/* Stores the reason before errno changes. */
+/* Reports the first failure, unless the reader has closed standard output, as `head` does. */
 static bool note_failure(bool is_written)
 {
-    if (!is_written && write_errno == 0)
-        write_errno = errno;
+    if (!is_written && !has_failed && errno != EPIPE)
+        report_error("cannot write to standard output: %s", strerror(errno));
+    has_failed |= !is_written;
     return is_written;
 }
 
@@ -233,18 +234,12 @@ bool output_json_part(const char *before, const json_t *container, const char *a
         is_printed = fwrite(buffer_bytes(&shown).data, 1, shown.len, stdout) == shown.len;
     buffer_fini(&shown);
     free(text);
-    if (note_failure(is_printed) && output_flush())
-        return true;
-    output_explain_failure();
-    return false;
+    return note_failure(is_printed) && output_flush();
 }
 
 bool output_document(const json_t *document)
 {
-    if (output_json(document) && output_flush())
-        return true;
-    output_explain_failure();
-    return false;
+    return output_json(document) && output_flush();
 }
 
 bool output_is_coloured(void)
@@ -268,12 +263,6 @@ bool output_is_closed(void)
 
     if (poll(&out, 1, 0) != 1 || (out.revents & (POLLERR | POLLHUP)) == 0)
         return false;
-    write_errno = EPIPE;
+    has_failed = true;
     return true;
-}
-
-void output_explain_failure(void)
-{
-    if (write_errno != EPIPE)
-        report_error("cannot write to standard output: %s", strerror(write_errno));
 }

@@ -28,11 +28,12 @@ struct output_message {
     double rtt_ms; /* for JSON; negative: unknown */
 };
 
-/* Call once before printing anything. Returns false if --raw and --json are combined, after
+/* main() calls it before a command runs. Returns false if --raw and --json are combined, after
  * reporting the error. */
 bool output_open(const struct command_common *common);
 
-/* These return false if standard output cannot be written. */
+/* These return false if standard output cannot be written. They report the first failure, unless the reader has
+ * closed standard output. */
 bool output_message(const struct output_message *m);
 bool output_flush(void);
 
@@ -46,7 +47,7 @@ __attribute__((format(printf, 2, 3))) bool output_line(size_t indent, const char
 /* Prints a document on one line. */
 bool output_json(const json_t *document);
 
-/* The same for the whole answer of a command: flushes, and reports the error on failure. */
+/* The same for the whole answer of a command, which it flushes. */
 bool output_document(const json_t *document);
 
 /* The same for a part of a long answer: the contents of an array or object, which must not be empty, between two
@@ -62,8 +63,5 @@ bool output_is_wide(void);
 /* True if the reader of standard output has closed it. For pipes and sockets this is known even
  * without writing. */
 bool output_is_closed(void);
-
-/* Reports why standard output failed. Says nothing if the reader closed it, as `head` does. */
-void output_explain_failure(void);
 
 #endif

@@ -7,6 +7,8 @@
 #include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "lib/base/clock.h"
+#include "lib/base/conf.h"
+#include "lib/json/read.h"
 #include "lib/nats/nkey.h"
 
 #include <assert.h>
@@ -77,15 +79,12 @@ static bool is_id(struct bytes text)
     return text.len == NKEY_TEXT_LEN;
 }
 
-void table_put_id(struct buffer *out, struct bytes text)
-{
-    escape_put(out, is_id(text) ? bytes_of(text.data, TABLE_ID_SHOWN) : text);
-}
-
 static void put_id(struct buffer *cell, const json_t *value)
 {
+    struct bytes text = bytes_of(json_string_value(value), json_string_length(value));
+
     if (json_is_string(value))
-        table_put_id(cell, bytes_of(json_string_value(value), json_string_length(value)));
+        escape_put(cell, is_id(text) ? bytes_of(text.data, TABLE_ID_SHOWN) : text);
 }
 
 static void put_number(struct buffer *cell, const json_t *value)
@@ -148,22 +147,12 @@ static void put_ms(struct buffer *cell, const json_t *value)
 /* Converts a duration of a server, such as "49.413µs" or "1.2ms". */
 static void put_rtt(struct buffer *cell, const json_t *value)
 {
-    static const struct {
-        const char *unit;
-        double ms;
-    } units[] = {{"ns", 1e-6}, {"\xc2\xb5s", 1e-3}, {"us", 1e-3}, {"ms", 1}, {"s", 1e3}};
-    const char *text = json_string_value(value);
-    char *unit = NULL;
-    double number = text != NULL ? strtod(text, &unit) : 0;
+    int64_t ns;
 
-    for (size_t i = 0; text != NULL && i < sizeof units / sizeof units[0]; i++) {
-        if (strcmp(unit, units[i].unit) == 0) {
-            if (number > 0) /* 0: not measured yet */
-                buffer_printf(cell, "%.2f ms", number * units[i].ms);
-            return;
-        }
-    }
-    put_text(cell, value);
+    if (!json_is_string(value) || !conf_parse_duration(bytes_of_str(json_string_value(value)), &ns))
+        put_text(cell, value);
+    else if (ns > 0) /* 0: not measured yet */
+        buffer_printf(cell, "%.2f ms", (double)ns / (double)CLOCK_NS_A_MS);
 }
 
 static void put_flag(struct buffer *cell, const json_t *value)
@@ -182,10 +171,11 @@ static void put_time_difference(struct buffer *cell, const json_t *value, int si
 {
     int64_t now_ms = (int64_t)(clock_wall_ns() / CLOCK_NS_A_MS);
     char text[QUANTITY_SIZE];
-    int64_t ms;
+    int64_t ms = json_is_string(value)
+                     ? (int64_t)(json_parse_time_ns(json_string_value(value)) / CLOCK_NS_A_MS)
+                     : 0;
 
-    if (!json_is_string(value) ||
-        !quantity_read_time(bytes_of(json_string_value(value), json_string_length(value)), &ms))
+    if (ms == 0)
         return;
     quantity_write_duration(text, sign * (now_ms - ms));
     buffer_put_str(cell, text);
@@ -396,11 +386,7 @@ static bool print_and_free(struct libscols_table *table, bool is_filled, struct 
         report_error("out of memory");
         return false;
     }
-    if (is_printed && output_flush())
-        return true;
-    output_flush();
-    output_explain_failure();
-    return false;
+    return output_flush() && is_printed;
 }
 
 static bool add_columns(struct libscols_table *table, const struct table_column *columns,

@@ -48,9 +48,6 @@ struct table_column {
     int spare; /* 0: always shown; otherwise the highest number is hidden first */
 };
 
-/* Appends a server's ID or name in the format of TABLE_ID. */
-void table_put_id(struct buffer *out, struct bytes text);
-
 /* Replaces characters in the middle of an escaped text, so that it is at most <width> wide:
  * "orders-se...7f9c". */
 void table_shorten(struct buffer *text, size_t width);

@@ -90,7 +90,7 @@ void daemon_close(struct daemon *d)
     daemon_urls_free(&d->urls);
 }
 
-const char *daemon_display_url(const struct daemon *d)
+static const char *display_url(const struct daemon *d)
 {
     return d->urls.items[d->at].shown;
 }
@@ -145,7 +145,7 @@ bool daemon_trust(CURL *curl, const char *ca_file)
            set_text_option(curl, CURLOPT_CAPATH, system_file_ca_folders());
 }
 
-bool daemon_prepare(const struct daemon *d, CURL *curl, const char *path)
+static bool prepare_request(const struct daemon *d, CURL *curl, const struct buffer *path)
 {
     const struct daemon_login login = choose_login(d);
     bool has_login = login.user != NULL || login.token != NULL;
@@ -153,7 +153,8 @@ bool daemon_prepare(const struct daemon *d, CURL *curl, const char *path)
     char *url = NULL;
     bool is_ready;
 
-    if (asprintf(&url, "%s%s", has_login ? at->shown : at->base, path) < 0)
+    if (path->has_failed || asprintf(&url, "%s%.*s", has_login ? at->shown : at->base,
+                                     BYTES_ARG(buffer_bytes(path))) < 0)
         return false;
     curl_easy_reset(curl);
     is_ready = curl_easy_setopt(curl, CURLOPT_URL, url) == CURLE_OK &&
@@ -185,7 +186,7 @@ static bool is_connected(CURL *curl)
     return connect_us > 0 || request_bytes > 0;
 }
 
-void daemon_explain_timeout(CURL *curl, struct daemon_failure *failure)
+static void explain_timeout(CURL *curl, struct daemon_failure *failure)
 {
     static const struct daemon_failure slow = {.text = "no answer within --timeout",
                                                .status = COMMAND_TIMED_OUT};
@@ -202,7 +203,7 @@ void daemon_explain_curl_error(CURL *curl, CURLcode code, struct daemon_failure 
     long system_errno = 0;
 
     if (code == CURLE_OPERATION_TIMEDOUT) {
-        daemon_explain_timeout(curl, failure);
+        explain_timeout(curl, failure);
         return;
     }
     for (size_t i = 0; reason == NULL && i < sizeof reasons / sizeof reasons[0]; i++)
@@ -220,17 +221,17 @@ void daemon_explain_curl_error(CURL *curl, CURLcode code, struct daemon_failure 
     failure->text[0] = (char)tolower((unsigned char)failure->text[0]);
 }
 
-bool daemon_try_next(struct daemon *d, const struct daemon_failure *failure)
+static bool try_next_daemon(struct daemon *d, const struct daemon_failure *failure)
 {
     if (d->at + 1 == d->urls.count)
         return false;
-    report_notice("no answer from %s: %s; trying %s", daemon_display_url(d), failure->text,
+    report_notice("no answer from %s: %s; trying %s", display_url(d), failure->text,
                   d->urls.items[d->at + 1].shown);
     d->at++;
     return true;
 }
 
-enum command_status daemon_give_up(const struct daemon *d, const struct daemon_failure *failure)
+static enum command_status give_up(const struct daemon *d, const struct daemon_failure *failure)
 {
     struct buffer all;
 
@@ -260,7 +261,7 @@ static size_t append_body(char *data, size_t one, size_t size, void *arg)
 static CURLcode send_request(struct daemon *d, const struct daemon_request *q)
 {
     buffer_fini(&d->body);
-    if (!daemon_prepare(d, d->curl, q->path))
+    if (!prepare_request(d, d->curl, q->path))
         return CURLE_OUT_OF_MEMORY;
     curl_easy_setopt(d->curl, CURLOPT_TIMEOUT_MS, (long)(d->timeout_ms + q->wait_ms));
     curl_easy_setopt(d->curl, CURLOPT_WRITEFUNCTION, append_body);
@@ -316,7 +317,7 @@ static const char *find_advice(const char *message)
     return NULL;
 }
 
-enum command_status daemon_report_http_error(const struct daemon *d, const struct daemon_request *q,
+static enum command_status report_http_error(const struct daemon *d, const struct daemon_request *q,
                                              long http_status, struct bytes body)
 {
     json_t *document;
@@ -325,18 +326,18 @@ enum command_status daemon_report_http_error(const struct daemon *d, const struc
     enum command_status status = COMMAND_FAILED;
 
     if (advice != NULL) {
-        report_error("the lookup daemon at %s %s", daemon_display_url(d), advice);
+        report_error("the lookup daemon at %s %s", display_url(d), advice);
     } else if (http_status == 404 && message != NULL && strcmp(message, "NOT_FOUND") != 0) {
         if (!q->ignores_404)
             report_error("%s", q->unknown != NULL ? q->unknown : message);
         status = COMMAND_NOT_FOUND;
     } else if (message != NULL && http_status != 404) {
-        report_error("the lookup daemon at %s rejected the request: %s (%ld)",
-                     daemon_display_url(d), message, http_status);
+        report_error("the lookup daemon at %s rejected the request: %s (%ld)", display_url(d),
+                     message, http_status);
     } else {
         report_error("%s answered with HTTP status %ld; is it a lookup "
                      "daemon?",
-                     daemon_display_url(d), http_status);
+                     display_url(d), http_status);
     }
     json_decref(document);
     return status;
@@ -344,8 +345,7 @@ enum command_status daemon_report_http_error(const struct daemon *d, const struc
 
 static enum command_status report_invalid_answer(const struct daemon *d, const char *why)
 {
-    report_error("cannot read the answer of %s: %s; is it a lookup daemon?", daemon_display_url(d),
-                 why);
+    report_error("cannot read the answer of %s: %s; is it a lookup daemon?", display_url(d), why);
     return COMMAND_FAILED;
 }
 
@@ -371,7 +371,7 @@ static enum command_status read_answer(struct daemon *d, const struct daemon_req
     note_index(d, document);
     if (http_status != 200) {
         json_decref(document);
-        return daemon_report_http_error(d, q, http_status, body);
+        return report_http_error(d, q, http_status, body);
     }
     if (document == NULL)
         return report_invalid_answer(d, error.text);
@@ -421,7 +421,7 @@ static enum command_status request_from_current(struct daemon *d, const struct d
     }
     if (code == CURLE_WRITE_ERROR) { /* append_body() has rejected more data */
         report_error("the answer of %s is larger than %zu MiB; use --limit to request less",
-                     daemon_display_url(d), DAEMON_ANSWERS_BYTES_MAX >> 20);
+                     display_url(d), DAEMON_ANSWERS_BYTES_MAX >> 20);
         return COMMAND_FAILED;
     }
     if (code == CURLE_OK && !is_unavailable(d, failure))
@@ -447,14 +447,13 @@ enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *
         if (has_answered)
             return status;
         is_one_not_ready |= failure.is_not_ready;
-        if (is_repeating ? ++d->at < d->urls.count : daemon_try_next(d, &failure))
+        if (is_repeating ? ++d->at < d->urls.count : try_next_daemon(d, &failure))
             continue;
         d->at = d->urls.count - 1;
         if (!d->never_gives_up && (!is_one_not_ready || clock_now_ns() >= deadline_ns))
-            return daemon_give_up(d, &failure);
+            return give_up(d, &failure);
         if (!is_repeating && !failure.is_not_ready)
-            report_notice("no answer from %s: %s; trying again", daemon_display_url(d),
-                          failure.text);
+            report_notice("no answer from %s: %s; trying again", display_url(d), failure.text);
         is_repeating = true;
         d->at = 0;
         poll(NULL, 0, DAEMON_RETRY_MS);

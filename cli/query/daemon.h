@@ -49,6 +49,13 @@ struct daemon_list_options {
 #define DAEMON_OPTIONS_DEFAULT {.timeout_ms = DAEMON_TIMEOUT_MS}
 #define DAEMON_LIST_OPTIONS_DEFAULT {.daemon = DAEMON_OPTIONS_DEFAULT}
 
+/* clang-format off */
+#define DAEMON_LOOKUPD_ROW \
+    {'l', "lookupd", "URL", ARGS_URL, 0, offsetof(struct command_common, lookupd), \
+     "host[:port] or http[s]://host:port; separate several\n" \
+     "with commas; they are tried in this order"}
+/* clang-format on */
+
 extern const struct args_group daemon_group;          /* --json, --lookupd, --user, ...  */
 extern const struct args_group daemon_list_group;     /* --cluster, --limit, --offset */
 extern const struct args_group daemon_subjects_group; /* the same and --account */
@@ -74,7 +81,7 @@ struct daemon {
 };
 
 struct daemon_request {
-    const char *path; /* such as "/nodes?limit=1000", escaped */
+    const struct buffer *path; /* such as "/nodes?limit=1000", escaped; it may have failed */
     bool is_post;
     int64_t wait_ms; /* how long the daemon may hold the answer back, in addition to --timeout */
     const char *unknown; /* the error text for status 404, such as "no node n1 is registered" */
@@ -89,30 +96,8 @@ void daemon_close(struct daemon *d);
  * Otherwise the error has been reported. */
 enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *q, json_t **out);
 
-/* The URL of the current daemon, without its password. */
-const char *daemon_display_url(const struct daemon *d);
-
-/* Functions for other kinds of requests (event_stream.h): */
-
-/* Prepares <curl> for a request to the current daemon. False if memory runs out. */
-bool daemon_prepare(const struct daemon *d, CURL *curl, const char *path);
-
-/* Describes a timeout. A daemon that had accepted the connection is slow; otherwise it is
- * unreachable. */
-void daemon_explain_timeout(CURL *curl, struct daemon_failure *silence);
-
 /* Describes the error <code> of libcurl, which is not CURLE_OK. */
 void daemon_explain_curl_error(CURL *curl, CURLcode code, struct daemon_failure *silence);
-
-/* Switches to the next daemon and reports that. False if there is none. */
-bool daemon_try_next(struct daemon *d, const struct daemon_failure *silence);
-
-/* Reports that no daemon answers. Returns the exit status. */
-enum command_status daemon_give_up(const struct daemon *d, const struct daemon_failure *silence);
-
-/* Reports an error answer, with its <http_status> and <body>. Returns the exit status. */
-enum command_status daemon_report_http_error(const struct daemon *d, const struct daemon_request *q,
-                                             long http_status, struct bytes body);
 
 /* Lets a request to any server trust the CAs in <ca_file>; NULL: those of the system. False when out of memory. */
 bool daemon_trust(CURL *curl, const char *ca_file);

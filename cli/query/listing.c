@@ -64,10 +64,7 @@ static bool print_rows(struct printing *p, const json_t *document)
         return false;
     }
     if (json_array_size(rows) > 0) {
-        is_printed =
-            listing->may_be_long
-                ? table_print_part(listing->columns, listing->column_count, rows, &p->table)
-                : table_print(listing->columns, listing->column_count, rows);
+        is_printed = table_print_part(listing->columns, listing->column_count, rows, &p->table);
     } else if (p->count == 0 && incomplete_nodes(document) == NULL) {
         report_notice("%s", listing->none);
     }
@@ -212,14 +209,15 @@ static enum command_status wait_for_change(struct daemon *d, const char *path, c
     const char *index = json_read_text_or_null(known, "index");
     struct daemon_request q = {.wait_ms = FOLLOW_WAIT_S * INT64_C(1000), .ignores_404 = true};
     enum command_status status;
-    char *asked = NULL;
+    struct buffer asked;
 
-    if (index == NULL || *index == '\0' ||
-        asprintf(&asked, "%slimit=1&index=%s&wait=%ds", path, index, FOLLOW_WAIT_S) < 0) {
+    if (index == NULL || *index == '\0') {
         poll(NULL, 0, DAEMON_RETRY_MS);
         return COMMAND_DONE;
     }
-    q.path = asked;
+    asked = listing_path(path);
+    buffer_printf(&asked, "limit=1&index=%s&wait=%ds", index, FOLLOW_WAIT_S);
+    q.path = &asked;
     do {
         json_t *answer = NULL;
 
@@ -229,7 +227,7 @@ static enum command_status wait_for_change(struct daemon *d, const char *path, c
         if (status == COMMAND_NOT_FOUND)
             status = COMMAND_DONE;
     } while (status == COMMAND_DONE && strcmp(d->index, index) == 0);
-    free(asked);
+    buffer_fini(&asked);
     return status;
 }
 

@@ -36,17 +36,10 @@ static enum command_status fetch_page(struct pages *p, json_t **page)
     buffer_init(&path, SIZE_MAX);
     buffer_put_str(&path, q->path);
     buffer_printf(&path, "limit=%zu&offset=%zu", next_limit(p), next_offset(p));
-    buffer_put(&path, bytes_of("", 1));
-    if (path.has_failed) {
-        report_error("out of memory");
-        status = COMMAND_FAILED;
-    } else {
-        status = daemon_fetch(p->daemon,
-                              &(struct daemon_request){.path = buffer_bytes(&path).data,
-                                                       .unknown = q->unknown,
-                                                       .ignores_404 = q->ignores_404},
-                              page);
-    }
+    status = daemon_fetch(p->daemon,
+                          &(struct daemon_request){
+                              .path = &path, .unknown = q->unknown, .ignores_404 = q->ignores_404},
+                          page);
     buffer_fini(&path);
     return status;
 }

@@ -378,7 +378,7 @@ static enum command_status report_no_access(void)
 {
     report_error(
         "only users of the system account see this; log in as one, name the server's monitoring "
-        "port with --http, or ask a lookup daemon: 'natter nodes', 'natter top --lookupd URL'");
+        "port with --http, or ask a lookup daemon: 'natter nodes'");
     return COMMAND_FAILED;
 }
 
@@ -505,13 +505,20 @@ enum command_status server_source_ask(struct server_source *s, const struct serv
     return COMMAND_DONE;
 }
 
-enum command_status server_source_ask_one(struct server_source *s, json_t **answers)
+enum command_status server_source_ask_once(const struct server_options *options,
+                                           const struct server_question *q, json_t **answers)
 {
-    struct server_question question = {.page = "VARZ"};
+    struct server_question question = *q;
     char id[NKEY_TEXT_LEN + 1] = "";
+    struct server_source s;
+    enum command_status status = server_source_open(&s, options);
 
-    if (s->options->host == NULL && s->urls.count == 0 &&
-        natsConnection_GetConnectedServerId(s->connection.nats, id, sizeof id) == NATS_OK)
+    if (status != COMMAND_DONE)
+        return status;
+    if (q->is_for_one && options->host == NULL && s.urls.count == 0 &&
+        natsConnection_GetConnectedServerId(s.connection.nats, id, sizeof id) == NATS_OK)
         question.id = id;
-    return server_source_ask(s, &question, answers);
+    status = server_source_ask(&s, &question, answers);
+    server_source_close(&s);
+    return status;
 }

@@ -45,6 +45,7 @@ struct server_question {
     const char *page;      /* "VARZ", "CONNZ", "ROUTEZ", "LEAFZ", "ACCOUNTZ" and so on */
     const json_t *options; /* members as in the system account; NULL: none */
     const char *id;        /* the ID of the only server to ask; NULL: all that the user wants */
+    bool is_for_one; /* for server_source_ask_once(): without --host, only the connected server */
     bool is_hurried; /* SERVER_SOURCE_SILENCE_MS ends the wait, since some servers never answer */
 };
 
@@ -62,8 +63,8 @@ void server_source_close(struct server_source *s);
 enum command_status server_source_ask(struct server_source *s, const struct server_question *q,
                                       json_t **answers);
 
-/* Asks for the VARZ of the server that the user wants (options->host), or else of the one that we
- * are connected to. *answers has one item. */
-enum command_status server_source_ask_one(struct server_source *s, json_t **answers);
+/* The same with a source of its own, which it opens and closes. */
+enum command_status server_source_ask_once(const struct server_options *options,
+                                           const struct server_question *q, json_t **answers);
 
 #endif

@@ -189,7 +189,7 @@ data:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: natter-lookupd-93213f64e2
+  name: natter-lookupd-5c67a6c9ba
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -224,7 +224,6 @@ data:
         user: "operator"
       }]
     }
-    incidents_file: "/var/lib/natter-lookupd/incidents.jsonl"
     port: 4160
     reload_on_change: true
     server_name: $POD_NAME
@@ -346,8 +345,7 @@ spec:
         app.kubernetes.io/instance: natter
         app.kubernetes.io/component: lookupd
       annotations:
-        natter/restart-options: "4521e1822b81f93e"
-        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: incidents
+        natter/restart-options: "519330cbc967b599"
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -381,13 +379,11 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-93213f64e2}
+          configMap: {name: natter-lookupd-5c67a6c9ba}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
-        - name: incidents
-          emptyDir: {sizeLimit: 32Mi}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/lookupd.conf]
@@ -414,7 +410,6 @@ spec:
           volumeMounts:
             - {name: configuration, mountPath: /etc/natter/configuration, readOnly: true}
             - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
-            - {name: incidents, mountPath: /var/lib/natter-lookupd}
       containers:
         - name: lookupd
           args: [-c, /etc/natter/configuration/lookupd.conf]
@@ -456,7 +451,6 @@ spec:
           volumeMounts:
             - {name: configuration, mountPath: /etc/natter/configuration, readOnly: true}
             - {name: passwords, mountPath: /etc/natter/passwords, readOnly: true}
-            - {name: incidents, mountPath: /var/lib/natter-lookupd}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -70,14 +70,12 @@ char *bytes_dup(struct bytes b)
 
 size_t bytes_put_u64(char *out, uint64_t value)
 {
-    char reversed[BYTES_U64_MAX];
-    size_t n = 0;
+    size_t n = 1;
 
-    do {
-        reversed[n++] = (char)('0' + value % 10);
-        value /= 10;
-    } while (value > 0);
-    for (size_t i = 0; i < n; i++)
-        out[i] = reversed[n - 1 - i];
+    for (uint64_t rest = value; rest >= 10; rest /= 10)
+        n++;
+    for (char *at = out + n - 1; at > out; value /= 10)
+        *at-- = (char)('0' + value % 10);
+    *out = (char)('0' + value);
     return n;
 }

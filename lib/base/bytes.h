@@ -119,9 +119,42 @@ static inline bool bytes_are_ascii(struct bytes b)
     return true;
 }
 
+/* Compares two strings, which may be NULL. */
+static inline bool text_equal(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+/* Returns <b> without the spaces and tabs around it. */
+static inline struct bytes bytes_trim(struct bytes b)
+{
+    while (b.len > 0 && (b.data[0] == ' ' || b.data[0] == '\t'))
+        b = bytes_after(b, 1);
+    while (b.len > 0 && (b.data[b.len - 1] == ' ' || b.data[b.len - 1] == '\t'))
+        b.len--;
+    return b;
+}
+
+/* Returns the value of a hexadecimal digit, or -1. */
+static inline int bytes_hex_digit(int c)
+{
+    if (c >= '0' && c <= '9')
+        return c - '0';
+    c |= 0x20;
+    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
 /* Reads an unsigned decimal: digits only, no sign or blanks, at most <max>. Returns false and
  * leaves *out unchanged if <text> is anything else. */
 bool bytes_to_u64(struct bytes text, uint64_t max, uint64_t *out);
+
+/* The same for the next word, which it removes from *rest. */
+static inline bool bytes_take_u64(struct bytes *rest, uint64_t max, uint64_t *out)
+{
+    struct bytes word;
+
+    return bytes_take_word(rest, &word) && bytes_to_u64(word, max, out);
+}
 
 /* Hash for tables. Set random bytes as the secret at program start, before anything is hashed: a peer that
  * knows the secret could choose names that all collide. Without a call every process hashes alike.

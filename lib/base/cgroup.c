@@ -152,53 +152,29 @@ static uint64_t limit_up_to_root(const char *root, struct bytes group, limit_fn 
 /* True if <name> is one of the names in a list such as "cpu,cpuacct". The list of version 2 is empty. */
 static bool lists_controller(struct bytes controllers, const char *name)
 {
-    for (;;) {
-        const char *comma = memchr(controllers.data, ',', controllers.len);
-        size_t len = comma != NULL ? (size_t)(comma - controllers.data) : controllers.len;
-
-        if (bytes_equal_str(bytes_of(controllers.data, len), name))
+    do {
+        if (bytes_equal_str(bytes_take_until(&controllers, ','), name))
             return true;
-        if (comma == NULL)
-            return false;
-        controllers = bytes_after(controllers, len + 1);
-    }
-}
-
-/* Splits a line such as "4:cpu,cpuacct:/system.slice/natter.service". */
-static bool split_line(struct bytes line, struct bytes *controllers, struct bytes *group)
-{
-    const char *first = memchr(line.data, ':', line.len);
-    const char *second;
-
-    if (first == NULL)
-        return false;
-    line = bytes_after(line, (size_t)(first - line.data) + 1);
-    second = memchr(line.data, ':', line.len);
-    if (second == NULL)
-        return false;
-    *controllers = bytes_of(line.data, (size_t)(second - line.data));
-    *group = bytes_after(line, controllers->len + 1);
-    return true;
+    } while (controllers.len > 0);
+    return false;
 }
 
 static uint64_t limit_in_hierarchy(const struct system_folders *folders,
                                    const struct hierarchy *hierarchy, struct bytes groups)
 {
     uint64_t tightest = CGROUP_NO_LIMIT;
-    struct bytes controllers;
-    struct bytes group;
     struct bytes line;
 
     while (system_file_take_line(&groups, &line)) {
-        if (!split_line(line, &controllers, &group) ||
-            !lists_controller(controllers, hierarchy->controller))
+        bytes_take_until(&line, ':'); /* "4:cpu,cpuacct:/system.slice/natter.service" */
+        if (!lists_controller(bytes_take_until(&line, ':'), hierarchy->controller) || line.len == 0)
             continue;
         for (size_t i = 0; i < 3 && hierarchy->beneath[i] != NULL; i++) {
             char root[SYSTEM_FILE_PATH_MAX];
             int len = snprintf(root, sizeof root, "%s%s", folders->cgroup, hierarchy->beneath[i]);
 
             if (len > 0 && (size_t)len < sizeof root)
-                tightest = tighter_limit(tightest, limit_up_to_root(root, group, hierarchy->limit));
+                tightest = tighter_limit(tightest, limit_up_to_root(root, line, hierarchy->limit));
         }
     }
     return tightest;

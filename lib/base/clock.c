@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <time.h>
 
-static uint64_t read_clock(clockid_t id)
+uint64_t clock_read_ns(clockid_t id)
 {
-    struct timespec t;
+    struct timespec t = {0};
 
     clock_gettime(id, &t);
     return (uint64_t)t.tv_sec * CLOCK_NS_A_SECOND + (uint64_t)t.tv_nsec;
@@ -14,17 +14,17 @@ static uint64_t read_clock(clockid_t id)
 
 uint64_t clock_now_ns(void)
 {
-    return read_clock(CLOCK_MONOTONIC);
+    return clock_read_ns(CLOCK_MONOTONIC);
 }
 
 uint64_t clock_thread_ns(void)
 {
-    return read_clock(CLOCK_THREAD_CPUTIME_ID);
+    return clock_read_ns(CLOCK_THREAD_CPUTIME_ID);
 }
 
 uint64_t clock_wall_ns(void)
 {
-    return read_clock(CLOCK_REALTIME);
+    return clock_read_ns(CLOCK_REALTIME);
 }
 
 void clock_write(uint64_t wall_ns, char out[CLOCK_TEXT_SIZE])

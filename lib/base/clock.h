@@ -8,6 +8,7 @@
 #define NATTER_LIB_BASE_CLOCK_H
 
 #include <stdint.h>
+#include <sys/types.h>
 
 #define CLOCK_NS_A_US UINT64_C(1000)
 #define CLOCK_NS_A_MS UINT64_C(1000000)
@@ -18,6 +19,9 @@ uint64_t clock_wall_ns(void); /* since 1970-01-01 UTC */
 
 /* The processor time that this thread has used. It takes a system call. */
 uint64_t clock_thread_ns(void);
+
+/* Reads any clock of the system; 0 if it does not exist. */
+uint64_t clock_read_ns(clockid_t id);
 
 /* Writes a wall-clock time as RFC 3339 in UTC with milliseconds: "2026-11-30T22:55:26.123Z", and a NUL. */
 #define CLOCK_TEXT_SIZE sizeof "2026-11-30T22:55:26.123Z"

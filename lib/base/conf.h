@@ -74,6 +74,12 @@ static inline bool conf_is_text(const struct conf_value *value)
     return value->text != NULL;
 }
 
+/* Visits the members of an array. Any other value counts as an array of one, and NULL as an empty one. */
+#define CONF_EACH(item, value)                                                                     \
+    for (const struct conf_value *item =                                                           \
+             (value) != NULL && (value)->kind == CONF_ARRAY ? (value)->first : (value);            \
+         item != NULL; item = item == (value) ? NULL : item->next)
+
 struct conf_error {
     struct conf_place place; /* <file> points to <file_name>; line 0: the file as a whole */
     char file_name[256];

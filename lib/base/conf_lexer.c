@@ -231,15 +231,6 @@ bool conf_lexer_include_path(struct conf_lexer *lx, struct bytes *path)
 
 /* --- strings --- */
 
-static int hex_digit(int c)
-{
-    if (is_digit(c))
-        return c - '0';
-    if ((c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F'))
-        return (c | 0x20) - 'a' + 10;
-    return -1;
-}
-
 /* Reads the escape sequence at the next byte, a backslash, and stores the resulting byte at *to. */
 static bool take_escape(struct conf_lexer *lx, char *to)
 {
@@ -252,8 +243,8 @@ static bool take_escape(struct conf_lexer *lx, char *to)
     conf_lexer_step(lx);
     c = peek_raw(lx);
     if (c == 'x') {
-        int high = hex_digit(peek_second(lx));
-        int low = lx->end - lx->at > 2 ? hex_digit((unsigned char)lx->at[2]) : -1;
+        int high = bytes_hex_digit(peek_second(lx));
+        int low = lx->end - lx->at > 2 ? bytes_hex_digit((unsigned char)lx->at[2]) : -1;
 
         if (high < 0 || low < 0)
             return conf_lexer_fail(lx, place, "expected two hexadecimal digits after \\x");

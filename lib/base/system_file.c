@@ -82,18 +82,9 @@ bool system_file_read(const char *path, char *room, size_t size, struct bytes *o
 
 bool system_file_take_line(struct bytes *text, struct bytes *line)
 {
-    const char *end;
-
     if (text->len == 0)
         return false;
-    end = memchr(text->data, '\n', text->len);
-    if (end == NULL) {
-        *line = *text;
-        *text = bytes_after(*text, text->len);
-    } else {
-        *line = bytes_of(text->data, (size_t)(end - text->data));
-        *text = bytes_after(*text, line->len + 1);
-    }
+    *line = bytes_take_until(text, '\n');
     return true;
 }
 

@@ -111,3 +111,15 @@ struct tree_node *tree_after(struct tree_node *root, tree_compare_fn *compare, c
     tree_walk_begin(&walk, root, compare, key);
     return walk.count == 0 ? NULL : walk.ahead[walk.count - 1];
 }
+
+struct tree_node *tree_before(struct tree_node *root, tree_compare_fn *compare, const void *key)
+{
+    struct tree_node *before = NULL;
+
+    while (root != NULL) {
+        if (compare(key, root) > 0)
+            before = root;
+        root = before == root ? root->right : root->left;
+    }
+    return before;
+}

@@ -29,6 +29,9 @@ void tree_remove(struct tree_node **root, tree_compare_fn *compare, const void *
 /* Returns the first node after <key>, or NULL. */
 struct tree_node *tree_after(struct tree_node *root, tree_compare_fn *compare, const void *key);
 
+/* Returns the last node before <key>, or NULL. */
+struct tree_node *tree_before(struct tree_node *root, tree_compare_fn *compare, const void *key);
+
 /* Visits nodes in order, in constant time for each. The tree must not change meanwhile. */
 struct tree_walk {
     size_t count;

@@ -22,6 +22,7 @@ const char *jwt_result_text(enum jwt_result result)
         [JWT_NOT_YET_VALID] = "token not yet valid",
         [JWT_WRONG_ISSUER] = "wrong issuer",
         [JWT_WRONG_AUDIENCE] = "wrong audience",
+        [JWT_WRONG_CLAIM] = "a required claim is missing or wrong",
         [JWT_NO_MEMORY] = "out of memory",
     };
 
@@ -102,7 +103,8 @@ bool jwt_has_issuer(const struct jwt *jwt, const char *issuer)
 bool jwt_has_audience(const struct jwt *jwt, const char *audience)
 {
     const json_t *claim = json_object_get(jwt->claims, "aud");
-    bool has = audience == NULL || is_text(claim, audience);
+    bool has = audience == NULL ||
+               is_text(claim != NULL ? claim : json_object_get(jwt->claims, "client_id"), audience);
 
     for (size_t i = 0; !has && i < json_array_size(claim); i++)
         has = is_text(json_array_get(claim, i), audience);

@@ -36,6 +36,7 @@ enum jwt_result {
     JWT_NOT_YET_VALID,
     JWT_WRONG_ISSUER,
     JWT_WRONG_AUDIENCE,
+    JWT_WRONG_CLAIM, /* another one that the caller requires */
     JWT_NO_MEMORY
 };
 
@@ -62,7 +63,8 @@ static inline enum jwt_result jwt_parse(struct jwt *jwt, struct bytes text)
     return jwt_parse_up_to(jwt, text, JWT_BYTES_MAX);
 }
 
-/* Whether "iss" is <issuer>, and whether "aud" is or lists <audience>. NULL accepts everything. */
+/* Whether "iss" is <issuer>, and whether "aud" is or lists <audience>. NULL accepts everything.
+ * Only in a token without "aud", such as an access token of Cognito, "client_id" takes its place. */
 bool jwt_has_issuer(const struct jwt *jwt, const char *issuer);
 bool jwt_has_audience(const struct jwt *jwt, const char *audience);
 

@@ -5,25 +5,56 @@
 #include "lib/json/read.h"
 
 #include <errno.h>
+#include <mbedtls/md.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#define NUMBER_BYTES_MAX 1024 /* RSA with 8192 bits */
-#define P256_BYTES ((size_t)32)
+#define NUMBER_BYTES_MAX 1024   /* RSA with 8192 bits */
+#define COORDINATE_BYTES_MAX 66 /* P-521 */
+#define SECRET_BYTES_MIN 32
 
-enum algorithm { UNSUPPORTED, HS256, RS256, ES256, EDDSA };
+enum key_type { UNSUPPORTED, KEY_SECRET, KEY_RSA, KEY_P256, KEY_P384, KEY_P521, KEY_ED25519 };
+
+static const struct curve {
+    const char *name;  /* in a JWK */
+    const char *group; /* in libcrypto */
+    size_t bytes;      /* of a coordinate, and of each half of a signature */
+} curves[] = {[KEY_P256] = {"P-256", "prime256v1", 32},
+              [KEY_P384] = {"P-384", "secp384r1", 48},
+              [KEY_P521] = {"P-521", "secp521r1", 66}};
+
+static const struct algorithm {
+    const char *name;
+    enum key_type key_type;
+    mbedtls_md_type_t hash;
+    bool is_pss;
+} algorithms[] = {
+    {"HS256", KEY_SECRET, MBEDTLS_MD_SHA256, false},
+    {"HS384", KEY_SECRET, MBEDTLS_MD_SHA384, false},
+    {"HS512", KEY_SECRET, MBEDTLS_MD_SHA512, false},
+    {"RS256", KEY_RSA, MBEDTLS_MD_SHA256, false},
+    {"RS384", KEY_RSA, MBEDTLS_MD_SHA384, false},
+    {"RS512", KEY_RSA, MBEDTLS_MD_SHA512, false},
+    {"PS256", KEY_RSA, MBEDTLS_MD_SHA256, true},
+    {"PS384", KEY_RSA, MBEDTLS_MD_SHA384, true},
+    {"PS512", KEY_RSA, MBEDTLS_MD_SHA512, true},
+    {"ES256", KEY_P256, MBEDTLS_MD_SHA256, false},
+    {"ES384", KEY_P384, MBEDTLS_MD_SHA384, false},
+    {"ES512", KEY_P521, MBEDTLS_MD_SHA512, false},
+    {"EdDSA", KEY_ED25519, MBEDTLS_MD_NONE, false},
+};
 
 struct key {
-    enum algorithm algorithm;
+    enum key_type type;
     bool is_weak;
-    char *id;         /* NULL: none */
-    EVP_PKEY *public; /* NULL for HS256 */
-    union {
-        crypto_auth_hmacsha256_state keyed;
-        uint8_t ed25519[crypto_sign_PUBLICKEYBYTES];
-    };
+    const struct algorithm *algorithm; /* "alg" of its JWK; NULL: any for its type */
+    char *id;                          /* NULL: none */
+    EVP_PKEY *public;                  /* NULL for a secret */
+    uint8_t *secret;                   /* NULL for a public key */
+    size_t secret_len;
+    uint8_t ed25519[crypto_sign_PUBLICKEYBYTES];
 };
 
 struct jwt_keys {
@@ -33,15 +64,25 @@ struct jwt_keys {
     struct key keys[JWT_KEYS_MAX];
 };
 
-static enum algorithm algorithm_of(const char *name)
+/* NULL if it is not supported. */
+static const struct algorithm *algorithm_of(const char *name)
 {
-    static const char *const names[] = {"", "HS256", "RS256", "ES256", "EdDSA"};
-
-    for (enum algorithm a = HS256; a <= EDDSA; a++) {
-        if (strcmp(name, names[a]) == 0)
-            return a;
+    if (strcmp(name, "Ed25519") == 0) /* the name in RFC 9864 */
+        name = "EdDSA";
+    for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++) {
+        if (strcmp(name, algorithms[i].name) == 0)
+            return &algorithms[i];
     }
-    return strcmp(name, "Ed25519") == 0 ? EDDSA : UNSUPPORTED; /* the name in RFC 9864 */
+    return NULL;
+}
+
+static enum key_type type_of_curve(const char *name)
+{
+    for (enum key_type type = KEY_P256; type <= KEY_P521; type++) {
+        if (strcmp(name, curves[type].name) == 0 || strcmp(name, curves[type].group) == 0)
+            return type;
+    }
+    return UNSUPPORTED;
 }
 
 /* --- reading. The functions return NULL, or the reason why the text cannot be used. ------------ */
@@ -58,17 +99,19 @@ static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
         if (bytes_start_with(line, bytes_of_str("-----")) ||
             memmem(line.data, line.len, "\"kty\"", 5))
             return "expected a secret, but got a key in PEM or JWK format";
-        if (line.len < crypto_auth_hmacsha256_BYTES)
+        if (line.len < SECRET_BYTES_MIN)
             return "weak key: a secret needs at least 32 bytes";
         if (keys->count++ == JWT_KEYS_TRIED_MAX)
             return "more than 8 secrets";
-        key->algorithm = HS256;
-        crypto_auth_hmacsha256_init(&key->keyed, (const uint8_t *)line.data, line.len);
+        *key = (struct key){.type = KEY_SECRET, .secret = malloc(line.len), .secret_len = line.len};
+        if (key->secret == NULL)
+            return "out of memory";
+        memcpy(key->secret, line.data, line.len);
     }
     return NULL;
 }
 
-/* Takes <public>, which may be NULL, and finds its algorithm. */
+/* Takes <public>, which may be NULL, and finds its type. */
 static void set_public(struct key *key, EVP_PKEY *public)
 {
     int type = public == NULL ? EVP_PKEY_NONE : libcrypto.EVP_PKEY_get_base_id(public);
@@ -79,15 +122,14 @@ static void set_public(struct key *key, EVP_PKEY *public)
     key->public = public;
     if (type == EVP_PKEY_RSA && libcrypto.EVP_PKEY_get_bits(public) <= NUMBER_BYTES_MAX * 8 &&
         libcrypto.EVP_PKEY_get_size_t_param(public, "e", &exponent) == 1) {
-        key->algorithm = RS256;
+        key->type = KEY_RSA;
         key->is_weak = libcrypto.EVP_PKEY_get_bits(public) < 2048 || exponent < 3;
     } else if (type == EVP_PKEY_EC &&
-               libcrypto.EVP_PKEY_get_group_name(public, curve, sizeof curve, NULL) == 1 &&
-               strcmp(curve, "prime256v1") == 0) {
-        key->algorithm = ES256;
+               libcrypto.EVP_PKEY_get_group_name(public, curve, sizeof curve, NULL) == 1) {
+        key->type = type_of_curve(curve);
     } else if (type == EVP_PKEY_ED25519 &&
                libcrypto.EVP_PKEY_get_raw_public_key(public, key->ed25519, &len) == 1) {
-        key->algorithm = EDDSA;
+        key->type = KEY_ED25519;
     }
 }
 
@@ -112,8 +154,8 @@ static const char *read_pem(struct jwt_keys *keys, struct bytes text)
             sodium_base642bin(der, sizeof der, encoded.data, encoded.len, " \t\r\n", &len, NULL,
                               sodium_base64_VARIANT_ORIGINAL) == 0)
             set_public(key, libcrypto.d2i_PUBKEY(NULL, &at, (long)len));
-        if (key->algorithm == UNSUPPORTED)
-            return "expected a key of the type RSA, P-256 or Ed25519";
+        if (key->type == UNSUPPORTED)
+            return "expected a key of the type RSA, P-256, P-384, P-521 or Ed25519";
         if (key->is_weak)
             return "weak key: RSA needs at least 2048 bits";
     }
@@ -149,19 +191,20 @@ static EVP_PKEY *public_of_jwk(const json_t *jwk)
     const char *curve = json_read_text(jwk, "crv");
     uint8_t number[NUMBER_BYTES_MAX + 1] = {POINT_CONVERSION_UNCOMPRESSED};
     uint8_t exponent[8];
-    char group[] = "P-256";
     OSSL_PARAM parts[3] = {0};
     EVP_PKEY *public = NULL;
     EVP_PKEY_CTX *operation;
-    size_t x_len = decode_member(jwk, "x", number + 1, P256_BYTES);
+    size_t x_len = decode_member(jwk, "x", number + 1, COORDINATE_BYTES_MAX);
 
     if (strcmp(type, "RSA") == 0) {
         parts[0] = decode_number(jwk, "n", number, sizeof number);
         parts[1] = decode_number(jwk, "e", exponent, sizeof exponent);
-    } else if (strcmp(type, "EC") == 0 && strcmp(curve, group) == 0 && x_len == P256_BYTES &&
-               decode_member(jwk, "y", number + 1 + x_len, P256_BYTES) == P256_BYTES) {
-        parts[0] = (OSSL_PARAM)OSSL_PARAM_utf8_string("group", group, sizeof group - 1);
-        parts[1] = (OSSL_PARAM)OSSL_PARAM_octet_string("pub", number, 1 + 2 * P256_BYTES);
+    } else if (strcmp(type, "EC") == 0 && x_len > 0 &&
+               x_len == curves[type_of_curve(curve)].bytes &&
+               decode_member(jwk, "y", number + 1 + x_len, x_len) == x_len) {
+        parts[0] =
+            (OSSL_PARAM)OSSL_PARAM_utf8_string("group", (char *)(uintptr_t)curve, strlen(curve));
+        parts[1] = (OSSL_PARAM)OSSL_PARAM_octet_string("pub", number, 1 + 2 * x_len);
     } else if (strcmp(type, "OKP") == 0 && strcmp(curve, "Ed25519") == 0) {
         type = "ED25519";
         parts[0] = (OSSL_PARAM)OSSL_PARAM_octet_string("pub", number + 1, x_len);
@@ -189,9 +232,10 @@ static const char *read_jwk(struct jwt_keys *keys, const json_t *jwk)
         return "expected public keys, but got a private key";
     key = &keys->keys[keys->count++];
     set_public(key, public_of_jwk(jwk));
+    key->algorithm = algorithm == NULL ? NULL : algorithm_of(algorithm);
     if ((use != NULL && strcmp(use, "sig") != 0) ||
-        (algorithm != NULL && algorithm_of(algorithm) != key->algorithm))
-        key->algorithm = UNSUPPORTED;
+        (algorithm != NULL && (key->algorithm == NULL || key->algorithm->key_type != key->type)))
+        key->type = UNSUPPORTED;
     key->id = id == NULL ? NULL : bytes_dup(bytes_of_str(id));
     return id != NULL && key->id == NULL ? "out of memory" : NULL;
 }
@@ -287,12 +331,14 @@ void jwt_keys_unref(struct jwt_keys *keys)
     if (keys == NULL || atomic_fetch_sub(&keys->references, 1) != 1)
         return;
     for (size_t i = 0; i < keys->count; i++) {
+        if (keys->keys[i].secret != NULL)
+            sodium_memzero(keys->keys[i].secret, keys->keys[i].secret_len);
+        free(keys->keys[i].secret);
         free(keys->keys[i].id);
         if (keys->keys[i].public != NULL)
             libcrypto.EVP_PKEY_free(keys->keys[i].public);
     }
     free(keys->json);
-    sodium_memzero(keys->keys, keys->count * sizeof keys->keys[0]);
     free(keys);
 }
 
@@ -306,17 +352,15 @@ size_t jwt_keys_count(const struct jwt_keys *keys)
     size_t count = 0;
 
     for (size_t i = 0; keys != NULL && i < keys->count; i++)
-        count += keys->keys[i].algorithm != UNSUPPORTED && !keys->keys[i].is_weak;
+        count += keys->keys[i].type != UNSUPPORTED && !keys->keys[i].is_weak;
     return count;
 }
 
 /* --- verifying --------------------------------------------------------------------------------- */
 
-/* Writes one half of an ES256 signature as an INTEGER of DER. Returns the end. */
-static uint8_t *put_integer(uint8_t *out, const uint8_t *number)
+/* Writes one half of an ECDSA signature as an INTEGER of DER. Returns the end. */
+static uint8_t *put_integer(uint8_t *out, const uint8_t *number, size_t len)
 {
-    size_t len = P256_BYTES;
-
     for (; len > 1 && number[0] == 0; len--)
         number++;
     *out++ = V_ASN1_INTEGER;
@@ -326,60 +370,78 @@ static uint8_t *put_integer(uint8_t *out, const uint8_t *number)
     return mempcpy(out, number, len);
 }
 
-static bool fits_public(const struct key *key, struct bytes text, const uint8_t *signature,
-                        size_t len)
+static bool fits_public(const struct key *key, const struct algorithm *algorithm, struct bytes text,
+                        const uint8_t *signature, size_t len)
 {
-    uint8_t der[2 + 2 * (3 + P256_BYTES)] = {V_ASN1_CONSTRUCTED | V_ASN1_SEQUENCE};
-    uint8_t hash[crypto_hash_sha256_BYTES];
-    EVP_PKEY_CTX *operation;
-    bool fits;
+    const mbedtls_md_info_t *hashing = mbedtls_md_info_from_type(algorithm->hash);
+    const EVP_MD *digest = algorithm->hash == MBEDTLS_MD_SHA256   ? libcrypto.EVP_sha256()
+                           : algorithm->hash == MBEDTLS_MD_SHA384 ? libcrypto.EVP_sha384()
+                                                                  : libcrypto.EVP_sha512();
+    uint8_t hash[MBEDTLS_MD_MAX_SIZE];
+    EVP_PKEY_CTX *operation = libcrypto.EVP_PKEY_CTX_new(key->public, NULL);
+    bool fits = operation != NULL && libcrypto.EVP_PKEY_verify_init(operation) == 1 &&
+                libcrypto.EVP_PKEY_CTX_set_signature_md(operation, digest) == 1;
 
-    if (key->algorithm == ES256) {
-        if (len != 2 * P256_BYTES)
-            return false;
-        len = (size_t)(put_integer(put_integer(der + 2, signature), signature + P256_BYTES) - der);
-        der[1] = (uint8_t)(len - 2);
-        signature = der;
+    if (fits && algorithm->is_pss) {
+        fits = libcrypto.EVP_PKEY_CTX_set_rsa_padding(operation, RSA_PKCS1_PSS_PADDING) == 1 &&
+               libcrypto.EVP_PKEY_CTX_set_rsa_pss_saltlen(operation, RSA_PSS_SALTLEN_DIGEST) == 1;
     }
-    crypto_hash_sha256(hash, (const uint8_t *)text.data, text.len);
-    operation = libcrypto.EVP_PKEY_CTX_new(key->public, NULL);
-    fits = operation != NULL && libcrypto.EVP_PKEY_verify_init(operation) == 1 &&
-           libcrypto.EVP_PKEY_CTX_set_signature_md(operation, libcrypto.EVP_sha256()) == 1 &&
-           libcrypto.EVP_PKEY_verify(operation, signature, len, hash, sizeof hash) == 1;
+    fits = fits && mbedtls_md(hashing, (const uint8_t *)text.data, text.len, hash) == 0 &&
+           libcrypto.EVP_PKEY_verify(operation, signature, len, hash,
+                                     mbedtls_md_get_size(hashing)) == 1;
     libcrypto.EVP_PKEY_CTX_free(operation);
     libcrypto.ERR_clear_error();
     return fits;
 }
 
-static bool fits_key(const struct key *key, struct bytes text, const uint8_t *signature, size_t len)
+/* The token has two plain numbers, and libcrypto takes a SEQUENCE of DER. */
+static bool fits_curve(const struct key *key, const struct algorithm *algorithm, struct bytes text,
+                       const uint8_t *signature)
 {
-    uint8_t expected[crypto_auth_hmacsha256_BYTES];
-    crypto_auth_hmacsha256_state state;
+    size_t half = curves[key->type].bytes;
+    uint8_t der[3 + 2 * (3 + COORDINATE_BYTES_MAX)];
+    uint8_t *begin = der + 3;
+    uint8_t *end = put_integer(put_integer(begin, signature, half), signature + half, half);
+    uint8_t content_len = (uint8_t)(end - begin);
 
-    if (key->algorithm == EDDSA) {
+    *--begin = content_len;
+    if (content_len > 127)
+        *--begin = 0x81; /* the length follows in one byte */
+    *--begin = V_ASN1_CONSTRUCTED | V_ASN1_SEQUENCE;
+    return fits_public(key, algorithm, text, begin, (size_t)(end - begin));
+}
+
+static bool fits_key(const struct key *key, const struct algorithm *algorithm, struct bytes text,
+                     const uint8_t *signature, size_t len)
+{
+    const mbedtls_md_info_t *hashing = mbedtls_md_info_from_type(algorithm->hash);
+    const uint8_t *data = (const uint8_t *)text.data;
+    uint8_t expected[MBEDTLS_MD_MAX_SIZE];
+
+    if (key->type == KEY_ED25519) {
         return len == crypto_sign_BYTES &&
-               crypto_sign_verify_detached(signature, (const uint8_t *)text.data, text.len,
-                                           key->ed25519) == 0;
+               crypto_sign_verify_detached(signature, data, text.len, key->ed25519) == 0;
     }
-    if (key->algorithm != HS256)
-        return fits_public(key, text, signature, len);
-    state = key->keyed;
-    crypto_auth_hmacsha256_update(&state, (const uint8_t *)text.data, text.len);
-    crypto_auth_hmacsha256_final(&state, expected);
-    return len == sizeof expected && crypto_verify_32(signature, expected) == 0;
+    if (key->type == KEY_RSA)
+        return fits_public(key, algorithm, text, signature, len);
+    if (key->type != KEY_SECRET)
+        return len == 2 * curves[key->type].bytes && fits_curve(key, algorithm, text, signature);
+    return len == mbedtls_md_get_size(hashing) &&
+           mbedtls_md_hmac(hashing, key->secret, key->secret_len, data, text.len, expected) == 0 &&
+           sodium_memcmp(signature, expected, len) == 0;
 }
 
 enum jwt_result jwt_keys_verify(const struct jwt_keys *keys, const struct jwt *jwt)
 {
     const char *name = json_read_text(jwt->header, "alg");
     const char *id = json_read_text_or_null(jwt->header, "kid");
-    enum algorithm algorithm = algorithm_of(name);
+    const struct algorithm *algorithm = algorithm_of(name);
     enum jwt_result result = JWT_UNKNOWN_KEY;
     uint8_t signature[NUMBER_BYTES_MAX];
     size_t tries = 0;
     size_t len;
 
-    if (algorithm == UNSUPPORTED)
+    if (algorithm == NULL)
         return strcasecmp(name, "none") == 0 ? JWT_UNSIGNED : JWT_UNKNOWN_ALGORITHM;
     if (json_object_get(jwt->header, "crit") != NULL)
         return JWT_CRITICAL_HEADER;
@@ -387,13 +449,16 @@ enum jwt_result jwt_keys_verify(const struct jwt_keys *keys, const struct jwt *j
         return JWT_MALFORMED;
     for (size_t i = 0; keys != NULL && i < keys->count && tries < JWT_KEYS_TRIED_MAX; i++) {
         const struct key *key = &keys->keys[i];
-        enum jwt_result reason = key->algorithm != algorithm ? JWT_WRONG_ALGORITHM
-                                 : key->is_weak              ? JWT_WEAK_KEY
-                                                             : JWT_BAD_SIGNATURE;
+        bool is_allowed = key->type == algorithm->key_type &&
+                          (key->algorithm == NULL || key->algorithm == algorithm);
+        enum jwt_result reason = !is_allowed    ? JWT_WRONG_ALGORITHM
+                                 : key->is_weak ? JWT_WEAK_KEY
+                                                : JWT_BAD_SIGNATURE;
 
         if (id != NULL && key->id != NULL && strcmp(id, key->id) != 0)
             continue;
-        if (reason == JWT_BAD_SIGNATURE && fits_key(key, jwt->signed_part, signature, len))
+        if (reason == JWT_BAD_SIGNATURE &&
+            fits_key(key, algorithm, jwt->signed_part, signature, len))
             return JWT_OK;
         tries += reason == JWT_BAD_SIGNATURE;
         result = reason > result ? reason : result; /* that of the key that came closest */

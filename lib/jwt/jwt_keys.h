@@ -1,11 +1,13 @@
-/* jwt_keys: a set of keys that check the signatures of tokens: HS256, RS256, ES256 (RFC 7518) and EdDSA (RFC 8037).
+/* jwt_keys: a set of keys that check the signatures of tokens.
  *
- * The type of a key decides its algorithm, so a token cannot have a public key used as a secret. Keys and addresses in
- * the header of a token (jwk, jku, x5u, x5c) are ignored.
+ * The algorithms are HS, RS, PS and ES with 256, 384 or 512 (RFC 7518), and EdDSA (RFC 8037). Each works with one type
+ * of key or one curve, so a token cannot have a public key used as a secret. A JWK with "alg" allows only that
+ * algorithm. Keys and addresses in the header of a token (jwk, jku, x5u, x5c) are ignored.
  *
  * Ownership  Counted references.
  * Threads    Constant once read. Any thread may verify, and take or drop a reference.
- * Cost       HS256 takes microseconds, the others about 0.1 ms for each key. Only public keys load libcrypto.
+ * Cost       For each key: microseconds for a secret, 1 to 2 ms for P-384 and P-521, and about 0.1 ms for the others.
+ *            Only public keys load libcrypto.
  * Limits     JWT_KEYS_MAX, JWT_KEYS_TRIED_MAX, JWT_KEYS_BYTES_MAX. */
 #ifndef NATTER_LIB_JWT_JWT_KEYS_H
 #define NATTER_LIB_JWT_JWT_KEYS_H
@@ -18,7 +20,7 @@
 
 enum jwt_keys_format {
     JWT_KEYS_SECRETS, /* one on each line, of at least 32 bytes. Lines end with LF or CR LF */
-    JWT_KEYS_PEM,     /* "PUBLIC KEY" blocks: RSA with 2048 to 8192 bits, P-256 or Ed25519 */
+    JWT_KEYS_PEM,     /* "PUBLIC KEY" blocks: RSA (2048 to 8192 bits), P-256/384/521, Ed25519 */
     JWT_KEYS_JWKS /* a set of such keys, or a single one (RFC 7517). It may contain others, too */
 };
 

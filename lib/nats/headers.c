@@ -16,11 +16,6 @@ bool headers_take_line(struct bytes *block, struct bytes *line)
     return line->len > 0;
 }
 
-static bool is_blank(char c)
-{
-    return c == ' ' || c == '\t';
-}
-
 bool headers_split(struct bytes line, struct bytes *name, struct bytes *value)
 {
     const char *colon = line.len == 0 ? NULL : memchr(line.data, ':', line.len);
@@ -28,11 +23,7 @@ bool headers_split(struct bytes line, struct bytes *name, struct bytes *value)
     if (colon == NULL)
         return false;
     *name = bytes_of(line.data, (size_t)(colon - line.data));
-    *value = bytes_after(line, name->len + 1);
-    while (value->len > 0 && is_blank(value->data[0]))
-        *value = bytes_after(*value, 1);
-    while (value->len > 0 && is_blank(value->data[value->len - 1]))
-        value->len--;
+    *value = bytes_trim(bytes_after(line, name->len + 1));
     return name->len > 0 && value->len > 0;
 }
 

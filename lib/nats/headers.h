@@ -20,6 +20,13 @@
 #define LAST_VALUE_DELETED_HEADER "Nats-Last-Value-Deleted"
 #define LAST_VALUE_DELETED "deleted"
 
+/* natter only: the node adds the first to stored messages, and the second to those that answer a request. */
+#define LAST_VALUE_AGE_HEADER "Nats-Last-Value-Age"
+#define LAST_VALUE_SUBJECT_HEADER "Nats-Subject"
+
+/* As in JetStream: with the value "sub", a message removes the earlier kept messages of its subject. */
+#define ROLLUP_HEADER "Nats-Rollup"
+
 /* A copy of a block ends after about so many lines that are malformed, or that mention a name which it leaves out. */
 #define HEADERS_ODD_LINES_MAX 1024
 

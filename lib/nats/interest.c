@@ -412,10 +412,15 @@ void interest_remove(struct interest *in, struct interest_entry *entry)
     count_change(in, has_wildcard ? wildcard_counter(pattern) : full_at(hash));
 }
 
-void interest_touch(struct interest *in, const struct interest_entry *entry)
+void interest_touch_pattern(struct interest *in, struct bytes pattern)
 {
     split_if_busy(in);
-    count_change(in, interest_counter_of(in, pattern_of(in, entry)));
+    count_change(in, interest_counter_of(in, pattern));
+}
+
+void interest_touch(struct interest *in, const struct interest_entry *entry)
+{
+    interest_touch_pattern(in, pattern_of(in, entry));
 }
 
 void interest_touch_all(struct interest *in)

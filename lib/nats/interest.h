@@ -88,6 +88,7 @@ void interest_remove(struct interest *in, struct interest_entry *entry);
 
 /* Invalidates cached results that contain <entry>, which stays in the table. */
 void interest_touch(struct interest *in, const struct interest_entry *entry);
+void interest_touch_pattern(struct interest *in, struct bytes pattern);
 
 /* Invalidates all cached results; cheaper than many single calls. */
 void interest_touch_all(struct interest *in);

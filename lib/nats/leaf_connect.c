@@ -66,8 +66,7 @@ static enum status read_own_fields(const json_t *object, struct leaf_connect *co
     connect->is_hub = json_is_true(json_object_get(object, "is_hub"));
     connect->isolate = json_is_true(json_object_get(object, "isolate"));
     connect->value_versions = json_is_true(json_object_get(object, "value_versions"));
-    connect->retain_mark = json_is_true(json_object_get(object, "retain_mark"));
-    connect->moves = json_is_true(json_object_get(object, "moves"));
+    connect->natter_proto = json_integer_value(json_object_get(object, "natter_proto"));
     if (!copy_text(object, "remote_account", &connect->remote_account) ||
         !copy_text(object, "domain", &connect->domain))
         return STATUS_OUT_OF_MEMORY;
@@ -169,10 +168,8 @@ size_t leaf_connect_write(const struct leaf_connect_fields *fields, char *out, s
         json_put_flag(&line, "isolate", true);
     if (fields->value_versions)
         json_put_flag(&line, "value_versions", true);
-    if (fields->retain_mark)
-        json_put_flag(&line, "retain_mark", true);
-    if (fields->moves)
-        json_put_flag(&line, "moves", true);
+    if (fields->natter_proto != 0)
+        json_put_number(&line, "natter_proto", (uint64_t)fields->natter_proto);
     json_put_words(&line, "deny_pub", fields->denied);
     buffer_put_str(&line, "}\r\n");
     return line.has_failed ? 0 : line.len;

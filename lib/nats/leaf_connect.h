@@ -28,8 +28,7 @@ struct leaf_connect {
     bool is_hub;                         /* the server that connects is the hub */
     bool isolate;                        /* it must not learn the interest of other leaf nodes */
     bool value_versions;                 /* as in INFO */
-    bool retain_mark;                    /* as in INFO */
-    bool moves; /* natter only: after INFO with "ldm", it opens a second connection */
+    int64_t natter_proto;                /* as in INFO */
 };
 
 /* Subjects in each list that the other side sends. Each message is compared with all of them. */
@@ -71,8 +70,7 @@ struct leaf_connect_fields {
     bool is_hub;
     bool isolate;
     bool value_versions;
-    bool retain_mark;
-    bool moves;
+    int64_t natter_proto;
     const char *denied; /* subjects that the hub must not send: a blank follows each; NULL: none */
 };
 

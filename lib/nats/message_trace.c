@@ -59,6 +59,7 @@ static void put_entry(struct buffer *out, const struct trace_entry *e)
     json_put_text_if(out, "to", e->to);
     json_put_text_if(out, "sub", e->pattern);
     json_put_text_if(out, "queue", e->queue);
+    json_put_text_if(out, "outcome", e->outcome);
     json_put_number_if(out, "pending", e->pending);
     json_put_number_if(out, "dropped", e->dropped);
     json_put_number_if(out, "count", e->count);

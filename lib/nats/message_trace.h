@@ -58,12 +58,13 @@ struct trace_entry {
     struct bytes queue;
     struct bytes error;
     /* natter only */
-    struct bytes reason; /* a name from loss.h, or from the list above */
-    struct bytes rule;   /* the entry of the permissions that has decided */
-    uint64_t pending;    /* bytes that wait for the connection */
-    uint64_t dropped;    /* messages of the account so far, because such connections were full */
-    uint64_t count;      /* members of the queue group behind another server */
-    bool is_hidden;      /* the other account does not allow tracing */
+    struct bytes reason;  /* a name from loss.h, or from the list above */
+    struct bytes rule;    /* the entry of the permissions that has decided */
+    struct bytes outcome; /* what a feature of the node does with the message, in words */
+    uint64_t pending;     /* bytes that wait for the connection */
+    uint64_t dropped;     /* messages of the account so far, because such connections were full */
+    uint64_t count;       /* members of the queue group behind another server */
+    bool is_hidden;       /* the other account does not allow tracing */
 };
 
 struct account;

@@ -57,8 +57,9 @@ struct parser_limits {
     /* Bytes of a line's arguments, without the line end. As many blanks may precede them. */
     uint32_t control_line_max;
 
-    uint32_t payload_max; /* bytes of header block and payload together */
-    bool headers_allowed; /* the client may use HPUB */
+    uint32_t payload_max;      /* bytes of header block and payload together */
+    bool headers_allowed;      /* the client may use HPUB */
+    uint16_t connect_line_max; /* replaces <control_line_max> for CONNECT, if it is larger */
 };
 
 /* Reads the first operation in *in, describes it in *event, and removes it from *in.

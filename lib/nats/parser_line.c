@@ -60,7 +60,8 @@ static enum status read_arguments(const struct parser_limits *limits, struct byt
 
     if (args.len > 0 && args.data[args.len - 1] == '\r')
         args.len--;
-    if (args.len > limits->control_line_max)
+    if (args.len > limits->control_line_max &&
+        (args.len > limits->connect_line_max || strcmp(line->operation->name, "CONNECT") != 0))
         return STATUS_LINE_TOO_LONG;
     if (lf == NULL)
         return STATUS_MORE;

@@ -276,12 +276,9 @@ static const struct line_operation operations[] = {
     {"LVER", LINE_ARGUMENTS, ROUTE_VERSION, 0, read_text},
     {"LVAL", LINE_ACCOUNT, ROUTE_VALUE, 2, read_value},
     {"LVSYNC", LINE_ACCOUNT, ROUTE_VALUE_SYNC, 0, read_value_sync},
-    {"JMSG", LINE_ACCOUNT, ROUTE_JOB, 2, read_value},
-    {"WQ", LINE_ACCOUNT, ROUTE_WORK_QUEUE, 0, read_value_sync},
+    {"MMSG", LINE_ACCOUNT, ROUTE_MODULE_MESSAGE, 2, read_value},
     {"LANE", LINE_ARGUMENTS, ROUTE_LANE, 0, read_text},
-    {"COUNT", LINE_ACCOUNT, ROUTE_COUNT, 0, read_value_sync},
-    {"TALLY", LINE_ARGUMENTS, ROUTE_TALLY, 0, read_text},
-    {"CLAIM", LINE_ARGUMENTS, ROUTE_CLAIM, 0, read_text},
+    {"MOD", LINE_ARGUMENTS, ROUTE_MODULE, 0, read_text},
     {"KEYS", LINE_ARGUMENTS, ROUTE_TOKEN_KEYS, 0, read_text},
 };
 

@@ -11,11 +11,9 @@
  *     LVER word...                                         the versions of the next messages (natter only)
  *     LVSYNC account word...                               a step of the exchange of last values (natter only)
  *     LVAL account subject word... header-size size        a last value, with its payload (natter only)
- *     WQ account word...                                   the state of a work queue, or credit (natter only)
- *     JMSG account subject word... header-size size        a job, with its payload (natter only)
+ *     MMSG account subject word... header-size size        a module's message (natter only)
  *     LANE word...                                         about further connections (natter only)
- *     COUNT account word...                                asks for a number of subscribers (natter only)
- *     TALLY word...                                        the answer (natter only)
+ *     MOD module word...                                   a line of a protocol or a feature (natter only)
  *     LMSG origin account subject ... header-size size     a message from leaf nodes of the cluster <origin>
  *     LS+ origin account subject [queue weight]            interest of leaf nodes of the cluster <origin>
  *     LS- origin account subject [queue]
@@ -49,19 +47,16 @@ enum route_event_kind {
     ROUTE_NO_INTEREST, /* RS- or LS- */
     ROUTE_PING,
     ROUTE_PONG,
-    ROUTE_ERROR,      /* -ERR; message.args: the text without quotes */
-    ROUTE_THROTTLE,   /* A- */
-    ROUTE_VALUE,      /* LVAL; message.args: the words between the subject and the sizes */
-    ROUTE_VALUE_SYNC, /* LVSYNC; message.args: the words after the account */
-    ROUTE_VERSION,    /* LVER; message.args: its words */
-    ROUTE_JOB,        /* JMSG; like ROUTE_VALUE */
-    ROUTE_WORK_QUEUE, /* WQ; like ROUTE_VALUE_SYNC */
-    ROUTE_LANE,       /* LANE; message.args: its words */
-    ROUTE_COUNT,      /* like ROUTE_VALUE_SYNC */
-    ROUTE_TALLY,      /* message.args: its words */
-    ROUTE_TOKEN_KEYS, /* the same */
-    ROUTE_CLAIM,      /* the same */
-    ROUTE_IGNORED     /* +OK, and A+ of gateways */
+    ROUTE_ERROR,          /* -ERR; message.args: the text without quotes */
+    ROUTE_THROTTLE,       /* A- */
+    ROUTE_VALUE,          /* LVAL; message.args: the words between the subject and the sizes */
+    ROUTE_VALUE_SYNC,     /* LVSYNC; message.args: the words after the account */
+    ROUTE_VERSION,        /* LVER; message.args: its words */
+    ROUTE_MODULE_MESSAGE, /* MMSG; like ROUTE_VALUE */
+    ROUTE_LANE,           /* LANE; message.args: its words */
+    ROUTE_TOKEN_KEYS,     /* KEYS; the same */
+    ROUTE_MODULE,         /* MOD; message.args: the name of a module, and its words */
+    ROUTE_IGNORED         /* +OK, and A+ of gateways */
 };
 
 struct route_event {

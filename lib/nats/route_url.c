@@ -7,20 +7,14 @@
 /* Returns the rest of <text> after <mark>, or all of it if there is no <mark>. */
 static struct bytes after_mark(struct bytes text, const char *mark)
 {
-    size_t len = strlen(mark);
+    const char *at = memmem(text.data, text.len, mark, strlen(mark));
 
-    for (size_t at = 0; at + len <= text.len; at++) {
-        if (memcmp(text.data + at, mark, len) == 0)
-            return bytes_after(text, at + len);
-    }
-    return text;
+    return at == NULL ? text : bytes_after(text, (size_t)(at - text.data) + strlen(mark));
 }
 
 static struct bytes text_before(struct bytes text, char mark)
 {
-    const char *at = text.len > 0 ? memchr(text.data, mark, text.len) : NULL;
-
-    return at == NULL ? text : bytes_of(text.data, (size_t)(at - text.data));
+    return bytes_take_until(&text, mark);
 }
 
 /* Splits "[v6]:port", "host:port", "host" or a bare IPv6 address. */

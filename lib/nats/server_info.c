@@ -2,6 +2,7 @@
 
 #include "lib/json/put.h"
 #include "lib/json/read.h"
+#include "lib/nats/version.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -66,9 +67,7 @@ static const struct field fields[] = {
     FIELD(ready_nodes, NUMBER, false),
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
-    FIELD(retain_mark, FLAG, false),
-    FIELD(service_checks, FLAG, false),
-    FIELD(work_queues, FLAG, false),
+    FIELD(natter_proto, NUMBER, false),
     FIELD(client_ids, FLAG, false),
     FIELD(wants_keys, FLAG, false),
     FIELD(lanes, FLAG, false),
@@ -353,6 +352,10 @@ enum status server_info_read(struct bytes json, struct server_info *out)
     if (st == STATUS_OK && !has_short_names(out)) {
         server_info_fini(out);
         st = STATUS_NAME_TOO_LONG;
+    }
+    if (st == STATUS_OK && version_is_mismatch(out->natter_proto)) {
+        out->value_versions = out->wants_keys = out->client_ids = out->lanes = false;
+        out->redis.separator = NULL;
     }
     return st;
 }

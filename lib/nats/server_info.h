@@ -26,10 +26,6 @@
 #define SERVER_INFO_NAME_MAX 255
 #define SERVER_INFO_ZONE_MAX 63
 
-/* A node passes messages on this subject from one lookup daemon to its other ones, and to nobody else. */
-#define SERVER_INFO_LOOKUPD_SUBJECT "$SYS.LOOKUPD"
-#define SERVER_INFO_LOOKUPD_PAYLOAD_MAX ((size_t)640 << 10)
-
 /* A lookup daemon receives the answers of micro-services at "_INBOX.<its id>.lookupd.<token>". The inboxes of clients
  * have one token less, so no id lets a daemon read them. */
 #define SERVER_INFO_LOOKUPD_INBOX "lookupd."
@@ -100,6 +96,7 @@ struct server_info {
     const char *export;         /* JSON object; see SERVER_INFO_EXPORT_NOTHING */
     const char *domain;         /* of JetStream, from a hub that is a nats-server */
     const char *import;         /* leaf nodes: JSON object like <export> */
+    int64_t natter_proto;       /* natter only: NATTER_PROTOCOL */
     const char *zone;           /* natter only: the node's zone */
     const char *system_account; /* natter only, to lookup daemons; NULL: "$SYS" */
     bool lookupd;               /* natter only: it is a lookup daemon, which receives no messages */
@@ -108,14 +105,10 @@ struct server_info {
     int64_t ready_nodes;  /* natter only: see admission_count_ready(); 0: unknown */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool ws_http;         /* natter only: <ws_connect_urls> also serve HTTP */
-    bool work_queues;     /* natter only: the node knows WQ and JMSG */
-    bool wants_keys;      /* natter only: the node lacks keys for tokens, and knows KEYS */
-    bool client_ids;      /* natter only: the node has clients with ids, and knows CLAIM */
-    bool lanes;           /* natter only: the node knows LANE, and has several shards */
-    bool value_versions;  /* natter only: the server knows LVER, LVSYNC and LVAL */
-    bool retain_mark;     /* natter only: the hub knows the mark for the retain flag of MQTT */
-    bool
-        service_checks; /* natter only: the node knows SERVER_INFO_LOOKUPD_INBOX and _CLIENT_SUBJECT */
+    bool wants_keys;      /* natter only: the node lacks keys for tokens */
+    bool client_ids;      /* natter only: the node has clients with ids */
+    bool lanes;           /* natter only: the node has several shards */
+    bool value_versions;  /* natter only: the server is built with last values */
     /* natter only: subjects that the node accepts messages to, as in cluster.permissions.import. Only the first word of
      * each counts. Without any: all subjects. */
     struct server_urls import_allow;
@@ -138,6 +131,7 @@ struct server_info {
 size_t server_info_write(const struct server_info *info, char *out, size_t cap);
 
 /* Reads the JSON of an INFO line. Missing and null fields stay empty; unknown fields are ignored.
+ * With another <natter_proto>, so are the fields that ask for lines of natter.
  *   STATUS_BAD_ARGUMENTS  not a JSON object, or a field of the wrong type
  *   STATUS_NAME_TOO_LONG  a name or the zone is too long
  *   STATUS_OUT_OF_MEMORY

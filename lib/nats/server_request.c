@@ -232,17 +232,6 @@ bool server_request_read_number(struct bytes payload, const char *member, uint64
     return is_good;
 }
 
-bool server_request_is_from(struct bytes payload, const char *id)
-{
-    json_t *object = load_object(payload);
-    const json_t *server = json_object_get(object, "server");
-    const char *sender = json_read_text_or_null(server, "id");
-    bool is_same = sender != NULL && strcmp(sender, id) == 0;
-
-    json_decref(object);
-    return is_same;
-}
-
 /* --- events ------------------------------------------------------------------------------------ */
 
 static bool copy_text(const json_t *value, char *out, size_t size)

@@ -35,9 +35,6 @@ const char *server_request_put_query(struct bytes payload, struct buffer *query)
 /* Reads a number, such as "cid". False if it is missing, negative or something else. */
 bool server_request_read_number(struct bytes payload, const char *member, uint64_t *out);
 
-/* Whether this server has sent the request itself: {"server":{"id":<id>}}. */
-bool server_request_is_from(struct bytes payload, const char *id);
-
 /* The number of clients that an account has on another server. */
 struct server_connections {
     char server_id[64];

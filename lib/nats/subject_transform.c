@@ -26,16 +26,6 @@ static bool reject_subject(struct transform_error *refusal, const char *why)
     return false;
 }
 
-/* Blanks and line ends would end a subject in the protocol. */
-static bool has_blank_or_control(struct bytes text)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        if ((unsigned char)text.data[i] <= ' ' || text.data[i] == 0x7f)
-            return true;
-    }
-    return false;
-}
-
 static uint32_t count_stars(struct bytes pattern)
 {
     uint32_t count = 0;
@@ -56,7 +46,7 @@ static bool check_source(struct bytes source, struct transform_error *refusal)
 {
     if (source.len > TRANSFORM_TEXT_MAX)
         return reject_subject(refusal, "the source is too long");
-    if (has_blank_or_control(source) || subject_check_subscription(source) != STATUS_OK)
+    if (!bytes_is_word(source) || subject_check_subscription(source) != STATUS_OK)
         return reject_subject(refusal, "the source is not a valid subscription subject");
     if (count_stars(source) > TRANSFORM_WILDCARDS_MAX)
         return reject_subject(refusal, "the source has too many wildcards");
@@ -70,8 +60,7 @@ static bool is_valid_destination_token(struct bytes token)
                        memcmp(token.data + token.len - 2, "}}", 2) == 0;
 
     for (size_t i = 0; i < token.len; i++) {
-        if (has_blank_or_control(bytes_of(token.data + i, 1)) &&
-            !(is_function && token.data[i] == ' '))
+        if (!bytes_is_word(bytes_of(token.data + i, 1)) && !(is_function && token.data[i] == ' '))
             return false;
     }
     return token.len > 0;

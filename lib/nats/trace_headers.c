@@ -6,11 +6,6 @@
 
 #define TRACE_HEADER_ACCOUNT "Nats-Trace-Origin-Account"
 
-static bool is_word(struct bytes text, const char *word)
-{
-    return text.len == strlen(word) && strncasecmp(text.data, word, text.len) == 0;
-}
-
 /* Unlike headers_take_line(), goes on after an empty line, as nats-server does. <line> keeps its end. */
 static bool take_whole_line(struct bytes *block, struct bytes *line)
 {
@@ -86,7 +81,8 @@ struct trace_headers trace_headers_read(struct bytes block)
         else if (bytes_equal_str(name, TRACE_HEADER_HOP) && found.hop.len == 0)
             found.hop = value;
         else if (bytes_equal_str(name, TRACE_HEADER_ONLY))
-            found.is_only |= is_word(value, "true") || is_word(value, "1") || is_word(value, "on");
+            found.is_only |= bytes_equal_nocase(value, "true") || bytes_equal_nocase(value, "1") ||
+                             bytes_equal_nocase(value, "on");
     }
     if (block.len > 0) { /* the lines that were not read may name a destination */
         found.dest = bytes_of_str(TRACE_DISABLED);

@@ -40,22 +40,13 @@ bool transform_fail(struct transform_error *refusal, const char *reason, struct 
     return false;
 }
 
-static struct bytes trim_blanks(struct bytes text)
-{
-    while (text.len > 0 && text.data[0] == ' ')
-        text = bytes_after(text, 1);
-    while (text.len > 0 && text.data[text.len - 1] == ' ')
-        text.len--;
-    return text;
-}
-
 /* Reads a number like Go, with an optional sign. It must fit into 32 bits. */
 static bool read_number(struct bytes text, int64_t *out)
 {
     uint64_t magnitude;
     bool is_negative;
 
-    text = trim_blanks(text);
+    text = bytes_trim(text);
     is_negative = text.len > 0 && text.data[0] == '-';
     if (text.len > 0 && (text.data[0] == '-' || text.data[0] == '+'))
         text = bytes_after(text, 1);
@@ -106,18 +97,13 @@ static bool read_argument(char kind, struct bytes argument, uint32_t wildcard_co
  * there is none. */
 static bool next_argument(struct bytes *rest, struct bytes *argument)
 {
-    size_t n = 0;
+    size_t len = rest->len;
 
     if (rest->data == NULL)
         return false;
-    while (n < rest->len && rest->data[n] != ',')
-        n++;
-    *argument = bytes_of(rest->data, n);
-    if (n == rest->len) {
+    *argument = bytes_take_until(rest, ',');
+    if (argument->len == len)
         *rest = bytes_of(NULL, 0);
-        return true;
-    }
-    *rest = bytes_after(*rest, n + 1);
     while (rest->len > 0 && rest->data[0] == ' ')
         *rest = bytes_after(*rest, 1);
     return true;
@@ -130,7 +116,7 @@ static bool read_arguments(const struct function *function, struct bytes rest,
     const char *kind = function->arguments;
     struct bytes argument;
 
-    if (trim_blanks(rest).len == 0)
+    if (bytes_trim(rest).len == 0)
         return transform_fail(refusal, too_few, whole);
     while (next_argument(&rest, &argument)) {
         if (*kind == '\0')
@@ -169,7 +155,7 @@ static const struct function *find_function(struct bytes name)
 static bool read_function(struct bytes text, uint32_t wildcard_count, struct transform_token *out,
                           struct transform_error *refusal)
 {
-    struct bytes call = trim_blanks(bytes_of(text.data + 2, text.len - 4));
+    struct bytes call = bytes_trim(bytes_of(text.data + 2, text.len - 4));
     const char *open = call.len > 0 ? memchr(call.data, '(', call.len) : NULL;
     const struct function *function;
     size_t name_len;
@@ -177,7 +163,7 @@ static bool read_function(struct bytes text, uint32_t wildcard_count, struct tra
     if (open == NULL || call.data[call.len - 1] != ')')
         return transform_fail(refusal, unknown_function, text);
     name_len = (size_t)(open - call.data);
-    function = find_function(trim_blanks(bytes_of(call.data, name_len)));
+    function = find_function(bytes_trim(bytes_of(call.data, name_len)));
     if (function == NULL)
         return transform_fail(refusal, unknown_function, text);
     out->kind = function->kind;
@@ -187,11 +173,8 @@ static bool read_function(struct bytes text, uint32_t wildcard_count, struct tra
 
 static bool has_braces(struct bytes text)
 {
-    for (size_t i = 1; i < text.len; i++) {
-        if (text.data[i] == text.data[i - 1] && (text.data[i] == '{' || text.data[i] == '}'))
-            return true;
-    }
-    return false;
+    return memmem(text.data, text.len, "{{", 2) != NULL ||
+           memmem(text.data, text.len, "}}", 2) != NULL;
 }
 
 /* True for "$" and digits. Other tokens that begin with "$" are plain text. */

@@ -31,7 +31,6 @@ struct stream_transport {
     ssize_t (*read)(struct stream *stream, const struct iovec *pieces, size_t count);
     ssize_t (*write)(struct stream *stream, const struct iovec *pieces, size_t count);
     bool (*has_buffered)(const struct stream *stream);
-    bool (*is_busy)(const struct stream *stream); /* NULL: never */
     bool (*wants_write)(const struct stream *stream);
     void (*shutdown_write)(struct stream *stream);
     size_t (*memory_bytes)(const struct stream *stream);
@@ -79,13 +78,6 @@ static inline ssize_t stream_write(struct stream *stream, const struct iovec *pi
 static inline bool stream_has_buffered(const struct stream *stream)
 {
     return stream->transport != NULL && stream->transport->has_buffered(stream);
-}
-
-/* Whether the transport takes no input until more is written, although the descriptor may be readable. */
-static inline bool stream_is_busy(const struct stream *stream)
-{
-    return stream->transport != NULL && stream->transport->is_busy != NULL &&
-           stream->transport->is_busy(stream);
 }
 
 /* Whether the transport itself has something to write, such as a part of a TLS handshake. When the descriptor becomes

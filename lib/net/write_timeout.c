@@ -1,14 +1,6 @@
 #include "lib/net/write_timeout.h"
 
-#include <sys/ioctl.h>
-
-/* Bytes in the send buffer, which the peer has not acknowledged. */
-static int unacknowledged_bytes(int fd)
-{
-    int bytes = 0;
-
-    return ioctl(fd, TIOCOUTQ, &bytes) == 0 ? bytes : 0;
-}
+#include "lib/net/tcp_socket.h"
 
 static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
 {
@@ -16,7 +8,7 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
-    if (unacknowledged_bytes(write_timeout->fd) < write_timeout->unconfirmed)
+    if (tcp_socket_unsent_bytes(write_timeout->fd) < write_timeout->unconfirmed)
         write_timeout_begin(write_timeout);
     else
         write_timeout->lost(write_timeout->arg);
@@ -32,7 +24,7 @@ void write_timeout_init(struct write_timeout *write_timeout, struct ev_loop *loo
 
 void write_timeout_begin(struct write_timeout *write_timeout)
 {
-    write_timeout->unconfirmed = unacknowledged_bytes(write_timeout->fd);
+    write_timeout->unconfirmed = tcp_socket_unsent_bytes(write_timeout->fd);
     ev_now_update(write_timeout->loop); /* the loop's time may be old */
     ev_timer_again(write_timeout->loop, &write_timeout->timer);
 }

@@ -15,7 +15,7 @@ struct write_timeout {
     struct ev_loop *loop;
     ev_timer timer;
     int fd;
-    int unconfirmed; /* unacknowledged bytes when the timer started */
+    unsigned unconfirmed; /* unacknowledged bytes when the timer started */
     void (*lost)(void *arg);
     void *arg;
 };

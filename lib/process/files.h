@@ -24,7 +24,7 @@ struct process_port {
     unsigned port; /* 0: closed, and left out of the file */
 };
 
-#define PROCESS_PORTS_MAX 9
+#define PROCESS_PORTS_MAX 12
 
 /* Checks that the pid file can be written, before a server opens its ports. Creates and changes nothing. Logs a
  * failure. Refuses a regular file that begins with something other than a number. */

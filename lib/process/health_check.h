@@ -3,7 +3,7 @@
  * For --healthcheck, which container runtimes run beside the server. Some restart a container that is not healthy. So a
  * server that accepts no more clients, because it is full or shutting down, is healthy.
  *
- * Waits     At most HEALTH_CHECK_MS, and longer only to resolve a host name. Needs no event loop.
+ * Waits     At most HEALTH_CHECK_MS. Needs no event loop.
  * Threads   any. */
 #ifndef NATTER_LIB_PROCESS_HEALTH_CHECK_H
 #define NATTER_LIB_PROCESS_HEALTH_CHECK_H

@@ -3,7 +3,6 @@
 #include "lib/base/conf.h"
 #include "lib/base/secret.h"
 #include "lib/settings/settings_url.h"
-#include "lib/settings/text_map.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,42 +25,23 @@ static bool is_number(const struct option *option)
            option->type == OPTION_DURATION || option->type == OPTION_CHOICE;
 }
 
-static int64_t number_in(const struct option *option, const struct options *options)
+static const void *field_in(const struct option *option, const struct options *options)
 {
-    return *(const int64_t *)(const void *)((const char *)options + option->offset);
+    return (const char *)options + option->offset;
 }
 
-static bool bool_in(const struct option *option, const struct options *options)
+/* The size of a field that owns no memory. */
+static size_t plain_size(const struct option *option)
 {
-    return *(const bool *)(const void *)((const char *)options + option->offset);
-}
-
-static const struct seed_list *seeds_in(const struct option *option, const struct options *options)
-{
-    return (const void *)((const char *)options + option->offset);
-}
-
-static const struct text_map *map_in(const struct option *option, const struct options *options)
-{
-    return (const void *)((const char *)options + option->offset);
-}
-
-static const struct conf_value *tree_in(const struct option *option, const struct options *options)
-{
-    return *(const struct conf_value *const *)(const void *)((const char *)options +
-                                                             option->offset);
-}
-
-static void set_tree(const struct option *option, struct options *options,
-                     const struct conf_value *tree)
-{
-    *(const struct conf_value **)option_field(option, options) = tree;
+    if (option->type == OPTION_TREE)
+        return sizeof(struct conf_value *);
+    return is_number(option) ? sizeof(int64_t) : option->type == OPTION_BOOL ? sizeof(bool) : 0;
 }
 
 /* Never returns NULL: a text that was never set is empty. */
 static const char *text_in(const struct option *option, const struct options *options)
 {
-    const char *text = *(char *const *)(const void *)((const char *)options + option->offset);
+    const char *text = *(char *const *)field_in(option, options);
 
     return text == NULL ? "" : text;
 }
@@ -70,8 +50,6 @@ void option_clear(const struct option *option, struct options *options)
 {
     if (option->type == OPTION_SEEDS)
         seeds_clear(option_field(option, options));
-    if (option->type == OPTION_MAP)
-        text_map_clear(option_field(option, options));
     if (is_text(option)) {
         char **text = option_field(option, options);
 
@@ -126,31 +104,22 @@ bool option_copy(const struct option *option, struct options *to, const struct o
 {
     if (is_text(option))
         return option_put_text(option, to, text_in(option, from));
-    if (is_number(option))
-        *(int64_t *)option_field(option, to) = number_in(option, from);
-    if (option->type == OPTION_BOOL)
-        *(bool *)option_field(option, to) = bool_in(option, from);
-    if (option->type == OPTION_MAP)
-        return text_map_copy(option_field(option, to), map_in(option, from));
-    if (option->type == OPTION_TREE)
-        set_tree(option, to, tree_in(option, from));
-    return option->type != OPTION_SEEDS ||
-           seeds_copy(option_field(option, to), seeds_in(option, from));
+    if (option->type == OPTION_SEEDS)
+        return seeds_copy(option_field(option, to), field_in(option, from));
+    memcpy(option_field(option, to), field_in(option, from), plain_size(option));
+    return true;
 }
 
 bool option_is_equal(const struct option *option, const struct options *a, const struct options *b)
 {
     if (is_text(option))
         return strcmp(text_in(option, a), text_in(option, b)) == 0;
-    if (is_number(option))
-        return number_in(option, a) == number_in(option, b);
     if (option->type == OPTION_SEEDS)
-        return seeds_are_equal(seeds_in(option, a), seeds_in(option, b));
-    if (option->type == OPTION_MAP)
-        return text_map_is_equal(map_in(option, a), map_in(option, b));
+        return seeds_are_equal(field_in(option, a), field_in(option, b));
     if (option->type == OPTION_TREE)
-        return conf_is_equal(tree_in(option, a), tree_in(option, b));
-    return option->type != OPTION_BOOL || bool_in(option, a) == bool_in(option, b);
+        return conf_is_equal(*(const struct conf_value *const *)field_in(option, a),
+                             *(const struct conf_value *const *)field_in(option, b));
+    return memcmp(field_in(option, a), field_in(option, b), plain_size(option)) == 0;
 }
 
 /* --- all options --- */

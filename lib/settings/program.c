@@ -31,12 +31,12 @@ static bool lists_key(const char *list, const char *key)
     return false;
 }
 
-static bool lists_flag(const char *list, struct bytes flag)
+bool has_word(const char *list, struct bytes word)
 {
     struct bytes name;
 
     while (next_word(&list, &name)) {
-        if (bytes_equal(name, flag))
+        if (bytes_equal(name, word))
             return true;
     }
     return false;
@@ -138,8 +138,7 @@ static bool is_misspelled(struct bytes a, struct bytes b, int edits)
            (b.len > 0 && is_misspelled(a, bytes_after(b, 1), edits));
 }
 
-/* Whether the unknown <given> probably means <name>. */
-static bool is_similar(struct bytes name, struct bytes given)
+bool word_is_similar(struct bytes name, struct bytes given)
 {
     if (given.len < SIMILAR_MIN)
         return false;
@@ -155,7 +154,7 @@ const struct option *option_similar(const struct settings_program *program, stru
         const char *leaf = option->name + (block.len > 0 ? block.len + 1 : 0);
 
         if (bytes_equal(option_block(option), block) &&
-            is_similar(bytes_of_str(leaf), bytes_of_str(key)))
+            word_is_similar(bytes_of_str(leaf), bytes_of_str(key)))
             return option;
     }
     return NULL;
@@ -196,7 +195,7 @@ bool block_by_key(const struct settings_program *program, struct bytes block, co
 const struct option *option_by_flag(const struct settings_program *program, struct bytes flag)
 {
     for (size_t i = 0; i < program->option_count; i++) {
-        if (lists_flag(program->options[i].flags, flag))
+        if (has_word(program->options[i].flags, flag))
             return &program->options[i];
     }
     return NULL;
@@ -205,7 +204,7 @@ const struct option *option_by_flag(const struct settings_program *program, stru
 static bool lists_similar_flag(const char *list, struct bytes flag, struct bytes *out)
 {
     while (next_word(&list, out)) {
-        if (is_similar(*out, flag))
+        if (word_is_similar(*out, flag))
             return true;
     }
     return false;
@@ -244,7 +243,7 @@ const struct unsupported_option *unsupported_by_flag(const struct settings_progr
                                                      struct bytes flag)
 {
     for (size_t i = 0; i < program->unsupported_count; i++) {
-        if (lists_flag(program->unsupported[i].flags, flag))
+        if (has_word(program->unsupported[i].flags, flag))
             return &program->unsupported[i];
     }
     return NULL;
@@ -254,7 +253,7 @@ const struct command_flag *command_by_flag(const struct settings_program *progra
                                            struct bytes flag)
 {
     for (size_t i = 0; i < program->command_count; i++) {
-        if (lists_flag(program->commands[i].flags, flag))
+        if (has_word(program->commands[i].flags, flag))
             return &program->commands[i];
     }
     return NULL;

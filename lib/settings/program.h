@@ -45,7 +45,6 @@ enum option_type {
     OPTION_CHOICE,   /* int64_t: the index of a word in <choices> */
     OPTION_SEEDS,    /* struct seed_list: an array of URLs of servers to connect to */
     OPTION_WORDS, /* char *: an array of words, or a single one, joined with spaces; has no flag */
-    OPTION_MAP,   /* struct text_map: texts by keys that the operator chooses */
     OPTION_TREE,  /* const struct conf_value *: a block that the program parses itself, in derive().
                         Its value is never shown. Rows with a name below it are flags only */
     OPTION_LISTEN /* no field: sets the "host" and "port" beside it. The flag takes a URL, whose user
@@ -97,8 +96,7 @@ struct option {
      * file is read again on reload. NULL: it does not */
     const char *passwords_for;
 
-    /* Check a pair of an OPTION_MAP or a word of an OPTION_WORDS. They return what is wrong, or NULL. May be NULL. */
-    const char *(*check_pair)(const char *key, const char *value);
+    /* Checks a word of an OPTION_WORDS. Returns what is wrong, or NULL. May be NULL. */
     const char *(*check_word)(const char *word);
     /* words that fail the check are left out with a warning, unless all fail */
     bool skips_unsupported_words;
@@ -117,6 +115,7 @@ struct unsupported_option {
     const char *feature;  /* an error: "does not support <feature>", */
     const char *instead;  /* and what to do instead */
     bool is_on_if_empty;  /* an empty block enables the feature */
+    bool is_strict;       /* only false switches it off, and its use as a variable does not */
 };
 
 /* Actions of flags that do not set a single option. */
@@ -224,6 +223,9 @@ const struct option *option_by_flag(const struct settings_program *program, stru
  * tables. */
 bool flag_similar(const struct settings_program *program, struct bytes flag, struct bytes *out);
 
+/* Whether the unknown <given> probably means <name>: it is its beginning, or has one or two typing errors. */
+bool word_is_similar(struct bytes name, struct bytes given);
+
 /* The same as option_by_flag() for unsupported options of nats-server, and for flags that are not options. */
 const struct unsupported_option *unsupported_by_key(const struct settings_program *program,
                                                     struct bytes block, const char *key);
@@ -234,5 +236,8 @@ const struct command_flag *command_by_flag(const struct settings_program *progra
 
 /* Removes the first word of a list separated by single spaces. False at the end. A NULL list is empty. */
 bool next_word(const char **list, struct bytes *word);
+
+/* Whether such a list contains <word>. Upper and lower case differ. */
+bool has_word(const char *list, struct bytes word);
 
 #endif

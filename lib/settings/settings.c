@@ -145,7 +145,8 @@ static void report_unsupported(struct reading *r, struct bytes block,
 {
     char name[NAME_SIZE];
 
-    if (is_off(value) || (!unsupported->is_on_if_empty && is_empty_block(value)))
+    if ((!unsupported->is_strict || value->kind == CONF_BOOL) &&
+        (is_off(value) || (!unsupported->is_on_if_empty && is_empty_block(value))))
         return;
     snprintf(name, sizeof name, "%.*s%s%s", BYTES_ARG(block), block.len > 0 ? "." : "", value->key);
     if (unsupported->ignored != NULL) {
@@ -172,14 +173,6 @@ static void read_value(struct reading *r, const struct option *option,
     }
 }
 
-static void read_pair(struct reading *r, const struct option *option, const struct conf_value *pair)
-{
-    struct value_problem problem;
-
-    if (!option_add_pair(option, r->options, pair, &problem))
-        reading_report(r, true, pair->key_place, "%s", problem.text);
-}
-
 /* An error if all words of a list were skipped: an empty list would select the default, which allows more. */
 static void check_words_remain(struct reading *r, const struct option *option,
                                const struct conf_value *list)
@@ -194,30 +187,25 @@ static void check_words_remain(struct reading *r, const struct option *option,
     }
 }
 
-/* Reads lists and maps member by member, to report each error at its place. */
+/* Reads lists member by member, to report each error at its place. */
 static void read_option(struct reading *r, const struct option *option,
                         const struct conf_value *value)
 {
     bool is_list =
         value->kind == CONF_ARRAY && (option->type == OPTION_SEEDS || option->type == OPTION_WORDS);
-    bool is_map = option->type == OPTION_MAP && value->kind == CONF_MAP;
 
     if (option->type == OPTION_TREE && place_of(r, option)->line > 0)
         reading_report(r, true, value->key_place, "%s: already set at %.255s:%u", option->name,
                        place_of(r, option)->file, place_of(r, option)->line);
     set_place(r, option, value->place);
-    if (is_list || is_map || option->type == OPTION_WORDS) /* a single word needs no array */
+    if (is_list || option->type == OPTION_WORDS) /* a single word needs no array */
         option_clear(option, r->options);
-    if (!is_list && !is_map) {
+    if (!is_list) {
         read_value(r, option, value);
         return;
     }
-    for (const struct conf_value *member = value->first; member != NULL; member = member->next) {
-        if (is_list)
-            read_value(r, option, member);
-        else
-            read_pair(r, option, member);
-    }
+    for (const struct conf_value *member = value->first; member != NULL; member = member->next)
+        read_value(r, option, member);
     if (option->type == OPTION_WORDS)
         check_words_remain(r, option, value);
 }
@@ -263,7 +251,7 @@ static void read_entry(struct reading *r, struct bytes block, const struct conf_
         read_option(r, option, value);
     else if (block_by_key(r->program, block, value->key, &inner))
         read_block(r, inner, value);
-    else if (value->used_as_variable)
+    else if (value->used_as_variable && (unsupported == NULL || !unsupported->is_strict))
         return;
     else if (unsupported != NULL)
         report_unsupported(r, block, unsupported, value);

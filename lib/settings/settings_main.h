@@ -2,7 +2,7 @@
  *
  *     int main(int argc, char **argv)
  *     {
- *         return settings_main(&node_program, argc, argv, run_node);
+ *         return settings_main(node_program(), argc, argv, run_node);
  *     }
  *
  * Threads   the main thread. */

@@ -2,7 +2,6 @@
 
 #include "lib/base/clock.h"
 #include "lib/settings/settings_url.h"
-#include "lib/settings/text_map.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -106,9 +105,6 @@ void option_show(const struct option *option, const struct options *options, cha
     case OPTION_SEEDS:
         seeds_show(at, out, size);
         break;
-    case OPTION_MAP:
-        text_map_show(at, out, size);
-        break;
     case OPTION_TREE: /* it may contain passwords */
         snprintf(out, size, "%s", *(const void *const *)at == NULL ? "none" : "***");
         break;
@@ -172,7 +168,6 @@ void option_show_expected(const struct option *option, char *out, size_t size)
         [OPTION_ADDRESS] = "\"host\" or \"host:port\"",
         [OPTION_SEEDS] = "an array of URLs such as \"nats-route://host:6222\"",
         [OPTION_WORDS] = "an array of strings",
-        [OPTION_MAP] = "a map of strings",
         [OPTION_TREE] = "a block",
         [OPTION_LISTEN] = "\"host:port\" or a port",
     };

@@ -3,37 +3,22 @@
 #include "lib/net/http/message.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 /* --- parsing --- */
 
-static bool is_scheme_byte(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '+' ||
-           c == '-' || c == '.';
-}
-
 /* Returns the length of "scheme://" at the beginning, or 0. */
 static size_t scheme_length(struct bytes text)
 {
     size_t len = 0;
 
-    while (len < text.len && is_scheme_byte(text.data[len]))
+    while (len < text.len && (isalnum((unsigned char)text.data[len]) ||
+                              (text.data[len] != '\0' && strchr("+-.", text.data[len]) != NULL)))
         len++;
     return bytes_start_with(bytes_after(text, len), bytes_of_str("://")) ? len + 3 : 0;
-}
-
-static bool is_known_scheme(struct bytes scheme)
-{
-    static const char *const known[] = {"nats-route://", "nats://"};
-
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-        if (bytes_equal_nocase(scheme, known[i]))
-            return true;
-    }
-    return scheme.len == 0;
 }
 
 /* Returns "user:password@host:port", without a path, query or fragment. */
@@ -108,7 +93,8 @@ const char *settings_url_read(struct bytes text, struct settings_url *out)
     static_assert(SETTINGS_URL_BYTES_MAX == 1023, "the message below says so");
     if (text.len > SETTINGS_URL_BYTES_MAX)
         return "the URL is longer than 1023 bytes";
-    if (!is_known_scheme(scheme))
+    if (scheme.len > 0 && !bytes_equal_nocase(scheme, "nats-route://") &&
+        !bytes_equal_nocase(scheme, "nats://"))
         return "the URL must start with nats-route:// or nats://";
     if (last_of(path, '@') < path.len)
         return "in a user or password, write '/' as %2F, '?' as %3F and '#' as %23";
@@ -172,15 +158,10 @@ const char *seed_url_read(struct bytes text, int64_t default_port, struct seed_u
     return seed_url_copy(&parts, out) ? NULL : "out of memory";
 }
 
-static bool is_same_text(const char *a, const char *b)
-{
-    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
-}
-
 bool seed_url_is_equal(const struct seed_url *a, const struct seed_url *b)
 {
-    return a->port == b->port && is_same_text(a->host, b->host) && is_same_text(a->user, b->user) &&
-           is_same_text(a->password, b->password) && is_same_text(a->path, b->path);
+    return a->port == b->port && text_equal(a->host, b->host) && text_equal(a->user, b->user) &&
+           text_equal(a->password, b->password) && text_equal(a->path, b->path);
 }
 
 void seed_url_show(const struct seed_url *url, char *out, size_t size)

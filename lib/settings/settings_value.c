@@ -4,7 +4,6 @@
 #include "lib/net/address.h"
 #include "lib/settings/settings_show.h"
 #include "lib/settings/settings_url.h"
-#include "lib/settings/text_map.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -378,32 +377,10 @@ bool option_set_from_conf(const struct settings_program *program, const struct o
         if (!conf_is_text(value))
             break;
         return add_word(option, options, value->text, problem);
-    case OPTION_MAP:  /* see option_add_pair() */
     case OPTION_TREE: /* set above */
         break;
     }
     return reject_type(option, value, problem);
-}
-
-bool option_add_pair(const struct option *option, struct options *options,
-                     const struct conf_value *pair, struct value_problem *problem)
-{
-    struct text_map *map = option_field(option, options);
-    const char *why = NULL;
-
-    problem->text[0] = '\0';
-    static_assert(TEXT_MAP_MAX == 4096, "the message below says so");
-    if (map->count == TEXT_MAP_MAX)
-        return set_problem(problem, option, "too many entries: the limit is 4096");
-    if (!conf_is_text(pair))
-        return reject_type(option, pair, problem);
-    if (strlen(pair->text) != pair->text_len)
-        return set_problem(problem, option, "the value must not contain NUL bytes");
-    if (option->check_pair != NULL)
-        why = option->check_pair(pair->key, pair->text);
-    if (why != NULL)
-        return set_problem(problem, option, why);
-    return text_map_add(map, pair->key, pair->text) || reject_out_of_memory(option, problem);
 }
 
 bool flag_parse_bool(const char *text, bool *out)

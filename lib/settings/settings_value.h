@@ -21,16 +21,12 @@ bool option_set_from_conf(const struct settings_program *program, const struct o
                           struct options *options, const struct conf_value *value,
                           struct value_problem *problem);
 
-/* Adds <pair>, a member of a map, to an OPTION_MAP. False: *problem says what is wrong. */
-bool option_add_pair(const struct option *option, struct options *options,
-                     const struct conf_value *pair, struct value_problem *problem);
-
 /* Reads the value of a boolean flag: those of Go's flag package, and those of the configuration file. Returns false if
  * it is something else. */
 bool flag_parse_bool(const char *text, bool *out);
 
-/* Sets an option from the value of a flag. A list has commas between its members, and replaces the whole option. Maps
- * have no flags. Returns as option_set_from_conf(). */
+/* Sets an option from the value of a flag. A list has commas between its members, and replaces the whole option.
+ * Returns as option_set_from_conf(). */
 bool option_set_from_flag(const struct settings_program *program, const struct option *option,
                           struct options *options, const char *text, struct value_problem *problem);
 

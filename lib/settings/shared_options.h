@@ -25,7 +25,12 @@
 
 /* --- for every row ------------------------------------------------------------------------------ */
 
-#define FIELD(name) .offset = offsetof(struct options, name)
+/* Define it before this header if the rows describe another struct. */
+#ifndef OPTIONS_STRUCT
+#define OPTIONS_STRUCT struct options
+#endif
+
+#define FIELD(name) .offset = offsetof(OPTIONS_STRUCT, name)
 #define ROWS(table) (sizeof(table) / sizeof(table)[0])
 
 /* Durations are in nanoseconds. */
@@ -98,15 +103,15 @@
      .help = "Listen for WebSocket clients on this address or host name"}
 
 /* See lib/net/http/origin.h. */
-#define WEBSOCKET_ORIGIN_OPTIONS(in_section)                                                       \
+#define WEBSOCKET_ORIGIN_OPTIONS(in_section, same, list)                                           \
     {"websocket.same_origin", NULL, NULL, NULL, in_section, OPTION_BOOL,                           \
-     FIELD(websocket_same_origin), .is_reloadable = true,                                          \
+     FIELD(same), .is_reloadable = true,                                                           \
      .help = "Accept browsers only from pages of the host that they connect to"},                  \
     {"websocket.allowed_origins", "allowed_origin allow_origins allow_origin origins origin",      \
-     NULL, NULL, in_section, OPTION_WORDS, FIELD(websocket_origins), .default_label = "all",       \
+     NULL, NULL, in_section, OPTION_WORDS, FIELD(list), .default_label = "all",                    \
      .check_word = origin_check, .is_reloadable = true,                                            \
      .help = "Accept browsers only from pages of these origins, such as "                          \
-             "\"https://app.example:8443\""}
+             "\"https://app.example:8443\", \"https://*.example.com\" or \"capacitor://localhost\""}
 
 /* --- a "tls" block: struct tls_settings --------------------------------------------------------- */
 
@@ -181,6 +186,15 @@
     {"v version", NULL, COMMAND_VERSION, NULL, "Show the version and exit"},                       \
     {"options-markdown", NULL, COMMAND_OPTIONS_MARKDOWN, NULL, NULL},                              \
     {"man-page", NULL, COMMAND_MAN_PAGE, NULL, NULL}
+/* Rows of struct unsupported_option for the TLS block of a port that always begins with the handshake. */
+#define TLS_UNSUPPORTED(block)                                                                     \
+    {block "insecure", .ignored = "set tls.verify to choose whether clients need a certificate"},  \
+    {block "ocsp_peer", .feature = "OCSP checks of peer certificates",                             \
+     .instead = "list the accepted keys in pinned_certs"},                                         \
+    {block "allow_insecure_cipher_suites", .ignored = "there are no insecure cipher suites"},      \
+    {block "handshake_first " block "first " block "immediate",                                    \
+     .ignored = "these connections always begin with the TLS handshake"}
+
 /* clang-format on */
 
 #endif

@@ -28,18 +28,6 @@ __attribute__((format(printf, 2, 3))) static bool fail_signal(char *problem, con
     return false;
 }
 
-/* Whether <name> is in a list of words separated by spaces. */
-static bool is_listed(const char *list, struct bytes name)
-{
-    struct bytes word;
-
-    while (next_word(&list, &word)) {
-        if (bytes_equal(word, name))
-            return true;
-    }
-    return false;
-}
-
 static bool read_signal(const struct settings_program *program, struct bytes name, int *out)
 {
     static const struct {
@@ -49,7 +37,7 @@ static bool read_signal(const struct settings_program *program, struct bytes nam
                    {"reopen", SIGUSR1}, {"reload", SIGHUP}, {"ldm", SIGUSR2}};
 
     for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++) {
-        if (bytes_equal_str(name, signals[i].name) && is_listed(program->signals, name)) {
+        if (bytes_equal_str(name, signals[i].name) && has_word(program->signals, name)) {
             *out = signals[i].signal;
             return true;
         }

@@ -176,7 +176,7 @@ void websocket_stream_allow_compression(struct stream *stream)
     websocket_state_of(stream)->upgrade.allows_compression = true;
 }
 
-void websocket_stream_allow_mqtt(struct stream *stream)
+void websocket_stream_allow_subprotocol(struct stream *stream)
 {
     websocket_state_of(stream)->upgrade.allows_mqtt = true;
 }

@@ -34,7 +34,7 @@ bool websocket_stream_begin(struct stream *stream, const struct origin_policy *p
 void websocket_stream_allow_compression(struct stream *stream);
 
 /* Accepts the request of an MQTT client (websocket_upgrade_is_mqtt()). Call it before the request is read. */
-void websocket_stream_allow_mqtt(struct stream *stream);
+void websocket_stream_allow_subprotocol(struct stream *stream);
 
 /* Passes the bytes of the request that the caller has read already. Call it at most once, before the next function. */
 void websocket_stream_take_request(struct stream *stream, struct bytes received);

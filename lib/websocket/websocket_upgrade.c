@@ -20,20 +20,6 @@
 
 /* --- the request ------------------------------------------------------------------------------- */
 
-static bool is_blank(char c)
-{
-    return c == ' ' || c == '\t';
-}
-
-static struct bytes trim(struct bytes b)
-{
-    while (b.len > 0 && is_blank(b.data[0]))
-        b = bytes_after(b, 1);
-    while (b.len > 0 && is_blank(b.data[b.len - 1]))
-        b.len--;
-    return b;
-}
-
 /* Whether <list>, separated by commas, contains <token>. */
 static bool list_has(struct bytes list, const char *token)
 {
@@ -41,7 +27,7 @@ static bool list_has(struct bytes list, const char *token)
         const char *comma = memchr(list.data, ',', list.len);
         size_t len = comma == NULL ? list.len : (size_t)(comma - list.data);
 
-        if (bytes_equal_nocase(trim(bytes_of(list.data, len)), token))
+        if (bytes_equal_nocase(bytes_trim(bytes_of(list.data, len)), token))
             return true;
         list = bytes_after(list, comma == NULL ? len : len + 1);
     }
@@ -74,7 +60,7 @@ static bool offers_deflate(const struct http_request *request)
             struct bytes offer = bytes_take_until(&offers, ',');
 
             if (memmem(offer.data, offer.len, limit, sizeof limit - 1) == NULL &&
-                bytes_equal_nocase(trim(bytes_take_until(&offer, ';')), "permessage-deflate"))
+                bytes_equal_nocase(bytes_trim(bytes_take_until(&offer, ';')), "permessage-deflate"))
                 return true;
         }
     }
@@ -85,7 +71,8 @@ static struct bytes key_of(const struct http_request *request)
 {
     struct bytes key;
 
-    return http_request_header(request, "Sec-WebSocket-Key", &key) ? trim(key) : bytes_of("", 0);
+    return http_request_header(request, "Sec-WebSocket-Key", &key) ? bytes_trim(key)
+                                                                   : bytes_of("", 0);
 }
 
 /* Why a request is rejected. Status 0: it is not. */
@@ -330,7 +317,8 @@ const char *websocket_check_response(struct bytes response, const char *key)
         if (value.len > 0 && value.data[value.len - 1] == '\r')
             value.len--;
         if (bytes_equal_nocase(name, "Sec-WebSocket-Accept"))
-            return bytes_equal_str(trim(value), accept) ? NULL : "its WebSocket response is wrong";
+            return bytes_equal_str(bytes_trim(value), accept) ? NULL
+                                                              : "its WebSocket response is wrong";
     }
     return "its WebSocket response is wrong";
 }

@@ -45,7 +45,7 @@ void websocket_upgrade_fini(struct websocket_upgrade *upgrade); /* can be called
 enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *upgrade,
                                                       struct bytes in, struct buffer *out);
 
-/* Whether <request> is no upgrade, and has a path of lib/http_nats. Its rejection names the option http. */
+/* Whether <request> is no upgrade, and has a path of the node's HTTP API. Its rejection names the option http. */
 bool websocket_upgrade_is_plain_http(const struct http_request *request);
 
 /* Whether <request> has a path that ends in /mqtt, or offers the sub-protocol of MQTT [MQTT-6.0.0-3]. */

@@ -10,8 +10,7 @@
 
 #include "lib/base/process_settings.h"
 #include "lib/net/tls/settings.h"
-#include "lib/settings/text_map.h"
-#include "lookupd/access/users.h"
+#include "lookupd/console/access/users.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -40,11 +39,10 @@ struct options {
     int64_t ping_interval_ns;
     int64_t ping_max; /* unanswered PINGs before a node is closed */
     int64_t tombstone_for_ns;
-    char *incidents_file; /* empty: in memory only */
     int64_t max_nodes;
-    int64_t max_subjects;     /* per node */
-    int64_t max_memory_bytes; /* 0: 3/4 of the cgroup's limit, or none */
-    struct text_map zones;    /* the zone of each network */
+    int64_t max_subjects;           /* per node */
+    int64_t max_memory_bytes;       /* 0: 3/4 of the cgroup's limit, or none */
+    const struct conf_value *zones; /* the zone of each network */
 
     /* gate for clients */
     char *gate_host;

@@ -7,7 +7,7 @@
 #include "lib/net/address.h"
 #include "lib/net/tls/context.h"
 #include "lib/process/files.h"
-#include "lookupd/registry/gate/balance.h"
+#include "lookupd/gate/balance.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -69,15 +69,14 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
                                         .gate_timeout_ns = options->gate_timeout_ns,
                                         .advertise_after_ns = options->gate_advertise_after_ns,
                                         .balances_clients = options->gate_balance,
-                                        .asks_new_services = true,
                                         .gathers_incidents = true};
     write_gate_url(options->gate_advertise, options->gate_port, chosen->gate_url);
     write_gate_url(options->websocket_advertise, options->websocket_port, chosen->websocket_url);
-    for (int64_t i = 0; i < options->zones.count; i++) {
-        const struct text_pair *pair = &options->zones.items[i];
+    for (const struct conf_value *pair = options->zones == NULL ? NULL : options->zones->first;
+         pair != NULL; pair = pair->next) {
         const char *why;
 
-        if (!zones_add(&chosen->zones, bytes_of_str(pair->key), pair->value, &why)) {
+        if (!zones_add(&chosen->zones, bytes_of_str(pair->key), pair->text, &why)) {
             log_event(LOG_ERROR, "lookupd.zone", "network=\"%s\" reason=\"%s\"", pair->key, why);
             return false;
         }
@@ -135,8 +134,10 @@ static bool load_tls(struct server *server)
     routes_encrypt(&server->routes, server->cluster_tls, options->cluster_allow_non_tls);
     gates_encrypt(&server->gates, GATES_PLAIN, options->gate_no_tls ? NULL : server->tls);
     gates_encrypt(&server->gates, GATES_WEBSOCKET, options->websocket_no_tls ? NULL : server->tls);
-    web_encrypt(&server->web, options->http_no_tls ? NULL : server->tls);
-    web_set_node_tls(&server->web, options->tls.ca_file, nodes_use_tls(options));
+    if (server->web.http != NULL) {
+        http_server_encrypt(server->web.http, options->http_no_tls ? NULL : server->tls);
+        relays_set_tls(&server->web.relays, options->tls.ca_file, nodes_use_tls(options));
+    }
     tls_report_begin(&server->certificates, is_loaded);
     tls_report_add(&server->certificates, "servers", server->cluster_tls);
     tls_report_add(&server->certificates, "clients", server->tls);
@@ -236,7 +237,6 @@ static void on_loop_sleep(struct ev_loop *loop, ev_prepare *watcher, int events)
     double seconds = due_ns <= now_ns ? 0 : (double)(due_ns - now_ns) / 1e9;
 
     (void)events;
-    incident_file_tick(&server->incident_file);
     ev_timer_stop(loop, &server->due);
     ev_timer_set(&server->due, seconds < IDLE_SECONDS ? seconds : IDLE_SECONDS, 0.);
     ev_timer_start(loop, &server->due);
@@ -319,6 +319,7 @@ bool server_open(struct server *server, struct ev_loop *loop, const struct optio
     *server = (struct server){.loop = loop, .options = options};
     if (!process_files_check(&options->process.files) || !create_registry(server))
         return false;
+    instances_init(&server->instances, &server->registry);
     start_clock(server);
     if (!routes_open(&server->routes, loop, &server->registry, options->host, (int)options->port) ||
         !open_gates(server) || !open_web(server) || !open_dns(server))
@@ -327,8 +328,6 @@ bool server_open(struct server *server, struct ev_loop *loop, const struct optio
     file_watch_begin(&server->tls_watch, loop, FILE_WATCH_SECONDS, on_certificates_changed, server);
     if (!load_tls(server))
         return false;
-    /* After the ports: a daemon that is started twice by mistake leaves the file alone. */
-    incident_file_open(&server->incident_file, &server->registry, options->incidents_file);
     warn_if_unprotected(options);
     log_event(LOG_INFO, "lookupd.ready", "id=%s name=%s", server->registry.server_id,
               server->registry.name);
@@ -344,8 +343,6 @@ void server_close(struct server *server)
         zones_fini(&server->chosen[0].zones);
         return;
     }
-    server->registry.is_closing = true;
-    incident_file_close(&server->incident_file);
     file_watch_end(&server->tls_watch);
     dns_port_close(server->dns);
     web_close(&server->web);
@@ -354,6 +351,7 @@ void server_close(struct server *server)
     ev_timer_stop(server->loop, &server->due);
     ev_prepare_stop(server->loop, &server->turn_end);
     ev_check_stop(server->loop, &server->turn_begin);
+    instances_fini(&server->registry);
     registry_fini(&server->registry);
     zones_fini(&server->chosen[server->chosen_now].zones);
     tls_context_replace(&server->tls, NULL);

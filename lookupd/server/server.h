@@ -15,10 +15,10 @@
 
 #include "lib/net/tls/report.h"
 #include "lib/process/file_watch.h"
+#include "lookupd/discovery/directory/instances.h"
+#include "lookupd/discovery/dns/dns_port.h"
+#include "lookupd/gate/gates.h"
 #include "lookupd/registry/members/registry.h"
-#include "lookupd/server/dns_port.h"
-#include "lookupd/server/gates.h"
-#include "lookupd/server/incident_file.h"
 #include "lookupd/server/options.h"
 #include "lookupd/server/routes.h"
 #include "lookupd/server/web.h"
@@ -31,7 +31,7 @@ struct server {
     unsigned chosen_now;
     struct registry registry;
     bool has_registry;
-    struct incident_file incident_file;
+    struct instances instances;
     struct routes routes;
     struct gates gates;
     struct web web;

@@ -6,7 +6,7 @@
 #include "lib/process/health_check.h"
 #include "lib/settings/checks.h"
 #include "lib/settings/shared_options.h"
-#include "lookupd/dns/dns.h"
+#include "lookupd/discovery/dns/dns.h"
 #include "lookupd/registry/catalog/zones.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/registry.h"
@@ -34,20 +34,6 @@ static const char *const sections[SECTION_COUNT] = {
     [SECTION_TLS] = "Encryption of the gate and the HTTP API",
     [SECTION_LOG] = "Logging",
 };
-
-/* Returns what is wrong with a pair of "zones", or NULL. */
-static const char *check_zone(const char *network, const char *zone)
-{
-    struct zones zones = {0};
-    const char *why = NULL;
-
-    if (zone[0] == '\0' || strpbrk(zone, " \t\r\n") != NULL || strlen(zone) > SERVER_INFO_ZONE_MAX)
-        return "the name of a zone must have 1 to 63 bytes, without spaces";
-    if (zones_add(&zones, bytes_of_str(network), zone, &why))
-        why = NULL;
-    zones_fini(&zones);
-    return why;
-}
 
 static const struct option options_table[] = {
     /* server */
@@ -109,8 +95,8 @@ static const struct option options_table[] = {
              "accept the "
              "name of an account in place of its key. Set it only if tenants cannot choose these "
              "names"},
-    {"zones", NULL, NULL, NULL, SECTION_NODES, OPTION_MAP, FIELD(zones), .default_label = "none",
-     .check_pair = check_zone, .is_reloadable = true,
+    {"zones", NULL, NULL, NULL, SECTION_NODES, OPTION_TREE, FIELD(zones), .default_label = "none",
+     .is_reloadable = true,
      .help = "Zones by network, such as { \"10.1.0.0/16\": \"eu-a\" }. Clients, and nodes without "
              "a zone of their own, belong to the zone of the smallest network that contains their "
              "address"},
@@ -136,11 +122,6 @@ static const struct option options_table[] = {
      .seconds = SECONDS_WARNED, .is_reloadable = true,
      .help = "How long to show nodes that have left in order, and to hide nodes after 'natter "
              "tombstone'. Lost nodes are shown for a day"},
-    {"incidents_file", NULL, "incidents_file", "<file>", SECTION_NODES, OPTION_TEXT,
-     FIELD(incidents_file), .default_label = "in memory only",
-     .help = "Keep lost nodes, drains and clients that were cut off in this file, so that they "
-             "survive a restart. It holds seven days, and at most 8 MiB. The daemon must be able "
-             "to create files in its folder"},
 
     /* the gate */
     {"gate.listen", NULL, "gate", "<host:port>", SECTION_GATE, OPTION_LISTEN, 0,
@@ -186,7 +167,7 @@ static const struct option options_table[] = {
     {"websocket.no_tls", NULL, NULL, NULL, SECTION_GATE, OPTION_BOOL, FIELD(websocket_no_tls),
      .is_reloadable = true,
      .help = "Serve WebSocket without TLS. Required if there is no certificate"},
-    WEBSOCKET_ORIGIN_OPTIONS(SECTION_GATE),
+    WEBSOCKET_ORIGIN_OPTIONS(SECTION_GATE, websocket_same_origin, websocket_origins),
 
     /* HTTP API */
     {"http.listen", NULL, "http", "<host:port>", SECTION_HTTP, OPTION_LISTEN, 0,
@@ -258,18 +239,26 @@ static const struct command_flag command_table[] = {
     HELP_COMMANDS,
 };
 
-/* Checks all zones together, for networks that occur twice. check_zone() has checked each by itself. */
-static void check_zones(struct reading *reading, const struct text_map *map)
+/* Reports each wrong entry at its place. */
+static void check_zones(struct reading *reading, const struct conf_value *map)
 {
     struct zones zones = {0};
 
-    for (int64_t i = 0; i < map->count; i++) {
-        const struct text_pair *pair = &map->items[i];
-        const char *why = NULL;
+    if (map->kind != CONF_MAP) {
+        reading_report(reading, true, map->place, "zones: expected a map of strings");
+        return;
+    }
+    for (const struct conf_value *pair = map->first; pair != NULL; pair = pair->next) {
+        struct bytes zone = bytes_of(pair->text, pair->text_len);
+        const char *why;
 
-        if (!zones_add(&zones, bytes_of_str(pair->key), pair->value, &why))
-            reading_report(reading, true, reading_place(reading, "zones", NULL),
-                           "zones: \"%.100s\": %s", pair->key, why);
+        if (zone.len == 0 || zone.len > SERVER_INFO_ZONE_MAX || !bytes_is_word(zone))
+            why = "the name of a zone must have 1 to 63 bytes, without spaces";
+        else if (zones.count == 4096)
+            why = "too many entries: the limit is 4096";
+        else if (zones_add(&zones, bytes_of_str(pair->key), pair->text, &why))
+            continue;
+        reading_report(reading, true, pair->key_place, "zones: %s", why);
     }
     zones_fini(&zones);
 }
@@ -312,7 +301,8 @@ static void check(struct reading *reading, const struct options *options)
     check_name(reading, "cluster.name", options->cluster_name, SERVER_INFO_NAME_MAX);
     check_name(reading, "system_account", options->system_account, SUBJECTS_ACCOUNT_MAX);
     check_authorization(reading, "cluster", options->cluster_user, options->cluster_password);
-    check_zones(reading, &options->zones);
+    if (options->zones != NULL)
+        check_zones(reading, options->zones);
     check_dns(reading, options);
     check_tls(reading, options, "tls", &options->tls, false);
     check_tls(reading, options, "cluster.tls", &options->cluster_tls, false);

@@ -3,28 +3,17 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/base/system_file.h"
-#include "lookupd/page/page.h"
-#include "lookupd/server/gates.h"
+#include "lookupd/console/api/endpoints.h"
+#include "lookupd/console/page/page.h"
+#include "lookupd/discovery/api/endpoints.h"
+#include "lookupd/gate/gates.h"
 #include "lookupd/server/routes.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#define BEHIND_SECONDS 0.02 /* between two rounds of stored events */
-/* Bytes; a reader with more unsent data gets nothing further for now. */
-#define BEHIND_PENDING_MAX ((size_t)256 << 10)
-
-/* A client that reads /events. */
-struct reader {
-    struct reader *next;
-    struct reader **back; /* see list.h */
-    struct web *web;
-    struct http_stream *stream;
-    uint64_t next_event; /* the next stored event to send, while it is behind */
-    bool is_behind;
-    struct event_filter wish;
-};
+const struct api_module *const web_modules[] = {&console_api, &discovery_api, NULL};
 
 /* A request whose answer needs those of nodes or micro-services. */
 struct waiting {
@@ -35,108 +24,13 @@ struct waiting {
     struct api_later *later;
 };
 
-/* --- event streams ---------------------------------------------------------------------------- */
-
-static void send_buffer(struct reader *reader, struct buffer *text)
-{
-    if (!text->has_failed && text->len > 0)
-        http_stream_send(reader->stream, buffer_bytes(text));
-    buffer_fini(text);
-}
-
-static void send_reset(struct reader *reader)
-{
-    struct buffer text;
-
-    buffer_init(&text, API_ANSWER_MAX);
-    api_write_reset(reader->web->registry, &text);
-    send_buffer(reader, &text);
-}
-
-/* Sends the current position. It shows that the connection is alive, and where to resume if no
- * event has matched. */
-static void send_position(struct reader *reader, uint64_t number)
-{
-    struct buffer text;
-
-    buffer_init(&text, API_ANSWER_MAX);
-    api_write_place(reader->web->registry, number, &text);
-    send_buffer(reader, &text);
-}
-
-static void send_event(struct reader *reader, const struct event_record *record)
-{
-    struct buffer text;
-
-    if (!api_wants_event(&reader->wish, record))
-        return;
-    buffer_init(&text, API_ANSWER_MAX);
-    api_write_event(reader->web->registry, record, &text);
-    send_buffer(reader, &text);
-}
-
-/* Notes that <next> is the next event to send, and starts the timer if it already exists. */
-static void set_next_event(struct reader *reader, uint64_t next)
-{
-    struct web *web = reader->web;
-
-    reader->next_event = next;
-    reader->is_behind = next <= web->registry->events.last;
-    if (reader->is_behind && !ev_is_active(&web->behind))
-        ev_timer_again(web->loop, &web->behind);
-}
-
-/* Sends stored events until the stream has enough unsent data. */
-static void catch_up(struct reader *reader)
-{
-    const struct event_log *events = &reader->web->registry->events;
-
-    while (reader->next_event <= events->last &&
-           http_stream_pending(reader->stream) < BEHIND_PENDING_MAX) {
-        const struct event_record *record = event_log_find(events, reader->next_event);
-
-        if (record != NULL) {
-            send_event(reader, record);
-            reader->next_event++;
-        } else {
-            send_reset(reader);
-            reader->next_event = events->last + 1;
-        }
-    }
-    set_next_event(reader, reader->next_event);
-}
-
-static void on_behind(struct ev_loop *loop, ev_timer *timer, int events)
-{
-    struct web *web = timer->data;
-    bool is_any_behind = false;
-
-    (void)events;
-    for (struct reader *r = web->readers; r != NULL; r = r->next) {
-        if (r->is_behind)
-            catch_up(r);
-        is_any_behind |= r->is_behind;
-    }
-    if (!is_any_behind)
-        ev_timer_stop(loop, timer);
-}
-
-/* Many events can happen in one turn of the loop. A reader with too much unsent data is switched
- * to stored events, which are sent as it reads. */
 static void on_event(void *arg, const struct event_record *record)
 {
     struct web *web = arg;
 
-    for (struct reader *r = web->readers; r != NULL; r = r->next) {
-        if (r->is_behind)
-            continue;
-        if (http_stream_pending(r->stream) < BEHIND_PENDING_MAX)
-            send_event(r, record);
-        else
-            set_next_event(r, record->number);
-    }
+    event_streams_send(&web->events, record);
     /* A node can leave at the very end of a turn, after answer_ready(). */
-    if ((web->readers != NULL || web->blocked.count > 0) && !ev_is_active(&web->nudge))
+    if ((web->events.readers != NULL || web->blocked.count > 0) && !ev_is_active(&web->nudge))
         ev_timer_start(web->loop, &web->nudge);
 }
 
@@ -145,30 +39,6 @@ static void do_nothing(struct ev_loop *loop, ev_timer *timer, int events)
     (void)loop;
     (void)timer;
     (void)events;
-}
-
-static void send_positions(struct ev_loop *loop, ev_timer *timer, int events)
-{
-    struct web *web = timer->data;
-
-    (void)loop;
-    (void)events;
-    for (struct reader *r = web->readers; r != NULL; r = r->next)
-        send_position(r, r->is_behind ? r->next_event - 1 : web->registry->events.last);
-}
-
-static void on_reader_closed(void *arg, struct http_stream *stream)
-{
-    struct reader *reader = arg;
-
-    (void)stream;
-    LIST_REMOVE(reader);
-    free(reader);
-}
-
-static void add_reader(struct web *web, struct reader *reader)
-{
-    LIST_ADD(&web->readers, reader);
 }
 
 /* --- responses -------------------------------------------------------------------------------- */
@@ -190,30 +60,6 @@ static void reject_request(struct http_exchange *exchange, const char *word)
                                                          .fields = API_RETRY_AFTER});
 }
 
-static void start_event_stream(struct web *web, const struct api_reply *reply,
-                               struct http_exchange *exchange)
-{
-    struct reader *reader = calloc(1, sizeof *reader);
-
-    if (reader != NULL)
-        reader->stream =
-            http_exchange_stream(exchange, reply->content_type, on_reader_closed, reader);
-    if (reader == NULL || reader->stream == NULL) {
-        free(reader);
-        reject_request(exchange, "TOO_MANY_READERS");
-        return;
-    }
-    reader->web = web;
-    reader->next_event = reply->next;
-    reader->wish = reply->wish;
-    add_reader(web, reader);
-    if (reply->begins_with_reset)
-        send_reset(reader);
-    else
-        send_position(reader, reply->next - 1);
-    catch_up(reader);
-}
-
 /* Reads the second number of /proc/self/statm, which counts pages. */
 static uint64_t resident_bytes(void)
 {
@@ -233,7 +79,8 @@ static void collect_facts(const struct web *web, const struct http_exchange *exc
 {
     struct http_counts counts = http_server_counts(web->http);
 
-    *facts = (struct api_facts){.route_port = routes_port(web->routes),
+    *facts = (struct api_facts){.modules = web_modules,
+                                .route_port = routes_port(web->routes),
                                 .gate_port = gates_port(web->gates, GATES_PLAIN),
                                 .websocket_port = gates_port(web->gates, GATES_WEBSOCKET),
                                 .http_port = web_port(web),
@@ -276,7 +123,7 @@ static void send_reply(const struct api_reply *reply, struct http_exchange *exch
                                                          .fields = reply->fields});
 }
 
-/* Called by lookupd/server/blocked. */
+/* Called by lookupd/discovery/api/blocked. */
 static void answer_blocked(void *arg, const struct api_caller *caller,
                            const struct http_request *request, const struct http_exchange *exchange,
                            struct api_reply *reply)
@@ -366,7 +213,8 @@ static void answer_request(void *arg, const struct api_caller *caller,
     if (reply.is_action)
         log_action(caller, request, exchange, reply.status);
     if (reply.is_events) {
-        start_event_stream(web, &reply, exchange);
+        if (!event_streams_add(&web->events, &reply, exchange))
+            reject_request(exchange, "TOO_MANY_READERS");
     } else if (reply.is_relayed) {
         if (!relays_serve(&web->relays, request, exchange))
             reject_request(exchange, "TOO_MANY_REQUESTS");
@@ -418,12 +266,7 @@ static size_t write_http_error(void *arg, int status, char *body, size_t size,
 
 static void start_timers(struct web *web)
 {
-    ev_timer_init(&web->alive, send_positions, WEB_ALIVE_SECONDS, WEB_ALIVE_SECONDS);
-    ev_timer_init(&web->behind, on_behind, 0., BEHIND_SECONDS);
     ev_timer_init(&web->nudge, do_nothing, 0., 0.);
-    web->alive.data = web;
-    web->behind.data = web;
-    ev_timer_start(web->loop, &web->alive);
     /* Runs before channels send what was written in this turn. */
     ev_prepare_init(&web->turn_end, answer_ready);
     web->turn_end.data = web;
@@ -463,6 +306,7 @@ bool web_open(struct web *web, const struct web_setup *setup)
     web->registry = setup->registry;
     web->registry->events.listener = on_event;
     web->registry->events.listener_arg = web;
+    event_streams_open(&web->events, web->loop, web->registry);
     start_timers(web);
     return true;
 }
@@ -473,18 +317,6 @@ void web_set_users(struct web *web, const struct users *users, bool allows_publi
     blocked_answer_all(&web->blocked);
     web->allowed_hosts = allowed_hosts;
     access_set_users(&web->access, users, allows_public_reads);
-}
-
-void web_encrypt(struct web *web, struct tls_context *context)
-{
-    if (web->http != NULL)
-        http_server_encrypt(web->http, context);
-}
-
-void web_set_node_tls(struct web *web, const char *ca_file, bool needs_tls)
-{
-    if (web->http != NULL)
-        relays_set_tls(&web->relays, ca_file, needs_tls);
 }
 
 unsigned web_port(const struct web *web)
@@ -499,9 +331,8 @@ void web_close(struct web *web)
     blocked_answer_all(&web->blocked);
     web->registry->events.listener = NULL;
     ev_prepare_stop(web->loop, &web->turn_end);
-    ev_timer_stop(web->loop, &web->alive);
-    ev_timer_stop(web->loop, &web->behind);
     ev_timer_stop(web->loop, &web->nudge);
+    event_streams_close(&web->events);
     http_server_close(web->http);
     relays_close(&web->relays);
     access_close(&web->access);

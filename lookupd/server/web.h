@@ -1,32 +1,27 @@
 /* web: the daemon's HTTP port.
  *
- * It serves the files of lookupd/page, passes other requests from lib/net/http/server to lookupd/api,
- * and streams events to the readers of /events:
+ * It passes each request from lib/net/http/server to the console or to discovery.
  *
- *     GET /events --> behind: sends stored events in portions --> live: sends each event as it happens
- *
- * Ownership  Owns the HTTP server and the readers.
+ * Ownership  Owns the HTTP server.
  * Threads    The loop's thread, which is also the registry's.
- * Limits     Those of http/server.h. A reader that is behind gets more only after it has read
- *            most of what was sent. If stored events are dropped before they could be sent, it
- *            receives "reset" and must reload everything. */
+ * Limits     Those of http/server.h. */
 #ifndef NATTER_LOOKUPD_SERVER_WEB_H
 #define NATTER_LOOKUPD_SERVER_WEB_H
 
 #include "lib/net/http/server.h"
-#include "lookupd/access/access.h"
-#include "lookupd/api/api.h"
-#include "lookupd/relay/relays.h"
-#include "lookupd/server/blocked.h"
+#include "lookupd/console/access/access.h"
+#include "lookupd/console/api/event_streams.h"
+#include "lookupd/console/relay/relays.h"
+#include "lookupd/discovery/api/blocked.h"
+#include "lookupd/http/api.h"
 
 #include <stdbool.h>
 
-/* Between two position updates, which show that the connection is alive. */
-#define WEB_ALIVE_SECONDS 15.0
+/* All modules that answer requests; ends with NULL. */
+extern const struct api_module *const web_modules[];
 
 struct gates;
 struct routes;
-struct reader;
 struct waiting;
 
 struct web {
@@ -39,15 +34,13 @@ struct web {
     struct ev_loop *loop;
     struct access access;
     struct http_server *http;
-    struct relays relays;   /* for /subscribe, /publish and /request */
+    struct relays relays;   /* for POST /relay */
     struct blocked blocked; /* requests that wait until a service changes */
-    struct reader *readers;
+    struct event_streams events;
     struct waiting *waiting; /* requests whose answers need those of nodes */
     uint32_t waiting_count;
     ev_prepare turn_end; /* answers them */
-    ev_timer alive;
-    ev_timer behind; /* runs while any reader is behind */
-    ev_timer nudge;  /* wakes up the loop once more, to write what was added at the end of a turn */
+    ev_timer nudge; /* wakes up the loop once more, to write what was added at the end of a turn */
 };
 
 struct web_setup {
@@ -72,12 +65,6 @@ bool web_open(struct web *web, const struct web_setup *setup);
  * must live until the next call, or web_close(). Blocked requests are answered first. */
 void web_set_users(struct web *web, const struct users *users, bool allows_public_reads,
                    const char *allowed_hosts);
-
-/* Sets the TLS context for new connections. NULL: no encryption. */
-void web_encrypt(struct web *web, struct tls_context *context);
-
-/* Sets the rules for connections to nodes: see relays_set_tls(). */
-void web_set_node_tls(struct web *web, const char *ca_file, bool needs_tls);
 
 void web_close(struct web *web);
 

@@ -14,25 +14,11 @@
 #define ACCOUNT_NAMES_SIZE 8192       /* for the parameter "acc" of /accstatz */
 #define PAGE_RESERVE_BYTES (64 << 10) /* /accstatz begins no further account with less room */
 
-void put_last_values(struct page *page, const struct last_value_stats *stats)
+void put_last_values(struct page *page, const struct accounts *accounts,
+                     const struct account *account)
 {
-    if (stats->bytes == 0 && stats->evicted == 0 && stats->refused == 0)
-        return;
-    page_open(page, "last_values", '{');
-    page_number(page, "values", stats->values);
-    page_number(page, "deletions", stats->deletions);
-    page_number(page, "bytes", stats->bytes);
-    page_number(page, "evicted", stats->evicted);
-    page_number(page, "refused", stats->refused);
-    page_close(page, '}');
-}
-
-static void put_last_values_of(struct page *page, const struct account *account)
-{
-    struct last_value_stats stats = {0};
-
-    last_values_add_stats(account, &stats);
-    put_last_values(page, &stats);
+    if (store_callbacks != NULL)
+        store_callbacks->put_figures(accounts->store_state, account, page);
 }
 
 /* --- /accountz --------------------------------------------------------------------------------- */
@@ -51,13 +37,12 @@ static void put_account_detail(struct request *request, const char *name, struct
     page_wall_time(page, "update_time", request->facts.configured_wall_ns);
     if (broker->has_system && account == &broker->system)
         page_flag(page, "is_system", true);
-    put_token(page, request->facts.options, account);
     page_flag(page, "jetstream_enabled", false);
     page_number(page, "leafnode_connections", atomic_load(&account->leafnodes));
     page_number(page, "client_connections", atomic_load(&account->connections));
     page_number(page, "subscriptions", interest.held);
     put_terms(page, request->facts.options, account);
-    put_last_values_of(page, account);
+    put_last_values(page, account->all, account);
     page_open(page, "sublist_stats", '{');
     put_interest_counts(page, &interest);
     page_close(page, '}');
@@ -118,21 +103,12 @@ void accountz_write(struct request *request)
 
 /* --- /accstatz --------------------------------------------------------------------------------- */
 
-/* Returns NULL if it has none, or belongs to all accounts. */
-static const struct account *account_of(struct peer *p)
+void account_traffic_add(void *context, struct shard *shard)
 {
-    const struct client *client = client_of(p);
-    const struct leaf *leaf = leaf_of(p);
+    struct account_traffic *traffic = context;
 
-    if (client != NULL)
-        return client->account;
-    return leaf == NULL ? NULL : leaf->account;
-}
-
-void account_traffic_add(struct account_traffic *traffic, const struct shard *shard)
-{
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        const struct account *account = account_of(p);
+        const struct account *account = leaf_or_client_account(p);
         struct shard_stats of_peer;
 
         if (account == NULL || account->local_index >= traffic->count)
@@ -140,6 +116,29 @@ void account_traffic_add(struct account_traffic *traffic, const struct shard *sh
         of_peer = peer_traffic(p);
         usage_sum(&traffic->sums[account->local_index], &of_peer);
     }
+}
+
+static uint64_t subtract(uint64_t sum, uint64_t part)
+{
+    return sum > part ? sum - part : 0;
+}
+
+struct shard_stats traffic_of_clients(const struct broker *broker, const struct shard_stats *sum)
+{
+    struct shard_stats others = {.in_msgs = sum->leaf_in_msgs,
+                                 .in_bytes = sum->leaf_in_bytes,
+                                 .out_msgs = sum->leaf_out_msgs,
+                                 .out_bytes = sum->leaf_out_bytes};
+
+    if (broker->cluster != NULL) {
+        struct shard_stats routes = cluster_traffic(broker->cluster, sum);
+
+        usage_sum(&others, &routes);
+    }
+    return (struct shard_stats){.in_msgs = subtract(sum->in_msgs, others.in_msgs),
+                                .in_bytes = subtract(sum->in_bytes, others.in_bytes),
+                                .out_msgs = subtract(sum->out_msgs, others.out_msgs),
+                                .out_bytes = subtract(sum->out_bytes, others.out_bytes)};
 }
 
 static void open_traffic(struct page *page, const char *name, uint64_t msgs, uint64_t bytes)
@@ -225,7 +224,7 @@ static void put_account(struct request *request, struct account *account,
     /* only in natter: what slows down or endangers other accounts */
     page_number(page, "heavy_work_ms", atomic_load(&account->work_budget.heavy_ns) / CLOCK_NS_A_MS);
     page_number(page, "subscription_bytes", atomic_load(&account->subscription_bytes));
-    put_last_values_of(page, account);
+    put_last_values(page, account->all, account);
     put_losses(page, &account->losses);
     page_close(page, '}');
 }
@@ -259,7 +258,8 @@ static bool add_traffic(struct request *request, const struct shard *shard)
 {
     struct accstatz *accstatz = request->state;
 
-    account_traffic_add(&accstatz->traffic, shard);
+    (void)shard;
+    account_traffic_add(&accstatz->traffic, request->visited);
     return true;
 }
 

@@ -18,61 +18,15 @@ static uint64_t by_start(const struct client_facts *facts)
     return ~facts->started_ns;
 }
 
-/* As in nats-server, the shortest uptime comes first. */
-static uint64_t by_uptime(const struct client_facts *facts)
-{
-    return facts->started_ns;
-}
-
-static uint64_t by_activity(const struct client_facts *facts)
-{
-    return facts->active_ns;
-}
-
 /* As in nats-server, this is the time from the start to the last activity, not the idle time. */
 static uint64_t by_idle(const struct client_facts *facts)
 {
     return facts->active_ns - facts->started_ns;
 }
 
-static uint64_t by_subscriptions(const struct client_facts *facts)
-{
-    return facts->subscriptions;
-}
-
 static uint64_t by_pending(const struct client_facts *facts)
 {
     return facts->pending + facts->waiting;
-}
-
-static uint64_t by_out_msgs(const struct client_facts *facts)
-{
-    return facts->out_msgs;
-}
-
-static uint64_t by_in_msgs(const struct client_facts *facts)
-{
-    return facts->in_msgs;
-}
-
-static uint64_t by_out_bytes(const struct client_facts *facts)
-{
-    return facts->out_bytes;
-}
-
-static uint64_t by_in_bytes(const struct client_facts *facts)
-{
-    return facts->in_bytes;
-}
-
-static uint64_t by_rtt(const struct client_facts *facts)
-{
-    return facts->rtt_ns;
-}
-
-static uint64_t by_stop(const struct client_facts *facts)
-{
-    return facts->stopped_ns;
 }
 
 /* Alphabetical: counts the reasons that come later. */
@@ -86,35 +40,31 @@ static uint64_t by_reason(const struct client_facts *facts)
     return rank;
 }
 
-choice_rank_fn *choice_find_rank(const char *name, bool *needs_closed)
-{
-    static const struct {
-        const char *name;
-        choice_rank_fn *rank;
-        bool needs_closed;
-    } ranks[] = {
-        {"", by_cid, false},
-        {"cid", by_cid, false},
-        {"start", by_start, false},
-        {"subs", by_subscriptions, false},
-        {"pending", by_pending, false},
-        {"msgs_to", by_out_msgs, false},
-        {"msgs_from", by_in_msgs, false},
-        {"bytes_to", by_out_bytes, false},
-        {"bytes_from", by_in_bytes, false},
-        {"last", by_activity, false},
-        {"idle", by_idle, false},
-        {"uptime", by_uptime, false},
-        {"rtt", by_rtt, false},
-        {"stop", by_stop, true},
-        {"reason", by_reason, true},
-    };
+#define FACT(field) .offset = offsetof(struct client_facts, field)
 
-    for (size_t i = 0; i < sizeof ranks / sizeof ranks[0]; i++) {
-        if (strcmp(name, ranks[i].name) == 0) {
-            *needs_closed = ranks[i].needs_closed;
-            return ranks[i].rank;
-        }
+static const struct choice_order orders[] = {
+    {"", .rank = by_cid},
+    {"cid", .rank = by_cid},
+    {"start", .rank = by_start},
+    {"subs", FACT(subscriptions)},
+    {"pending", .rank = by_pending},
+    {"msgs_to", FACT(out_msgs)},
+    {"msgs_from", FACT(in_msgs)},
+    {"bytes_to", FACT(out_bytes)},
+    {"bytes_from", FACT(in_bytes)},
+    {"last", FACT(active_ns)},
+    {"idle", .rank = by_idle},
+    {"uptime", FACT(started_ns)}, /* as in nats-server, the shortest comes first */
+    {"rtt", FACT(rtt_ns)},
+    {"stop", FACT(stopped_ns), .needs_closed = true},
+    {"reason", .rank = by_reason, .needs_closed = true},
+};
+
+const struct choice_order *choice_find_order(const char *name)
+{
+    for (size_t i = 0; i < sizeof orders / sizeof orders[0]; i++) {
+        if (strcmp(name, orders[i].name) == 0)
+            return &orders[i];
     }
     return NULL;
 }
@@ -152,20 +102,14 @@ bool choice_matches(const struct choice_filter *filter, const struct client_fact
            matches_search(filter->search, facts) && matches_text(filter->user, facts->user) &&
            matches_text(filter->account, facts->account) &&
            matches_text(filter->mqtt_client,
-                        client_protocol_is_mqtt(facts->port_kind) ? facts->name : "");
+                        client_protocols[facts->port_kind].name_is_id ? facts->name : "");
 }
 
 /* --- items ------------------------------------------------------------------------------------- */
 
-void choice_init(struct choice *choice, choice_rank_fn *rank)
-{
-    *choice = (struct choice){.rank = rank};
-}
-
 void choice_fini(struct choice *choice)
 {
     free(choice->items);
-    choice_init(choice, choice->rank);
 }
 
 /* Whether <a> comes before <b>. */
@@ -177,8 +121,11 @@ static bool is_before(const struct choice_item *a, const struct choice_item *b)
 /* Each item of the heap comes before those at 2i + 1 and 2i + 2. */
 void choice_add(struct choice *choice, const struct client_facts *facts)
 {
+    const void *field = (const char *)facts + choice->order->offset;
+    uint64_t rank =
+        choice->order->rank != NULL ? choice->order->rank(facts) : *(const uint64_t *)field;
     struct choice_item item = {
-        .rank = choice->rank(facts), .cid = facts->cid, .close_number = facts->close_number};
+        .rank = rank, .cid = facts->cid, .close_number = facts->close_number};
     struct choice_item *items;
     uint32_t i = choice->count;
 

@@ -14,12 +14,16 @@
 
 #include <stddef.h>
 
-/* Returns the number by which connections are sorted. The highest comes first. */
-typedef uint64_t choice_rank_fn(const struct client_facts *facts);
+/* The number by which connections are sorted. The highest comes first. */
+struct choice_order {
+    const char *name;
+    uint64_t (*rank)(const struct client_facts *facts);
+    size_t offset;     /* without <rank>: of a uint64_t in the facts */
+    bool needs_closed; /* it applies only to closed connections */
+};
 
-/* Finds the sort order with this name; NULL if there is none. *needs_closed says whether it only applies to closed
- * connections. */
-choice_rank_fn *choice_find_rank(const char *name, bool *needs_closed);
+/* Finds the sort order with this name; NULL if there is none. */
+const struct choice_order *choice_find_order(const char *name);
 
 /* The connections that a request asks for. Members that are zero or empty match everything. */
 struct choice_filter {
@@ -42,7 +46,7 @@ struct choice_item {
 };
 
 struct choice {
-    choice_rank_fn *rank;
+    const struct choice_order *order; /* the caller sets it; the rest begins as zeros */
     /* first the heap, then the items taken from it; the last one is the first taken */
     struct choice_item *items;
     uint32_t count;
@@ -51,7 +55,6 @@ struct choice {
     bool has_failed; /* memory ran out: some connections are missing */
 };
 
-void choice_init(struct choice *choice, choice_rank_fn *rank);
 void choice_fini(struct choice *choice);
 void choice_add(struct choice *choice, const struct client_facts *facts);
 

@@ -85,18 +85,17 @@ static bool read_state(struct request *request, struct choice_filter *filter)
     return false;
 }
 
-static bool read_rank(struct request *request, const struct choice_filter *filter,
-                      choice_rank_fn **out)
+static bool read_order(struct request *request, const struct choice_filter *filter,
+                       const struct choice_order **out)
 {
-    bool needs_closed = false;
     char name[32];
 
     if (!request_text(request, "sort", name, sizeof name))
         return false;
-    *out = choice_find_rank(name, &needs_closed);
+    *out = choice_find_order(name);
     if (*out == NULL)
         request_refuse(request, "invalid sorting option: %s", name);
-    else if (needs_closed && filter->open)
+    else if ((*out)->needs_closed && filter->open)
         request_refuse(request, "sort by %s only valid on closed connections", name);
     else
         return true;
@@ -136,11 +135,11 @@ static bool read_parameters(struct connz_query *query)
 {
     struct request *request = query->request;
     struct choice_filter *filter = &query->filter;
-    choice_rank_fn *rank;
     int64_t cid;
 
     if (!request_extent(request, &query->extent) || !read_state(request, filter) ||
-        !read_rank(request, filter, &rank) || !request_number(request, "cid", &cid) ||
+        !read_order(request, filter, &query->choice.order) ||
+        !request_number(request, "cid", &cid) ||
         !request_text(request, "search", filter->search, sizeof filter->search) ||
         !request_flag(request, "auth", &query->shows_users) ||
         !request_detail(request, &query->detail) ||
@@ -150,7 +149,6 @@ static bool read_parameters(struct connz_query *query)
         !read_cut_off(request, filter) || !read_subject(query))
         return false;
     filter->cid = (uint64_t)cid;
-    choice_init(&query->choice, rank);
     return true;
 }
 
@@ -227,7 +225,7 @@ static void begin_connection(const struct connz_query *query, struct page *page,
     page_str(page, "kind", "Client");
     page_str(page, "type", client_protocols[facts->port_kind].name);
     page_fields(page, fields, sizeof fields / sizeof fields[0], facts);
-    if (client_protocol_is_mqtt(facts->port_kind))
+    if (client_protocols[facts->port_kind].name_is_id)
         page_str_if(page, "mqtt_client", &facts->name);
     if (facts->slow_rule[0] != '\0' || facts->waiting > 0)
         page_fields(page, waiting_fields, sizeof waiting_fields / sizeof waiting_fields[0], facts);

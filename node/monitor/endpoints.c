@@ -27,7 +27,6 @@ static const struct endpoint {
     {"/accountz", "Accounts", accountz_write, false},
     {"/accstatz", "Traffic of accounts", accstatz_write, false},
     {"/trafficz", "Busiest subjects and clients", trafficz_write, false},
-    {"/queuez", "Work queues", queuez_write, false},
     {"/leafz", NULL, leafz_write, false},
     {"/gatewayz", NULL, gatewayz_write, false},
     {"/jsz", NULL, jsz_write, false},
@@ -38,9 +37,21 @@ static const struct endpoint {
     {"/metrics", "Metrics for Prometheus", metrics_write, true},
 };
 
-#define ENDPOINT_COUNT (sizeof endpoints / sizeof endpoints[0])
+#define OWN_COUNT (sizeof endpoints / sizeof endpoints[0])
+#define ENDPOINT_COUNT (OWN_COUNT + MODULES_MAX)
 
 static_assert(ENDPOINT_COUNT <= MONITOR_PAGES_MAX, "each endpoint needs a request counter");
+
+/* The pages of the modules follow the table, by their slots. A slot without a page has the path "". */
+static struct endpoint endpoint_at(size_t i)
+{
+    MODULES_WITH (entry, put_page) {
+        if (i == OWN_COUNT + (size_t)(entry - modules))
+            return (struct endpoint){entry->module->page_path, entry->module->page_title,
+                                     module_page_write, false};
+    }
+    return i < OWN_COUNT ? endpoints[i] : (struct endpoint){.path = ""};
+}
 
 /* The configured http_base_path, without slashes at its end. */
 static struct bytes base_path_of(const struct monitor_facts *facts)
@@ -111,11 +122,22 @@ static void index_write(struct request *request)
     buffer_put_str(out, "<!doctype html>\n<title>natter-node " NATTER_VERSION
                         "</title>\n<h1>natter-node " NATTER_VERSION "</h1>\n<ul>\n");
     for (size_t i = 0; i < ENDPOINT_COUNT; i++) {
-        if (endpoints[i].title != NULL)
+        if (endpoint_at(i).title != NULL)
             buffer_printf(out, "<li><a href=\"%.*s%s\">%s</a> %s\n", BYTES_ARG(base),
-                          endpoints[i].path, endpoints[i].path, endpoints[i].title);
+                          endpoint_at(i).path, endpoint_at(i).path, endpoint_at(i).title);
     }
     buffer_put_str(out, "</ul>\n");
+}
+
+void module_page_write(struct request *request)
+{
+    char account[ACCOUNT_NAME_MAX + 1];
+
+    if (!request_text(request, "acc", account, sizeof account))
+        return;
+    request_begin(request);
+    request->module->put_page(request->facts.home, account, &request->page);
+    request_end(request);
 }
 
 static void write_not_found(struct request *request)
@@ -163,27 +185,18 @@ static struct bytes skip_slashes(struct bytes path)
     return path;
 }
 
-static const struct endpoint *find_endpoint(struct bytes base, struct bytes path)
-{
-    path = skip_slashes(path);
-    if (path.len < base.len || memcmp(path.data, base.data, base.len) != 0)
-        return NULL;
-    path = path.len == base.len ? bytes_of_str("/") : skip_slashes(bytes_after(path, base.len));
-    for (size_t i = 0; i < ENDPOINT_COUNT; i++) {
-        if (bytes_equal_str(path, endpoints[i].path))
-            return &endpoints[i];
-    }
-    return NULL;
-}
-
-/* Pages with two names share one counter. */
-static size_t request_counter_index(const struct endpoint *endpoint)
+/* Returns the index of the page, or ENDPOINT_COUNT. A second name of a page gives the index of its first. */
+static size_t find_endpoint(struct bytes base, struct bytes path)
 {
     size_t i = 0;
 
-    while (endpoints[i].write != endpoint->write)
+    path = skip_slashes(path);
+    if (path.len < base.len || memcmp(path.data, base.data, base.len) != 0)
+        return ENDPOINT_COUNT;
+    path = path.len == base.len ? bytes_of_str("/") : skip_slashes(bytes_after(path, base.len));
+    while (i < ENDPOINT_COUNT && !bytes_equal_str(path, endpoint_at(i).path))
         i++;
-    return i;
+    return i > 0 && i < OWN_COUNT && endpoints[i].write == endpoints[i - 1].write ? i - 1 : i;
 }
 
 void put_requests(struct request *request)
@@ -193,7 +206,7 @@ void put_requests(struct request *request)
     page_open(page, "http_req_stats", '{');
     for (size_t i = 0; i < ENDPOINT_COUNT; i++) {
         if (request->callbacks->requests[i] > 0)
-            page_number(page, endpoints[i].path, request->callbacks->requests[i]);
+            page_number(page, endpoint_at(i).path, request->callbacks->requests[i]);
     }
     page_close(page, '}');
 }
@@ -226,6 +239,7 @@ struct request *monitor_begin_compact(const struct monitor_callbacks *callbacks,
     if (request == NULL)
         return NULL;
     request->page.is_compact = true;
+    request->module = module_of_request(http->path);
     write(request);
     if (request_is_complete(request))
         request_complete(request);
@@ -236,19 +250,21 @@ struct request *monitor_begin(const struct monitor_callbacks *callbacks,
                               const struct http_request *http)
 {
     struct request *request = new_request(callbacks, http);
-    const struct endpoint *endpoint;
+    size_t at;
 
     if (request == NULL)
         return NULL;
-    endpoint = find_endpoint(base_path_of(&request->facts), http->path);
-    if (endpoint != NULL)
-        callbacks->requests[request_counter_index(endpoint)]++;
-    if (endpoint == NULL)
+    at = find_endpoint(base_path_of(&request->facts), http->path);
+    if (at < ENDPOINT_COUNT) {
+        callbacks->requests[at]++;
+        request->module = at < OWN_COUNT ? NULL : modules[at - OWN_COUNT].module;
+    }
+    if (at == ENDPOINT_COUNT)
         write_not_found(request);
-    else if (endpoint->is_plain)
-        endpoint->write(request);
+    else if (endpoint_at(at).is_plain)
+        endpoint_at(at).write(request);
     else
-        write_json(request, endpoint->write);
+        write_json(request, endpoint_at(at).write);
     if (request_is_complete(request))
         request_complete(request);
     return request;

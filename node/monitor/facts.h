@@ -9,6 +9,7 @@
 
 #include "lib/net/tls/report.h"
 #include "node/broker/account/usage.h"
+#include "node/broker/api/task.h"
 #include "node/broker/cluster/admission.h"
 #include "node/broker/shard/shard.h"
 
@@ -26,7 +27,6 @@ struct monitor_facts {
     uint64_t token_key_failures;
     uint64_t token_keys_failing;
     uint64_t logins_not_judged;
-    uint64_t flawed_accounts;  /* whose tokens have an unusable part */
     const char *login_problem; /* a constant text for /problems; NULL: none */
     const struct broker *broker;
     const struct shard *home;
@@ -59,17 +59,23 @@ struct monitor_facts {
     struct tls_report certificates;
 };
 
+/* The traffic of accounts: one sum for each, by its local_index. */
+struct account_traffic {
+    struct shard_stats *sums;
+    uint32_t count;
+};
+
 /* A look at one shard. */
 struct monitor_visit {
+    struct task task; /* first; for the runtime */
     /* Called on the shard's thread, between two turns of its loop, which does nothing else meanwhile. It must be quick
      * and must not change anything but the shard's step. */
     void (*look)(struct monitor_visit *visit, struct shard *shard);
     /* Called on the main thread afterwards. */
     void (*done)(struct monitor_visit *visit);
-    void *of_runtime[6]; /* room for the function below */
 };
 
-#define MONITOR_PAGES_MAX 24
+#define MONITOR_PAGES_MAX 32
 
 struct monitor_callbacks {
     /* Fills in the current facts. Everything they point to stays valid until the response is written. */

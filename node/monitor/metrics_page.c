@@ -1,10 +1,10 @@
 /* /metrics: counters in Prometheus's text format. */
 #include "lib/base/metrics.h"
 #include "lib/nats/version.h"
+#include "lib/net/address.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/system_account/system_account.h"
 #include "node/monitor/pages.h"
 
 #include <stddef.h>
@@ -22,8 +22,6 @@ static const struct metric metrics[] = {
            "Files and URLs with keys of tokens whose last attempt has failed."),
     METRIC("logins_not_judged_total", "counter", logins_not_judged,
            "Logins that ended because a service, a resolver or keys were missing."),
-    METRIC("flawed_accounts", "gauge", flawed_accounts,
-           "Loaded accounts whose token has an unusable part."),
     METRIC("connections", "gauge", connections, "Connected clients."),
     METRIC("connections_total", "counter", total_connections, "Clients that have connected."),
     METRIC("subscriptions", "gauge", subscriptions, "Subscriptions of clients."),
@@ -62,39 +60,6 @@ static const struct metric metrics[] = {
 };
 
 #undef METRIC
-#define METRIC(name, type, field, help)                                                            \
-    {"natter_" name, type, help, offsetof(struct last_value_stats, field)}
-
-static const struct metric last_value_metrics[] = {
-    METRIC("last_values", "gauge", values, "Subjects that have a last value."),
-    METRIC("last_value_deletions", "gauge", deletions,
-           "Deletions of last values that are remembered."),
-    METRIC("last_value_bytes", "gauge", bytes, "Memory for last values and deletions."),
-    METRIC("last_values_evicted_total", "counter", evicted,
-           "Last values and deletions that were evicted at a limit."),
-    METRIC("last_values_refused_total", "counter", refused,
-           "Messages that could not be stored as last values."),
-};
-
-#undef METRIC
-
-/* Only accounts with the option last_value. */
-static void put_last_value_metric(const struct accounts *accounts, const struct metric *metric,
-                                  struct buffer *out)
-{
-    metrics_put_head(out, metric->name, metric->type, metric->help);
-    for (const struct account *a = accounts->first; a != NULL; a = accounts_next_local(a)) {
-        struct last_value_stats stats = {0};
-
-        if (last_values_option_digest(a) == 0)
-            continue;
-        last_values_add_stats(a, &stats);
-        buffer_put_str(out, metric->name);
-        metrics_put_label(out, "{account=", a->name);
-        buffer_printf(out, "} %llu\n", (unsigned long long)metrics_read(metric, &stats));
-    }
-}
-
 #define METRIC(field, help)                                                                        \
     {"natter_client_" #field "_total", "counter", help, offsetof(struct shard_stats, field)}
 
@@ -204,9 +169,9 @@ static bool is_repeated(const struct options *options, size_t i)
 static void put_remote(struct buffer *out, const char *name, const struct leaf_remote *remote,
                        double value)
 {
-    char address[PAGE_ADDRESS_SIZE];
+    char address[ADDRESS_URL_SIZE];
 
-    page_write_address(remote->urls.items[0].host, remote->urls.items[0].port, address);
+    address_to_url(remote->urls.items[0].host, remote->urls.items[0].port, address);
     buffer_put_str(out, name);
     metrics_put_label(out, "{account=", remote->account);
     metrics_put_label(out, ",remote=", address);
@@ -226,24 +191,45 @@ static void put_remotes(const struct monitor_facts *facts, struct buffer *out)
 
         if (!is_repeated(options, i))
             put_remote(out, "natter_leafnode_up", remote,
-                       leafnodes_find_hub(leafnodes, remote, NULL));
+                       leafnodes_find_hub(leafnodes, remote) != NULL);
     }
     metrics_put_head(out, "natter_leafnode_rtt_seconds", "gauge", "Round trip time to the hub.");
     for (size_t i = 0; i < options->leaf_remote_count; i++) {
         const struct leaf_remote *remote = &options->leaf_remotes[i];
-        uint64_t rtt_ns = 0;
+        const struct leaf *leaf = leafnodes_find_hub(leafnodes, remote);
 
-        if (leafnodes_find_hub(leafnodes, remote, &rtt_ns) && rtt_ns > 0 &&
-            !is_repeated(options, i))
-            put_remote(out, "natter_leafnode_rtt_seconds", remote, (double)rtt_ns / 1e9);
+        if (leaf != NULL && leaf->peer.rtt_ns > 0 && !is_repeated(options, i))
+            put_remote(out, "natter_leafnode_rtt_seconds", remote, (double)leaf->peer.rtt_ns / 1e9);
     }
+}
+
+static uint64_t count_protocol_mismatches(const struct broker *broker)
+{
+    uint64_t count = 0;
+
+    for (const struct route *r = broker->cluster == NULL ? NULL : broker->cluster->routes;
+         r != NULL; r = r->next)
+        count += r->link.is_registered && r->link.has_other_protocol;
+    for (const struct leaf *l = broker->leafnodes == NULL ? NULL : broker->leafnodes->first;
+         l != NULL; l = l->next)
+        count += l->link.is_registered && l->link.has_other_protocol;
+    return count;
+}
+
+static void put_problems(const struct monitor_facts *facts, struct buffer *out)
+{
+    metrics_put_head(out, "natter_problem", "gauge", "1 while /varz has a problem of this kind.");
+    buffer_printf(out, "natter_problem{kind=\"logins\"} %d\n", facts->login_problem != NULL);
+    MODULES_WITH (entry, problem)
+        buffer_printf(out, "natter_problem{kind=\"%s\"} %d\n", entry->name,
+                      entry->module->problem(facts->home) != NULL);
 }
 
 void metrics_write(struct request *request)
 {
     const struct monitor_facts *facts = &request->facts;
     const struct cluster *cluster = facts->broker->cluster;
-    struct shard_stats of_clients = system_client_traffic(facts->broker, &facts->usage.sum);
+    struct shard_stats of_clients = traffic_of_clients(facts->broker, &facts->usage.sum);
     struct buffer *out = &request->reply.body;
 
     request->reply.content_type = METRICS_CONTENT_TYPE;
@@ -256,6 +242,9 @@ void metrics_write(struct request *request)
     buffer_put_str(out, "} 1\n");
     metrics_put_single(out, "natter_start_time_seconds", "gauge", "Start time, as Unix time.",
                        facts->usage.started_wall_ns / 1000000000);
+    metrics_put_single(out, "natter_protocol_mismatches", "gauge",
+                       "Connected natter servers with another protocol version.",
+                       count_protocol_mismatches(facts->broker));
     metrics_put_head(out, "natter_cpu_percent", "gauge", "Processor use; 100 is one processor.");
     buffer_printf(out, "natter_cpu_percent %g\n", facts->usage.cpu_percent);
     metrics_put_struct(out, metrics, sizeof metrics / sizeof metrics[0], facts);
@@ -279,9 +268,8 @@ void metrics_write(struct request *request)
     put_lost_by_account(&facts->broker->accounts, out);
     put_heavy_work(&facts->broker->accounts, out);
     put_lock_waits(facts, out);
-    for (size_t i = 0; i < sizeof last_value_metrics / sizeof last_value_metrics[0]; i++)
-        put_last_value_metric(&facts->broker->accounts, &last_value_metrics[i], out);
-    put_work_queue_metrics(facts->home, out);
+    put_problems(facts, out);
+    MODULES_CALL(put_metrics, facts->home, out);
     tls_report_write(&facts->certificates, "natter_", out);
     metrics_put_log_events(out, "natter_log_events_total");
     metrics_put_lost_lines(out, "natter_log_lost_lines_total");

@@ -19,23 +19,17 @@ page_fn accstatz_write; /* /accstatz */
 page_fn leafz_write;    /* /leafz */
 
 /* nats-server has no such pages. */
-page_fn metrics_write;  /* /metrics */
-page_fn trafficz_write; /* /trafficz */
-page_fn queuez_write;   /* /queuez */
-
-/* Writes the part of /metrics about work queues. */
-void put_work_queue_metrics(const struct shard *home, struct buffer *out);
+page_fn metrics_write;     /* /metrics */
+page_fn trafficz_write;    /* /trafficz */
+page_fn module_page_write; /* the page of request->module */
 
 page_fn account_info_write; /* the details of the account "acc"; only in the system account */
 
-/* The traffic of accounts: one sum for each, by its local_index. */
-struct account_traffic {
-    struct shard_stats *sums;
-    uint32_t count;
-};
+/* Adds the traffic of the shard's clients, leaf nodes and hubs to <context>, a struct account_traffic. */
+void account_traffic_add(void *context, struct shard *shard);
 
-/* Adds the traffic of the shard's clients, leaf nodes and hubs. */
-void account_traffic_add(struct account_traffic *traffic, const struct shard *shard);
+/* The clients' part of the messages and bytes in <sum>, the counters of all shards. Only the home shard's thread. */
+struct shard_stats traffic_of_clients(const struct broker *broker, const struct shard_stats *sum);
 
 /* Writes "lost_msgs", with the reasons that have occurred, and "perhaps_lost_msgs". */
 void put_losses(struct page *page, const struct losses *losses);
@@ -43,9 +37,9 @@ void put_losses(struct page *page, const struct losses *losses);
 /* Writes "outages", the newest first, and "total_outages", unless no node has been unreachable. */
 void put_outages(struct page *page, const struct broker *broker);
 
-/* Writes "last_values", unless all figures are 0. */
-struct last_value_stats;
-void put_last_values(struct page *page, const struct last_value_stats *stats);
+/* Writes the figures of the store for <account>; NULL: for all. */
+void put_last_values(struct page *page, const struct accounts *accounts,
+                     const struct account *account);
 
 /* Writes the request counters of all pages, for /varz. */
 void put_requests(struct request *request);

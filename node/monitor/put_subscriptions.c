@@ -3,6 +3,7 @@
 #include "lib/base/table.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/link/link.h"
 #include "node/broker/shard/peer.h"
 
 void count_interest(struct account *account, struct interest_counts *sum)
@@ -90,4 +91,36 @@ bool put_subscriptions(struct request *request, struct page *page, struct subscr
     }
     page_close(page, ']');
     return true;
+}
+
+bool put_links(struct request *request, const struct shard *shard)
+{
+    struct link_list *list = request->state;
+    struct page *page = &request->page;
+
+    while (!request_must_pause(request)) {
+        struct peer *p = list->find(list, shard->broker);
+
+        if (list->open != 0 && (p == NULL || p->number != list->open)) {
+            page_cut(page, &list->mark); /* it has closed since the last step */
+            list->open = 0;
+        }
+        if (p == NULL)
+            return true;
+        if (list->open == 0) {
+            list->open = p->number;
+            list->mark = page_mark(page);
+            list->subscriptions = (struct subscription_list){0};
+            list->begin(page, p);
+            request_count(request, STEP_VISITS_AN_OPERATION);
+        }
+        if (!put_subscriptions(request, page, &list->subscriptions, p->cid, link_of(p)->interest,
+                               link_of(p)->interest_cap, list->detail))
+            return false;
+        page_close(page, '}');
+        list->below = list->open;
+        list->open = 0;
+        list->count++;
+    }
+    return false;
 }

@@ -8,6 +8,7 @@
 #include "node/monitor/walk.h"
 
 struct account;
+struct peer;
 struct subscription;
 struct table;
 
@@ -37,5 +38,21 @@ struct subscription_list {
 bool put_subscriptions(struct request *request, struct page *page, struct subscription_list *list,
                        uint64_t cid, const struct table *tables, size_t count,
                        enum subscription_detail detail);
+
+/* A list of routes or leaf connections that is written in steps, the newest first. */
+struct link_list {
+    /* Returns the newest connection to show whose peer->number is less than <below>, or NULL. */
+    struct peer *(*find)(const struct link_list *list, const struct broker *broker);
+    void (*begin)(struct page *page, struct peer *peer); /* writes all but the subscriptions */
+    enum subscription_detail detail;
+    uint64_t below; /* begins as UINT64_MAX */
+    uint64_t count; /* written so far */
+    uint64_t open;  /* the connection that waits for the rest of its subscriptions; 0: none */
+    struct page_mark mark; /* where it begins */
+    struct subscription_list subscriptions;
+};
+
+/* A step on the home shard. The state of the request begins with a struct link_list. */
+bool put_links(struct request *request, const struct shard *shard);
 
 #endif

@@ -19,10 +19,10 @@
 #ifndef NATTER_NODE_MONITOR_REQUEST_H
 #define NATTER_NODE_MONITOR_REQUEST_H
 
+#include "lib/json/page.h"
 #include "lib/net/http/message.h"
 #include "node/broker/shard/shard.h"
 #include "node/monitor/endpoints.h"
-#include "node/monitor/page.h"
 
 struct request;
 
@@ -37,6 +37,7 @@ struct request {
     const struct monitor_callbacks *callbacks;
     struct monitor_facts facts; /* without <options> once there are steps: a reload frees them */
     const struct http_request *http; /* the same */
+    const struct module *module;     /* that has the page; or NULL */
     struct monitor_reply reply;
     struct page page;   /* writes to the body of <reply> */
     bool is_script;     /* the response calls a function (JSONP) */

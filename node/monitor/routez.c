@@ -1,4 +1,5 @@
 /* /routez: the nodes that this one is connected to. */
+#include "lib/net/address.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/shard/broker.h"
@@ -30,9 +31,9 @@ static bool is_configured(const struct route *route)
 }
 
 /* Writes everything but the subscriptions. */
-static void begin_route(struct page *page, const struct route *route)
+static void begin_route(struct page *page, struct peer *peer)
 {
-    const struct peer *peer = &route->peer;
+    const struct route *route = route_of(peer);
 
     page_open(page, NULL, '{');
     page_fields(page, fields, sizeof fields / sizeof fields[0], peer);
@@ -65,9 +66,9 @@ static void begin_route(struct page *page, const struct route *route)
 static void put_route_down(struct page *page, const char *host, uint16_t port,
                            const struct seed *seed, const char *error)
 {
-    char address[PAGE_ADDRESS_SIZE];
+    char address[ADDRESS_URL_SIZE];
 
-    page_write_address(host, port, address);
+    address_to_url(host, port, address);
     page_open(page, NULL, '{');
     page_str(page, "address", address);
     page_str(page, "source", seed == NULL ? "gossip" : seed->is_lookupd ? "lookupd" : "routes");
@@ -113,64 +114,14 @@ static void put_routes_down(struct page *page, const struct cluster *cluster)
 
 /* --- the page ---------------------------------------------------------------------------------- */
 
-struct routez {
-    enum subscription_detail detail;
-    uint64_t done;         /* routes with this peer->number or a higher one; 0: none */
-    uint64_t open;         /* the route that waits for the rest of its subscriptions; 0: none */
-    struct page_mark mark; /* where it begins */
-    struct subscription_list list;
-};
-
 /* New routes are at the front of the list. */
-static const struct route *next_route(const struct routez *routez, const struct cluster *cluster)
+static struct peer *find_route(const struct link_list *list, const struct broker *broker)
 {
-    const struct route *r = cluster == NULL ? NULL : cluster->routes;
+    struct route *r = broker->cluster == NULL ? NULL : broker->cluster->routes;
 
-    while (r != NULL &&
-           (!cluster_has_node(r) || (routez->done != 0 && r->peer.number >= routez->done)))
+    while (r != NULL && (!cluster_has_node(r) || r->peer.number >= list->below))
         r = r->next;
-    return r;
-}
-
-/* Returns false if the step has to end. */
-static bool put_route(struct request *request, const struct route *route)
-{
-    struct routez *routez = request->state;
-    struct page *page = &request->page;
-
-    if (routez->open == 0) {
-        routez->open = route->peer.number;
-        routez->mark = page_mark(page);
-        routez->list = (struct subscription_list){0};
-        begin_route(page, route);
-        request_count(request, STEP_VISITS_AN_OPERATION);
-    }
-    if (!put_subscriptions(request, page, &routez->list, route->peer.cid, route->link.interest,
-                           route->link.interest_cap, routez->detail))
-        return false;
-    page_close(page, '}');
-    routez->done = routez->open;
-    routez->open = 0;
-    return true;
-}
-
-static bool put_routes(struct request *request, const struct shard *shard)
-{
-    struct routez *routez = request->state;
-
-    while (!request_must_pause(request)) {
-        const struct route *route = next_route(routez, shard->broker->cluster);
-
-        if (routez->open != 0 && (route == NULL || route->peer.number != routez->open)) {
-            page_cut(&request->page, &routez->mark); /* it has closed since the last step */
-            routez->open = 0;
-        }
-        if (route == NULL)
-            return true;
-        if (!put_route(request, route))
-            return false;
-    }
-    return false;
+    return r == NULL ? NULL : &r->peer;
 }
 
 static void end_routes(struct request *request)
@@ -181,15 +132,18 @@ static void end_routes(struct request *request)
 
 void routez_write(struct request *request)
 {
-    struct routez *routez = request_make_state(request, sizeof *routez, NULL);
+    struct link_list *routez = request_make_state(request, sizeof *routez, NULL);
     struct page *page = &request->page;
 
     if (routez == NULL || !request_detail(request, &routez->detail))
         return;
+    routez->find = find_route;
+    routez->begin = begin_route;
+    routez->below = UINT64_MAX;
     request_begin(request);
     page_str(page, "server_name", request->facts.server_name);
     page_number(page, "num_routes", request->facts.routes);
     put_routes_down(page, request->facts.broker->cluster);
     page_open(page, "routes", '[');
-    request_visit(request, HOME_SHARD, put_routes, end_routes);
+    request_visit(request, HOME_SHARD, put_links, end_routes);
 }

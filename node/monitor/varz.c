@@ -1,13 +1,12 @@
 /* /varz: the node's identity, options and counters. */
 #include "lib/base/clock.h"
 #include "lib/nats/version.h"
-#include "node/auth/operator/operator.h"
+#include "lib/net/address.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/system_account/system_account.h"
 #include "node/monitor/pages.h"
 
 #include <stddef.h>
@@ -56,7 +55,7 @@ static const struct page_field websocket_options[] = {
     {"host", page_str_at, OPTION(websocket_host)},
     {"advertise", page_str_if, OPTION(websocket_advertise)},
     {"no_tls", page_flag_at, OPTION(websocket_no_tls)},
-    {"same_origin", page_flag_at, OPTION(websocket_same_origin)},
+    {"same_origin", page_flag_at, OPTION(websocket_login.origins.is_same)},
     {"handshake_timeout", page_i64_at, OPTION(websocket_timeout_ns)},
 };
 
@@ -77,18 +76,17 @@ static void put_urls(struct page *page, const struct broker *broker, enum port_k
     page_close(page, ']');
 }
 
-/* Writes nothing if there are no tags. */
-static void put_tags(struct page *page, const char *tags)
+/* Writes words that are separated by blanks as a list, or nothing if there are none. */
+static void put_words(struct page *page, const char *name, const char *words)
 {
-    struct bytes rest = bytes_of_str(tags == NULL ? "" : tags);
-    struct bytes tag;
+    struct bytes rest = bytes_trim(bytes_of_str(words == NULL ? "" : words));
+    struct bytes word;
 
-    if (!bytes_take_word(&rest, &tag))
+    if (rest.len == 0)
         return;
-    page_open(page, "tags", '[');
-    do
-        page_text(page, NULL, tag);
-    while (bytes_take_word(&rest, &tag));
+    page_open(page, name, '[');
+    while (bytes_take_word(&rest, &word))
+        page_text(page, NULL, word);
     page_close(page, ']');
 }
 
@@ -112,7 +110,7 @@ static void put_identity(struct request *request)
     struct page *page = &request->page;
 
     page_str(page, "server_name", facts->server_name);
-    put_tags(page, options->server_tags);
+    put_words(page, "tags", options->server_tags);
     page_str(page, "version", NATTER_VERSION);
     page_number(page, "proto", 1);
     page_str(page, "go", NATTER_LANGUAGE);
@@ -125,7 +123,7 @@ static void put_identity(struct request *request)
     if (has_tls && options->tls.verify)
         page_flag(page, "tls_verify", true);
     put_expiry(request, "clients");
-    for (enum port_kind kind = 0; !options->no_advertise && kind < PORT_KINDS; kind++)
+    for (enum port_kind kind = 0; !options->no_advertise && kind < client_protocol_count; kind++)
         put_urls(page, facts->broker, kind);
     page_str(page, "http_host", facts->http_host);
     page_number(page, "http_port", facts->http_port);
@@ -136,9 +134,9 @@ static void put_identity(struct request *request)
 
 static void put_address(struct page *page, const char *host, uint16_t port)
 {
-    char text[PAGE_ADDRESS_SIZE];
+    char text[ADDRESS_URL_SIZE];
 
-    page_write_address(host, port, text);
+    address_to_url(host, port, text);
     page_str(page, NULL, text);
 }
 
@@ -199,50 +197,22 @@ static void put_websocket(struct request *request)
     page_close(page, '}');
 }
 
-/* Only in natter, and only if the port is open. */
-static void put_redis(struct request *request)
+static void put_module_port(struct request *request, enum port_kind kind)
 {
-    const struct options *options = request->facts.options;
+    const struct port_settings *own = client_protocol_settings(kind, request->facts.options);
     struct page *page = &request->page;
 
-    if (options->redis_port == 0)
-        return;
-    page_open(page, "redis", '{');
-    page_str(page, "host", options->redis_host);
-    page_number(page, "port", request->facts.broker->ports[PORT_REDIS]);
-    page_str_if(page, "advertise", &options->redis_advertise);
-    page_str(page, "separator", options_redis_separator(options));
-    put_expiry(request, "redis");
-    page_close(page, '}');
-}
-
-static void put_mqtt(struct request *request)
-{
-    const struct options *options = request->facts.options;
-    struct page *page = &request->page;
-
-    page_open(page, "mqtt", '{');
-    if (options->mqtt_port != 0) {
-        page_str(page, "host", options->mqtt_host);
-        page_number(page, "port", request->facts.broker->ports[PORT_MQTT]);
-        page_str_if(page, "no_auth_user", &options->mqtt_no_auth_user);
-        put_expiry(request, "mqtt");
+    page_open(page, client_protocols[kind].name, '{');
+    if (own->port != 0) {
+        page_str_if(page, "host", &own->host);
+        page_number(page, "port", request->facts.broker->ports[kind]);
+        page_str_if(page, "advertise", &own->advertise);
+        page_str_if(page, "no_auth_user", &own->no_auth_user);
+        if (client_protocols[kind].put_varz != NULL)
+            client_protocols[kind].put_varz(request->facts.options, page);
+        put_expiry(request, client_protocols[kind].label);
     }
     page_close(page, '}');
-}
-
-/* Writes a list in which a blank follows each subject. */
-static void put_subjects(struct page *page, const char *name, const char *subjects)
-{
-    struct bytes rest = bytes_of_str(subjects == NULL ? "" : subjects);
-    struct bytes subject;
-
-    if (rest.len == 0)
-        return;
-    page_open(page, name, '[');
-    while (bytes_take_word(&rest, &subject))
-        page_text(page, NULL, subject);
-    page_close(page, ']');
 }
 
 static void put_remote(struct page *page, const struct leaf_remote *remote, bool is_connected)
@@ -255,8 +225,8 @@ static void put_remote(struct page *page, const struct leaf_remote *remote, bool
     page_close(page, ']');
     if (remote->denied_exports != NULL || remote->denied_imports != NULL) {
         page_open(page, "deny", '{');
-        put_subjects(page, "exports", remote->denied_exports);
-        put_subjects(page, "imports", remote->denied_imports);
+        put_words(page, "exports", remote->denied_exports);
+        put_words(page, "imports", remote->denied_imports);
         page_close(page, '}');
     }
     page_flag(page, "connected", is_connected); /* only in natter */
@@ -280,7 +250,7 @@ static void put_leafnodes(struct request *request)
     for (size_t i = 0; i < options->leaf_remote_count; i++) {
         const struct leaf_remote *remote = &options->leaf_remotes[i];
 
-        put_remote(page, remote, leafnodes_find_hub(leafnodes, remote, NULL));
+        put_remote(page, remote, leafnodes_find_hub(leafnodes, remote) != NULL);
     }
     if (options->leaf_remote_count > 0)
         page_close(page, ']');
@@ -295,7 +265,7 @@ static uint64_t subtract(uint64_t sum, uint64_t of_routes, uint64_t of_leafs)
 
 static void put_client_traffic(struct page *page, const struct monitor_facts *facts)
 {
-    struct shard_stats of_clients = system_client_traffic(facts->broker, &facts->usage.sum);
+    struct shard_stats of_clients = traffic_of_clients(facts->broker, &facts->usage.sum);
 
     page_number(page, "in_client_msgs", of_clients.in_msgs);
     page_number(page, "in_client_bytes", of_clients.in_bytes);
@@ -326,30 +296,16 @@ static void put_unsupported(struct page *page)
     }
 }
 
-static void put_operator(struct page *page, const struct auth *auth)
-{
-    if (auth == NULL || auth->trust == NULL || auth->trust->key[0] == '\0')
-        return;
-    page_open(page, "trusted_operators_claim", '[');
-    page_open(page, NULL, '{');
-    page_str(page, "name", auth->trust->name);
-    page_str(page, "sub", auth->trust->key);
-    page_close(page, '}');
-    page_close(page, ']');
-}
-
 /* Lookup daemons report these as problems: see lookupd/registry/members/condition.h. */
 static void put_condition(struct page *page, const struct monitor_facts *facts)
 {
-    struct last_value_stats last_values = facts->broker->accounts.last_values.freed;
-
-    for (const struct account *a = facts->broker->accounts.first; a != NULL;
-         a = accounts_next_local(a))
-        last_values_add_stats(a, &last_values);
     page_open(page, "natter", '{');
     page_flag(page, "reload_refused", facts->is_reload_refused);
-    if (facts->login_problem != NULL)
-        page_str(page, "login_problem", facts->login_problem);
+    page_open(page, "problems", '{');
+    page_str_if(page, "logins", &facts->login_problem);
+    MODULES_WITH (entry, problem)
+        page_str_if(page, entry->name, &(const char *){entry->module->problem(facts->home)});
+    page_close(page, '}');
     page_number(page, "memory_used", facts->memory_used_bytes);
     page_number(page, "memory_limit", facts->memory_limit_bytes);
     page_number(page, "members", facts->members);
@@ -358,7 +314,7 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
     for (uint64_t i = 0; i < facts->shards; i++)
         page_number(page, NULL, facts->lock_wait_ns[i]);
     page_close(page, ']');
-    put_last_values(page, &last_values);
+    put_last_values(page, &facts->broker->accounts, NULL);
     put_losses(page, &facts->broker->losses);
     put_outages(page, facts->broker);
     page_close(page, '}');
@@ -379,8 +335,10 @@ void varz_write(struct request *request)
     put_cluster(request);
     put_leafnodes(request);
     put_websocket(request);
-    put_redis(request);
-    put_mqtt(request);
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        if (client_protocol_transport(kind) == TRANSPORT_TCP)
+            put_module_port(request, kind);
+    }
     put_unsupported(page);
     page_wall_time(page, "start", facts->usage.started_wall_ns);
     page_wall_time(page, "config_load_time", facts->configured_wall_ns);
@@ -396,7 +354,8 @@ void varz_write(struct request *request)
     put_by_kind(page, "stale_connection_stats", sum->stale, sum->stale_routes, sum->stale_leafs);
     put_requests(request);
     put_condition(page, facts);
-    put_operator(page, facts->options->auth);
+    if (auth_is_external(facts->options->auth))
+        facts->options->auth->authority->put_node(page, facts->options->auth);
     if (broker->has_system)
         page_str(page, "system_account", broker->system.name);
     request_end(request);

@@ -4,7 +4,6 @@
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/lanes.h"
-#include "node/broker/leafnode/leaf_shards.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 #include "node/runtime/stop_the_world.h"
@@ -19,24 +18,25 @@
 /* Connections with more pending or waiting output stay: it would be copied while all workers are stopped. */
 #define MOVE_PENDING_MAX ((size_t)256 << 10)
 
-/* Clients and incoming lanes can move after their handshake, and leaf connections after their login. Routes always stay
- * on worker 0. */
+/* Clients can move after their handshake, and so can incoming lanes. Routes always stay on worker 0. */
 static bool may_move(const struct connection *conn)
 {
-    struct peer *p = conn->peer;
+    const struct lane *lane = conn->peer == NULL ? NULL : lane_of(conn->peer);
 
-    if (p == NULL || conn->handshake != NULL || peer_is_closing(p))
-        return false;
-    if (lane_of(p) != NULL)
-        return lane_of(p)->is_placed;
-    if (leaf_of(p) != NULL)
-        return leaf_shards_may_move(leaf_of(p), p->shard->now_ns) &&
-               p->outbox.pending <= MOVE_PENDING_MAX;
-    return client_of(p) != NULL && !client_of(p)->is_finishing &&
-           p->outbox.pending + client_waiting_bytes(client_of(p)) <= MOVE_PENDING_MAX;
+    if (lane != NULL)
+        return lane->is_placed;
+    return conn->peer != NULL && conn->peer->type == PEER_CLIENT && conn->handshake == NULL;
 }
 
-/* The work that a peer has caused so far. One message costs about as much as 256 bytes. */
+static bool is_busy_client(struct peer *p)
+{
+    struct client *c = client_of(p);
+
+    return c != NULL &&
+           (c->is_finishing || p->outbox.pending + client_waiting_bytes(c) > MOVE_PENDING_MAX);
+}
+
+/* The work that a client has caused so far. One message costs about as much as 256 bytes. */
 static uint64_t work_of(const struct peer *p)
 {
     return p->in_msgs + p->out_msgs + (p->in_bytes + p->out_bytes) / 256;
@@ -90,7 +90,7 @@ static size_t collect_candidates(struct worker *worker, struct placement_candida
 
     form_groups(worker);
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
-        if (!may_move(conn))
+        if (!may_move(conn) || peer_is_closing(conn->peer) || is_busy_client(conn->peer))
             continue;
         candidates[count++] =
             (struct placement_candidate){.connection = conn,
@@ -119,71 +119,12 @@ static void move_connections(struct node *node, void *arg)
     count = collect_candidates(from, candidates);
     placement_pick(candidates, count, planned.share, now_ns);
     for (size_t i = 0; i < count; i++) {
-        struct connection *conn = candidates[i].connection;
-
-        if (!candidates[i].goes || !connection_move(conn, to))
-            continue;
-        moved++;
-        if (leaf_of(conn->peer) != NULL) {
-            leaf_of(conn->peer)->is_placed = true;
-            leaf_of(conn->peer)->placed_shard = planned.to;
-        }
+        if (candidates[i].goes && connection_move(candidates[i].connection, to))
+            moved++;
     }
     free(candidates);
     log_event(LOG_DEBUG, "balance.moved", "connections=%u from=%u to=%u", moved, planned.from,
               planned.to);
-}
-
-static bool has_to_leave_home(const struct leaf *leaf)
-{
-    return leaf->placed_shard != SHARD_HOME && may_move(leaf->peer.owner);
-}
-
-/* Runs while all workers are stopped. */
-static void move_leafs(struct node *node, void *arg)
-{
-    unsigned moved = 0;
-
-    (void)arg;
-    if (lanes_are_behind(&node->cluster_io.cluster))
-        return;
-    for (struct leaf *leaf = node->workers[SHARD_HOME].shard.leafs, *next;
-         leaf != NULL && moved < PLACEMENT_MOVE_MAX; leaf = next) {
-        struct connection *conn = leaf->peer.owner;
-
-        next = leaf->next;
-        if (has_to_leave_home(leaf) && connection_move(conn, &node->workers[leaf->placed_shard])) {
-            conn->moved_at_ns = 0; /* like a new client, it may move on if that worker is busy */
-            moved++;
-        }
-    }
-    log_event(LOG_DEBUG, "balance.leafnodes_placed", "connections=%u", moved);
-}
-
-static bool is_to_place(const struct leaf *leaf)
-{
-    return !leaf->is_placed && may_move(leaf->peer.owner);
-}
-
-/* Gives new leaf connections a worker, like new clients. Those that had to come home return to theirs. */
-static void place_leafs(struct balance *balance)
-{
-    struct leaf *first = balance->node->workers[SHARD_HOME].shard.leafs;
-    uint32_t *at_home = &balance->placement.shards[SHARD_HOME].last.connections;
-    bool is_any_leaving = false;
-
-    /* They do not count for worker 0 yet. But it has more to do than others, so it never counts as empty. */
-    for (const struct leaf *leaf = first; leaf != NULL; leaf = leaf->next)
-        *at_home -= *at_home > 1 && is_to_place(leaf);
-    for (struct leaf *leaf = first; leaf != NULL; leaf = leaf->next) {
-        if (is_to_place(leaf)) {
-            leaf->is_placed = true;
-            leaf->placed_shard = placement_for_new(&balance->placement);
-        }
-        is_any_leaving |= has_to_leave_home(leaf);
-    }
-    if (is_any_leaving)
-        stop_the_world(balance->node, move_leafs, NULL);
 }
 
 static void sample_loads(struct balance *balance, struct placement_load *loads)
@@ -241,7 +182,6 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
         balance->is_planned = true;
         stop_the_world(balance->node, record_work, balance);
     }
-    place_leafs(balance);
 }
 
 bool balance_start(struct balance *balance, struct node *node, enum placement_policy policy)

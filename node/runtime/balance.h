@@ -2,7 +2,6 @@
  *
  * A few times a second it measures how busy the workers are, and asks placement.h what to do. New connections go to the
  * chosen worker. Existing ones move from a busy worker to an idle one while all workers are stopped (stop_the_world.h).
- * Leaf connections log in on worker 0, and move to their worker at the next tick.
  *
  * It also follows changes of the processors that the process may use (processors.h), and keeps the other workers idle.
  *

@@ -6,8 +6,7 @@
 #include "lib/net/proxy_header.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
-#include "node/broker/mqtt/mqtt_session.h"
-#include "node/broker/redis/redis_session.h"
+#include "node/broker/host/protocol.h"
 #include "node/broker/session/client_session.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
@@ -18,14 +17,14 @@
 
 static struct port_options port_options_of(const struct client_port *port)
 {
-    return client_protocols[port->kind].options(node_options(port->node));
+    return client_protocol_options(port->kind, node_options(port->node));
 }
 
 /* --- accepting --------------------------------------------------------------------------------- */
 
 /* Hands an accepted connection to another worker. */
-struct open_command {
-    struct command command; /* first */
+struct open_task {
+    struct task task; /* first */
     enum port_kind kind;
     struct listener_accepted accepted;
     struct handshake_terms terms;
@@ -37,9 +36,7 @@ static struct peer *make_client(void *arg, const struct peer_setup *setup)
     struct client *c;
 
     at_port.port_kind = *(const enum port_kind *)arg;
-    c = at_port.port_kind == PORT_REDIS              ? redis_session_begin(&at_port)
-        : client_protocol_is_mqtt(at_port.port_kind) ? mqtt_session_begin(&at_port)
-                                                     : client_session_begin(&at_port);
+    c = protocol_begin_client(&at_port);
     return c == NULL ? NULL : &c->peer;
 }
 
@@ -54,11 +51,11 @@ static void open_client(struct worker *worker, enum port_kind kind,
                                                        .terms = terms});
 }
 
-static void open_posted_client(struct worker *worker, struct command *command)
+static void open_posted_client(struct task *task, struct shard *shard)
 {
-    struct open_command *open = (struct open_command *)command;
+    struct open_task *open = (struct open_task *)task;
 
-    open_client(worker, open->kind, &open->accepted, &open->terms);
+    open_client(worker_of(shard), open->kind, &open->accepted, &open->terms);
     tls_context_unref(open->terms.context);
     free(open);
 }
@@ -70,7 +67,7 @@ static struct handshake_terms handshake_terms_of(const struct client_port *port,
     return (struct handshake_terms){.context = port->tls,
                                     .is_optional = options.tls_is_optional,
                                     .first_ns = options.tls_first_ns,
-                                    .transport = client_protocols[port->kind].transport,
+                                    .transport = client_protocol_transport(port->kind),
                                     .is_from_proxy = options.proxies != NULL &&
                                                      ip_networks_contain(options.proxies, ip)};
 }
@@ -81,7 +78,7 @@ static void open_on_worker(void *arg, const struct listener_accepted *accepted)
     struct node *node = port->node;
     unsigned chosen = balance_choose(&node->balance);
     struct handshake_terms terms = handshake_terms_of(port, accepted->peer.ip);
-    struct open_command *open = NULL;
+    struct open_task *open = NULL;
 
     if (chosen != 0)
         open = malloc(sizeof *open);
@@ -91,11 +88,9 @@ static void open_on_worker(void *arg, const struct listener_accepted *accepted)
     }
     if (terms.context != NULL)
         tls_context_ref(terms.context);
-    *open = (struct open_command){.command.run = open_posted_client,
-                                  .kind = port->kind,
-                                  .accepted = *accepted,
-                                  .terms = terms};
-    worker_post(&node->workers[chosen], &open->command);
+    *open = (struct open_task){
+        .task.done = open_posted_client, .kind = port->kind, .accepted = *accepted, .terms = terms};
+    worker_post(&node->workers[chosen], &open->task);
 }
 
 static bool listen_on_port(struct client_port *port)
@@ -123,9 +118,10 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
     atomic_store(&node->broker.is_joining, !is_ready);
     if (is_ready)
         ev_prepare_stop(loop, watcher);
-    else if (!admission_is_alone(&cluster->admission) && !cluster->admission.waits_for_keys)
+    else if (!admission_is_alone(&cluster->admission) && !cluster->admission.waits_for_keys &&
+             cluster->admission.module_reason == NULL)
         return;
-    for (int kind = 0; kind < PORT_KINDS; kind++) {
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         struct client_port *port = &node->client_ports[kind];
 
         if (port->acceptor.listener != NULL && port->acceptor.accept == NULL)
@@ -140,7 +136,7 @@ bool client_ports_load_tls(struct node *node)
 {
     bool is_loaded = true;
 
-    for (int kind = 0; kind < PORT_KINDS; kind++) {
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         struct client_port *port = &node->client_ports[kind];
 
         if (!tls_context_load(&port->tls, TLS_SERVER, port_options_of(port).tls,
@@ -216,7 +212,7 @@ bool client_ports_name_urls(struct node *node)
 {
     bool have_changed = false;
 
-    for (int kind = 0; kind < PORT_KINDS; kind++) {
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         if (node->broker.ports[kind] != 0)
             have_changed = update_urls(&node->client_ports[kind]) || have_changed;
     }
@@ -227,19 +223,19 @@ bool client_ports_name_urls(struct node *node)
 
 void client_ports_init(struct node *node)
 {
-    for (int kind = 0; kind < PORT_KINDS; kind++)
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++)
         node->client_ports[kind] = (struct client_port){.node = node, .kind = (enum port_kind)kind};
 }
 
 void client_ports_fini(struct node *node)
 {
-    for (int kind = 0; kind < PORT_KINDS; kind++)
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++)
         tls_context_unref(node->client_ports[kind].tls);
 }
 
 bool client_ports_open(struct node *node)
 {
-    for (int kind = 0; kind < PORT_KINDS; kind++) {
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         if (!listen_on_port(&node->client_ports[kind]))
             return false;
     }
@@ -253,6 +249,6 @@ bool client_ports_open(struct node *node)
 
 void client_ports_close(struct node *node)
 {
-    for (int kind = 0; kind < PORT_KINDS; kind++)
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++)
         acceptor_close(&node->client_ports[kind].acceptor);
 }

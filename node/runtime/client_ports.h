@@ -10,7 +10,7 @@
 
 #include "lib/net/acceptor.h"
 #include "lib/net/tls/context.h"
-#include "node/broker/options.h"
+#include "node/config/options.h"
 
 #include <stdbool.h>
 

@@ -3,8 +3,8 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/net/http/get.h"
-#include "node/auth/auth.h"
-#include "node/auth/token_keys.h"
+#include "node/config/auth.h"
+#include "node/config/token_keys.h"
 
 #include <stdlib.h>
 

@@ -5,8 +5,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/membership.h"
-#include "node/broker/system_account/client_moves.h"
-#include "node/broker/work_queue/work_queues.h"
+#include "node/monitor/system_account/client_moves.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 
@@ -15,23 +14,23 @@
 #define STEP_SECONDS_MAX 1.0
 #define STEP_SECONDS_MIN 0.001 /* instead of shorter steps, close several clients in one */
 
-/* Jobs in flight may use this part of the time for closing clients. */
-#define JOBS_PART 0.8
-#define JOBS_STEP_SECONDS 0.05
+/* To drain, modules may use this part of the time for closing clients. */
+#define MODULES_PART 0.8
+#define MODULES_STEP_SECONDS 0.05
 
 /* --- on the workers' threads ----------------------------------------------------------------- */
 
-struct close_command {
-    struct command command; /* first */
+struct close_task {
+    struct task task; /* first */
     uint32_t count;
 };
 
-static void close_some_clients(struct worker *worker, struct command *command)
+static void close_some_clients(struct task *task, struct shard *shard)
 {
-    uint32_t left = ((struct close_command *)command)->count;
+    uint32_t left = ((struct close_task *)task)->count;
 
-    free(command);
-    for (struct peer *p = worker->shard.peers; p != NULL && left > 0; p = p->next) {
+    free(task);
+    for (struct peer *p = shard->peers; p != NULL && left > 0; p = p->next) {
         if (client_of(p) == NULL || peer_is_ending(p))
             continue;
         peer_close_in_order(p, STATUS_SHUTDOWN);
@@ -39,14 +38,15 @@ static void close_some_clients(struct worker *worker, struct command *command)
     }
 }
 
-/* Connections that have not logged in have nothing to lose. Workers get no more jobs here. */
-static void close_idle(struct worker *worker, struct command *command)
+/* Connections that have not logged in have nothing to lose. Features give their clients no more work here. */
+static void close_idle(void *context, struct shard *shard)
 {
-    (void)command;
-    for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
+    (void)context;
+    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
         if (client_of(p) != NULL && !client_of(p)->is_logged_in)
             peer_close(p, STATUS_SHUTDOWN);
-        else if (client_of(p) != NULL && client_of(p)->has_jobs && !peer_is_ending(p))
+        else if (client_of(p) != NULL && client_moves_find_feature(client_of(p)) != NULL &&
+                 !peer_is_ending(p))
             peer_close_in_order(p, STATUS_SHUTDOWN);
     }
 }
@@ -96,7 +96,7 @@ static double random_wait_seconds(struct lame_duck *duck)
 static void on_step(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct lame_duck *duck = timer->data;
-    struct close_command *command;
+    struct close_task *task;
 
     (void)loop;
     (void)events;
@@ -104,10 +104,10 @@ static void on_step(struct ev_loop *loop, ev_timer *timer, int events)
         leave_node(duck);
         return;
     }
-    command = malloc(sizeof *command);
-    if (command != NULL) {
-        *command = (struct close_command){.command.run = close_some_clients, .count = duck->batch};
-        worker_post(fullest_worker(duck->node), &command->command);
+    task = malloc(sizeof *task);
+    if (task != NULL) {
+        *task = (struct close_task){.task.done = close_some_clients, .count = duck->batch};
+        worker_post(fullest_worker(duck->node), &task->task);
     }
     schedule_next_step(duck, random_wait_seconds(duck));
 }
@@ -118,19 +118,17 @@ static void start_closing(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct lame_duck *duck = timer->data;
     uint64_t count = accounts_count_clients(&duck->node->broker.accounts);
-    struct command command = {.run = close_idle};
 
-    if (!work_queues_finish(&duck->node->workers[SHARD_HOME].shard) &&
-        duck->waited_seconds < duck->closing_seconds * JOBS_PART) {
-        duck->waited_seconds += JOBS_STEP_SECONDS;
+    if (!broker_drain_modules(&duck->node->workers[SHARD_HOME].shard, DRAIN_CLIENTS) &&
+        duck->waited_seconds < duck->closing_seconds * MODULES_PART) {
+        duck->waited_seconds += MODULES_STEP_SECONDS;
         ev_set_cb(timer, start_closing);
-        schedule_next_step(duck, JOBS_STEP_SECONDS);
+        schedule_next_step(duck, MODULES_STEP_SECONDS);
         return;
     }
     duck->closing_seconds -=
         duck->waited_seconds < duck->closing_seconds ? duck->waited_seconds : 0;
-    for (unsigned i = 0; i < duck->node->worker_count; i++)
-        worker_call(&duck->node->workers[i], &command);
+    worker_call_all(&duck->node->workers[0].shard, close_idle, NULL);
     duck->step_seconds = duck->closing_seconds / (count == 0 ? 1 : (double)count);
     if (duck->step_seconds > STEP_SECONDS_MAX)
         duck->step_seconds = STEP_SECONDS_MAX;
@@ -150,7 +148,7 @@ static void announce(struct lame_duck *duck, struct node *node)
     duck->node = node;
     duck->is_on = true;
     duck->timer.data = duck;
-    system_account_say_lame_duck(&node->system_account);
+    system_account_say_lame_duck(&node->workers[SHARD_HOME].shard);
     if (cluster_io_is_on(&node->cluster_io)) {
         membership_begin_lame_duck(&node->cluster_io.cluster); /* also sends the clients INFO */
     } else {
@@ -189,18 +187,18 @@ void lame_duck_begin(struct lame_duck *duck, struct node *node)
 #define ASK_PART 0.4
 #define CLOSE_PART 0.3
 
-struct ask_command {
-    struct command command; /* first */
-    uint32_t from;          /* the share that was asked before */
+struct ask_task {
+    struct task task; /* first */
+    uint32_t from;    /* the share that was asked before */
     uint32_t to;
 };
 
-static void ask_some_clients(struct worker *worker, struct command *command)
+static void ask_some_clients(struct task *task, struct shard *shard)
 {
-    struct ask_command ask = *(struct ask_command *)command;
+    struct ask_task ask = *(struct ask_task *)task;
 
-    free(command);
-    for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
+    free(task);
+    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
         if (broker_share_has(ask.to, p->cid) && !broker_share_has(ask.from, p->cid) &&
             p->kind->info_changed != NULL)
             p->kind->info_changed(p);
@@ -213,12 +211,12 @@ static void ask_share(struct node *node, uint32_t share)
     uint32_t before = atomic_exchange(&node->broker.move_share, share);
 
     for (unsigned i = 0; i < node->worker_count; i++) {
-        struct ask_command *ask = malloc(sizeof *ask);
+        struct ask_task *ask = malloc(sizeof *ask);
 
         if (ask == NULL)
             continue;
-        *ask = (struct ask_command){.command.run = ask_some_clients, .from = before, .to = share};
-        worker_post(&node->workers[i], &ask->command);
+        *ask = (struct ask_task){.task.done = ask_some_clients, .from = before, .to = share};
+        worker_post(&node->workers[i], &ask->task);
     }
 }
 
@@ -294,17 +292,16 @@ void lame_duck_stop(struct lame_duck *duck)
 /* --- moving clients without shutting down ----------------------------------------------------- */
 
 /* By account index. */
-struct move_command {
-    struct command command; /* first */
+struct move_task {
     uint32_t accounts;
     uint32_t *left; /* clients still to close */
     uint32_t *here; /* clients of this worker; all 0 between workers */
 };
 
 /* NULL if the peer is no client that can be moved. A worker that finishes its jobs is chosen again, so that no other
- * client is moved in its place. On a drained node, the others need not wait for it. A client that does not speak NATS
- * may never connect again, so it leaves only a drained node. */
-static const struct client *movable_client(struct peer *p, const struct move_command *move)
+ * client is moved in its place. On a drained node, the others need not wait for it. A client that cannot be asked to
+ * move may never connect again, so it leaves only a drained node. */
+static const struct client *movable_client(struct peer *p, const struct move_task *move)
 {
     const struct client *client = client_of(p);
 
@@ -313,20 +310,20 @@ static const struct client *movable_client(struct peer *p, const struct move_com
         return NULL;
     if (atomic_load(&p->shard->broker->is_drained))
         return client->is_finishing ? NULL : client;
-    return client_protocols[client->port_kind].has_own_protocol ? NULL : client;
+    return p->kind->info_changed == NULL ? NULL : client;
 }
 
 /* New clients are at the beginning of the list. Closes those at its end, so that nobody is moved again and again. */
-static void close_oldest_clients(struct worker *worker, struct command *command)
+static void close_oldest_clients(void *context, struct shard *shard)
 {
-    struct move_command *move = (struct move_command *)command;
+    struct move_task *move = context;
     const struct client *client;
 
-    for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
+    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
         if ((client = movable_client(p, move)) != NULL)
             move->here[client->account->index]++;
     }
-    for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
+    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
         if ((client = movable_client(p, move)) == NULL ||
             move->here[client->account->index]-- > move->left[client->account->index])
             continue;
@@ -338,13 +335,11 @@ static void close_oldest_clients(struct worker *worker, struct command *command)
 /* Begins with any worker, so that all lose clients in the long run. */
 void lame_duck_move_clients(struct node *node, uint32_t *counts, uint32_t accounts)
 {
-    struct move_command move = {.command.run = close_oldest_clients,
-                                .accounts = accounts,
-                                .left = counts,
-                                .here = calloc(accounts, sizeof *move.here)};
+    struct move_task move = {
+        .accounts = accounts, .left = counts, .here = calloc(accounts, sizeof *move.here)};
     uint64_t first = random_below(&node->workers[0].shard.random, node->worker_count);
 
     for (unsigned i = 0; i < node->worker_count && move.here != NULL; i++)
-        worker_call(&node->workers[(first + i) % node->worker_count], &move.command);
+        worker_call(&node->workers[(first + i) % node->worker_count], close_oldest_clients, &move);
     free(move.here);
 }

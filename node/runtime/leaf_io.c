@@ -8,13 +8,11 @@
 #include "lib/net/http/tunnel.h"
 #include "lib/net/interfaces.h"
 #include "lib/settings/settings_url.h"
-#include "node/broker/leafnode/leaf_shards.h"
 #include "node/broker/session/leaf_session.h"
 #include "node/broker/shard/broker.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/worker.h"
-#include "node/runtime/node.h"
 #include "node/runtime/settings/leaf_key.h"
 
 #include <assert.h>
@@ -24,7 +22,6 @@
 
 #define FAILURES_KEPT 8
 #define LEARNED_MAX 64
-#define FETCH_SECONDS 0.005
 #define ACCOUNT_WAIT_NS (10 * CLOCK_NS_A_MS)
 
 /* After a hub has asked this node to move, a load balancer may still choose that node of the hub. */
@@ -52,8 +49,6 @@ struct leaf_dial {
     struct tls_context *tls;          /* NULL: not needed so far */
     uint64_t failures[FAILURES_KEPT]; /* digests of those in the log since the last connection */
     size_t failure_count;
-    uint64_t away_pause_ns;       /* see struct leaf_end; valid with <has_closed_away> */
-    _Atomic bool has_closed_away; /* the connection has closed on another worker */
 };
 
 /* --- addresses -------------------------------------------------------------------------------- */
@@ -180,9 +175,10 @@ static void fail(struct leaf_dial *dial, const char *reason)
     connect_after(dial, usual_ns + random_next(&home->random) % usual_ns);
 }
 
-static void connect_again(struct leaf_dial *dial, const struct leaf_end *end)
+static void on_closed(void *arg, void *of_leaf, const struct leaf_end *end)
 {
-    struct leaf_io *leaf_io = dial->leaf_io;
+    struct leaf_io *leaf_io = arg;
+    struct leaf_dial *dial = of_leaf;
     uint64_t usual_ns = (uint64_t)leaf_io->home->shard.options->leafnode_reconnect_ns;
     uint64_t now_ns = clock_now_ns();
 
@@ -199,90 +195,6 @@ static void connect_again(struct leaf_dial *dial, const struct leaf_end *end)
         dial->failure_count = 0;
     if (!leaf_io->is_stopped)
         connect_after(dial, end->pause_ns > usual_ns ? end->pause_ns : usual_ns);
-}
-
-/* --- connections on other workers ------------------------------------------------------------- */
-
-static void call_home(void *arg)
-{
-    struct leaf_io *leaf_io = arg;
-
-    if (!leaf_io->is_stopped) /* the loop may be gone */
-        ev_async_send(leaf_io->home->loop, &leaf_io->called);
-}
-
-static void on_closed(void *arg, void *of_leaf, const struct leaf_end *end)
-{
-    struct leaf_dial *dial = of_leaf;
-
-    if (!end->is_away) {
-        connect_again(dial, end);
-        return;
-    }
-    dial->away_pause_ns = end->pause_ns;
-    atomic_store(&dial->has_closed_away, true);
-    call_home(arg);
-}
-
-static void on_called(struct ev_loop *loop, ev_async *watcher, int events)
-{
-    struct leaf_io *leaf_io = watcher->data;
-
-    (void)events;
-    for (struct leaf_dial *dial = leaf_io->dials; dial != NULL; dial = dial->next) {
-        if (atomic_exchange(&dial->has_closed_away, false))
-            connect_again(dial, &(struct leaf_end){.pause_ns = dial->away_pause_ns});
-    }
-    if (!ev_is_active(&leaf_io->fetch_timer)) {
-        ev_timer_set(&leaf_io->fetch_timer, FETCH_SECONDS, 0);
-        ev_timer_start(loop, &leaf_io->fetch_timer);
-    }
-}
-
-/* Runs while all workers are stopped. */
-static void fetch_connections(struct node *node, void *arg)
-{
-    struct leaf_io *leaf_io = arg;
-
-    for (unsigned i = 1; i < node->worker_count; i++) {
-        for (struct leaf *leaf = node->workers[i].shard.leafs, *next; leaf != NULL; leaf = next) {
-            next = leaf->next;
-            if ((leaf->awaits_home || leaf_io->leafnodes.is_leaving) && !leaf->peer.is_closing &&
-                !connection_move(leaf->peer.owner, leaf_io->home))
-                peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
-        }
-    }
-}
-
-static void on_fetch_due(struct ev_loop *loop, ev_timer *timer, int events)
-{
-    struct leaf_io *leaf_io = timer->data;
-
-    (void)loop;
-    (void)events;
-    stop_the_world(leaf_io->home->node, fetch_connections, leaf_io);
-}
-
-struct visit {
-    struct command command; /* first */
-    leaf_visit_fn *act;
-    void *arg;
-};
-
-static void run_visit(struct worker *worker, struct command *command)
-{
-    const struct visit *visit = (struct visit *)command;
-
-    for (struct leaf *leaf = worker->shard.leafs; leaf != NULL; leaf = leaf->next)
-        visit->act(leaf, visit->arg);
-}
-
-static void visit_worker(void *arg, unsigned shard, leaf_visit_fn *act, void *act_arg)
-{
-    struct leaf_io *leaf_io = arg;
-    struct visit visit = {.command.run = run_visit, .act = act, .arg = act_arg};
-
-    worker_call(&leaf_io->home->node->workers[shard], &visit.command);
 }
 
 /* --- TLS with hubs ---------------------------------------------------------------------------- */
@@ -408,9 +320,10 @@ static void start_dialler(struct leaf_dial *dial)
 /* A connection would fail while the local account is being loaded. */
 static bool awaits_account(const struct leaf_dial *dial)
 {
-    const struct loaded_accounts *all = dial->leaf_io->home->shard.broker->loaded_accounts;
+    const struct shard *home = &dial->leaf_io->home->shard;
+    const struct auth *auth = home->options->auth;
 
-    return all != NULL && loaded_accounts_is_loading(all, dial->remote->account);
+    return auth_is_external(auth) && auth->authority->is_loading(home, dial->remote->account);
 }
 
 static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)
@@ -498,7 +411,7 @@ static void on_accepted(void *arg, const struct listener_accepted *accepted)
 /* --- leaf nodes at the WebSocket port --------------------------------------------------------- */
 
 struct adoption {
-    struct command command; /* first */
+    struct task task; /* first */
     struct leaf_io *leaf_io;
     struct stream stream;
     struct address_ip address;
@@ -521,14 +434,14 @@ static struct peer *make_adopted_leaf(void *arg, const struct peer_setup *setup)
     return peer;
 }
 
-static void open_adopted(struct worker *home, struct command *command)
+static void open_adopted(struct task *task, struct shard *shard)
 {
-    struct adoption *adoption = (struct adoption *)command;
+    struct adoption *adoption = (struct adoption *)task;
 
-    connection_open(home, &(struct connection_setup){.stream = &adoption->stream,
-                                                     .address = &adoption->address,
-                                                     .make = make_adopted_leaf,
-                                                     .arg = adoption});
+    connection_open(worker_of(shard), &(struct connection_setup){.stream = &adoption->stream,
+                                                                 .address = &adoption->address,
+                                                                 .make = make_adopted_leaf,
+                                                                 .arg = adoption});
     free(adoption);
 }
 
@@ -539,14 +452,14 @@ static void adopt(void *arg, struct peer *peer)
 
     if (adoption == NULL)
         return; /* the caller closes the peer, and so the socket */
-    adoption->command.run = open_adopted;
+    adoption->task.done = open_adopted;
     adoption->leaf_io = leaf_io;
     adoption->stream = connection_take_stream(peer->owner);
     adoption->address.port = peer->port;
     snprintf(adoption->address.ip, sizeof adoption->address.ip, "%s", peer->ip);
     adoption->tls_version = peer->tls_version;
     adoption->tls_suite = peer->tls_suite;
-    worker_post(leaf_io->home, &adoption->command);
+    worker_post(leaf_io->home, &adoption->task);
 }
 
 /* --- reload ----------------------------------------------------------------------------------- */
@@ -562,46 +475,35 @@ static struct leaf_dial *take_dial(struct leaf_dial *dials, const struct leaf_re
 }
 
 /* The connection also points at the old options. */
-static void follow_dial(struct leaf *leaf, void *dial)
-{
-    if (leaf->dial == dial)
-        leaf->remote = ((struct leaf_dial *)dial)->remote;
-}
-
 static void keep_dial(struct leaf_dial *dial, const struct leaf_remote *remote)
 {
     dial->remote = remote;
     dial->url.user = configured_url(dial)->user;
     dial->url.password = configured_url(dial)->password;
     dial->url.path = configured_url(dial)->path;
-    leaf_shards_visit(&dial->leaf_io->leafnodes, LEAF_ALL_SHARDS, follow_dial, dial);
+    for (struct leaf *leaf = dial->leaf_io->leafnodes.first; leaf != NULL; leaf = leaf->next) {
+        if (leaf->dial == dial)
+            leaf->remote = remote;
+    }
     LIST_ADD(&dial->leaf_io->dials, dial);
-}
-
-static void close_if_dialled(struct leaf *leaf, void *dial)
-{
-    if (leaf->dial != dial)
-        return;
-    leaf_handover_give_notice(leaf);
-    peer_close(&leaf->peer, STATUS_SHUTDOWN);
 }
 
 static void remove_dial(struct leaf_dial *dial)
 {
-    leaf_shards_visit(&dial->leaf_io->leafnodes, LEAF_ALL_SHARDS, close_if_dialled, dial);
+    for (struct leaf *leaf = dial->leaf_io->leafnodes.first; leaf != NULL; leaf = leaf->next) {
+        if (leaf->dial != dial)
+            continue;
+        leaf_handover_give_notice(leaf);
+        peer_close(&leaf->peer, STATUS_SHUTDOWN);
+    }
     stop_dial(dial);
     free_dial(dial);
 }
 
-static void give_notice(struct leaf *leaf, void *arg)
-{
-    (void)arg;
-    leaf_handover_give_notice(leaf);
-}
-
 void leaf_io_give_notice(struct leaf_io *leaf_io)
 {
-    leaf_shards_visit(&leaf_io->leafnodes, LEAF_ALL_SHARDS, give_notice, NULL);
+    for (struct leaf *leaf = leaf_io->leafnodes.first; leaf != NULL; leaf = leaf->next)
+        leaf_handover_give_notice(leaf);
 }
 
 void leaf_io_reload(struct leaf_io *leaf_io)
@@ -660,17 +562,12 @@ bool leaf_io_init(struct leaf_io *leaf_io, struct worker *home)
                                        .closed = on_closed,
                                        .learned = on_learned,
                                        .encrypt = encrypt,
-                                       .adopt = adopt,
-                                       .visit = visit_worker,
-                                       .fetch = call_home};
+                                       .adopt = adopt};
 
     *leaf_io = (struct leaf_io){.home = home,
                                 .leafnodes = {.home = &home->shard, .callbacks = callbacks},
                                 .resolver = resolver_new(home->loop)};
     home->shard.broker->leafnodes = &leaf_io->leafnodes;
-    ev_async_init(&leaf_io->called, on_called);
-    ev_init(&leaf_io->fetch_timer, on_fetch_due);
-    leaf_io->called.data = leaf_io->fetch_timer.data = leaf_io;
     for (size_t i = 0; i < options->leaf_remote_count; i++) {
         if (!add_dial(leaf_io, &options->leaf_remotes[i]))
             return false;
@@ -705,7 +602,6 @@ bool leaf_io_start(struct leaf_io *leaf_io)
 {
     const struct options *options = leaf_io->home->shard.options;
 
-    ev_async_start(leaf_io->home->loop, &leaf_io->called);
     if (options->leafnode_port != 0) {
         if (!acceptor_open(&leaf_io->acceptor, leaf_io->home->loop, options->leafnode_host,
                            (int)options->leafnode_port, "leafnodes"))
@@ -723,9 +619,6 @@ bool leaf_io_start(struct leaf_io *leaf_io)
 void leaf_io_hand_over(struct leaf_io *leaf_io)
 {
     acceptor_close(&leaf_io->acceptor);
-    leaf_io->leafnodes.is_leaving = true;
-    if (leaf_io->leafnodes.away_shards != 0)
-        stop_the_world(leaf_io->home->node, fetch_connections, leaf_io);
     leaf_handover_begin(&leaf_io->leafnodes);
 }
 
@@ -733,8 +626,6 @@ void leaf_io_stop(struct leaf_io *leaf_io)
 {
     acceptor_close(&leaf_io->acceptor);
     leaf_io->is_stopped = true;
-    ev_async_stop(leaf_io->home->loop, &leaf_io->called);
-    ev_timer_stop(leaf_io->home->loop, &leaf_io->fetch_timer);
     for (struct leaf_dial *dial = leaf_io->dials; dial != NULL; dial = dial->next)
         stop_dial(dial);
     resolver_free(leaf_io->resolver);

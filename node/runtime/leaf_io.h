@@ -7,7 +7,7 @@
  * After a reload, connections to hubs whose configuration has not changed stay open.
  *
  * Ownership  It owns its port, its resolver and its TLS contexts.
- * Threads    Worker 0's thread. Connections move to other workers after their login: see balance.h. */
+ * Threads    worker 0's thread. */
 #ifndef NATTER_NODE_RUNTIME_LEAF_IO_H
 #define NATTER_NODE_RUNTIME_LEAF_IO_H
 
@@ -17,7 +17,6 @@
 #include "lib/net/tls/context.h"
 #include "node/broker/leafnode/leaf_handover.h"
 
-#include <ev.h>
 #include <stdbool.h>
 
 struct leaf_dial;
@@ -31,9 +30,7 @@ struct leaf_io {
     struct resolver *resolver;
     struct leaf_dial *dials;    /* one for each hub */
     char url[ADDRESS_URL_SIZE]; /* for broker.leafnode_url */
-    ev_async called;            /* a connection on another worker has closed, or has to come home */
-    ev_timer fetch_timer;       /* those that come home meanwhile share one pause of the workers */
-    _Atomic bool is_stopped;
+    bool is_stopped;
 };
 
 /* Call it before any worker runs. False if memory runs out; call leaf_io_fini() even then. */
@@ -54,8 +51,7 @@ bool leaf_io_start(struct leaf_io *leaf_io);
  * leaf nodes of a hub that fails would go to the same next one. */
 size_t leaf_io_next_url(uint64_t seed, size_t index, size_t count);
 
-/* Closes the port, moves all connections to worker 0 for good, and sends the leaf nodes to other nodes of the cluster:
- * see leaf_handover_begin(). Call it between two turns. */
+/* Closes the port, and sends the leaf nodes to other nodes of the cluster: see leaf_handover_begin(). */
 void leaf_io_hand_over(struct leaf_io *leaf_io);
 
 /* Tells the hubs that this node stops in order. */

@@ -1,10 +1,9 @@
 #include "node/runtime/monitoring.h"
 
 #include "lib/base/clock.h"
-#include "node/auth/auth.h"
 #include "node/broker/leafnode/leaf.h"
-#include "node/broker/operator/resolver.h"
-#include "node/broker/system_account/system_account.h"
+#include "node/config/auth.h"
+#include "node/monitor/system_account/system_account.h"
 #include "node/runtime/node.h"
 #include "node/runtime/settings/settings_table.h"
 
@@ -40,11 +39,9 @@ static const char *find_unreadiness(struct node *node)
         return admission_explain(&node->cluster_io.cluster.admission);
     if (atomic_load(&broker->is_drained))
         return "the node is drained";
-    if (!resolver_is_ready(node->loaded_accounts.resolver))
-        return "the resolver is copying the accounts of another server";
     if (!has_room(node))
         return "the node has max_connections clients";
-    return NULL;
+    return broker_find_unready_module(&node->workers[SHARD_HOME].shard);
 }
 
 #define UNJUDGED_NS (90 * CLOCK_NS_A_SECOND) /* lookup daemons ask once a minute */
@@ -58,9 +55,6 @@ static const char *find_login_problem(const struct node *node)
                "\"token_keys\".";
     if (unjudged_ns != 0 && clock_now_ns() < unjudged_ns + UNJUDGED_NS)
         return "The node could not check some logins. Search its log for \"login.not_judged\".";
-    if (node->loaded_accounts.flawed_count > 0)
-        return "The token of an account has an unusable part. Search the node's log for "
-               "\"resolver.unusable\".";
     return NULL;
 }
 
@@ -104,7 +98,6 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .token_key_failures = node->key_sources.failures,
         .token_keys_failing = key_sources_count_failing(&node->key_sources),
         .logins_not_judged = atomic_load(&broker->unjudged_logins),
-        .flawed_accounts = (uint64_t)node->loaded_accounts.flawed_count,
         .login_problem = find_login_problem(node),
         .reloads_refused = node->reloads_refused,
         .connections = atomic_load(&broker->connections),
@@ -135,44 +128,34 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
 
 /* --- visits to shards -------------------------------------------------------------------------- */
 
-struct visit_command {
-    struct command command; /* first */
-    struct node *node;
-    struct monitor_visit *visit;
-};
-
-static_assert(sizeof(struct visit_command) <= sizeof((struct monitor_visit *)0)->of_runtime,
-              "a visit needs room for its command");
-
-static void end_visit(struct worker *worker, struct command *command)
+static void end_visit(struct task *task, struct shard *shard)
 {
-    struct monitor_visit *visit = ((struct visit_command *)command)->visit;
+    struct monitor_visit *visit = (struct monitor_visit *)task;
 
-    (void)worker;
+    (void)shard;
     visit->done(visit);
 }
 
 /* A worker without a thread runs on the main thread: worker 0, and all others when the node stops. */
-static void visit_shard(struct worker *worker, struct command *command)
+static void visit_shard(struct task *task, struct shard *shard)
 {
-    struct visit_command *posted = (struct visit_command *)command;
+    struct monitor_visit *visit = (struct monitor_visit *)task;
 
-    posted->visit->look(posted->visit, &worker->shard);
-    command->run = end_visit;
-    if (worker->has_thread)
-        worker_post(&posted->node->workers[0], command);
+    visit->look(visit, shard);
+    task->done = end_visit;
+    if (worker_of(shard)->has_thread)
+        worker_post(&worker_of(shard)->node->workers[0], task);
     else
-        end_visit(worker, command);
+        end_visit(task, shard);
 }
 
 /* Worker 0 does not wait meanwhile, even if the other one is busy. */
 static void visit(void *arg, unsigned shard, struct monitor_visit *visit)
 {
     struct node *node = arg;
-    struct visit_command *command = (struct visit_command *)(void *)visit->of_runtime;
 
-    *command = (struct visit_command){.command.run = visit_shard, .node = node, .visit = visit};
-    worker_post(&node->workers[shard], &command->command);
+    visit->task = (struct task){.done = visit_shard};
+    worker_post(&node->workers[shard], &visit->task);
 }
 
 /* --- the port ---------------------------------------------------------------------------------- */

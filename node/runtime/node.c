@@ -9,10 +9,10 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/broker/work_queue/work_queues.h"
+#include "node/runtime/lame_duck.h"
 #include "node/runtime/monitoring.h"
+#include "node/runtime/reload.h"
 #include "node/runtime/system/processors.h"
-#include "node/runtime/system_callbacks.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -33,8 +33,8 @@ bool node_load_tls(struct node *node)
     bool is_loaded;
 
     file_watch_clear(&node->tls_watch);
-    for (int kind = 0; kind < PORT_KINDS; kind++)
-        file_watch_add_tls(&node->tls_watch, client_protocols[kind].options(options).tls);
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++)
+        file_watch_add_tls(&node->tls_watch, client_protocol_options(kind, options).tls);
     file_watch_add_tls(&node->tls_watch, &options->cluster_tls);
     file_watch_add_tls(&node->tls_watch, &options->leafnode_tls);
     for (size_t i = 0; i < options->leaf_remote_count; i++)
@@ -45,7 +45,7 @@ bool node_load_tls(struct node *node)
     is_loaded = leaf_io_load_tls(&node->leaf_io, options) && is_loaded;
     is_loaded = monitoring_load_tls(node) && is_loaded;
     tls_report_begin(&node->certificates, is_loaded);
-    for (int kind = 0; kind < PORT_KINDS; kind++)
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++)
         tls_report_add(&node->certificates, client_protocols[kind].label,
                        node->client_ports[kind].tls);
     tls_report_add(&node->certificates, "routes", node->cluster_io.tls[TLS_SERVER]);
@@ -116,9 +116,8 @@ void node_make_accounts(struct node *node)
     struct accounts *accounts = &node->broker.accounts;
 
     follow_idle_time(node);
-    accounts->last_values.retained_count_max =
-        options->mqtt_port == 0 ? 0 : options->mqtt_max_retained;
-    accounts->last_values.retained_bytes_max = options->mqtt_max_retained_bytes;
+    accounts->store_settings.retained_count_max = options->retained_count_max;
+    accounts->store_settings.retained_bytes_max = options->retained_bytes_max;
     if (options->auth == NULL ? !account_configure(&node->broker.global, NULL)
                               : !accounts_configure(accounts, options->auth))
         log_event(LOG_ERROR, "accounts.missing",
@@ -153,21 +152,21 @@ static void add_shard_stats(const struct node *node, struct shard_stats *sum)
         usage_add(sum, &node->workers[i].shard.shown);
 }
 
-static void update_shard_info(struct worker *worker, struct command *command)
+static void update_shard_info(struct task *task, struct shard *shard)
 {
-    free(command);
-    turn_update_info(&worker->shard);
+    free(task);
+    turn_update_info(shard);
 }
 
 void node_update_info(struct node *node)
 {
     for (unsigned i = 0; i < node->worker_count; i++) {
-        struct command *command = malloc(sizeof *command);
+        struct task *task = malloc(sizeof *task);
 
-        if (command == NULL)
+        if (task == NULL)
             continue;
-        *command = (struct command){.run = update_shard_info};
-        worker_post(&node->workers[i], command);
+        *task = (struct task){.done = update_shard_info};
+        worker_post(&node->workers[i], task);
     }
 }
 
@@ -201,6 +200,7 @@ bool node_init(struct node *node, const struct options *options)
         !shard_rings_init(&node->shard_rings, node->worker_count))
         return false;
     node->configured_wall_ns = clock_wall_ns();
+    node->broker.wall_ns = clock_wall_ns;
     node->broker.wall_offset_ns = node->configured_wall_ns - clock_now_ns();
     node->workers = calloc(node->worker_count, sizeof *node->workers);
     for (unsigned i = 0; node->workers != NULL && i < node->worker_count; i++) {
@@ -213,8 +213,7 @@ bool node_init(struct node *node, const struct options *options)
 
         if (!worker_init(&node->workers[i], &setup))
             return false;
-        node->workers[i].shard.password_verifier =
-            password_verifier_callbacks(&node->password_verifier);
+        password_verifier_attach(&node->password_verifier, &node->workers[i].shard);
     }
     return node->workers != NULL &&
            cluster_io_init(&node->cluster_io, &node->workers[0], &callbacks) &&
@@ -225,6 +224,8 @@ void node_fini(struct node *node)
 {
     for (unsigned i = 0; node->workers != NULL && i < node->worker_count; i++)
         worker_fini(&node->workers[i]);
+    for (unsigned i = 0; node->workers != NULL && i < node->worker_count; i++)
+        worker_discard_tasks(&node->workers[i]);
     password_verifier_fini(&node->password_verifier);
     client_ports_fini(node);
     cluster_io_fini(&node->cluster_io);
@@ -232,25 +233,24 @@ void node_fini(struct node *node)
     free(node->workers);
     shard_rings_fini(&node->shard_rings);
     broker_fini(&node->broker);
-    loaded_accounts_fini(&node->loaded_accounts);
     stop_the_world_fini(&node->stop_the_world);
 }
 
-static void stop_posted_worker(struct worker *worker, struct command *command)
+static void stop_posted_worker(struct task *task, struct shard *shard)
 {
-    (void)command;
-    worker_stop(worker);
+    (void)task;
+    worker_stop(worker_of(shard));
 }
 
 /* Stops all threads except this one. */
 static void stop_workers(struct node *node)
 {
-    struct command stops[SHARDS_MAX];
+    struct task stops[SHARDS_MAX];
 
     for (unsigned i = 1; i < node->worker_count; i++) {
         if (!node->workers[i].has_thread)
             continue;
-        stops[i] = (struct command){.run = stop_posted_worker};
+        stops[i] = (struct task){.done = stop_posted_worker};
         worker_post(&node->workers[i], &stops[i]);
         worker_join(&node->workers[i]);
     }
@@ -288,8 +288,15 @@ bool node_start(struct node *node)
         !node_load_tls(node))
         return false;
     key_sources_load(&node->key_sources, node->workers[0].loop, node_options(node)->auth);
-    if (!system_callbacks_open(node) || !start_workers(node) || !client_ports_open(node) ||
-        !cluster_io_start(&node->cluster_io) || !leaf_io_start(&node->leaf_io))
+    system_account_open(&node->workers[SHARD_HOME].shard,
+                        &(struct system_callbacks){.node = node,
+                                                   .pages = &node->monitor.callbacks,
+                                                   .measure = node_measure,
+                                                   .reload = reload_on_request,
+                                                   .move_clients = lame_duck_move_clients});
+    if (!broker_open_modules(&node->workers[SHARD_HOME].shard) || !start_workers(node) ||
+        !client_ports_open(node) || !cluster_io_start(&node->cluster_io) ||
+        !leaf_io_start(&node->leaf_io))
         return false;
     log_event(LOG_INFO, "node.ready", "id=%s name=%s shards=%u", node->broker.server_id,
               node->broker.server_name, node->worker_count);
@@ -349,7 +356,7 @@ static bool is_cluster_flushed(struct node *node)
 
     if (cluster == NULL)
         return true;
-    if (!node->is_flushing && work_queues_stop(cluster->home) &&
+    if (!node->is_flushing && broker_drain_modules(cluster->home, DRAIN_NODE) &&
         leaf_handover_is_done(&node->leaf_io.leafnodes)) {
         node->is_flushing = true;
         cluster_flush(cluster);
@@ -388,11 +395,11 @@ void node_leave(struct node *node)
     node->is_leaving = true;
     node->leaves_by_ns = clock_now_ns() + LEAVE_NS_MAX;
     client_ports_close(node);
-    system_account_say_shutdown(&node->system_account);
+    system_account_say_shutdown(&node->workers[SHARD_HOME].shard);
     if (node->broker.cluster != NULL)
         membership_announce_stop(node->broker.cluster);
     leaf_io_give_notice(&node->leaf_io);
-    work_queues_stop(&node->workers[SHARD_HOME].shard);
+    broker_drain_modules(&node->workers[SHARD_HOME].shard, DRAIN_NODE);
     lanes_leave(&node->cluster_io.cluster);
     stop_the_world(node, close_clients, NULL);
     leaf_io_hand_over(&node->leaf_io);
@@ -403,7 +410,7 @@ void node_leave(struct node *node)
 
 void node_leave_at_once(struct node *node)
 {
-    work_queues_stop(&node->workers[SHARD_HOME].shard);
+    broker_drain_modules(&node->workers[SHARD_HOME].shard, DRAIN_NODE);
     leaf_io_give_notice(&node->leaf_io);
     worker_stop(&node->workers[0]);
 }
@@ -429,11 +436,11 @@ void node_stop(struct node *node)
     pressure_stop(&node->pressure, node->workers[0].loop);
     balance_stop(&node->balance);
     ev_timer_stop(node->workers[0].loop, &node->idle_timer);
+    for (unsigned i = 0; i < node->worker_count; i++)
+        node->workers[i].is_stopping = true;
     password_verifier_stop(&node->password_verifier);
     stop_workers(node);
-    loaded_accounts_stop(&node->loaded_accounts);
-    resolver_io_close(&node->resolver_io);
-    system_account_close(&node->system_account);
+    MODULES_CALL(stop, &node->workers[SHARD_HOME].shard);
     add_shard_stats(node, &sum);
     log_event(LOG_INFO, "node.stopped",
               "in_msgs=%llu in_bytes=%llu out_msgs=%llu out_bytes=%llu slow_consumers=%llu "

@@ -10,12 +10,11 @@
 
 #include "lib/net/interfaces.h"
 #include "lib/process/file_watch.h"
-#include "node/broker/operator/loaded_accounts.h"
-#include "node/broker/options.h"
 #include "node/broker/session/idle_accounts.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/system_account/system_account.h"
+#include "node/config/options.h"
 #include "node/monitor/monitor.h"
+#include "node/monitor/system_account/system_account.h"
 #include "node/runtime/balance.h"
 #include "node/runtime/client_ports.h"
 #include "node/runtime/cluster_io.h"
@@ -26,7 +25,6 @@
 #include "node/runtime/loop/shard_rings.h"
 #include "node/runtime/loop/shared_lock.h"
 #include "node/runtime/loop/worker.h"
-#include "node/runtime/resolver_io.h"
 #include "node/runtime/stop_the_world.h"
 #include "node/runtime/system/meter.h"
 
@@ -45,7 +43,6 @@ struct node {
     struct balance balance;
     struct password_verifier password_verifier;
     struct key_sources key_sources;
-    struct resolver_io resolver_io;
     struct worker *workers;
     unsigned worker_count;
     ev_prepare joining; /* see client_ports_open() */
@@ -55,8 +52,6 @@ struct node {
     struct tls_report certificates;
     struct cluster_io cluster_io;
     struct leaf_io leaf_io;
-    struct system_account system_account;
-    struct loaded_accounts loaded_accounts;
     struct pressure pressure;
     struct meter meter;
     struct monitor monitor;

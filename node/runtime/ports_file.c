@@ -16,9 +16,9 @@ static void list_ports(struct node *node, struct process_port ports[PORT_COUNT])
     const struct options *options = node_options(node);
     unsigned route_port = cluster_io_is_on(&node->cluster_io) ? node->cluster_io.cluster.port : 0;
 
-    for (int kind = 0; kind < PORT_KINDS; kind++) {
-        const struct client_protocol *protocol = &client_protocols[kind];
-        struct port_options port = protocol->options(options);
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+        const struct protocol *protocol = &client_protocols[kind];
+        struct port_options port = client_protocol_options(kind, options);
 
         ports[kind] = (struct process_port){
             protocol->name, tls_is_configured(port.tls) ? protocol->tls_scheme : protocol->scheme,
@@ -36,7 +36,7 @@ static void list_ports(struct node *node, struct process_port ports[PORT_COUNT])
 
 bool ports_file_write(struct node *node)
 {
-    struct process_port ports[PORT_COUNT];
+    struct process_port ports[PORT_COUNT] = {0};
 
     list_ports(node, ports);
     return process_files_write(&node_options(node)->process.files, ports, PORT_COUNT);
@@ -50,11 +50,11 @@ static const char *url_of(const struct process_port *port, char out[ADDRESS_URL_
 
 void ports_file_log(struct node *node)
 {
-    struct process_port ports[PORT_COUNT];
+    struct process_port ports[PORT_COUNT] = {0};
     char url[ADDRESS_URL_SIZE];
 
     list_ports(node, ports);
-    for (int kind = PORT_NATS + 1; kind < PORT_KINDS; kind++) {
+    for (enum port_kind kind = PORT_NATS + 1; kind < client_protocol_count; kind++) {
         if (ports[kind].port != 0)
             log_nats_line("Listening for %s clients on %s://%s", ports[kind].name,
                           ports[kind].scheme, url_of(&ports[kind], url));

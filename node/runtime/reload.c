@@ -3,7 +3,6 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/service_notify.h"
-#include "lib/http_nats/http_stream.h"
 #include "lib/net/tls/stream.h"
 #include "lib/process/files.h"
 #include "lib/settings/settings_main.h"
@@ -19,7 +18,6 @@
 #include <string.h>
 
 struct options_command {
-    struct command command; /* first */
     const struct options *options;
     uint32_t excess; /* connections to close; afterwards those that the worker did not have */
 };
@@ -29,7 +27,7 @@ struct options_command {
 static bool is_still_pinned(struct connection *conn, const struct tls_settings *before,
                             const struct tls_settings *now)
 {
-    const struct stream *stream = websocket_stream_below(http_stream_below(&conn->stream));
+    const struct stream *stream = websocket_stream_below(&conn->stream);
 
     if (now->pinned_certs[0] == '\0' || strcmp(before->pinned_certs, now->pinned_certs) == 0)
         return true;
@@ -40,10 +38,10 @@ static bool is_still_pinned(struct connection *conn, const struct tls_settings *
 static const struct tls_settings *tls_settings_of(struct peer *p, const struct options *options)
 {
     if (p->type == PEER_CLIENT &&
-        client_protocols[client_of(p)->port_kind].transport != TRANSPORT_WEBSOCKET)
-        return client_protocols[client_of(p)->port_kind].options(options).tls;
+        client_protocol_transport(client_of(p)->port_kind) != TRANSPORT_WEBSOCKET)
+        return client_protocol_options(client_of(p)->port_kind, options).tls;
     if (p->type == PEER_CLIENT || (p->type == PEER_LEAF && leaf_of(p)->by_websocket))
-        return client_protocols[PORT_WEBSOCKET].options(options).tls;
+        return client_protocol_options(PORT_WEBSOCKET, options).tls;
     return p->type == PEER_LEAF ? &options->leafnode_tls : &options->cluster_tls;
 }
 
@@ -79,17 +77,17 @@ static uint32_t close_excess(struct worker *worker, bool is_logged_in, uint32_t 
 }
 
 /* Frees closing peers at once, because they still point at the old options. */
-static void apply_options_to_shard(struct worker *worker, struct command *command)
+static void apply_options_to_shard(void *context, struct shard *shard)
 {
-    struct options_command *applied = (struct options_command *)command;
-    const struct options *before = worker->shard.options;
+    struct options_command *applied = context;
+    const struct options *before = shard->options;
     uint32_t excess = applied->excess;
 
-    turn_set_options(&worker->shard, applied->options);
-    close_unpinned_peers(worker, before, applied->options);
-    excess = close_excess(worker, false, excess);
-    applied->excess = close_excess(worker, true, excess);
-    worker_free_closing(worker);
+    turn_set_options(shard, applied->options);
+    close_unpinned_peers(worker_of(shard), before, applied->options);
+    excess = close_excess(worker_of(shard), false, excess);
+    applied->excess = close_excess(worker_of(shard), true, excess);
+    worker_free_closing(worker_of(shard));
 }
 
 /* The number of connections above max_connections. */
@@ -112,14 +110,13 @@ static void apply_options(struct node *node)
 
     /* Links are in connection_count, too. Worker 0 has most of them, so it comes last. */
     for (unsigned i = node->worker_count; i-- > 0;) {
-        struct options_command command = {.command.run = apply_options_to_shard,
-                                          .options = node_options(node)};
+        struct options_command command = {.options = node_options(node)};
         uint64_t cumulative_excess;
 
         seen += atomic_load(&node->workers[i].connection_count);
         cumulative_excess = seen >= count ? excess : excess * seen / count;
         command.excess = (uint32_t)(cumulative_excess - assigned_excess);
-        worker_call(&node->workers[i], &command.command);
+        worker_call(&node->workers[i], apply_options_to_shard, &command);
         assigned_excess = cumulative_excess - command.excess;
     }
 }
@@ -186,7 +183,8 @@ bool reload_node(struct node *node)
     /* Deliver messages between shards first, so that clients receive them before they are closed. */
     stop_the_world(node, NULL, NULL);
     apply_options(node);
-    loaded_accounts_reload(&node->loaded_accounts);
+    if (auth_is_external(options->auth))
+        options->auth->authority->reloaded(&node->workers[SHARD_HOME].shard);
     node->cluster_io.cluster.is_reloading = false;
     leaf_io_reload(&node->leaf_io);
     if (before != NULL)
@@ -199,4 +197,12 @@ bool reload_node(struct node *node)
     settings_free(before);
     worker_trim_soon(&node->workers[0]);
     return true;
+}
+
+const char *reload_on_request(struct node *node)
+{
+    log_event(LOG_INFO, "reload.requested", "by=\"system account\"");
+    if (node->settings == NULL || node->settings->command_line.config_path == NULL)
+        return "can only reload config when a file is provided using -c or --config";
+    return reload_node(node) ? NULL : "the configuration is invalid: the node's log says why";
 }

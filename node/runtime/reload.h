@@ -12,4 +12,7 @@ struct node;
  * changes nothing. */
 bool reload_node(struct node *node);
 
+/* The same for a request in the system account. Returns why it has failed, or NULL. */
+const char *reload_on_request(struct node *node);
+
 #endif

@@ -41,23 +41,23 @@ static void deliver_pending(struct worker *worker, struct stop_the_world *stop)
     } while (!is_done);
 }
 
-static void stop_worker(struct worker *worker, struct command *command)
+static void stop_worker(struct task *task, struct shard *shard)
 {
-    struct stop_the_world *stop = &worker->node->stop_the_world;
+    struct stop_the_world *stop = &worker_of(shard)->node->stop_the_world;
 
-    (void)command;
+    (void)task;
     wait_for_all(stop); /* no worker reads sockets from here on */
-    deliver_pending(worker, stop);
+    deliver_pending(worker_of(shard), stop);
     wait_for_all(stop); /* worker 0 has called act() */
 }
 
 void stop_the_world(struct node *node, void (*act)(struct node *node, void *arg), void *arg)
 {
-    struct command commands[SHARDS_MAX];
+    struct task tasks[SHARDS_MAX];
 
     for (unsigned i = 1; i < node->worker_count; i++) {
-        commands[i] = (struct command){.run = stop_worker, .is_urgent = true};
-        worker_post(&node->workers[i], &commands[i]);
+        tasks[i] = (struct task){.done = stop_worker, .is_urgent = true};
+        worker_post(&node->workers[i], &tasks[i]);
     }
     wait_for_all(&node->stop_the_world);
     deliver_pending(&node->workers[0], &node->stop_the_world);

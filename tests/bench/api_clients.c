@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "cli/load/fail.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
 
 #define TIMEOUT_MS 10000L
 #define GUESSES_AT_ONCE 50

@@ -8,7 +8,7 @@
 
 #include <stdint.h>
 
-#include "lib/load/histogram.h"
+#include "cli/load/histogram.h"
 
 /* Guesses passwords of "admin" and of users that do not exist, as fast as possible. Counts those that the daemon has
  * checked. Others are refused with status 429. */

@@ -8,8 +8,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/load/fail.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
 
 #define STOP_TIMEOUT_S 5
 

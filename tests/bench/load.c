@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/load/fail.h"
 #include "lib/base/system_file.h"
-#include "lib/load/fail.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/options.h"
 #include "tests/bench/sharing.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "lib/load/fail.h"
+#include "cli/load/fail.h"
 
 #define CHUNK_BYTES (1 << 18)
 #define LINE_MAX_BYTES 96

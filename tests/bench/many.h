@@ -6,8 +6,8 @@
 
 #include <stdint.h>
 
-#include "lib/load/frame.h"
-#include "lib/load/peer.h"
+#include "cli/load/frame.h"
+#include "cli/load/peer.h"
 
 /* Subject <index> has four tokens, such as "shop.0042.order.0004217", and ends with its index. Subjects below
  * MANY_EQUALS_MAX all have the same length. */

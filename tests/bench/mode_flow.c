@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/load/fail.h"
+#include "cli/load/flow.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
-#include "lib/load/flow.h"
 #include "tests/bench/many.h"
 #include "tests/bench/modes.h"
 

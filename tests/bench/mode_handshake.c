@@ -1,9 +1,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "cli/load/fail.h"
+#include "cli/load/peer.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
-#include "lib/load/peer.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/probe.h"
 

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/load/fail.h"
+#include "cli/load/frame.h"
+#include "cli/load/histogram.h"
+#include "cli/load/peer.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
-#include "lib/load/frame.h"
-#include "lib/load/histogram.h"
-#include "lib/load/peer.h"
 #include "tests/bench/modes.h"
 
 #define SUBJECT_FORMAT "interest.%010" PRIu64

@@ -11,9 +11,9 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "cli/load/fail.h"
+#include "cli/load/peer.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
-#include "lib/load/peer.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/probe.h"
 

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/load/fail.h"
+#include "cli/load/frame.h"
+#include "cli/load/peer.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
-#include "lib/load/frame.h"
-#include "lib/load/peer.h"
 #include "tests/bench/launch.h"
 #include "tests/bench/many.h"
 #include "tests/bench/modes.h"

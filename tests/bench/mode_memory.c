@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "lib/load/fail.h"
-#include "lib/load/peer.h"
+#include "cli/load/fail.h"
+#include "cli/load/peer.h"
 #include "tests/bench/many.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/probe.h"

@@ -7,11 +7,11 @@
 #include <sys/resource.h>
 #include <time.h>
 
+#include "cli/load/across.h"
+#include "cli/load/fail.h"
+#include "cli/load/histogram.h"
+#include "cli/load/peer.h"
 #include "lib/base/clock.h"
-#include "lib/load/across.h"
-#include "lib/load/fail.h"
-#include "lib/load/histogram.h"
-#include "lib/load/peer.h"
 #include "lib/login/login_limits.h"
 #include "tests/bench/api_clients.h"
 #include "tests/bench/attacks.h"

@@ -8,12 +8,12 @@
 #include <sys/prctl.h>
 #include <time.h>
 
+#include "cli/load/across.h"
+#include "cli/load/fail.h"
+#include "cli/load/frame.h"
+#include "cli/load/histogram.h"
+#include "cli/load/peer.h"
 #include "lib/base/clock.h"
-#include "lib/load/across.h"
-#include "lib/load/fail.h"
-#include "lib/load/frame.h"
-#include "lib/load/histogram.h"
-#include "lib/load/peer.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/probe.h"
 

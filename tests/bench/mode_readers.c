@@ -11,13 +11,14 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "cli/load/fail.h"
+#include "cli/load/peer.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
-#include "lib/load/peer.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/probe.h"
 
 #define SUBJECT "bench.news"
+#define SUBSCRIPTION "CONNECT {\"verbose\":false}\r\nSUB " SUBJECT " 1\r\nPING\r\n"
 #define MARK '^'
 #define TIMEOUT_S 60
 #define EVENTS_MAX 256
@@ -110,14 +111,16 @@ static void send_request(struct crowd *crowd, struct reader *reader)
     len = snprintf(crowd->buffer, sizeof crowd->buffer, "%s\r\nHost: 127.0.0.1%s%s\r\n\r\n",
                    crowd->kind == READER_WEBSOCKET ? upgrade : events,
                    token[0] != '\0' ? "\r\nAuthorization: Bearer " : "", token);
+    if (crowd->kind == READER_NATS)
+        len = snprintf(crowd->buffer, sizeof crowd->buffer, SUBSCRIPTION);
     (void)send(reader->fd, crowd->buffer, (size_t)len, 0);
-    reader->state = IN_HEAD;
+    reader->state = crowd->kind == READER_NATS ? SUBSCRIBING : IN_HEAD;
     watch(crowd, reader, EPOLL_CTL_MOD, EPOLLIN);
 }
 
 static void send_subscription(const struct reader *reader)
 {
-    static const char text[] = "CONNECT {\"verbose\":false}\r\nSUB " SUBJECT " 1\r\nPING\r\n";
+    static const char text[] = SUBSCRIPTION;
     uint8_t frame[6 + sizeof text - 1] = {0x82, 0x80 | (sizeof text - 1)}; /* the mask is 0 */
 
     memcpy(frame + 6, text, sizeof text - 1);
@@ -141,8 +144,10 @@ static bool skip_past(struct reader *reader, struct bytes *rest, const char *tex
 
 static void take_text(struct crowd *crowd, struct reader *reader, struct bytes text)
 {
-    static const char *const subscribed[] = {
-        [READER_EVENTS] = "live\n", [READER_WEBSOCKET] = "PONG\r", [READER_NCHAN] = ": hi"};
+    static const char *const subscribed[] = {[READER_EVENTS] = "live\n",
+                                             [READER_WEBSOCKET] = "PONG\r",
+                                             [READER_NCHAN] = ": hi",
+                                             [READER_NATS] = "PONG\r"};
     const char *mark;
 
     if (reader->state == SUBSCRIBING && skip_past(reader, &text, subscribed[crowd->kind])) {

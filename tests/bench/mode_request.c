@@ -1,8 +1,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "lib/load/exchange.h"
-#include "lib/load/fail.h"
+#include "cli/load/exchange.h"
+#include "cli/load/fail.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/probe.h"
 

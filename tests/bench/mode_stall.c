@@ -8,9 +8,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/load/fail.h"
-#include "lib/load/flow.h"
-#include "lib/load/peer.h"
+#include "cli/load/fail.h"
+#include "cli/load/flow.h"
+#include "cli/load/peer.h"
 #include "tests/bench/modes.h"
 
 /* The subscriber that will be stopped, in its own process. It subscribes to the flow's subject, writes a byte to

@@ -9,8 +9,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/load/fail.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
 #include "tests/bench/launch.h"
 #include "tests/bench/modes.h"
 #include "tests/bench/probe.h"

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/load/fail.h"
+#include "cli/load/random_subjects.h"
 #include "lib/base/bytes.h"
-#include "lib/load/fail.h"
-#include "lib/load/random_subjects.h"
 #include "tests/bench/protocols.h"
 
 #define IS_SWITCH UINT64_MAX /* in the column <max>: a switch without a value */
@@ -28,8 +28,8 @@ static const struct row {
     [LOAD_LEAF_PORT] = {"leaf-port", 0, 65535,
                         "neighbour: port for leaf nodes, which is attacked; 0: none"},
     [LOAD_WEB_PORT] = {"web-port", 0, 65535, "readers: the port for HTTP and WebSocket"},
-    [LOAD_READER] = {"reader", 0, READER_NCHAN,
-                     "readers: 0: server-sent events, 1: WebSocket, 2: events of Nchan"},
+    [LOAD_READER] = {"reader", 0, READER_NATS,
+                     "readers: 0: server-sent events, 1: WebSocket, 2: events of Nchan, 3: NATS"},
     [LOAD_PROTOCOL] = {"protocol", 0, PROTOCOL_COUNT - 1, "flow, idle: 0: NATS, 1: Redis, 2: MQTT"},
     [LOAD_PUBS] = {"pubs", 1, 10000, "publishers"},
     [LOAD_SUBS] = {"subs", 1, 10000, "subscribers"},

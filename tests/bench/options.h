@@ -9,8 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "lib/load/broker.h"
-#include "lib/load/flow.h"
+#include "cli/load/broker.h"
+#include "cli/load/flow.h"
 
 enum load_number {
     LOAD_PORT,          /* the broker's port on 127.0.0.1 */
@@ -48,7 +48,7 @@ enum load_number {
     LOAD_NUMBERS
 };
 
-enum load_reader { READER_EVENTS, READER_WEBSOCKET, READER_NCHAN };
+enum load_reader { READER_EVENTS, READER_WEBSOCKET, READER_NCHAN, READER_NATS };
 
 struct load_options {
     uint64_t numbers[LOAD_NUMBERS];

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "cli/load/fail.h"
 #include "lib/base/clock.h"
-#include "lib/load/fail.h"
 
 uint64_t probe_cpu_ns(const struct load_options *options)
 {

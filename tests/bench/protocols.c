@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/load/fail.h"
-#include "lib/load/peer.h"
+#include "cli/load/fail.h"
+#include "cli/load/peer.h"
 
 /* --- Redis ---
  *
@@ -77,7 +77,7 @@ static const struct load_protocol redis = {
 
 /* --- MQTT ---
  *
- * Version 3.1.1, which all three servers know, with QoS 0. This does not use lib/mqtt, which it measures. */
+ * Version 3.1.1, which all three servers know, with QoS 0. This does not use the code that it measures. */
 
 enum packet_start {
     CONNECT = 0x10,

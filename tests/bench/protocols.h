@@ -1,10 +1,10 @@
-/* protocols: the protocols of --protocol, as lib/load/protocol.h describes them.
+/* protocols: the protocols of --protocol, as cli/load/protocol.h describes them.
  *
  * Threads  Any. */
 #ifndef NATTER_TESTS_BENCH_PROTOCOLS_H
 #define NATTER_TESTS_BENCH_PROTOCOLS_H
 
-#include "lib/load/protocol.h"
+#include "cli/load/protocol.h"
 
 enum protocol_number { PROTOCOL_NATS, PROTOCOL_REDIS, PROTOCOL_MQTT, PROTOCOL_COUNT };
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lib/load/fail.h"
+#include "cli/load/fail.h"
 
 #define THREADS_MAX 1024   /* further threads are ignored */
 #define PROCESSOR_FIELD 39 /* of /proc/PID/stat: see proc(5) */

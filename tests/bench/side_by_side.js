@@ -2,14 +2,12 @@
 // side_by_side: runs the same cases of natter-load at several servers in turn, prints medians, and judges goals.
 // tests/bench/redis shows how to describe servers, cases and goals.
 
-const { spawn, spawnSync } = require('node:child_process');
-const { once } = require('node:events');
+const { spawnSync } = require('node:child_process');
 const fs = require('node:fs');
-const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
 const { parseArgs } = require('node:util');
-const { freePort, until } = require('../system/support.js');
+const { Process, freePort } = require('../harness');
 
 const PROTOCOL = { nats: 0, redis: 1, mqtt: 2 }; // enum protocol_number
 const CONGESTION = '/proc/sys/net/ipv4/tcp_congestion_control';
@@ -39,10 +37,6 @@ function natterServers(block, title) {
     };
 }
 
-const listens = (port) => new Promise((resolve) => {
-    const socket = net.connect(port, '127.0.0.1', () => resolve(socket.destroy())).on('error', () => resolve(false));
-});
-
 // Where bbr is the default, loopback is two to three times slower than with cubic.
 function useCubic() {
     const before = fs.readFileSync(CONGESTION);
@@ -58,13 +52,10 @@ function useCubic() {
 async function measureOnce(server, { load, quick = [] }, plan) {
     const [port, otherPort] = [await freePort(), await freePort()];
     const log = fs.openSync(write('log', ''), 'a');
-    // The kernel ends the server when this program ends, even after a crash.
-    const command = ['--pdeathsig', 'KILL', ...server.command({ build: plan.build, port, otherPort })].map(String);
-    const child = spawn('setpriv', command, { cwd: folder, stdio: ['ignore', log, log] });
-    const ended = once(child, 'exit');
+    const [program, ...flags] = server.command({ build: plan.build, port, otherPort });
+    const child = new Process(program, { ports: [port], cwd: folder, stdio: ['ignore', log, log] }).start(flags);
     try {
-        await until(() => child.exitCode !== null || listens(port), 'the server listens');
-        if (child.exitCode !== null) throw new Error('the server does not start');
+        await child.isUp();
         const durations = plan.isQuick ? ['--duration-ms', 50, '--warmup-ms', 10, ...quick] : ['--duration-ms', 2000, '--warmup-ms', 300];
         const args = [...load, ...durations, '--protocol', server.protocol, '--port', port, '--pid', child.pid];
         const { status, stdout, stderr, error } = spawnSync(`${plan.build}/bin/natter-load`, args.map(String), { encoding: 'utf8' });
@@ -72,8 +63,7 @@ async function measureOnce(server, { load, quick = [] }, plan) {
         const figures = [...stdout.matchAll(/(\w+)=(\S+)/g)].map(([, key, value]) => [key, Number(value)]);
         return { ...Object.fromEntries(figures), isShared: stderr.includes('shared one processor') };
     } finally {
-        child.kill('SIGKILL');
-        await ended;
+        await child.kill();
         fs.closeSync(log);
     }
 }

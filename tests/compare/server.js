@@ -1,9 +1,9 @@
 'use strict';
-// server: the process of a natter-node or a nats-server.
+// server: reads the ports of a natter-node or a nats-server, and the result of a reload, from its log.
 
-const { spawn } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
+const { Process } = require('../harness');
 
 const PORT_LINES = {
     clients: /Listening for client connections on [\d.]+:(\d+)\n/,
@@ -13,34 +13,21 @@ const PORT_LINES = {
 const RELOADED = /Reloaded server configuration|reload\.done/;
 const NOT_RELOADED = /Failed to reload server configuration|reload\.failed/;
 
-const running = new Set();
-process.on('exit', () => running.forEach((child) => child.kill('SIGKILL')));
-
-class Server {
+class Server extends Process {
     constructor(program, flags, folder, name, config) {
-        Object.assign(this, { file: path.join(folder, `${name}.conf`), log: '', hasEnded: false, onChange: () => {} });
-        fs.writeFileSync(this.file, config);
-
         // With one thread, nats-server finishes its internal work, such as an answer of JetStream, before it reads on.
-        const env = { ...process.env, GOMAXPROCS: '1' };
-        this.child = spawn(program, ['-c', this.file, ...flags], {
-            cwd: folder,
-            env,
-            stdio: ['ignore', 'ignore', 'pipe'],
-        });
-        running.add(this.child);
-        this.child.stderr.on('data', (text) => {
-            this.log += text;
+        super(program, { cwd: folder, env: { ...process.env, GOMAXPROCS: '1' }, stdio: ['ignore', 'ignore', 'pipe'] });
+        Object.assign(this, { file: path.join(folder, `${name}.conf`), hasEnded: false, onChange: () => {} });
+        fs.writeFileSync(this.file, config);
+        this.start(['-c', this.file, ...flags]).closed.then(() => {
+            this.hasEnded = true;
             this.onChange();
         });
-        this.ended = new Promise((resolve) =>
-            this.child.on('close', () => {
-                running.delete(this.child);
-                this.hasEnded = true;
-                this.onChange();
-                resolve();
-            }),
-        );
+    }
+
+    collect(data) {
+        super.collect(data);
+        this.onChange();
     }
 
     // Returns the match, or null if the process ends first.
@@ -70,7 +57,7 @@ class Server {
 
     stop() {
         this.child.kill('SIGKILL');
-        return this.ended;
+        return this.closed;
     }
 }
 

@@ -3,7 +3,7 @@
 
 const { fork } = require('node:child_process');
 const path = require('node:path');
-const { pause, until } = require('../system/support.js');
+const { pause, until } = require('../harness');
 const { COLUMNS, RECOVERY_MS, ROWS, openIn } = require('./promises.js');
 const { Site } = require('./site.js');
 

@@ -1,7 +1,7 @@
 'use strict';
 // feed: numbered messages that each reader must get once, and in the order of each publishing connection.
 
-const { pause } = require('../system/support.js');
+const { pause } = require('../harness');
 
 const PAYLOAD_BYTES = 100;
 

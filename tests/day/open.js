@@ -6,28 +6,7 @@
 
 module.exports = [
     {
-        rows: ['pages'], measures: ['histories incomplete'], measured: { update: 32, scale: 14, kill: 0, hang: 1 },
-        cause: 'A node does not fetch the kept messages from before its start, or those that it has missed.',
-    },
-    {
-        rows: ['pages'], measures: ['gaps'], measured: { update: 1, scale: 0, kill: 0 },
-        cause: 'A page that moves to such a node cannot always catch up there.',
-    },
-    {
-        rows: ['pages'], measures: ['people left over'], measured: { update: 55, scale: 130, kill: 85 },
-        cause: 'A page does not learn who has left while it reconnected.',
-    },
-    {
-        rows: ['pages'], measures: ['kept messages out of order'],
-        measured: { burst: 0, reload: 16, update: 0, scale: 0, kill: 0, hang: 7 },
-        cause: 'A node answers 204 before other nodes have the message. The next one, posted to another node, can overtake it.',
-    },
-    {
-        rows: ['pages'], measures: ['kept messages missing'], measured: { kill: 0 },
-        cause: 'A node can die with a confirmed message that no other node has.',
-    },
-    {
-        rows: ['pages', 'crowd', 'hostile'], measures: ['streams ended by 502'], measured: { update: 0, scale: 0, kill: 0 },
+        rows: ['crowd', 'hostile'], measures: ['streams ended by 502'], measured: { update: 0, scale: 0, kill: 0 },
         cause: 'If a node closes a new connection, the proxy answers 502, and `EventSource` gives up for good.',
     },
     {
@@ -51,7 +30,7 @@ module.exports = [
         cause: 'A draining node publishes the will of a device that is back a second later.',
     },
     {
-        rows: ['nats', 'pages', 'crowd', 'hostile', 'jobs', 'instances'], measures: ['reconnects'], measured: { update: 5, scale: 331 },
+        rows: ['nats', 'crowd', 'hostile', 'jobs', 'instances'], measures: ['reconnects'], measured: { update: 5, scale: 331 },
         cause: 'The chart sets `gate.balance`, which moves clients more often than the promise allows.',
     },
 ];

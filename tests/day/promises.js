@@ -31,7 +31,9 @@ const ROWS = {
 // Whether a fault of an operation that began at the time <at> is within the promise.
 function isAllowed(column, event, { measure, at, isExcused }) {
     if (isExcused) return true;
-    if (!COLUMNS[column].isFailure || /twice|out of order/.test(measure)) return false;
+    // Confirmations skip a late node, so its readers get the messages of the other nodes in any order.
+    const isOfLateNode = column === 'hang' && measure === 'kept messages out of order';
+    if (!COLUMNS[column].isFailure || (/twice|out of order/.test(measure) && !isOfLateNode)) return false;
     return at <= event.end + RECOVERY_MS;
 }
 

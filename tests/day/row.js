@@ -1,7 +1,7 @@
 'use strict';
 // row: the process of one row. It repeats the operations of rows/NAME.js, and counts their faults.
 
-const { TIMEOUT_MS, pause, until } = require('../system/support.js');
+const { TIMEOUT_MS, pause, until } = require('../harness');
 const { COLUMNS, isAllowed } = require('./promises.js');
 
 // The times in which a client was away, as its library reports them.

@@ -7,8 +7,7 @@
 const crypto = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
-const { Process } = require('../system/lookupd/cluster.js');
-const { TIMEOUT_MS, pause, tcpResponse, until } = require('../system/support.js');
+const { Process, TIMEOUT_MS, pause, tcpResponse, until } = require('../harness');
 
 const SHARDS = process.env.NATTER_SHARDS ?? 4;
 const HANG_MS = 20_000;
@@ -112,8 +111,8 @@ class Site {
 
     async start() {
         fs.writeFileSync(this.secretFile, this.addresses.tokenSecret);
-        for (const proxy of PROXIES) await this.startTool('haproxy', proxy.adminPort, '-f', proxyConfig(proxy));
-        await this.startTool('coredns', 5353, '-conf', COREFILE);
+        for (const proxy of PROXIES) await this.addTool('haproxy', proxy.adminPort, '-f', proxyConfig(proxy));
+        await this.addTool('coredns', 5353, '-conf', COREFILE);
         await Promise.all([DAEMON, DAEMON, NODE, NODE, NODE].map((kind) => this.add(kind)));
         for (const daemon of this.running(DAEMON))
             await until(async () => JSON.parse(await get(daemon, 'nodes')).nodes.length === 3);
@@ -122,8 +121,8 @@ class Site {
 
     // Saves the logs in <folder>. Throws if a server has ended by itself.
     async end(folder) {
-        const left = this.processes.filter(({ child }) => child !== null);
-        const crashed = left.filter(({ child }) => (child.exitCode ?? child.signalCode) !== null);
+        const left = this.processes.filter((server) => !server.isStopped);
+        const crashed = left.filter((server) => server.hasExited);
         await Promise.all(left.map((server) => server.kill()));
         fs.rmSync(folder, { recursive: true, force: true });
         fs.mkdirSync(folder, { recursive: true });
@@ -196,8 +195,8 @@ class Site {
         }
     }
 
-    async startTool(program, port, flag, config) {
-        const tool = Object.assign(new Process(null, program, [port]), { name: `${program}-${port}` });
+    async addTool(program, port, flag, config) {
+        const tool = Object.assign(new Process(program, { ports: [port] }), { name: `${program}-${port}` });
         this.processes.push(tool);
         await tool.start([flag, writeConfig(tool, config)]);
         await tool.isUp();
@@ -205,7 +204,7 @@ class Site {
 
     async add(kind) {
         const number = this.processes.filter((server) => server.kind === kind).length + 1;
-        const server = Object.assign(new Process(null, kind.program, []),
+        const server = Object.assign(new Process(kind.program),
             { kind, number, name: `${kind.program}-${number}`, ip: `${kind.network}.${number}`, isFirst: !this.isInstalled });
         this.processes.push(server);
         this.writeHosts();

@@ -119,7 +119,7 @@ static struct leaf *connect_leaf(size_t who)
         return fake_hub_accepts("");
     leaf = fake_leaf_connects();
     fake_leaf_say(leaf,
-                  text_of("CONNECT {\"name\":\"west\",\"version\":\"2.10.0-natter\","
+                  text_of("CONNECT {\"name\":\"west\",\"natter_proto\":1,"
                           "\"headers\":true,\"protocol\":3,\"user\":\"%s\",\"pass\":\"x\"}\r\n",
                           who == 0 ? "ali" : "eve"));
     return leaf;

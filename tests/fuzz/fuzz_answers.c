@@ -3,9 +3,9 @@
  * The input is the answer, first to CONNZ, then to LEAFZ, ROUTEZ, TRAFFICZ and $SRV.STATS. The daemon must write valid
  * JSON from it. */
 #include "lib/nats/traffic_sum.h"
-#include "lookupd/api/client_rows.h"
-#include "lookupd/api/link_rows.h"
-#include "lookupd/registry/services/instance.h"
+#include "lookupd/console/api/client_rows.h"
+#include "lookupd/console/api/link_rows.h"
+#include "lookupd/discovery/directory/instance.h"
 
 #include <assert.h>
 #include <jansson.h>

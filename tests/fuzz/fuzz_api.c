@@ -7,8 +7,9 @@
  * "#" and one more byte at the start of line 1 stand for a route of the daemon's table. The target tries all routes
  * before it mutates anything, so a new route needs no seed, and cannot fail only in rare runs. */
 #include "lib/base/log.h"
-#include "lookupd/api/api.h"
+#include "lookupd/console/api/endpoints.h"
 #include "tests/unit/lookupd/fixture.h"
+#include "tests/unit/lookupd/routes.h"
 
 #include <assert.h>
 #include <jansson.h>
@@ -153,7 +154,7 @@ static void answer_later(const struct api_facts *facts, const struct http_reques
 static void send_request(const struct api_caller *caller, enum http_method method,
                          struct bytes question, struct bytes heard)
 {
-    struct api_facts facts = {.http_port = 1, .has_blocked = true};
+    struct api_facts facts = {.modules = web_modules, .http_port = 1, .has_blocked = true};
     struct http_request request = {.method = method};
     struct api_reply reply = {.status = 0};
     const char *query = question.len == 0 ? NULL : memchr(question.data, '?', question.len);
@@ -212,7 +213,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     log_open(&(struct log_options){.level = LOG_ERROR});
     fixture_open();
     register_servers(rest);
-    fixture.registry.directory.is_known = true; /* otherwise all answers about services are 503 */
+    fixture.instances.directory.is_known = true; /* otherwise all answers about services are 503 */
     send_requests(question, heard);
     check_events();
     fixture_check();

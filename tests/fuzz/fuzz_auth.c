@@ -6,7 +6,8 @@
 #include "lib/base/conf.h"
 #include "lib/nats/connect.h"
 #include "lib/nats/subject.h"
-#include "node/auth/credentials.h"
+#include "node/config/credentials.h"
+#include "node/features/operator/operator_state.h"
 
 #include <assert.h>
 
@@ -108,6 +109,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     sources.last_value = conf_find(conf_root(conf), "last_value");
     sources.no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text;
     sources.slow_subscribers = conf_find(conf_root(conf), "slow_subscribers");
+    sources.authority = operator_module.authority;
+    sources.authority_options = &(struct operator_options){0};
     auth = auth_build(&sources, &listener);
     assert((auth == NULL) == (complaints > 0));
     if (auth != NULL) {

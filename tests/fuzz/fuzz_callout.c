@@ -3,8 +3,8 @@
  * The input is tried as it is, and must never let anybody in. Its two lines are also signed, as the members of "nats"
  * in the response and in its user token, so that mutations get behind the signatures. The user then gets in only if the
  * issuer has signed, and cannot read requests. */
-#include "lib/nats_jwt/xkey.h"
-#include "node/auth/operator/callout_answer.h"
+#include "node/features/operator/claims/callout_answer.h"
+#include "node/features/operator/claims/xkey.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -17,7 +17,9 @@ static struct nkey_pair issuer, stranger, user_key;
 static char node_xkey[NKEY_TEXT_LEN + 1];
 static char service_xkey[NKEY_TEXT_LEN + 1];
 static struct callout_rules rules = {.account = AUTH_GLOBAL_ACCOUNT, .issuer = issuer.public_key};
-static const struct auth auth = {.callout = &rules};
+static struct operator_rules of_authority = {.callout = &rules};
+static const struct authority authority = {0};
+static const struct auth auth = {.authority = &authority, .of_authority = &of_authority};
 
 static bool lets_in(struct bytes payload)
 {
@@ -37,8 +39,9 @@ static bool lets_in(struct bytes payload)
     if (reason == NULL)
         user = user_claims_admit(&answer.user, &at, &reason);
     assert(user == NULL ? strlen(reason) < sizeof answer.error : reason == NULL);
-    assert(user == NULL || !permissions_may_receive(
-                               user->permissions, bytes_of_str(CALLOUT_SUBJECT), bytes_of("", 0)));
+    assert(user == NULL ||
+           !permissions_may_receive(user->permissions, bytes_of_str(LOGIN_REQUEST_SUBJECT),
+                                    bytes_of("", 0)));
     user_unref(user);
     callout_answer_fini(&answer);
     return reason == NULL;

@@ -3,8 +3,8 @@
  * The input is one message, which arrives over UDP and over TCP. An answer must be a valid message of a permitted size,
  * must not show an account that is not served, and must not get an answer itself. */
 #include "lib/base/log.h"
-#include "lookupd/dns/dns.h"
-#include "tests/unit/lookupd_dns/services.h"
+#include "lookupd/discovery/dns/dns.h"
+#include "tests/unit/lookupd/discovery/services.h"
 
 #include <assert.h>
 

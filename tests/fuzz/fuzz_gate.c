@@ -4,7 +4,7 @@
  * may send only whole lines of INFO, PONG and -ERR, must count only clients that send CONNECT, and must free all
  * memory. */
 #include "lib/base/log.h"
-#include "lookupd/registry/gate/gate.h"
+#include "lookupd/gate/gate.h"
 #include "tests/unit/lookupd/fixture.h"
 
 #include <assert.h>

@@ -3,8 +3,8 @@
  * The steps a and b send packets with the right lengths, and '|' separates the packets. Each is its first byte and its
  * body. In the body, a text between two '"' gets its length, and '^' stands for 100 bytes. An MQTT client must receive
  * only whole packets of a server, and only topics that are valid. */
-#include "lib/mqtt/mqtt_packets.h"
-#include "lib/mqtt/mqtt_topics.h"
+#include "node/protocols/mqtt/mqtt_packets.h"
+#include "node/protocols/mqtt/mqtt_topics.h"
 #include "tests/fuzz/other_protocol.h"
 
 #define BODY_BYTES_MAX 5000

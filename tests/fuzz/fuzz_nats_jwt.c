@@ -4,9 +4,10 @@
  * each is the name of its signer. "@" and a name stand for a public key, and "@T" for the activation token. The whole
  * input is also read as a token. No user may log in unless a trusted key has signed its account. */
 #include "lib/base/clock.h"
-#include "node/auth/operator/linked_account.h"
-#include "node/auth/operator/operator.h"
-#include "node/auth/operator/user_claims.h"
+#include "node/features/operator/claims/linked_account.h"
+#include "node/features/operator/claims/operator.h"
+#include "node/features/operator/claims/user_claims.h"
+#include "node/features/operator/operator_state.h"
 #include "tests/unit/support/signed_token.h"
 
 #include <assert.h>
@@ -88,10 +89,10 @@ static void try_account(const struct auth *auth, struct account_claims *account,
     linked_account_fini(&linked);
     if (user == NULL)
         return;
-    assert(operator_trusts(auth->trust, account->issuer) &&
+    assert(operator_trusts(trust_of(auth), account->issuer) &&
            strcmp(user->account, account->key) == 0);
     assert(user->expires_wall_ns == 0 || user->expires_wall_ns > at.wall_ns);
-    assert(user_claims_judge(user, auth, account, at.wall_ns, &current) == USER_STAYS &&
+    assert(user_claims_judge(user, auth, account, at.wall_ns, &current) == STATUS_OK &&
            current == user);
     user_unref(current);
     user_claims_judge(user, auth, other != NULL ? other : account, at.wall_ns, &current);
@@ -116,7 +117,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .kind = CONF_STRING, .key = "operator", .text = (char *)sign_line(&rest, "")};
     struct conf_value resolver = {.kind = CONF_STRING, .key = "resolver", .text = "URL(http://h)"};
     struct auth *auth =
-        auth_build(&(struct auth_sources){.operators = &operators, .resolver = &resolver},
+        auth_build(&(struct auth_sources){.authority = operator_module.authority,
+                                          .authority_options =
+                                              &(struct operator_options){.operators = &operators,
+                                                                         .resolver = &resolver}},
                    &(struct auth_listener){.complain = complain});
     const char *error;
     struct account_claims *account =

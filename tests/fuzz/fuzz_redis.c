@@ -2,7 +2,7 @@
  *
  * The steps a and b send an array of words; '^' in a word stands for 100 bytes. A Redis client must receive only whole
  * values of RESP. */
-#include "lib/redis/resp.h"
+#include "node/protocols/redis/resp.h"
 #include "tests/fuzz/other_protocol.h"
 
 static void check_output(struct bytes text)

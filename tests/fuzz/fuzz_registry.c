@@ -7,8 +7,6 @@
  *     1 2 3   it disconnects and dials again    H I J   the same, and registers
  *     D U X   the first member is drained, undrained, tombstoned
  *     P O     lists subjects with this prefix, or those that overlap this pattern, in every account
- *     F       the rest is the file with incidents
- *     L       another lookup daemon sends the rest through the second server
  *     T       time passes: one second for each byte of the rest
  *     S       the process is paused for a minute
  *
@@ -17,7 +15,6 @@
 #include "lib/base/log.h"
 #include "lib/nats/route_parser.h"
 #include "lib/nats/subject.h"
-#include "lookupd/registry/members/incident_json.h"
 #include "tests/fuzz/play.h"
 #include "tests/unit/lookupd/fixture.h"
 
@@ -35,7 +32,7 @@ static const char *const ids[SERVERS] = {"a", "b", "c"};
 static void check_heard(struct bytes text)
 {
     const struct parser_limits limits = {.control_line_max = SERVER_SESSION_LINE_MAX,
-                                         .payload_max = SERVER_INFO_LOOKUPD_PAYLOAD_MAX,
+                                         .payload_max = SERVER_SESSION_ANSWER_MAX,
                                          .headers_allowed = true};
     struct route_event event;
 
@@ -127,10 +124,6 @@ static void run_step(struct bytes text)
         list_subjects(what, rest);
     else if (what == 'T')
         pass(rest.len < PASS_SECONDS_MAX ? (double)rest.len : PASS_SECONDS_MAX);
-    else if (what == 'F')
-        (void)incident_json_load_lines(&fixture.registry, rest);
-    else if (what == 'L' && member_of(servers[1]) != NULL)
-        daemons_receive(member_of(servers[1]), rest);
     else if (what == 'S')
         sleep_through(60);
     fixture.events[0] = '\0';

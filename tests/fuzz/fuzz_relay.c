@@ -1,9 +1,10 @@
-/* fuzz_relay: any body of a request that a lookup daemon passes on, and anything that a node answers.
+/* fuzz_relay: any subject that the web page listens to, and anything that a node answers.
  *
- * The first byte chooses the request and the length of the pieces in which the node's text arrives. Line 1 is the body,
- * and the rest is the node's text. The daemon must send valid protocol to the node, and one response to the client. */
+ * The first byte chooses the length of the pieces in which the node's text arrives. Line 1 is the subject, and the rest
+ * is the node's text. The daemon must send valid protocol to the node, and lines of JSON to the page. */
+#include "lib/json/read.h"
 #include "lib/nats/parser.h"
-#include "lookupd/relay/relay.h"
+#include "lookupd/console/relay/relay.h"
 
 #include <assert.h>
 #include <stdint.h>
@@ -40,27 +41,30 @@ static void play(struct relay *relay, struct bytes said, size_t step)
             relay->phase = RELAY_TALKS;
         if (waiting.len % 3 == 0)
             relay_next_second(relay);
-        check_output(&relay->session.to_broker);
+        check_output(&relay->to_node);
     }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const char *const paths[] = {"/publish", "/publish/a", "/request/a", "/subscribe"};
     struct bytes rest = bytes_of((const char *)data, size);
-    struct http_request request = {.query = bytes_of_str("subject=a.>")};
+    char subject[RELAY_SUBJECT_SIZE];
+    struct bytes line;
     struct relay relay;
 
     if (size < 2 || size > INPUT_MAX)
         return 0;
     rest = bytes_after(rest, 1);
-    request.method = data[0] % 4 == 3 ? HTTP_GET : HTTP_POST;
-    request.path = bytes_of_str(paths[data[0] % 4]);
-    request.body = bytes_take_until(&rest, '\n');
-    if (relay_init(&relay, &request)) {
-        play(&relay, rest, (size_t)(data[0] >> 1) * 8 + 1);
-        relay_fail(&relay, 502, "closed");
-        assert(bytes_start_with(buffer_bytes(&relay.session.out), bytes_of_str("HTTP/1.1 ")));
+    line = bytes_take_until(&rest, '\n');
+    snprintf(subject, sizeof subject, "%.*s", BYTES_ARG(line));
+    relay_init(&relay, bytes_of_str("CONNECT {}\r\n"), subject);
+    play(&relay, rest, (size_t)(data[0] >> 1) * 8 + 1);
+    relay_fail(&relay, "closed");
+    for (rest = buffer_bytes(&relay.out); rest.len > 0;) {
+        json_t *event = json_read(bytes_take_until(&rest, '\n'));
+
+        assert(json_is_object(event));
+        json_decref(event);
     }
     relay_fini(&relay);
     return 0;

@@ -25,7 +25,7 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
     const struct event *message = &event->message;
     bool is_interest = event->kind == ROUTE_INTEREST || event->kind == ROUTE_NO_INTEREST;
     bool is_message = event->kind == ROUTE_MESSAGE;
-    bool is_value = event->kind == ROUTE_VALUE || event->kind == ROUTE_JOB;
+    bool is_value = event->kind == ROUTE_VALUE || event->kind == ROUTE_MODULE_MESSAGE;
 
     pieces_check(limits, message, block);
     assert(pieces_within(event->account, block) && pieces_within(event->queues, block));
@@ -33,8 +33,7 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
     assert(is_message ? message->kind == EVENT_PUBLISH || message->kind == EVENT_TRACED
                       : message->kind == EVENT_IGNORED || (is_value && message->has_headers));
     assert((event->account.len > 0) ==
-           (is_value || event->kind == ROUTE_VALUE_SYNC || event->kind == ROUTE_WORK_QUEUE ||
-            event->kind == ROUTE_COUNT ||
+           (is_value || event->kind == ROUTE_VALUE_SYNC ||
             (next == route_parser_next &&
              (is_interest || is_message || event->kind == ROUTE_THROTTLE))));
     assert(event->throttle_ms == 0 || event->kind == ROUTE_THROTTLE);

@@ -126,7 +126,7 @@ static void run_lane_step(char what, struct bytes rest)
         lanes_tick(&test_cluster);
         fixture.rings[0][1].is_full = fixture.rings[1][0].is_full = false;
         fixture_carry();
-        if (rest.len > 0 && fixture.shard_count == 2 && !p->is_suspended && !p->is_closing)
+        if (rest.len > 0 && fixture.shard_count == 2 && !peer_is_waiting(p) && !p->is_closing)
             peer_move(p, fixture.shards[1 - p->shard->index]);
         cluster_stop_shards(true);
     } else if (what == 'I' || what == 'J' || rest.len == 0) {
@@ -164,7 +164,6 @@ static void run_step(struct bytes text)
     } else if (what == 'W') {
         connect_node(0);
         nodes[0]->version = NATTER_VERSION;
-        nodes[0]->more = ",\"work_queues\":true";
         fake_route_introduces_itself(nodes[0]);
         configure(
             "work_queues: [ {subject: \"foo.*\", group: q, max_in_flight: 2, max_work: 3s, "

@@ -11,8 +11,8 @@
  *
  * After each step all structures are checked, and that clients receive only valid lines and whole messages. All memory
  * must be freed at the end. */
-#include "node/auth/mappings.h"
-#include "node/auth/rate_limit.h"
+#include "node/config/mappings.h"
+#include "node/config/rate_limit.h"
 #include "tests/fuzz/play.h"
 #include "tests/unit/broker/fixture.h"
 
@@ -119,7 +119,7 @@ static void move_to_other_shard(struct client *c)
     unsigned to = (c->peer.shard->index + 1) % fixture.shard_count;
     bool has_moved;
 
-    if (to == c->peer.shard->index || c->peer.is_suspended) /* as in the runtime */
+    if (to == c->peer.shard->index || peer_is_waiting(&c->peer)) /* as in the runtime */
         return;
     fixture_carry(); /* empties the rings between shards */
     has_moved = peer_move(&c->peer, fixture.shards[to]);

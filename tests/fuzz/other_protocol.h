@@ -17,6 +17,8 @@
 #ifndef NATTER_TESTS_FUZZ_OTHER_PROTOCOL_H
 #define NATTER_TESTS_FUZZ_OTHER_PROTOCOL_H
 
+#include "node/protocols/http/http_client.h"
+#include "node/protocols/redis/redis_client.h"
 #include "tests/fuzz/play.h"
 #include "tests/unit/broker/auth_cases.h"
 
@@ -32,7 +34,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 #define USERS(limits)                                                                              \
     "accounts { SHOP { users: [ {user: ali, password: x}, {user: default, password: x, "           \
     "permissions: {publish: {deny: a.no}, subscribe: {allow: \"a.>\", deny: a.no}}} ]\n"           \
-    "mappings: {\"m.*\": \"a.$1\"}, last_value: \"a.v.>\", exports: [ {stream: \"a.>\"} ]\n"       \
+    "mappings: {\"m.*\": \"a.$1\"}, "                                                              \
+    "last_value: [ \"a.v.>\", {subject: \"a.k.*\", keep: 3}, {subject: \"a.p.*\", "                \
+    "ends_with_client: true} ]\n"                                                                  \
+    "exports: [ {stream: \"a.>\"} ]\n"                                                             \
     "limits { " limits " } }\n"                                                                    \
     "WEB { users: [ {user: eve, password: x} ], "                                                  \
     "imports: [ {stream: {account: SHOP, subject: \"a.>\"}, prefix: s} ] } }\n"
@@ -86,8 +91,8 @@ static void move_to_other_shard(struct client *c)
 {
     unsigned to = (c->peer.shard->index + 1) % fixture.shard_count;
 
-    fixture_carry();                                         /* empties the rings between shards */
-    if (to != c->peer.shard->index && !c->peer.is_suspended) /* as in the runtime */
+    fixture_carry(); /* empties the rings between shards */
+    if (to != c->peer.shard->index && !peer_is_waiting(&c->peer)) /* as in the runtime */
         peer_move(&c->peer, fixture.shards[to]);
 }
 
@@ -133,8 +138,10 @@ static int play_other_protocol(enum port_kind port, const uint8_t *data, size_t 
         fixture.options.max_subscriptions = 5;
         fixture.options.max_sub_tokens = 4;
     }
-    fixture.options.redis_separator = (data[0] & 8) != 0;
+    redis_options(&fixture.options)->separator = (data[0] & 8) != 0;
     configure(configurations[(data[0] >> 4) % CONFIGURATIONS]);
+    http_options(&fixture.options)->is_served = true;
+    fixture.options.websocket_login.token_cookie = "token";
     is_stalled = false;
     other_port = port;
     for (size_t i = 0; i < CLIENTS; i++)

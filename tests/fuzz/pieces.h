@@ -133,7 +133,7 @@ static inline void pieces_try(const struct pieces_parser *parser, const uint8_t 
     stream = bytes_of((const char *)data + 1, size - 1);
     limits.headers_allowed = (data[0] & 1) == 0;
     if ((data[0] & 2) != 0)
-        limits = (struct parser_limits){24, 16, limits.headers_allowed};
+        limits = (struct parser_limits){24, 16, limits.headers_allowed, 0};
     pieces_run(parser, &limits, stream, PIECES_STREAM_MAX, &whole);
     pieces_run(parser, &limits, stream, 1 + (data[0] >> 2), &pieces);
     assert(whole.last == pieces.last);

@@ -589,59 +589,6 @@ static void reload(struct node *node, const char *config, int reloads)
     await(node, "reload.done", reloads);
 }
 
-static natsConnection *client_of_node(struct node *node)
-{
-    natsOptions *options;
-    natsConnection *nc;
-
-    OK(natsOptions_Create(&options));
-    OK(natsOptions_SetURL(options, node_url(node)));
-    OK(natsOptions_SetTimeout(options, MIXED_TIMEOUT_MS));
-    OK(natsConnection_Connect(&nc, options));
-    natsOptions_Destroy(options);
-    return nc;
-}
-
-/* Each node has one connection, so the connection leaves its home shard. The leaf node comes home to learn that its hub
- * takes larger messages now. */
-Test(leafnodes, connection_works_on_another_shard_and_returns_after_it_has_closed_there)
-{
-    static const char placed[] = "balance.leafnodes_placed connections=1";
-    unsigned port = node_hold_port(&port_holder);
-    char hub_config[256], config[320];
-    natsConnection *at_leaf, *at_hub;
-    struct node *hub, *leaf;
-
-    if (node_is_reference())
-        return; /* it has no shards */
-    setenv("NATTER_SHARDS", "4", 1);
-    snprintf(hub_config, sizeof hub_config, "debug: true\nleafnodes { listen: \"127.0.0.1:%u\" }",
-             port);
-    hub = node_start(hub_config);
-    snprintf(
-        config, sizeof config,
-        "debug: true\nleafnodes { reconnect: 1, remotes: [ { url: \"nats://127.0.0.1:%u\" } ] }",
-        port);
-    leaf = node_start(config);
-    await(hub, placed, 1);
-    await(leaf, placed, 1);
-    snprintf(config, sizeof config, "max_payload: 2MB\n%s", hub_config);
-    reload(hub, config, 1);
-    await(leaf, placed, 2);
-    cr_assert(node_end(hub));
-    node_start_again(hub, &(struct node_options){0});
-    await(leaf, placed, 3);
-    at_leaf = client_of_node(leaf);
-    at_hub = client_of_node(hub);
-    mixed_settle(at_leaf, at_hub);
-    mixed_settle(at_hub, at_leaf);
-    natsConnection_Destroy(at_hub);
-    natsConnection_Destroy(at_leaf);
-    cr_expect(node_stop(leaf));
-    cr_expect(node_stop(hub));
-    close(port_holder);
-}
-
 /* Usually localhost is also ::1, where the hub does not listen. */
 Test(leafnodes, leaf_node_tries_all_addresses_of_a_name_at_once)
 {

@@ -1,13 +1,13 @@
 # Whole clusters in one process: natter-sim runs random workloads, test_* single situations.
-set(sources client.c dial.c faults.c host.c job_oracle.c job_workload.c key_workload.c knowledge.c leaf.c lookupd.c
-    losses.c mesh.c network.c node.c oracle.c pick.c sim.c socket.c trace.c users.c value_oracle.c
-    value_workload.c ways.c wishes.c workload.c)
+set(sources client.c dial.c faults.c history_oracle.c host.c job_oracle.c job_workload.c key_workload.c knowledge.c
+    leaf.c lookupd.c losses.c mesh.c network.c node.c oracle.c pick.c sim.c socket.c stores.c trace.c users.c
+    value_oracle.c value_workload.c ways.c wishes.c workload.c)
 
 add_library(natter_sim OBJECT ${sources})
-target_link_libraries(natter_sim PRIVATE natter_broker natter_registry)
+target_link_libraries(natter_sim PRIVATE natter_broker natter_lookupd_discovery)
 add_library(natter_sim_main OBJECT main.c figure.c leaf_figure.c lookupd_figure.c)
-target_link_libraries(natter_sim_main PRIVATE natter_broker natter_lookupd_api)
-set(natter_sim_parts natter_sim_main natter_sim natter_broker natter_lookupd_api)
+target_link_libraries(natter_sim_main PRIVATE natter_broker natter_lookupd_console natter_lookupd_discovery)
+set(natter_sim_parts natter_sim_main natter_sim natter_broker natter_lookupd_console natter_lookupd_discovery)
 add_executable(natter-sim mutation.c)
 target_link_libraries(natter-sim PRIVATE ${natter_sim_parts})
 
@@ -30,6 +30,10 @@ if(NATTER_SANITIZE)
 endif()
 natter_add_test(sim/last_values LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --last-values --fixed --part 0/${parts})
+# Rare cases: the messages of a node without rules are late or cross others, or a node ends while it sends.
+foreach(seed 493 655 1191 1543 1711 4735 11612733166 81809196017 106624120046 408211765978 1041720403859)
+    natter_add_test(sim/last_values_${seed} LABELS sim COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
+endforeach()
 natter_add_test(sim/work_queues LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --fixed --part 0/${parts})
 natter_add_test(sim/keys LABELS sim
@@ -42,7 +46,7 @@ endif()
 
 foreach(test catch_up cluster joining leafnodes lookupd presence)
     add_executable(test_sim_${test} test_${test}.c)
-    target_link_libraries(test_sim_${test} PRIVATE natter_sim natter_broker natter_registry
+    target_link_libraries(test_sim_${test} PRIVATE natter_sim natter_broker natter_lookupd_discovery
         natter_flags PkgConfig::CRITERION)
     natter_add_test(sim/test_${test} LABELS sim
         COMMAND $<TARGET_FILE:test_sim_${test}>)

@@ -56,7 +56,7 @@ static size_t client_room(const struct sim_socket *s)
 
 static void handle_input(struct sim_client *c);
 
-static void client_send(struct sim_socket *s, struct bytes text)
+static void send_to_client(struct sim_socket *s, struct bytes text)
 {
     struct sim_client *c = client_of_socket(s);
 
@@ -74,7 +74,7 @@ static void client_closed(struct sim_socket *s)
 }
 
 static const struct sim_socket_kind sim_client_kind = {
-    .room = client_room, .send = client_send, .closed = client_closed};
+    .room = client_room, .send = send_to_client, .closed = client_closed};
 
 /* --- sending ------------------------------------------------------------------------------------- */
 

@@ -8,7 +8,7 @@
 #ifndef NATTER_TESTS_SIM_CLIENT_H
 #define NATTER_TESTS_SIM_CLIENT_H
 
-#include "node/broker/shard/deadline.h"
+#include "node/broker/api/deadline.h"
 #include "tests/sim/socket.h"
 
 #include <stdbool.h>

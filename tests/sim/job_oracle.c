@@ -1,6 +1,6 @@
 #include "tests/sim/job_oracle.h"
 
-#include "node/broker/work_queue/work_queues.h"
+#include "node/features/work_queues/work_queues.h"
 #include "tests/sim/pick.h"
 
 #include <assert.h>

@@ -1,8 +1,7 @@
 #include "tests/sim/job_workload.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
-#include "node/broker/work_queue/work_queues.h"
+#include "node/config/auth.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/job_oracle.h"
 #include "tests/sim/pick.h"
@@ -196,7 +195,7 @@ static bool has_finished(struct sim_node *node)
     bool is_finished;
 
     sim_node_begin(node);
-    is_finished = work_queues_finish(node->shards[SHARD_HOME]);
+    is_finished = broker_drain_modules(node->shards[SHARD_HOME], DRAIN_CLIENTS);
     sim_node_end(node);
     return is_finished;
 }
@@ -370,7 +369,7 @@ static void configure(struct run *run, unsigned max_in_flight)
     assert(run->conf != NULL);
     sources.authorization = conf_find(conf_root(run->conf), "authorization");
     run->without = auth_build(&sources, &(struct auth_listener){0});
-    sources.work_queues = conf_find(conf_root(run->conf), "work_queues");
+    sources.of_modules[0] = conf_find(conf_root(run->conf), "work_queues");
     for (unsigned i = 0; i < 2; i++)
         run->with[i] = auth_build(&sources, &(struct auth_listener){0});
 }

@@ -1,6 +1,6 @@
 #include "tests/sim/knowledge.h"
 
-#include "lookupd/registry/gate/choice.h"
+#include "lookupd/registry/choice/choice.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 #include "tests/sim/sim.h"

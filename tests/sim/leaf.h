@@ -9,8 +9,8 @@
 #ifndef NATTER_TESTS_SIM_LEAF_H
 #define NATTER_TESTS_SIM_LEAF_H
 
+#include "node/broker/api/deadline.h"
 #include "node/broker/leafnode/leaf.h"
-#include "node/broker/shard/deadline.h"
 
 struct sim_end;
 struct sim_node;

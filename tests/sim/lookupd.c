@@ -110,6 +110,8 @@ static void start_lookupd(struct sim_host *host)
                       sim_host_now(host), wall_of(lookupd));
 
     assert(is_done && lookupd->dirty == NULL);
+    instances_init(&lookupd->instances, &lookupd->registry);
+    lookupd->instances.is_passive = true;
     choose_id(lookupd);
     host->port = SIM_LOOKUPD_PORT;
     lookupd->registry.route_port = host->port;
@@ -131,7 +133,9 @@ static void end_lookupd(struct sim_host *host)
     while (lookupd->registry.leaving > 0) /* nodes with many subjects */
         registry_tick(&lookupd->registry);
     assert(lookupd->registry.member_count == 0);
+    instances_check(&lookupd->registry);
     registry_check(&lookupd->registry);
+    instances_fini(&lookupd->registry);
     registry_fini(&lookupd->registry);
     sim_unset(host->sim, &lookupd->wake);
 }
@@ -352,8 +356,10 @@ void sim_lookupd_end(struct sim_lookupd *lookupd)
     set_wake(lookupd);
     lookupd->is_in_turn = false;
     lookupd->turns++;
-    if (!lookupd->host.sim->options.is_unchecked || lookupd->turns % TURNS_BETWEEN_CHECKS == 0)
+    if (!lookupd->host.sim->options.is_unchecked || lookupd->turns % TURNS_BETWEEN_CHECKS == 0) {
         registry_check(&lookupd->registry);
+        instances_check(&lookupd->registry);
+    }
 }
 
 static void on_wake(struct deadline *deadline, uint64_t now_ns)

@@ -9,8 +9,9 @@
 #ifndef NATTER_TESTS_SIM_LOOKUPD_H
 #define NATTER_TESTS_SIM_LOOKUPD_H
 
+#include "lookupd/discovery/directory/instances.h"
 #include "lookupd/registry/members/registry.h"
-#include "node/broker/shard/deadline.h"
+#include "node/broker/api/deadline.h"
 #include "tests/sim/host.h"
 
 #include <stdbool.h>
@@ -24,6 +25,7 @@ struct sim_lookupd {
     struct sim_host host; /* first */
     struct registry_options options;
     struct registry registry;
+    struct instances instances;
     struct sim_lookupd_conn *dirty; /* sessions with output, or closing */
     struct deadline wake;           /* the registry's next timer */
     bool is_in_turn;

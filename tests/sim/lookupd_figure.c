@@ -1,6 +1,6 @@
 #include "tests/sim/lookupd_figure.h"
 
-#include "lookupd/api/api.h"
+#include "lookupd/console/api/endpoints.h"
 #include "lookupd/registry/members/member.h"
 #include "tests/sim/dial.h"
 #include "tests/sim/sim.h"
@@ -284,7 +284,7 @@ static int compare_u64(const void *a, const void *b)
 /* Requests /lookup for one subject. Returns the time in ns. */
 static uint64_t time_lookup(struct registry *registry, unsigned subject, size_t *answer_len)
 {
-    struct api_facts facts = {0};
+    struct api_facts facts = {.modules = (const struct api_module *const[]){&console_api, NULL}};
     const struct api_caller caller = {.role = ROLE_VIEWER};
     struct api_reply reply = {0};
     struct http_request request = {.method = HTTP_GET, .path = bytes_of_str("/lookup")};

@@ -14,7 +14,7 @@
 #ifndef NATTER_TESTS_SIM_NETWORK_H
 #define NATTER_TESTS_SIM_NETWORK_H
 
-#include "node/broker/shard/deadline.h"
+#include "node/broker/api/deadline.h"
 #include "tests/sim/host.h"
 
 #include <stdbool.h>

@@ -6,7 +6,6 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/route_session.h"
 #include "node/broker/session/turn.h"
-#include "node/broker/work_queue/work_queues.h"
 #include "tests/sim/dial.h"
 #include "tests/sim/sim.h"
 #include "tests/unit/support/account_lock.h"
@@ -148,7 +147,9 @@ static void start_node(struct sim_host *host)
     sim_log(&host->sim->trace, "%s starts at %s as %.8s with %u shards", host->name, host->ip,
             node->broker.server_id, node->shard_count);
     sim_node_begin(node);
-    system_account_open(&node->system_account, node->shards[0], &(struct system_callbacks){0});
+    system_account_open(node->shards[0], &(struct system_callbacks){0});
+    is_done = broker_open_modules(node->shards[0]);
+    assert(is_done);
     membership_start(&node->cluster, host->port, sim_host_now(host));
     sim_leaf_start(&node->leaf);
     sim_node_end(node);
@@ -169,7 +170,7 @@ static void end_node(struct sim_host *host)
     }
     while (node->ways.waiting > 0)
         ways_deliver_one(&node->ways, &sim->random);
-    system_account_close(&node->system_account);
+    MODULES_CALL(stop, node->shards[0]);
     membership_fini(&node->cluster);
     for (unsigned i = 0; i < node->shard_count; i++)
         delivery_fini(node->shards[i]);
@@ -403,8 +404,8 @@ void sim_node_leave(struct sim_node *node)
     sim_log(&node->host.sim->trace, "%s begins to stop", node->host.name);
     node->is_leaving = true;
     sim_node_begin(node);
-    system_account_say_shutdown(&node->system_account);
-    work_queues_stop(node->shards[SHARD_HOME]);
+    system_account_say_shutdown(node->shards[0]);
+    broker_drain_modules(node->shards[SHARD_HOME], DRAIN_NODE);
     close_all(node, PEER_CLIENT);
     sim_node_end(node);
     sim_set(node->host.sim, &node->leave, LEAVE_NS);
@@ -437,7 +438,7 @@ static void on_leave(struct deadline *deadline, uint64_t now_ns)
     if (!node->has_left_cluster && node->host.state == HOST_UP) {
         sim_node_begin(node);
         if (!node->is_flushing) {
-            node->is_flushing = work_queues_stop(node->shards[SHARD_HOME]);
+            node->is_flushing = broker_drain_modules(node->shards[SHARD_HOME], DRAIN_NODE);
             if (node->is_flushing)
                 cluster_flush(&node->cluster);
         } else if (cluster_is_flushed(&node->cluster)) {

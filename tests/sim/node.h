@@ -11,10 +11,10 @@
 
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/options.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/broker/system_account/system_account.h"
+#include "node/config/options.h"
+#include "node/monitor/system_account/system_account.h"
 #include "tests/sim/host.h"
 #include "tests/sim/leaf.h"
 #include "tests/sim/ways.h"
@@ -38,7 +38,6 @@ struct sim_node {
     unsigned shard_count;
     struct broker broker;
     struct cluster cluster;
-    struct system_account system_account;
     struct sim_leaf leaf;
     struct shard shard_memory[WAYS_SHARDS_MAX];
     struct shard *shards[WAYS_SHARDS_MAX]; /* in it */

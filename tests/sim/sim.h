@@ -20,7 +20,7 @@
 
 #include "lib/base/random.h"
 #include "lib/base/timers.h"
-#include "node/broker/options.h"
+#include "node/config/options.h"
 #include "tests/sim/client.h"
 #include "tests/sim/knowledge.h"
 #include "tests/sim/lookupd.h"

@@ -46,7 +46,7 @@ static void keep_rest(struct sim_socket *s, struct bytes rest)
     char *kept = NULL;
 
     if (rest.len > 0 && !peer_is_closing(s->peer)) {
-        assert(s->was_suspended || peer_need(s->peer, rest) > rest.len);
+        assert(s->was_waiting || peer_need(s->peer, rest) > rest.len);
         kept = malloc(rest.len);
         assert(kept != NULL);
         memcpy(kept, rest.data, rest.len);
@@ -72,7 +72,7 @@ static void pass_input(struct sim_socket *s, struct bytes more, bool is_shared)
     in = bytes_of(block->data, len);
     taken = turn_input(s->peer, in, is_shared ? block : NULL, sim_host_now(&s->node->host));
     assert(taken <= len);
-    s->was_suspended = s->peer->is_suspended;
+    s->was_waiting = peer_is_waiting(s->peer);
     keep_rest(s, bytes_after(in, taken));
     if (!is_shared)
         memset(block->data, '#', len); /* nothing may use these bytes any more */
@@ -103,27 +103,27 @@ void sim_socket_read(struct sim_socket *s, struct bytes text)
     bool is_shared = random_below(random, 2) == 0;
 
     for (size_t at = 0, n; at < text.len && s->peer != NULL && !peer_is_closing(s->peer); at += n) {
-        n = s->was_suspended ? text.len - at : piece_of(random, manner, text.len - at);
-        if (s->was_suspended)
+        n = s->was_waiting ? text.len - at : piece_of(random, manner, text.len - at);
+        if (s->was_waiting)
             keep_more(s, bytes_of(text.data + at, n));
         else
             pass_input(s, bytes_of(text.data + at, n), is_shared);
     }
 }
 
-/* The peer is no longer suspended. */
+/* The peer is no longer waiting. */
 static void resume(struct sim_socket *s)
 {
-    s->was_suspended = false;
+    s->was_waiting = false;
     pass_input(s, bytes_of("", 0), true);
-    if (!s->was_suspended && s->why != STATUS_OK)
+    if (!s->was_waiting && s->why != STATUS_OK)
         peer_close(s->peer, s->why);
 }
 
 void sim_socket_hang_up(struct sim_socket *s, enum status why)
 {
     s->is_hung_up = true;
-    if (s->was_suspended)
+    if (s->was_waiting)
         s->why = why;
     else if (s->peer != NULL)
         peer_close(s->peer, why);
@@ -200,14 +200,14 @@ static void free_peer(struct sim_socket *s)
     free(s->kept);
     s->kept = NULL;
     s->kept_len = 0;
-    s->was_suspended = false;
+    s->was_waiting = false;
 }
 
 void sim_socket_flush(struct sim_socket *s)
 {
     struct peer *p = s->peer;
 
-    if (s->was_suspended && !p->is_suspended && !peer_is_closing(p))
+    if (s->was_waiting && !peer_is_waiting(p) && !peer_is_closing(p))
         resume(s);
     if (p->blocked_ns == 0 || peer_is_closing(p))
         write_outbox(s);

@@ -1,7 +1,7 @@
 /* socket: a node's side of a connection, to a client or another node.
  *
  * It does what the runtime does for a connection: keeps incomplete operations until more bytes arrive, and all input
- * while the peer is suspended, writes the outbox, and frees a closing peer after its last output.
+ * while the peer is waiting, writes the outbox, and frees a closing peer after its last output.
  *
  * Ownership  The socket owns incomplete input, and unsent output of a freed peer.
  * Threads    One. */
@@ -9,7 +9,7 @@
 #define NATTER_TESTS_SIM_SOCKET_H
 
 #include "lib/base/bytes.h"
-#include "node/broker/shard/deadline.h"
+#include "node/broker/api/deadline.h"
 #include "node/broker/shard/lost.h"
 
 #include <stdbool.h>
@@ -31,9 +31,9 @@ struct sim_socket {
     struct sim_node *node; /* this side's node */
     struct peer *peer;     /* NULL: not accepted yet, or closed */
     bool is_hung_up;       /* the other side is gone: writes are impossible */
-    bool was_suspended;    /* by the last input, so <kept> may contain whole operations */
-    enum status why; /* the other side hung up while it was suspended; STATUS_OK: it did not */
-    char *kept;      /* an incomplete operation */
+    bool was_waiting;      /* by the last input, so <kept> may contain whole operations */
+    enum status why;       /* the other side hung up while it was waiting; STATUS_OK: it did not */
+    char *kept;            /* an incomplete operation */
     size_t kept_len;
     struct unsent unsent;    /* output of a closed peer */
     struct deadline give_up; /* drops <unsent> after write_deadline */

@@ -1,8 +1,8 @@
-/* Readers change nodes while clients at all nodes publish. A reader never gets a message twice, misses none unless it
- * was told of a gap, and is not told of one in ordinary cases. */
+/* Readers change nodes while clients at all nodes publish. A reader gets each message once unless it was told of a
+ * gap, and is not told of one in ordinary cases. */
 #include "lib/base/conf.h"
-#include "lib/nats/event_id.h"
-#include "node/auth/auth.h"
+#include "node/broker/api/history.h"
+#include "node/config/auth.h"
 #include "tests/sim/sim.h"
 
 #include <criterion/criterion.h>
@@ -16,7 +16,7 @@
 
 struct reader {
     struct sim_client *client;
-    char id[sizeof CATCH_UP_PREFIX + EVENT_ID_TEXT_MAX]; /* the subject to resume with */
+    char id[sizeof CATCH_UP_PREFIX + EVENT_ID_MAX]; /* the subject to resume with */
     bool has[MESSAGES_MAX];
     unsigned gaps;
     unsigned budget; /* its connection breaks after so many further events; 0: it is broken */
@@ -29,6 +29,7 @@ static struct world {
     struct sim_client *publishers[PUBLISHERS];
     struct reader readers[READERS];
     unsigned count;
+    bool may_repeat; /* a node may lack messages of an id for longer than a reader waits */
     bool is_wanted[MESSAGES_MAX];
     bool is_closed[NODES]; /* for new clients */
 } w;
@@ -49,7 +50,8 @@ static void receive(struct sim_client *c, const struct sim_received *m)
     if (bytes_equal_str(m->subject, CATCH_UP_SUBJECT))
         return;
     cr_assert(bytes_to_u64(m->payload, w.count - 1, &number) && w.is_wanted[number]);
-    cr_assert(!r->has[number], "seed %d: %d twice", (int)w.sim->options.seed, (int)number);
+    cr_assert(!r->has[number] || (w.may_repeat && r->gaps > 0), "seed %d: %d twice",
+              (int)w.sim->options.seed, (int)number);
     r->has[number] = true;
 }
 
@@ -166,7 +168,6 @@ Test(sim_catch_up, readers_change_nodes_and_survive_a_killed_one_without_a_gap)
     }
 }
 
-/* Each reader gets a recent id within seven seconds, so a node needs no older messages. */
 Test(sim_catch_up, rolling_restart_gives_no_gap)
 {
     for (uint64_t seed = 1; seed <= SEEDS / 2; seed++) {
@@ -187,6 +188,50 @@ Test(sim_catch_up, rolling_restart_gives_no_gap)
     }
 }
 
+Test(sim_catch_up, id_from_a_node_that_was_cut_off_stays_valid_when_a_quiet_node_publishes)
+{
+    begin(1, 1000);
+    chat(30, 5);
+    sim_run_seconds(w.sim, 610);
+    sim_partition(w.sim, NODE_D, ~NODE_D);
+    sim_run_seconds(w.sim, 15);
+    sim_heal(w.sim);
+    sim_run_seconds(w.sim, 15);
+    w.is_closed[0] = w.is_closed[1] = w.is_closed[2] = true;
+    reconnect(&w.readers[0], UINT32_MAX);
+    sim_run_seconds(w.sim, 1);
+    w.readers[0].budget = 0;
+    memset(w.is_closed, 0, sizeof w.is_closed);
+    publish();
+    sim_run_seconds(w.sim, 1);
+    cr_assert_eq(end(), 0);
+}
+
+/* The same happens while a rolling update adds the first rule. */
+Test(sim_catch_up, message_of_a_node_without_rules_causes_no_gaps_after_ten_minutes)
+{
+    struct auth *without = auth_build(&(struct auth_sources){0}, &(struct auth_listener){0});
+
+    begin(1, 1000);
+    sim_node_stop(&w.sim->nodes[3]);
+    sim_node_reload(&w.sim->nodes[3], without);
+    sim_node_start(&w.sim->nodes[3]);
+    sim_run_seconds(w.sim, 5);
+    w.is_wanted[w.count++] = true;
+    sim_publish(w.sim, NODE_D, "chat.0.x", "0");
+    sim_run_seconds(w.sim, 1);
+    sim_node_reload(&w.sim->nodes[3], w.auth);
+    sim_run_seconds(w.sim, 610);
+    for (unsigned i = 0; i < READERS; i++)
+        reconnect(&w.readers[i], UINT32_MAX);
+    chat(20, 100);
+    for (unsigned i = 0; i < READERS; i++)
+        w.readers[i].gaps = w.readers[i].budget = 0;
+    chat(200, 5);
+    cr_assert_eq(end(), 0);
+    auth_free(without);
+}
+
 Test(sim_catch_up, reader_misses_nothing_unnoticed_with_partitions_kills_and_small_histories)
 {
     unsigned with_gap = 0;
@@ -195,6 +240,7 @@ Test(sim_catch_up, reader_misses_nothing_unnoticed_with_partitions_kills_and_sma
         begin(seed, seed % 4 == 0 ? 3 : 1000);
         chat(100, 5);
         if (seed % 4 == 1) {
+            w.may_repeat = true;
             sim_partition(w.sim, NODE_A, NODE_B);
             chat(60, 600);
             sim_heal(w.sim);
@@ -211,4 +257,22 @@ Test(sim_catch_up, reader_misses_nothing_unnoticed_with_partitions_kills_and_sma
         with_gap += end();
     }
     cr_assert_gt(with_gap, 0);
+}
+
+Test(sim_catch_up, subscriber_on_any_shard_gets_a_deletion_if_its_node_fetches_two)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        begin(seed, 1000);
+        sim_subscribe(w.sim, NODE_B, "chat.state");
+        sim_publish(w.sim, NODE_A, "chat.state", "on");
+        sim_run_seconds(w.sim, 1);
+        sim_partition(w.sim, NODE_B, ~NODE_B);
+        sim_run_seconds(w.sim, 15);
+        sim_publish(w.sim, NODE_A, "chat.state", "");
+        sim_publish(w.sim, NODE_A, "chat.state", "");
+        sim_heal(w.sim);
+        sim_run_seconds(w.sim, 15);
+        cr_assert_str_eq(sim_delivered(w.sim, NODE_B), "chat.state on|chat.state ");
+        end();
+    }
 }

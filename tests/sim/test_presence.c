@@ -5,8 +5,8 @@
 #include "tests/sim/sim.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
-#include "node/broker/account/last_values.h"
+#include "node/config/auth.h"
+#include "tests/sim/stores.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>
@@ -63,7 +63,7 @@ static void toggle_tab(void)
         sim_client_leave(*tab);
     } else if (sim_node_runs(&sim->nodes[node])) {
         *tab = sim_client_new(sim, node);
-        sim_client_sayf(*tab, "PUB p.%u 1\r\n%u\r\n", person, node);
+        sim_client_sayf(*tab, "PUB p.%u 1\r\n%u\r\n", person, node + 1);
     }
 }
 
@@ -86,13 +86,17 @@ static void expect_living_holders(void)
     for (unsigned person = 0; person < PEOPLE; person++)
         living |= (unsigned)(is_open(tabs[person][0]) || is_open(tabs[person][1])) << person;
     for (unsigned i = 0; i < sim->node_count; i++) {
-        struct last_value_stats stats = {0};
+        unsigned stored = 0;
 
         read_messages(i);
-        last_values_add_stats(&sim->nodes[i].broker.global, &stats);
-        cr_assert(lists[i] == living && stats.values == (uint64_t)__builtin_popcount(living),
-                  "seed %u: node %u shows %x and has %u values, but %x live",
-                  (unsigned)sim->options.seed, i, lists[i], (unsigned)stats.values, living);
+        for (unsigned person = 0; person < PEOPLE; person++) {
+            const char subject[] = {'p', '.', (char)('0' + person), '\0'};
+
+            stored |= (unsigned)(stores_value(&sim->nodes[i], 0, subject) != 0) << person;
+        }
+        cr_assert(lists[i] == living && stored == living,
+                  "seed %u: node %u shows %x and stores %x, but %x live",
+                  (unsigned)sim->options.seed, i, lists[i], stored, living);
     }
 }
 

@@ -1,8 +1,8 @@
 #include "tests/sim/value_oracle.h"
 
-#include "node/broker/account/last_values.h"
 #include "tests/sim/pick.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/stores.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -15,7 +15,7 @@
 #define ID_HEADER "\r\nId: "
 
 /* Messages are numbered from 1. */
-struct published {
+struct published_value {
     unsigned publisher;
     unsigned subject;
     uint32_t previous; /* to the same subject */
@@ -32,16 +32,16 @@ struct value_subject {
     unsigned account;
     uint32_t last;
     bool allows_any;
+    bool may_differ;
 };
 
 struct value_subscriber {
     struct sim_client *client; /* NULL: none */
     bool is_calm;
     bool may_miss;                         /* its node has been without the option */
-    uint32_t by_publisher[PUBLISHERS_MAX]; /* the latest message */
+    uint32_t by_publisher[PUBLISHERS_MAX]; /* the latest live message */
     uint32_t by_subject[SUBJECTS_MAX];     /* the last one that it has received */
     bool is_deleted[SUBJECTS_MAX];         /* by a stored deletion since then */
-    uint32_t by_shared[SHARED_COUNT][PUBLISHERS_MAX];
 };
 
 /* A node's values at the end of its last turn. */
@@ -53,9 +53,8 @@ struct value_node {
 
 static struct value_oracle {
     struct sim *sim;
-    struct published *messages;
+    struct published_value *messages;
     uint32_t count;
-    bool has_leaf_nodes;
     uint32_t calm_from; /* the first message of this calm time; 0: it is not calm */
     uint64_t received;
     unsigned publisher_count;
@@ -101,7 +100,8 @@ struct sim_client *value_oracle_publisher(struct sim_node *node, unsigned accoun
         return NULL;
     *p = (struct value_publisher){.client = sim_client_new(oracle.sim, node->host.index)};
     sim_client_join(p->client, account, false);
-    oracle.publisher_count++;
+    sim_client_sayf(p->client, "PUB online.%u 1\r\n1\r\n", oracle.publisher_count++);
+    p->kept_from = stores_have_rules(node) ? 0 : oracle.count + 1;
     for (unsigned i = 0; i < VALUE_OWN_SUBJECTS; i++)
         add_subject(account);
     return p->client;
@@ -116,16 +116,6 @@ static unsigned publisher_of(const struct sim_client *c)
     return index;
 }
 
-static struct account *account_on(const struct sim_node *node, unsigned account)
-{
-    return accounts_find(&node->broker.accounts, bytes_of_str(sim_accounts[account]));
-}
-
-static bool has_option(const struct sim_node *node)
-{
-    return sim_node_runs(node) && last_values_are_kept(&node->broker.global);
-}
-
 static void publish(struct sim_client *c, unsigned index, size_t size)
 {
     struct value_subject *subject = &oracle.subjects[index];
@@ -135,13 +125,16 @@ static void publish(struct sim_client *c, unsigned index, size_t size)
 
     oracle.messages = realloc(oracle.messages, (number + 1) * sizeof *oracle.messages);
     assert(oracle.messages != NULL);
-    oracle.messages[number] = (struct published){.publisher = publisher_of(c),
-                                                 .subject = index,
-                                                 .previous = subject->last,
-                                                 .is_deletion = size == 0};
+    oracle.messages[number] = (struct published_value){.publisher = publisher_of(c),
+                                                       .subject = index,
+                                                       .previous = subject->last,
+                                                       .is_deletion = size == 0};
     subject->last = number;
     subject->allows_any = false;
-    if (!has_option(c->socket.node))
+    subject->may_differ = false;
+    for (unsigned i = 0; i < oracle.sim->node_count && !stores_have_rules(c->socket.node); i++)
+        subject->may_differ |= oracle.sim->nodes[i].host.state == HOST_PAUSED;
+    if (!stores_have_rules(c->socket.node))
         value_oracle_forget(c->socket.node);
     sim_log(&oracle.sim->trace, "c%u of %s publishes %u to %s, %zu bytes", c->index,
             c->socket.node->host.name, number, subject->name, size);
@@ -183,17 +176,21 @@ void value_oracle_forget(const struct sim_node *node)
 
 /* --- subscriptions ---------------------------------------------------------------------------- */
 
-static void check_calm(const struct value_subscriber *s, uint32_t number, bool is_stored)
+/* Whether the message has got its version from its publisher's node. */
+static bool has_version(uint32_t number)
 {
-    const struct published *m = &oracle.messages[number];
+    return number >= oracle.publishers[oracle.messages[number].publisher].kept_from;
+}
+
+static void check_calm(const struct value_subscriber *s, uint32_t number)
+{
+    const struct published_value *m = &oracle.messages[number];
     uint32_t before = s->by_subject[m->subject];
 
-    if (before != 0 && before != m->previous && m->previous >= oracle.calm_from)
+    if (before != 0 && before < m->previous && m->previous >= oracle.calm_from &&
+        has_version(m->previous))
         sim_fail("c%u receives %u after %u, and has missed %u", s->client->index, number, before,
                  m->previous);
-    if (is_stored && number >= oracle.calm_from && number < s->by_publisher[m->publisher])
-        sim_fail("c%u receives the stored message %u after %u", s->client->index, number,
-                 s->by_publisher[m->publisher]);
 }
 
 /* A stored deletion has lost its headers, and with them its number. */
@@ -213,25 +210,22 @@ static void check_message(struct value_subscriber *s, const struct sim_received 
 {
     const struct sim_client *c = s->client;
     uint32_t number = number_in(received->headers, received->payload);
-    const struct published *m = &oracle.messages[number];
-    uint32_t *last;
+    const struct published_value *m = &oracle.messages[number];
 
     oracle.received++;
     sim_log(&oracle.sim->trace, "c%u receives %u %s", c->index, number,
             is_stored ? "stored" : "live");
-    last = m->subject < SHARED_COUNT ? &s->by_shared[m->subject][m->publisher]
-                                     : &s->by_subject[m->subject];
     if (!bytes_equal_str(received->subject, oracle.subjects[m->subject].name) ||
         oracle.subjects[m->subject].account != c->account)
         sim_fail("c%u receives %u with another subject or account", c->index, number);
-    if (number <= *last || (!is_stored && number <= s->by_publisher[m->publisher]))
+    if (!is_stored && number <= s->by_publisher[m->publisher])
         sim_fail("c%u receives %u after %u of the same publisher", c->index, number,
                  s->by_publisher[m->publisher]);
-    if (s->is_calm)
-        check_calm(s, number, is_stored);
-    *last = s->by_subject[m->subject] = number;
+    if (s->is_calm && !is_stored && !s->is_deleted[m->subject])
+        check_calm(s, number);
+    s->by_subject[m->subject] = number;
     s->is_deleted[m->subject] = m->is_deletion;
-    if (number > s->by_publisher[m->publisher] && !(is_stored && oracle.has_leaf_nodes))
+    if (!is_stored)
         s->by_publisher[m->publisher] = number;
 }
 
@@ -254,7 +248,7 @@ void value_oracle_subscribe(struct sim_node *node, unsigned account)
 {
     struct value_subscriber *s = &oracle.subscribers[oracle.next_subscriber++ % SUBSCRIBERS_MAX];
 
-    if (node == NULL || !has_option(node))
+    if (node == NULL || !stores_have_rules(node))
         return;
     if (s->client != NULL && !s->client->is_gone && s->client->socket.node->host.state == HOST_UP)
         sim_client_leave(s->client);
@@ -273,54 +267,24 @@ void value_oracle_begin_calm(void)
 
 void value_oracle_end_calm(void)
 {
-    for (struct value_subscriber *s = oracle.subscribers; s < oracle.subscribers + SUBSCRIBERS_MAX;
-         s++) {
-        for (unsigned i = 0; s->is_calm && !s->client->is_gone && i < oracle.subject_count; i++) {
-            uint32_t last = oracle.subjects[i].last;
-
-            if (oracle.subjects[i].account != s->client->account || last < oracle.calm_from)
-                continue;
-            if (s->by_subject[i] != last &&
-                (s->by_subject[i] != 0 || !oracle.messages[last].is_deletion))
-                sim_fail("c%u has not received %u", s->client->index, last);
-        }
-        s->is_calm = false;
-    }
+    for (unsigned i = 0; i < SUBSCRIBERS_MAX; i++)
+        oracle.subscribers[i].is_calm = false;
     oracle.calm_from = 0;
 }
 
 /* --- the nodes' values ------------------------------------------------------------------------ */
 
-static bool note_number(void *arg, const struct last_value *value)
-{
-    *(uint32_t *)arg = number_in(bytes_of(value->payload.data, value->header_len),
-                                 bytes_after(value->payload, value->header_len));
-    return true;
-}
-
 /* 0: none. */
 static uint32_t value_on(const struct sim_node *node, const struct value_subject *subject)
 {
-    struct account *account = account_on(node, subject->account);
-    uint32_t number = 0;
-
-    if (account != NULL)
-        last_values_get(account, bytes_of_str(subject->name), sim_host_now(&node->host),
-                        note_number, &number);
-    return number;
-}
-
-/* Whether the message has got its version from its publisher's node. */
-static bool has_version(uint32_t number)
-{
-    return number >= oracle.publishers[oracle.messages[number].publisher].kept_from;
+    return stores_value(node, subject->account, subject->name);
 }
 
 /* A subscription could begin at any time. So this finds wrong orders that the few subscribers would miss. */
 static void after_turn(struct sim_node *node)
 {
     struct value_node *seen = &oracle.nodes[node->host.index];
-    uint64_t change = last_values_number(&node->broker.global);
+    uint64_t change = stores_change(node);
 
     if (seen->incarnation != node->host.incarnation)
         *seen = (struct value_node){.incarnation = node->host.incarnation};
@@ -351,14 +315,14 @@ static const char *subscriber_flaw(const struct value_subscriber *s)
 {
     if (s->client == NULL || s->client->is_gone || s->may_miss)
         return NULL;
-    for (unsigned i = SHARED_COUNT; i < oracle.subject_count; i++) {
+    for (unsigned i = 0; i < oracle.subject_count; i++) {
         const struct value_subject *subject = &oracle.subjects[i];
         uint32_t seen = s->is_deleted[i] ? 0 : s->by_subject[i];
+        uint32_t stored = value_on(s->client->socket.node, subject);
 
-        if (subject->account == s->client->account && subject->last != 0 && must_be_last(subject) &&
-            seen != (oracle.messages[subject->last].is_deletion ? 0 : subject->last))
-            return sim_flaw("c%u has %u as the value of %s, expected %u", s->client->index, seen,
-                            subject->name, subject->last);
+        if (subject->account == s->client->account && seen != stored)
+            return sim_flaw("c%u has %u as the value of %s, but its node has %u", s->client->index,
+                            seen, subject->name, stored);
     }
     return NULL;
 }
@@ -375,7 +339,7 @@ const char *value_oracle_flaw(struct sim *sim)
 
         for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count;
              node++) {
-            if (!has_option(node))
+            if (!stores_have_rules(node) || subject->may_differ)
                 continue;
             if (is_known && value_on(node, subject) != expected)
                 return sim_flaw("the value of %s on %s is %u, expected %u", subject->name,
@@ -389,16 +353,36 @@ const char *value_oracle_flaw(struct sim *sim)
     return flaw;
 }
 
+const char *value_oracle_presence_flaw(struct sim *sim)
+{
+    for (unsigned i = 0; i < oracle.publisher_count; i++) {
+        const struct sim_client *c = oracle.publishers[i].client;
+        char name[24];
+
+        if (!c->is_gone && oracle.publishers[i].kept_from != 0)
+            continue;
+        snprintf(name, sizeof name, "online.%u", i);
+        for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count;
+             node++) {
+            if (stores_have_rules(node) &&
+                (stores_value(node, c->account, name) == 0) != c->is_gone)
+                return sim_flaw("%s shows c%u as %s", node->host.name, c->index,
+                                c->is_gone ? "online" : "offline");
+        }
+    }
+    return NULL;
+}
+
 void value_oracle_count(uint64_t *published, uint64_t *received)
 {
     *published += oracle.count;
     *received += oracle.received;
 }
 
-void value_oracle_init(struct sim *sim, bool has_leaf_nodes)
+void value_oracle_init(struct sim *sim)
 {
     assert(sim->node_count <= VALUE_NODES_MAX);
-    oracle = (struct value_oracle){.sim = sim, .has_leaf_nodes = has_leaf_nodes};
+    oracle = (struct value_oracle){.sim = sim};
     for (unsigned i = 0; i < SHARED_COUNT; i++)
         add_subject(i / VALUE_SHARED_SUBJECTS);
     sim->after_turn = after_turn;

@@ -1,18 +1,21 @@
 #include "tests/sim/value_workload.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
-#include "node/broker/session/value_exchange.h"
+#include "node/config/auth.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/history_oracle.h"
 #include "tests/sim/pick.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/stores.h"
 #include "tests/sim/value_oracle.h"
 
 #include <assert.h>
 
 /* In virtual seconds. */
 #define HEAL_SECONDS 40.0
-#define AGREE_SECONDS 5.0
+#define AGREE_SECONDS                                                                              \
+    15.0 /* nodes may compare the values of a nats-server again after ten seconds */
+#define NEW_ID_SECONDS 7.0
 #define QUIET_SECONDS 120.0
 #define ROUTE_CLOSES_SECONDS 13.0
 
@@ -25,6 +28,10 @@
     option "authorization { users: [ {user: \"$G\", password: x} ] }\n"                            \
            "accounts { shop { " option "users: [ {user: shop, password: x} ] } }"
 
+#define RULES(keep)                                                                                \
+    "last_value: [{subject: \"v.>\"" keep "}, " HISTORY_RULES                                      \
+    ", {subject: \"online.*\", ends_with_client: true}]\n"
+
 struct configuration {
     struct conf *conf;
     struct auth *auth;
@@ -36,6 +43,7 @@ struct run {
     struct configuration without;
     struct sim_node *plain; /* never has the option; NULL: none */
     bool has_wrong_clocks;
+    bool has_reloaded;
     struct workload_report *report;
 };
 
@@ -62,6 +70,12 @@ static bool is_tree(const struct sim *sim)
     return sim->options.joining == JOIN_LOOKUPD;
 }
 
+/* Whether the subjects of value_oracle.h have histories, too. */
+static bool keeps_values(const struct sim *sim)
+{
+    return sim->options.seed % 4 == 0;
+}
+
 /* Leaf nodes connect only the first account. */
 static unsigned pick_account(struct sim *sim)
 {
@@ -77,8 +91,13 @@ static void publish_at(struct sim *sim, struct sim_node *node, unsigned count, s
 {
     struct sim_client *c = value_oracle_publisher(node, pick_account(sim));
 
-    for (; c != NULL && count > 0; count--)
+    for (; c != NULL && count > 0; count--) {
         value_oracle_publish(c, sim_below(sim, VALUE_OWN_SUBJECTS), pick_size(sim, size_max));
+        if (!is_tree(sim) && sim_happens(sim, 2))
+            history_oracle_publish(c, pick_size(sim, size_max / 10));
+    }
+    if (!is_tree(sim) && sim_happens(sim, 2))
+        history_oracle_move_reader();
 }
 
 /* With wrong clocks, a message that its node did not know may win. */
@@ -105,6 +124,8 @@ static void remove_and_add_option(struct run *run, struct sim_node *node)
 {
     if (node == NULL || node == run->plain)
         return;
+    run->has_reloaded = true;
+    history_oracle_forget(node);
     sim_node_reload(node, run->without.auth);
     value_oracle_forget(node);
     sim_run(run->sim, sim_between(run->sim, 0, 300 * SIM_MS_NS));
@@ -119,21 +140,28 @@ static void limit_routes(struct run *run)
         run->plain->options.cluster_max_pending = FAULTS_MANY_BYTES;
 }
 
+static const char *find_flaw(struct sim *sim)
+{
+    const char *flaw = value_oracle_flaw(sim);
+
+    return flaw != NULL ? flaw : history_oracle_flaw();
+}
+
+static bool presence_is_right(struct sim *sim)
+{
+    return value_oracle_presence_flaw(sim) == NULL;
+}
+
 static bool nodes_agree(struct sim *sim)
 {
-    return value_oracle_flaw(sim) == NULL;
+    return find_flaw(sim) == NULL;
 }
 
 static bool is_at_rest(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->node_count; i++) {
-        struct sim_node *node = &sim->nodes[i];
-
-        for (struct peer *p = sim_node_runs(node) ? node->shards[0]->peers : NULL; p != NULL;
-             p = p->next) {
-            if (link_of(p) != NULL && !value_exchange_is_at_rest(link_of(p)))
-                return false;
-        }
+        if (sim_node_runs(&sim->nodes[i]) && !stores_are_at_rest(&sim->nodes[i]))
+            return false;
     }
     return sim_is_quiet(sim) && (is_tree(sim) || sim_mesh_is_full(sim));
 }
@@ -150,6 +178,8 @@ static void wait_until_agreed(struct run *run)
         sim_fail("after %.1f s: %s", HEAL_SECONDS, sim_mesh_flaw(sim));
     if (sim_run_until(sim, sim_is_quiet, QUIET_SECONDS) < 0)
         sim_fail("messages are still in flight after %.1f s", QUIET_SECONDS);
+    if (!is_tree(sim))
+        history_oracle_return_readers();
     took = sim_run_until(sim, nodes_agree, AGREE_SECONDS);
     if (took > run->report->healed_seconds)
         run->report->healed_seconds = took;
@@ -160,7 +190,7 @@ static void wait_until_agreed(struct run *run)
             sim_node_check(&sim->nodes[i]);
     }
     if (!nodes_agree(sim))
-        sim_fail("%s", value_oracle_flaw(sim));
+        sim_fail("%s", find_flaw(sim));
     if (took < 0)
         sim_fail("the nodes have not agreed within %.1f s", AGREE_SECONDS);
 }
@@ -357,6 +387,14 @@ static void run_tree_faults(struct run *run)
     faults_restore_lines(sim);
 }
 
+/* A reload has removed messages from one node. So readers first need newer ids. */
+static void begin_calm_histories(struct run *run)
+{
+    if (run->has_reloaded)
+        sim_run_seconds(run->sim, NEW_ID_SECONDS);
+    history_oracle_begin_calm();
+}
+
 static void run_calm(struct run *run)
 {
     struct sim *sim = run->sim;
@@ -366,6 +404,7 @@ static void run_calm(struct run *run)
     sim_node_stop(joining);
     wait_until_agreed(run);
     value_oracle_begin_calm();
+    begin_calm_histories(run);
     for (unsigned i = 0; i < 60; i++) {
         if (i == 10)
             sim_node_start(joining);
@@ -381,6 +420,69 @@ static void run_calm(struct run *run)
     }
     wait_until_agreed(run);
     value_oracle_end_calm();
+    history_oracle_end_calm();
+}
+
+static void use_ready_node(struct sim *sim)
+{
+    struct sim_node *node = sim_pick_node(sim, HOST_UP);
+
+    if (node->cluster.admission.is_ready)
+        publish_at(sim, node, 2, 100);
+}
+
+/* The next node stops as soon as this one is ready. */
+static void restart_in_order(struct sim *sim, struct sim_node *node)
+{
+    uint64_t end_ns = sim->now_ns + (uint64_t)HEAL_SECONDS * SIM_SECOND_NS;
+    uint32_t last;
+
+    publish_at(sim, node, 4, 100);
+    last = history_oracle_last();
+    sim_node_leave(node);
+    for (unsigned i = 0; sim_node_runs(node) || i < 8; i++) {
+        if (i < 8)
+            use_ready_node(sim);
+        sim_run(sim, 2 * sim->network.latency_ns);
+    }
+    sim_node_start(node);
+    for (unsigned i = 0; !node->cluster.admission.is_ready; i++) {
+        if (sim->now_ns > end_ns)
+            sim_fail("%s does not become ready", node->host.name);
+        if (i < 30 && sim_happens(sim, 2))
+            use_ready_node(sim);
+        sim_run(sim, sim->network.latency_ns);
+    }
+    history_oracle_check_fetched(node, last);
+}
+
+static bool all_are_ready(struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        if (!sim->nodes[i].cluster.admission.is_ready)
+            return false;
+    }
+    return true;
+}
+
+static void run_rolling(struct run *run)
+{
+    struct sim *sim = run->sim;
+
+    if (sim_run_until(sim, all_are_ready, HEAL_SECONDS) < 0)
+        sim_fail("a node does not become ready");
+    begin_calm_histories(run);
+    for (unsigned i = 0; i < sim->node_count; i++)
+        restart_in_order(sim, &sim->nodes[i]);
+    wait_until_agreed(run);
+    history_oracle_end_calm();
+}
+
+/* After ten minutes, event ids no longer list the nodes that are gone. */
+static void run_idle(struct run *run)
+{
+    sim_run_seconds(run->sim, 750);
+    run_rolling(run);
 }
 
 /* --- a run ------------------------------------------------------------------------------------ */
@@ -429,21 +531,26 @@ static void plan_tree(struct sim *sim)
 
 void value_workload_run(const struct workload *workload, struct workload_report *report)
 {
-    static void (*const phases[])(struct run *run) = {
-        run_faults, run_partition, run_backlog, run_burst, run_crash, run_pause, run_calm};
+    static void (*const phases[])(struct run *run) = {run_faults, run_partition, run_backlog,
+                                                      run_burst,  run_crash,     run_pause,
+                                                      run_calm,   run_rolling};
     struct sim *sim = sim_new_from_seed(workload);
-    struct run run = {.sim = sim,
-                      .with = read_configuration(CONFIGURATION("last_value: \"v.>\"\n")),
-                      .without = read_configuration(CONFIGURATION("")),
-                      .plain = !is_tree(sim) && sim_happens(sim, 3)
-                                   ? &sim->nodes[sim_below(sim, sim->node_count)]
-                                   : NULL,
-                      .has_wrong_clocks = sim_happens(sim, 2),
-                      .report = report};
+    struct run run = {
+        .sim = sim,
+        .with = read_configuration(keeps_values(sim) ? CONFIGURATION(RULES(", keep: 3"))
+                                                     : CONFIGURATION(RULES(""))),
+        .without = read_configuration(CONFIGURATION("")),
+        .plain = !is_tree(sim) && sim_happens(sim, 3) ? &sim->nodes[sim_below(sim, sim->node_count)]
+                                                      : NULL,
+        .has_wrong_clocks = sim_happens(sim, 2),
+        .report = report};
     uint64_t error_max_ns = is_tree(sim) ? TREE_WALL_ERROR_MAX_NS : WALL_ERROR_MAX_NS;
 
     *report = (struct workload_report){.nodes = sim->node_count};
-    value_oracle_init(sim, is_tree(sim));
+    value_oracle_init(sim);
+    history_oracle_init(sim);
+    if (run.plain != NULL && keeps_values(sim))
+        history_oracle_allow_gaps();
     if (is_tree(sim))
         plan_tree(sim);
     for (struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count; node++) {
@@ -459,13 +566,18 @@ void value_workload_run(const struct workload *workload, struct workload_report 
         wait_until_agreed(&run);
         if (is_tree(sim))
             run_tree_faults(&run);
+        else if (i == PHASES / 2 && sim_happens(sim, 8))
+            run_idle(&run);
         else
             phases[sim_below(sim, sizeof phases / sizeof phases[0])](&run);
         wait_until_agreed(&run);
     }
+    if (sim_run_until(sim, presence_is_right, HEAL_SECONDS) < 0)
+        sim_fail("%s", value_oracle_presence_flaw(sim));
     report->virtual_seconds = (double)sim->now_ns / 1e9;
     report->steps = sim->steps;
     value_oracle_count(&report->published, &report->received);
+    history_oracle_count(&report->published, &report->received);
     sim_free(sim);
     value_oracle_fini();
     auth_free(run.with.auth);

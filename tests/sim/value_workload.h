@@ -1,9 +1,10 @@
-/* value_workload: one run of the simulation with last values, determined by its seed. value_oracle.h checks it.
+/* value_workload: one run of the simulation with last values, determined by its seed.
+ * value_oracle.h and history_oracle.h check it.
  *
  * 3 to 6 nodes keep the values of two accounts. In half of the runs their wall clocks are wrong by up to two minutes.
  * Sometimes one of them lacks the option, like a nats-server.
  * Clients publish, delete and subscribe all the time. Each run has four phases, chosen at random. After
- * each, all nodes must soon have the same values.
+ * each, all nodes must soon have the same values and kept messages. At the end, presence must be right.
  *
  *     faults     as in workload.h
  *     partition  Clients on both sides publish to the same subjects: the last one wins. If they do so at the same
@@ -14,9 +15,10 @@
  *     crash      A node crashes, and its last messages have reached only some of the others.
  *     pause      A node is paused until its routes have closed, and then reads old messages.
  *     calm       Nothing is broken, and a node joins. No message may be missing.
+ *     rolling    The nodes restart one after another, sometimes after a long idle time. No kept message may be missing.
  *
  * Every third run has a tree of leaf nodes instead, and one account. Its connections are cut, slow and full, and its
- * nodes restart, crash and pause. Their clocks differ by less than a minute.
+ * nodes restart, crash and pause. Their clocks differ by less than a minute. Only last values and presence must agree.
  *
  *     top      A === B
  *              |     |

@@ -55,10 +55,21 @@ static void commit_record(void *arg, unsigned to, size_t len)
     sender->ways->waiting++;
 }
 
+static void visit_all(struct shard *home, void (*visit)(void *context, struct shard *shard),
+                      void *context)
+{
+    const struct ways_sender *sender = home->callbacks.arg;
+
+    for (unsigned i = 0; i < sender->ways->shard_count; i++)
+        visit(context, sender->ways->shards[i]);
+}
+
 void ways_connect(struct ways *ways, unsigned from)
 {
-    ways->shards[from]->callbacks = (struct shard_callbacks){
-        .arg = &ways->senders[from], .reserve = reserve_record, .commit = commit_record};
+    ways->shards[from]->callbacks = (struct shard_callbacks){.arg = &ways->senders[from],
+                                                             .reserve = reserve_record,
+                                                             .commit = commit_record,
+                                                             .visit_all = visit_all};
 }
 
 static void deliver_record(struct ways *ways, unsigned from, unsigned to)

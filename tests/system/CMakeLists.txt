@@ -65,6 +65,13 @@ foreach(file ${talks})
     natter_system_test(talk/${name} LABELS talk COMMAND $<TARGET_FILE:talk> ${file})
 endforeach()
 
+# It builds nodes of its own.
+if(NOT NATTER_SANITIZE)
+    natter_add_test(system/modules LABELS system slow TIMEOUT 1500
+        COMMAND env NATTER_TALK=$<TARGET_FILE:talk> ${CMAKE_CURRENT_SOURCE_DIR}/node-test
+            ${CMAKE_SOURCE_DIR}/tests/modules/modules.test.js)
+endif()
+
 # Typical configuration files for nats-server.
 natter_add_test(system/configs LABELS system
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/configs/run $<TARGET_FILE:natter-node>
@@ -211,7 +218,7 @@ if(NATS_LIBRARY)
     natter_system_program(test_addresses network/test_addresses.c network/network.c mixed.c)
     target_link_libraries(test_addresses PRIVATE PkgConfig::CRITERION natter::jansson ${NATS_LIBRARY})
     target_compile_definitions(test_addresses PRIVATE
-        NATTER_NODE_PROGRAM="$<TARGET_FILE:natter-node>" NATTER_CLI_PROGRAM="$<TARGET_FILE:natter>"
+        NATTER_NODE_PROGRAM="$<TARGET_FILE:natter-node>"
         NATTER_LOOKUPD_PROGRAM="$<TARGET_FILE:natter-lookupd>")
     add_dependencies(test_addresses natter-lookupd natter)
     natter_system_test(addresses LABELS cluster network
@@ -226,9 +233,9 @@ foreach(name auth clients http hub_update system_account system_account_cluster 
 endforeach()
 set(js_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
     ${CMAKE_CURRENT_SOURCE_DIR}/js/run)
-foreach(name auth_callout compression confirmed_order http_limits idle_accounts joining operator_changes
+foreach(name auth_callout compression confirmed_order history http_limits idle_accounts joining operator_changes
     operator_imports operator_logins operator_rules proxy_protocol mqtt_logins redis_logins resolver login_outages people
-    side_doors)
+    script side_doors)
     natter_add_test(system/js/${name} LABELS system clients COMMAND ${js_test} ${name}.test.js)
 endforeach()
 foreach(name cluster compare delivery faults)
@@ -309,6 +316,9 @@ if(NOT NATTER_SANITIZE)
     natter_add_test(system/page/chat LABELS system docs slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run chat.test.js)
+    natter_add_test(system/page/guide LABELS system docs slow
+        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+            ${CMAKE_CURRENT_SOURCE_DIR}/page/run guide.test.js)
     natter_add_test(system/page/clients LABELS system lookupd slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>

@@ -9,7 +9,7 @@
 // is a number, and a null is null. Arrays and pushes are arrays; a map is an array of keys and values.
 
 const net = require('node:net');
-const { TIMEOUT_MS } = require('./support');
+const { TIMEOUT_MS } = require('../harness');
 
 // Returns the text of a command.
 const encode = (...words) => `*${words.length}\r\n${words.map((w) => `$${String(w).length}\r\n${w}\r\n`).join('')}`;

@@ -93,7 +93,7 @@ static void expect_answer(const char *config)
 {
     start_server(config);
     while (check_health() != EXIT_SUCCESS && strstr(output, "{\"status\":\"starting\"}") == NULL)
-        cr_assert_not_null(strstr(output, "refused"), "%s: %s", config, output);
+        cr_assert_not_null(strstr(output, "nothing listens"), "%s: %s", config, output);
     cr_expect(node_stop(server));
     server = NULL;
 }
@@ -125,9 +125,8 @@ Test(healthcheck, says_why_a_lookup_daemon_has_not_started)
              (unsigned)node_free_port());
     start_server(config);
     cr_expect_eq(check_health(), EXIT_FAILURE, "it waits for nodes");
-    cr_expect_not_null(
-        strstr(output, "/startupz: 503 Service Unavailable {\"status\":\"starting\"}"), "%s",
-        output);
+    cr_expect_not_null(strstr(output, "/startupz: status 503: {\"status\":\"starting\"}"), "%s",
+                       output);
 }
 
 Test(healthcheck, full_node_is_healthy)
@@ -152,7 +151,7 @@ Test(healthcheck, fails_without_a_server)
     cr_expect_eq(process_run(program, (const char *const[]){"--healthcheck", "-m", port, NULL},
                              output, sizeof output),
                  EXIT_FAILURE);
-    cr_expect_not_null(strstr(output, "Connection refused"), "%s", output);
+    cr_expect_not_null(strstr(output, "nothing listens"), "%s", output);
     cr_expect_eq(
         process_run(program, (const char *const[]){"--healthcheck", NULL}, output, sizeof output),
         EXIT_FAILURE);
@@ -174,6 +173,6 @@ Test(healthcheck, gives_up_on_a_server_that_hangs)
     cr_expect_eq(process_run(program, (const char *const[]){"--healthcheck", "-m", port, NULL},
                              output, sizeof output),
                  EXIT_FAILURE);
-    cr_expect_not_null(strstr(output, "no answer in time"), "%s", output);
+    cr_expect_not_null(strstr(output, "no complete answer in time"), "%s", output);
     close(fd);
 }

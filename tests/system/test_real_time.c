@@ -329,6 +329,7 @@ static void *run_feed(void *arg)
 static int expect_no_gaps(struct wire *reader, long from, long to)
 {
     long last[SUBJECTS] = {0};
+    long last_live[SUBJECTS] = {0};
     int stored = 0;
     int count = 0;
 
@@ -338,6 +339,13 @@ static int expect_no_gaps(struct wire *reader, long from, long to)
 
         if (price.is_stored)
             cr_assert(before == 0 && stored++ == count, "a stored message comes late");
+        if (!price.is_stored) {
+            if (price.number <= last_live[price.subject])
+                cr_assert_fail("%ld comes twice, or late", price.number);
+            last_live[price.subject] = price.number;
+        }
+        if (price.number <= before) /* the stored value has overtaken it */
+            continue;
         if (before != 0 && price.number != before + 1)
             cr_assert_fail("%ld follows %ld", price.number, before);
         if (price.subject < BUSY && price.number < from + !price.is_stored)
@@ -386,6 +394,7 @@ Test(real_time, late_joiners_get_stored_values_and_then_every_message_once)
 Test(real_time, leaf_node_gets_the_values_that_its_hub_had_before)
 {
     unsigned port = node_free_port();
+    struct wire reader;
     struct node *leaf;
     char config[200];
 
@@ -398,7 +407,11 @@ Test(real_time, leaf_node_gets_the_values_that_its_hub_had_before)
         "last_value: \"p.>\"\nleafnodes { remotes: [ { url: \"nats-leaf://127.0.0.1:%u\" } ] }",
         port);
     leaf = node_start(config);
-    cr_expect(node_logs(leaf, "last_values.received account=$G count=10 "));
+    cr_assert(wire_join(&reader, node_port(leaf), CONNECT));
+    wire_send_text(&reader, "SUB p.> 1\r\n");
+    for (unsigned seen = 0; seen != (1U << SUBJECTS) - 1;)
+        seen |= 1U << await_price(&reader).subject;
+    wire_close(&reader);
     cr_expect(node_stop(leaf));
     stop();
 }

@@ -3,7 +3,6 @@
 #include "lib/settings/settings.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/lane.h"
-#include "node/broker/leafnode/leaf_shards.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 #include "node/runtime/reload.h"
@@ -26,7 +25,6 @@ static const char common_config[] =
     "listen: \"127.0.0.1:-1\", shards: 8, write_deadline: 1h, ping_interval: 1h, ping_max: 1000\n"
     "authorization { timeout: 60 }\n";
 
-/* The leaf connection of SHOP stays on the home shard, because of its last values. That of MILL moves. */
 static const char hub_config[] =
     "accounts {\n"
     "  SHOP {\n"
@@ -59,21 +57,21 @@ static const char *idle_time = "0s";
 /* --- running functions on a node ------------------------------------------------------------- */
 
 struct call {
-    struct command command; /* first */
+    struct task task; /* first */
     void (*act)(struct node *node, void *arg);
     void *arg;
     bool stops_workers;
     sem_t done;
 };
 
-static void run_call(struct worker *worker, struct command *command)
+static void run_call(struct task *task, struct shard *shard)
 {
-    struct call *call = (struct call *)command;
+    struct call *call = (struct call *)task;
 
     if (call->stops_workers)
-        stop_the_world(worker->node, call->act, call->arg);
+        stop_the_world(worker_of(shard)->node, call->act, call->arg);
     else
-        call->act(worker->node, call->arg);
+        call->act(worker_of(shard)->node, call->arg);
     sem_post(&call->done);
 }
 
@@ -84,9 +82,9 @@ static void call_node(unsigned index, struct call call)
 
     clock_gettime(CLOCK_REALTIME, &deadline);
     deadline.tv_sec += SILENCE_SECONDS_MAX;
-    call.command.run = run_call;
+    call.task.done = run_call;
     sem_init(&call.done, 0, 0);
-    worker_post(&nodes[index].node.workers[SHARD_HOME], &call.command);
+    worker_post(&nodes[index].node.workers[SHARD_HOME], &call.task);
     require(sem_timedwait(&call.done, &deadline) == 0, "node %u hangs", index);
     sem_destroy(&call.done);
 }
@@ -161,7 +159,7 @@ static void start_node(unsigned index)
                               .args = {"natter-node", "-c", own->path}};
     close(mkstemp(own->path));
     write_config(index, "always");
-    settings = settings_read(&node_program, 3, own->args, stdout, stderr, &action);
+    settings = settings_read(node_program(), 3, own->args, stdout, stderr, &action);
     unlink(own->path);
     require(settings != NULL && node_init(&own->node, settings->options), "a node does not start");
     own->node.settings = settings;
@@ -214,8 +212,6 @@ static unsigned *counter_of(const struct connection *conn, struct move_counts *c
         return NULL;
     if (lane_of(p) != NULL)
         return lane_of(p)->is_placed ? &counts->lanes : NULL;
-    if (leaf_of(p) != NULL)
-        return leaf_shards_may_move(leaf_of(p), p->shard->now_ns) ? &counts->leafs : NULL;
     return p->type == PEER_CLIENT ? &counts->clients : NULL;
 }
 

@@ -16,7 +16,6 @@
 struct move_counts {
     unsigned clients;
     unsigned lanes;
-    unsigned leafs;
 };
 
 struct lost_counts {

@@ -1,7 +1,7 @@
 #include "tests/threads/traffic.h"
 
 #include "lib/base/clock.h"
-#include "node/broker/session/held_pongs.h"
+#include "node/broker/cluster/fence.h"
 #include "tests/threads/clients.h"
 #include "tests/threads/nodes.h"
 #include "tests/threads/require.h"
@@ -341,10 +341,10 @@ static void check_value(struct subscriber *s, struct label label, const struct r
     if (message->sid != s->heard_sid)
         memset(s->values, 0, sizeof s->values);
     s->heard_sid = message->sid;
-    require(label.serial > *known || (message->is_stored && label.serial == *known),
-            "%s at node %u: the value of %s has gone from serial %u to %u (%s)", s->role->subject,
-            s->role->node, message->subject, *known, label.serial,
-            message->is_stored ? "stored" : "live");
+    /* A live message may be older. The stored value follows it then: see lacks_stored(). */
+    require(!message->is_stored || label.serial >= *known,
+            "%s at node %u: the stored value of %s has gone from serial %u to %u", s->role->subject,
+            s->role->node, message->subject, *known, label.serial);
     *known = label.serial;
 }
 
@@ -364,7 +364,7 @@ static void on_message(struct test_client *client, const struct received *messag
         check_value(s, label, message);
     if ((s->role->flags & SHARES) != 0)
         check_once(label, message);
-    else if (!message->is_stored)
+    else if (!message->is_stored || (s->role->flags & READS) != 0)
         check_order(s, label, message);
     if ((s->role->flags & ANSWERS) != 0) {
         require(message->reply != NULL, "%s has lost its reply subject", message->subject);
@@ -419,7 +419,7 @@ static void ask_for_confirmation(void)
     confirming.asked_ns = clock_now_ns();
 }
 
-/* A node holds a PONG for HELD_PONG_NS at most, counted from the beginning of a turn. That turn has begun after the
+/* A node holds a PONG for FENCE_TIMEOUT_NS at most, counted from the beginning of a turn. That turn has begun after the
  * PING before. After a timeout the node does not ask the silent nodes, so later PONGs prove nothing either. */
 static void on_confirmation(void)
 {
@@ -427,7 +427,7 @@ static void on_confirmation(void)
     uint64_t since_ns = has_history ? confirming.asked_before_ns : confirming.asked_ns;
     bool must_arrive;
 
-    confirming.was_late |= clock_now_ns() - since_ns >= HELD_PONG_NS;
+    confirming.was_late |= clock_now_ns() - since_ns >= FENCE_TIMEOUT_NS;
     must_arrive = is_reliable && has_history && !confirming.was_late;
     for (unsigned from = 0; from < PUBLISHERS; from++) {
         if ((publishers[from].kinds & BIT(CONFIRMED)) != 0) {

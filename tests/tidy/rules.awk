@@ -24,12 +24,15 @@ function begin_file()
 {
     file = FILENAME
     folder = folder_of(file)
+    if (match(folder, /^node\/(protocols|features)\/[a-z_]+/) && !(folder in layers))
+        layer(folder, for_modules)
     stem = file
     sub(/.*\//, "", stem)
     sub(/\.[ch]$/, "", stem)
     is_header = file ~ /\.h$/
     is_test = folder ~ /^tests(\/|$)/
-    is_pure = folder ~ /^(lib\/nats|node\/auth|node\/broker|lookupd\/registry|lookupd\/api)(\/|$)/
+    is_pure = folder ~ /^(lib\/nats|node\/config|node\/broker|lookupd\/(registry|http))(\/|$)/
+    is_pure = is_pure || file ~ /^lookupd\/(gate\/(gate|balance)\.|discovery\/directory|[a-z]+\/api)/
     in_comment = 0
     in_log_call = 0
     function_began = 0
@@ -98,21 +101,20 @@ BEGIN {
     nats = layer("lib/json", base)
     layer("lib/jwt", nats)
     nats = layer("lib/nats", nats)
-    layer("lib/nats_jwt", nats " lib/jwt")
     net = layer("lib/net", base)
     net = layer("lib/net/tls", net)
     net = layer("lib/net/channel", net)
     net = layer("lib/net/http", net)
     layer("lib/websocket", nats " " net)
-    layer("lib/http_nats", nats " " net)
-    layer("lib/redis", base " lib/nats")
-    layer("lib/mqtt", base)
     settings = layer("lib/process", net " lib/json")
     settings = layer("lib/settings", settings)
 
-    broker = layer("node/auth", nats " lib/jwt lib/nats_jwt lib/login lib/mqtt")
-    broker = layer("node/auth/operator", broker)
-    broker = layer("node/broker", broker) # options.h
+    broker = layer("node/config", nats " lib/jwt lib/login")
+    broker = layer("node/broker/api", broker)
+    for_modules = broker " " settings " lib/websocket"
+    operator = layer("node/features/operator/claims", for_modules)
+    operator = layer("node/features/operator/resolver", operator)
+    layer("node/features/operator", operator)
     broker = layer("node/broker/output", broker)
     broker = layer("node/broker/account", broker)
     broker = layer("node/broker/shard", broker)
@@ -122,41 +124,38 @@ BEGIN {
     broker = layer("node/broker/cluster", broker)
     broker = layer("node/broker/leafnode", broker)
     broker = layer("node/broker/delivery", broker)
-    broker = layer("node/broker/work_queue", broker)
-    broker = layer("node/broker/system_account", broker)
-    broker = layer("node/broker/operator", broker)
     broker = layer("node/broker/session", broker)
-    broker = layer("node/broker/redis", broker " lib/redis")
-    broker = layer("node/broker/mqtt", broker " lib/mqtt")
+    broker = layer("node/broker/host", broker)
     node = layer("node/monitor", broker " " settings)
+    node = layer("node/monitor/system_account", node)
     node = layer("node/runtime/settings", node)
     node = layer("node/runtime/system", node)
-    node = layer("node/runtime/loop", node " lib/http_nats lib/websocket")
+    node = layer("node/runtime/loop", node " lib/websocket")
     node = layer("node/runtime", node)
     layer("node", node)
 
     registry = layer("lookupd/registry/catalog", nats)
-    registry = layer("lookupd/registry/services", registry)
     registry = layer("lookupd/registry/members", registry)
-    registry = layer("lookupd/registry/gate", registry)
-    api = layer("lookupd/api", registry " " net) # lib/net: HTTP requests as plain data
-    layer("lookupd/api/discovery", api)
-    access = layer("lookupd/access", api " lib/login")
-    relay = layer("lookupd/relay", registry " " net " lib/http_nats")
-    dns = layer("lookupd/dns", registry " " net) # lib/net: addresses as text
-    page = layer("lookupd/page", net)
-    server = layer("lookupd/server", access " " relay " " dns " " page " " settings " lib/websocket")
+    registry = layer("lookupd/registry/choice", registry)
+    api = layer("lookupd/http", registry " " net) # lib/net: HTTP requests as plain data
+    gate = layer("lookupd/gate", registry " " net " lib/websocket")
+    discovery = layer("lookupd/discovery/directory", registry)
+    discovery = layer("lookupd/discovery/dns", discovery " " net) " " layer("lookupd/discovery/api", discovery " " api)
+    console = layer("lookupd/console/api", api)
+    console = layer("lookupd/console/access", console " lib/login")
+    console = console " " layer("lookupd/console/relay", registry " " net) " " layer("lookupd/console/page", net)
+    server = layer("lookupd/server", gate " " discovery " " console " " settings)
     layer("lookupd", server)
 
     layer("deploy/bundle", base)
 
-    load = layer("lib/load", base)
+    load = layer("cli/load", base)
     cli = layer("cli/base", nats)
     cli = layer("cli/print", cli)
     cli = layer("cli/client", cli)
     cli = layer("cli/query", cli)
     layer("cli/commands/messages", cli)
-    layer("cli/commands/bench", cli " lib/load")
+    layer("cli/commands/bench", cli " cli/load")
     layer("cli/commands/cluster", cli)
     layer("cli/commands/servers", cli)
     cli = layer("cli/commands/local", cli " lib/jwt lib/login")
@@ -166,7 +165,7 @@ BEGIN {
 # The runtime reads the configuration. The broker may only use the resulting data.
 function is_plain_data(from, target)
 {
-    return from ~ /^node\/broker(\/|$)/ && target ~ /^lib\/(settings\/seeds|net\/tls\/settings)\.h$/
+    return from ~ /^node\/(config|broker)(\/|$)/ && target ~ /^lib\/(settings\/seeds|net\/(tls|http)\/settings)\.h$/
 }
 
 function check_own_include(line,    target)
@@ -185,8 +184,8 @@ function check_system_include(line,    target)
     target = line
     sub(/^[^<]*</, "", target)
     sub(/>.*/, "", target)
-    # Two folders read addresses as text.
-    if (is_pure && !(folder ~ /^lookupd\/registry\/(catalog|services)$/ && target == "arpa/inet.h") &&
+    # One folder reads addresses as text.
+    if (is_pure && !(folder == "lookupd/discovery/directory" && target == "arpa/inet.h") &&
         target ~ /^(sys\/(socket|epoll|select|eventfd|time|timerfd)\.h|netdb\.h|netinet\/.*|arpa\/.*|poll\.h|pthread\.h|threads\.h|ev\.h|unistd\.h|signal\.h|fcntl\.h)$/)
         error(FNR, "pure-core", "<" target ">: " folder " does no I/O; this belongs in a runtime or server folder")
 }

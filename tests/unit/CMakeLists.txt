@@ -4,7 +4,7 @@
 #
 # All have the label `unit`. Those in <threaded> also have `threads` and run with ThreadSanitizer.
 set(threaded # patterns for <folder>/test_<name>
-    base/test_log base/test_token_bucket login/test_password_thread lookupd_access/test_access
+    base/test_log base/test_token_bucket login/test_password_thread lookupd/console/test_access
     net/test_resolver runtime/)
 
 add_custom_target(natter_threaded_tests) # everything that the tsan build needs, besides the programs
@@ -53,12 +53,9 @@ if(NATTER_SANITIZE)
 endif()
 natter_unit_tests(json natter_json)
 natter_unit_tests(jwt natter_jwt natter::sodium)
-natter_unit_tests(load natter_load)
 natter_unit_tests(login natter_login natter_net)
 target_link_options(test_password_thread PRIVATE LINKER:--wrap=password_fits_hash)
 natter_unit_tests(nats natter_nats)
-natter_unit_tests(nats_jwt natter_nats_jwt natter::sodium)
-target_compile_definitions(test_xkey PRIVATE NATTER_VECTORS="${CMAKE_SOURCE_DIR}/tests/jwt-vectors")
 foreach(folder net net/tls net/channel net/http)
     natter_unit_tests(${folder} natter_out_of_memory natter_net)
 endforeach()
@@ -75,29 +72,38 @@ target_link_options(test_tls_cost PRIVATE LINKER:--wrap=send,--wrap=crypto_scala
 target_link_libraries(test_tls_trust PRIVATE natter::mbedtls natter::libcrypto natter_tls_keys)
 target_link_options(test_tls_trust PRIVATE LINKER:--wrap=time)
 natter_unit_tests(websocket natter_out_of_memory natter_websocket natter::zlib)
-natter_unit_tests(http_nats natter_out_of_memory natter_http_nats)
-natter_unit_tests(redis natter_redis natter_nats)
-natter_unit_tests(mqtt natter_mqtt natter_nats)
 natter_unit_tests(settings natter_settings)
-natter_unit_tests(auth natter_out_of_memory natter_auth natter::sodium)
-target_compile_definitions(test_user_claims PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
+natter_unit_tests(config natter_out_of_memory natter_broker natter::sodium)
 add_subdirectory(broker) # natter_broker_fixture
 natter_unit_tests(broker natter_broker_fixture natter_out_of_memory natter_broker)
 target_compile_definitions(test_lost PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
-natter_unit_tests(broker/output natter_out_of_memory natter_output)
-foreach(folder link leafnode account shard login client cluster delivery system_account operator session work_queue
-        redis mqtt)
+natter_unit_tests(broker/output natter_out_of_memory natter_broker)
+foreach(folder link leafnode account shard login client cluster delivery session)
     natter_unit_tests(broker/${folder} natter_broker_fixture natter_out_of_memory natter_broker)
 endforeach()
+natter_unit_tests(features/operator natter_broker_fixture natter_out_of_memory natter_broker natter::sodium)
+target_compile_definitions(test_xkey PRIVATE NATTER_VECTORS="${CMAKE_SOURCE_DIR}/tests/jwt-vectors")
+target_compile_definitions(test_user_claims PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
 target_link_options(test_account_links PRIVATE LINKER:--wrap=resolver_open,--wrap=resolver_close,--wrap=resolver_fetch)
-target_sources(test_resolver_sync PRIVATE ${CMAKE_SOURCE_DIR}/node/runtime/account_files.c)
-target_link_libraries(test_resolver_sync PRIVATE natter::sodium)
 target_compile_definitions(test_source PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
-natter_unit_tests(monitor natter_broker_fixture natter_monitor natter::jansson)
+foreach(folder redis mqtt http)
+    natter_unit_tests(protocols/${folder} natter_broker_fixture natter_out_of_memory natter_broker)
+endforeach()
+natter_unit_tests(features/values natter_broker_fixture natter_out_of_memory natter_broker natter::jansson)
+natter_unit_tests(features/work_queues natter_broker_fixture natter_out_of_memory natter_broker natter::jansson)
+natter_unit_tests(monitor/system_account natter_broker_fixture natter_out_of_memory natter_broker)
+target_link_options(test_system_requests PRIVATE LINKER:--wrap=system_pages_begin,--wrap=request_continue)
+natter_unit_tests(monitor natter_broker_fixture natter_broker natter::jansson)
 natter_unit_tests(runtime natter_runtime Threads::Threads)
 foreach(name test_logins test_settings_cluster)
     target_link_options(${name} PRIVATE LINKER:--wrap=password_fits_hash)
 endforeach()
+# This test has its own list of modules, which lacks one.
+set(list ${CMAKE_SOURCE_DIR}/node/modules.c)
+get_source_file_property(has_modules ${list} DIRECTORY ${CMAKE_SOURCE_DIR}/node COMPILE_DEFINITIONS)
+list(FILTER has_modules EXCLUDE REGEX HAS_operator)
+target_sources(test_without_operator PRIVATE ${list})
+target_compile_definitions(test_without_operator PRIVATE ${has_modules} HAS_operator=0)
 target_link_libraries(test_connection PRIVATE natter_out_of_memory)
 natter_unit_tests(cli natter_cli)
 foreach(name test_tls_context test_tls_cost test_tls_handshake test_tls_stream test_settings_tls test_channel_tls test_http_server_tls
@@ -105,15 +111,12 @@ foreach(name test_tls_context test_tls_cost test_tls_handshake test_tls_stream t
     target_link_libraries(${name} PRIVATE natter_tls_keys)
 endforeach()
 add_subdirectory(lookupd) # natter_lookupd_fixture
-natter_unit_tests(lookupd natter_lookupd_fixture natter_out_of_memory natter_lookupd_api natter_registry
-    natter::jansson)
-natter_unit_tests(lookupd_access natter_lookupd_access natter::sodium)
+foreach(folder registry http gate discovery console server)
+    natter_unit_tests(lookupd/${folder} natter_lookupd_fixture natter_out_of_memory natter_lookupd_server
+        natter::jansson natter::sodium)
+endforeach()
 target_link_options(test_access PRIVATE LINKER:--wrap=password_fits_hash)
-natter_unit_tests(lookupd_relay natter_lookupd_relay)
-natter_unit_tests(lookupd_dns natter_lookupd_fixture natter_lookupd_dns natter_lookupd_api natter::jansson)
-target_sources(test_dns PRIVATE lookupd_dns/services.c)
-natter_unit_tests(lookupd_page natter_lookupd_page)
-natter_unit_tests(lookupd_server natter_lookupd_fixture natter_out_of_memory natter_lookupd_server natter::jansson)
+target_sources(test_dns PRIVATE lookupd/discovery/services.c)
 # These check pages generated from the tables of options.
 foreach(name test_settings_table test_lookupd_settings)
     target_compile_definitions(${name} PRIVATE NATTER_DOCS="${CMAKE_SOURCE_DIR}/docs/reference")

@@ -6,13 +6,12 @@
 #include "cli/commands/bench/bench_result.h"
 #include "cli/commands/bench/load_target.h"
 #include "cli/commands/bench/progress.h"
-#include "cli/print/output.h"
+#include "cli/load/exchange.h"
+#include "cli/load/flow.h"
+#include "cli/load/frame.h"
+#include "cli/load/receivers.h"
+#include "cli/load/stamp.h"
 #include "lib/base/clock.h"
-#include "lib/load/exchange.h"
-#include "lib/load/flow.h"
-#include "lib/load/frame.h"
-#include "lib/load/receivers.h"
-#include "lib/load/stamp.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -52,7 +51,7 @@ static uint64_t messages_of(const struct bench_options *o)
 
 static bool check_options(const struct bench_options *o, enum outgoing_subject_use use)
 {
-    if (!output_open(&o->common) || !outgoing_check_subject("subject", o->subject, use) ||
+    if (!outgoing_check_subject("subject", o->subject, use) ||
         (o->queue != NULL && !outgoing_check_queue(o->queue)))
         return false;
     if (strlen(o->subject) >= FRAME_SUBJECT_MAX) {

@@ -189,8 +189,5 @@ enum command_status bench_result_print(const struct bench_result *result,
     else
         print_text(result, document, earlier);
     json_decref(document);
-    if (is_printed && output_flush())
-        return COMMAND_DONE;
-    output_explain_failure();
-    return COMMAND_FAILED;
+    return is_printed && output_flush() ? COMMAND_DONE : COMMAND_FAILED;
 }

@@ -10,7 +10,7 @@
 #define NATTER_CLI_COMMANDS_BENCH_BENCH_RESULT_H
 
 #include "cli/commands/bench/load_target.h"
-#include "lib/load/histogram.h"
+#include "cli/load/histogram.h"
 
 #include <jansson.h>
 

@@ -3,10 +3,10 @@
 #include "cli/base/report.h"
 #include "cli/client/connection.h"
 #include "cli/client/server_url.h"
+#include "cli/load/fail.h"
 #include "lib/base/secret.h"
 #include "lib/base/system_file.h"
 #include "lib/json/read.h"
-#include "lib/load/fail.h"
 
 #include <netdb.h>
 #include <stdio.h>

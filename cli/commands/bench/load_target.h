@@ -1,4 +1,4 @@
-/* load_target: connects the load generator (lib/load) to the server of a command.
+/* load_target: connects the load generator (cli/load) to the server of a command.
  *
  * First libnats connects, so that wrong addresses, passwords and certificates are explained as by
  * all other commands. The load generator then logs in to the same server with the same credentials.
@@ -10,7 +10,7 @@
 
 #include "cli/base/command.h"
 #include "cli/client/credentials.h"
-#include "lib/load/broker.h"
+#include "cli/load/broker.h"
 
 struct load_target {
     struct load_broker broker;

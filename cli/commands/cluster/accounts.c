@@ -1,5 +1,4 @@
 /* natter accounts: lists the accounts with subscriptions. */
-#include "cli/print/output.h"
 #include "cli/query/listing.h"
 
 struct accounts_options {
@@ -25,8 +24,6 @@ static enum command_status run_accounts(const void *options)
         .column_count = sizeof columns / sizeof columns[0],
     };
 
-    if (!output_open(&o->list.daemon.common))
-        return COMMAND_USAGE;
     listing.path = listing_path("/accounts?");
     daemon_url_put_argument(&listing.path, "search", o->search);
     return listing_run(&listing, &o->list);

@@ -4,10 +4,12 @@
 #include "cli/print/output.h"
 #include "cli/query/listing.h"
 
-static enum command_status post_dismiss(const struct node_view_options *o, const char *path)
+static enum command_status run_dismiss(const void *options)
 {
+    const struct node_view_options *o = options;
+    struct buffer path;
     const struct daemon_request request = {
-        .path = path,
+        .path = &path,
         .is_post = true,
         .unknown = "no former node, or more than one, has this name or id; see 'natter nodes'"};
     struct daemon d;
@@ -16,7 +18,11 @@ static enum command_status post_dismiss(const struct node_view_options *o, const
 
     if (status != COMMAND_DONE)
         return status;
+    path = listing_path("/nodes/");
+    daemon_url_put_escaped(&path, bytes_of_str(o->node));
+    buffer_put_str(&path, "/dismiss");
     status = daemon_fetch(&d, &request, &document);
+    buffer_fini(&path);
     daemon_close(&d);
     if (status != COMMAND_DONE)
         return status;
@@ -28,31 +34,12 @@ static enum command_status post_dismiss(const struct node_view_options *o, const
     return status;
 }
 
-static enum command_status run_dismiss(const void *options)
-{
-    const struct node_view_options *o = options;
-    enum command_status status = COMMAND_FAILED;
-    struct buffer path;
-
-    if (!output_open(&o->daemon.common))
-        return COMMAND_USAGE;
-    path = listing_path("/nodes/");
-    daemon_url_put_escaped(&path, bytes_of_str(o->node));
-    buffer_put(&path, bytes_of("/dismiss", sizeof "/dismiss"));
-    if (path.has_failed)
-        report_error("out of memory");
-    else
-        status = post_dismiss(o, buffer_bytes(&path).data);
-    buffer_fini(&path);
-    return status;
-}
-
 const struct command command_dismiss = {
     .name = "dismiss",
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "forget a lost node that will not come back",
-    .details = "Lookup daemons no longer list the node, and its problem and its alert end.\n"
-               "`natter incidents` still shows what happened.\n",
+    .details = "The daemon no longer lists the node. Tell each daemon, to end the alert.\n"
+               "`natter events --since 1h` still shows what happened.\n",
     .examples = "  natter dismiss n1\n",
     .groups = (const struct args_group *const[]){&daemon_group, NULL},
     .operands = node_view_operands,

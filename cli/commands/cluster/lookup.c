@@ -1,7 +1,6 @@
 /* natter lookup: finds the subscribers of a subject. */
 #include "cli/base/report.h"
 #include "cli/client/outgoing.h"
-#include "cli/print/output.h"
 #include "cli/query/listing.h"
 #include "lib/json/read.h"
 
@@ -102,8 +101,7 @@ static enum command_status run_lookup(const void *options)
         .print_more = note_hidden_subjects,
     };
 
-    if (!output_open(&o->list.daemon.common) ||
-        !outgoing_check_subject("subject", o->subject, OUTGOING_TO_SUBSCRIBE))
+    if (!outgoing_check_subject("subject", o->subject, OUTGOING_TO_SUBSCRIBE))
         return COMMAND_USAGE;
     snprintf(what, sizeof what, "no subscribers for '%.120s'", o->subject);
     listing_write_none(unknown, what, &o->list);

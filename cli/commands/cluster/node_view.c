@@ -2,7 +2,7 @@
 
 #include "cli/base/report.h"
 #include "cli/print/output.h"
-#include "cli/query/pages.h"
+#include "cli/query/listing.h"
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
 
@@ -86,36 +86,22 @@ static bool print_node(const json_t *node, const char *action, bool is_json)
     return is_printed;
 }
 
-static struct buffer make_path(const char *node, const char *action)
-{
-    struct buffer path;
-
-    buffer_init(&path, SIZE_MAX);
-    buffer_put_str(&path, "/nodes/");
-    daemon_url_put_escaped(&path, bytes_of_str(node));
-    if (action != NULL)
-        buffer_printf(&path, "/%s", action);
-    buffer_put(&path, bytes_of("", 1));
-    return path;
-}
-
 /* Requests the node with this ID or name. A missing node is reported only if <is_id> is set. */
 static enum command_status fetch_by_id(struct daemon *d, const char *node, const char *action,
                                        bool is_id, json_t **document)
 {
-    struct buffer path = make_path(node, action);
-    enum command_status status = COMMAND_FAILED;
+    struct buffer path = listing_path("/nodes/");
+    enum command_status status;
 
-    if (path.has_failed) {
-        report_error("out of memory");
-    } else {
-        status = daemon_fetch(d,
-                              &(struct daemon_request){.path = buffer_bytes(&path).data,
-                                                       .is_post = action != NULL,
-                                                       .unknown = "the node has just left",
-                                                       .ignores_404 = !is_id},
-                              document);
-    }
+    daemon_url_put_escaped(&path, bytes_of_str(node));
+    if (action != NULL)
+        buffer_printf(&path, "/%s", action);
+    status = daemon_fetch(d,
+                          &(struct daemon_request){.path = &path,
+                                                   .is_post = action != NULL,
+                                                   .unknown = "the node has just left",
+                                                   .ignores_404 = !is_id},
+                          document);
     buffer_fini(&path);
     return status;
 }
@@ -231,8 +217,6 @@ enum command_status node_view_run(const struct daemon_options *options, const ch
     enum command_status status;
     json_t *document;
 
-    if (!output_open(&options->common))
-        return COMMAND_USAGE;
     if (*node == '\0') {
         report_error("NODE is empty; 'natter nodes' shows names and ids");
         return COMMAND_USAGE;

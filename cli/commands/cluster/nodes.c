@@ -1,6 +1,5 @@
 /* natter nodes: lists the nodes, or shows one. */
 #include "cli/commands/cluster/node_view.h"
-#include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/query/listing.h"
 
@@ -64,8 +63,6 @@ static enum command_status run_nodes(const void *options)
 
     if (o->node != NULL)
         return node_view_run(&o->list.daemon, o->node, NULL);
-    if (!output_open(&o->list.daemon.common))
-        return COMMAND_USAGE;
     if (o->sort != NULL && (listing.sort_key = rows_find_key(keys, o->sort)) == NULL)
         return COMMAND_USAGE;
     listing.path = listing_path("/nodes?");

@@ -1,6 +1,5 @@
 /* natter queues: lists the work queues. */
 #include "cli/base/report.h"
-#include "cli/print/output.h"
 #include "cli/query/listing.h"
 
 static const struct table_column columns[] = {
@@ -40,8 +39,6 @@ static enum command_status run_queues(const void *options)
         .print_more = note_missing,
     };
 
-    if (!output_open(&o->daemon.common))
-        return COMMAND_USAGE;
     listing_write_none(none, "no work queues", o);
     listing.path = listing_path("/queues?");
     return listing_run(&listing, o);

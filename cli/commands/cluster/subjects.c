@@ -1,5 +1,4 @@
 /* natter subjects: lists the subjects with subscribers. */
-#include "cli/print/output.h"
 #include "cli/query/listing.h"
 
 #include <assert.h>
@@ -75,8 +74,6 @@ static enum command_status run_subjects(const void *options)
         .make_rows = make_rows,
     };
 
-    if (!output_open(&o->list.daemon.common))
-        return COMMAND_USAGE;
     listing_write_none(
         none, o->prefix != NULL ? "no subscribed subjects begin with this" : "no subscriptions",
         &o->list);

@@ -1,20 +1,16 @@
-/* natter context add, list, info, select, unselect, edit, remove: manages saved contexts. */
+/* natter context add, list, info, select, unselect, remove: manages saved contexts. */
 #include "cli/base/report.h"
 #include "cli/client/context.h"
 #include "cli/client/credentials.h"
 #include "cli/commands/local/ask.h"
 #include "cli/print/output.h"
 #include "cli/print/table.h"
-#include "lib/base/system_file.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 struct context_options {
     struct command_common common;
@@ -185,8 +181,6 @@ static enum command_status run_list(const void *options)
     json_t *rows = json_array();
     bool is_printed = true;
 
-    if (!output_open(&o->common))
-        return COMMAND_USAGE;
     for (size_t i = 0; i < json_array_size(names); i++)
         json_array_append_new(rows,
                               describe(json_string_value(json_array_get(names, i)), selected));
@@ -239,8 +233,6 @@ static enum command_status run_info(const void *options)
     enum command_status status = COMMAND_NOT_FOUND;
     json_t *shown;
 
-    if (!output_open(&o->common))
-        return COMMAND_USAGE;
     if (name == NULL) {
         report_error("no context is selected; see 'natter context list'");
         return status;
@@ -364,109 +356,4 @@ const struct command command_context_remove = {
     .defaults = &defaults,
     .options_bytes = sizeof(struct context_options),
     .run = run_remove,
-};
-
-/* --- context edit ----------------------------------------------------------------------------- */
-
-/* Adds missing members, so that the user sees which ones there are. */
-static void add_empty_members(json_t *context)
-{
-    static const char *const members[] = {"description", "url",      "lookupd", "account",
-                                          "user",        "password", "token",   "creds",
-                                          "nkey",        "ca",       "cert",    "key"};
-
-    for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
-        if (json_object_get(context, members[i]) == NULL)
-            json_object_set_new(context, members[i], json_string(""));
-    }
-}
-
-static void remove_empty_members(json_t *context)
-{
-    const char *member;
-    json_t *value;
-    void *next;
-
-    json_object_foreach_safe(context, next, member, value)
-    {
-        if (json_is_string(value) && json_string_length(value) == 0)
-            json_object_del(context, member);
-    }
-}
-
-/* Runs the editor and waits until it ends. Ctrl-C is for the editor. */
-static bool run_editor(const char *path)
-{
-    pid_t child;
-    int status;
-
-    signal(SIGINT, SIG_IGN);
-    child = fork();
-    if (child == 0) {
-        signal(SIGINT, SIG_DFL);
-        execl("/bin/sh", "sh", "-c", "${VISUAL:-${EDITOR:-vi}} \"$1\"", "sh", path, (char *)NULL);
-        _exit(127);
-    }
-    if (child > 0 && waitpid(child, &status, 0) == child && WIFEXITED(status) &&
-        WEXITSTATUS(status) == 0)
-        return true;
-    report_error("the editor failed; set EDITOR to another one");
-    return false;
-}
-
-/* Lets the user edit a draft until it is valid. Returns NULL if the user gives up. */
-static json_t *edit_draft(const char *path)
-{
-    json_t *edited = NULL;
-
-    while (run_editor(path)) {
-        edited = context_read(path);
-        if (edited != NULL || !ask_yes("Edit it again?"))
-            break;
-    }
-    return edited;
-}
-
-static enum command_status run_edit(const void *options)
-{
-    const struct context_options *o = options;
-    json_t *context = context_load(o->name);
-    char draft[CONTEXT_NAME_MAX + 16];
-    json_t *edited = NULL;
-    char *path;
-    bool is_saved;
-
-    if (context == NULL)
-        return COMMAND_NOT_FOUND;
-    /* The draft is next to the context, and as private. */
-    snprintf(draft, sizeof draft, "%.*s~%ld", CONTEXT_NAME_MAX - 12, o->name, (long)getpid());
-    add_empty_members(context);
-    path = context_path(draft);
-    if (path != NULL && context_save(draft, context))
-        edited = edit_draft(path);
-    if (path != NULL)
-        system_file_remove(path);
-    remove_empty_members(edited);
-    is_saved = edited != NULL && context_save(o->name, edited);
-    report_notice("%s the context '%s'", is_saved ? "changed" : "did not change", o->name);
-    json_decref(edited);
-    json_decref(context);
-    free(path);
-    return is_saved ? COMMAND_DONE : COMMAND_FAILED;
-}
-
-const struct command command_context_edit = {
-    .name = "context edit",
-    .alias = "vi",
-    .peer = COMMAND_OF_USER,
-    .summary = "change a context in your editor",
-    .details = "Opens the context in $VISUAL, $EDITOR or vi, as a JSON object. Leave members\n"
-               "empty that you do not need. The context changes only if the result is valid.\n",
-    .examples = "  natter context edit shop\n"
-                "  EDITOR=nano natter context edit shop\n",
-    .groups = (const struct args_group *const[]){&plain_group, NULL},
-    .operands = one_name,
-    .defaults = &defaults,
-    .options_bytes = sizeof(struct context_options),
-    .run = run_edit,
 };

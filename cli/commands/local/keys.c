@@ -29,10 +29,7 @@ static const struct keys_options defaults = {.cost = 11, .type = "user"};
 
 static enum command_status print_result(const char *text)
 {
-    if (puts(text) >= 0 && output_flush())
-        return COMMAND_DONE;
-    output_explain_failure();
-    return COMMAND_FAILED;
+    return puts(text) >= 0 && output_flush() ? COMMAND_DONE : COMMAND_FAILED;
 }
 
 /* --- passwd ----------------------------------------------------------------------------------- */
@@ -74,7 +71,7 @@ static enum command_status run_passwd(const void *options)
         report_error("--cost takes a number from %d to %d", PASSWORD_COST_MIN, PASSWORD_COST_MAX);
         return COMMAND_USAGE;
     }
-    if (!output_open(&o->common) || !read_password(o, password))
+    if (!read_password(o, password))
         status = COMMAND_USAGE;
     else if (password_make_hash(password, o->cost, hash))
         status = print_result(hash);
@@ -150,7 +147,7 @@ static enum command_status run_gen(const void *options)
         report_error("the seed is a secret, and is not shown on a terminal; add --output FILE");
         return COMMAND_USAGE;
     }
-    if (!output_open(&o->common) || !random_secure(seed, sizeof seed)) {
+    if (!random_secure(seed, sizeof seed)) {
         report_error("cannot get random bytes: %s", strerror(errno));
         return COMMAND_FAILED;
     }
@@ -200,7 +197,7 @@ static enum command_status run_show(const void *options)
     enum command_status status = COMMAND_FAILED;
     struct user_key key = {.jwt = NULL};
 
-    if (output_open(&o->common) && credentials_read_key(&key, "nkey show", o->file, false))
+    if (credentials_read_key(&key, "nkey show", o->file, false))
         status = print_result(key.public_key);
     user_key_fini(&key);
     return status;

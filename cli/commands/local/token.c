@@ -155,7 +155,7 @@ static enum command_status run_make(const void *options)
 
     if (is_secret == (o->files[JWT_KEYS_PEM] != NULL))
         report_error("give either --secret-file or --key-file");
-    else if (output_open(&o->common) && (claims = make_claims(o)) != NULL)
+    else if ((claims = make_claims(o)) != NULL)
         key =
             read_key(o->files[is_secret ? JWT_KEYS_SECRETS : JWT_KEYS_PEM], is_secret, &algorithm);
     if (key != NULL) {
@@ -168,9 +168,7 @@ static enum command_status run_make(const void *options)
         status = COMMAND_FAILED;
         if (!put_signature(&token, key))
             report_error("cannot sign the token; it may have at most %d bytes", JWT_BYTES_MAX);
-        else if (printf("%.*s\n", BYTES_ARG(buffer_bytes(&token))) < 0 || !output_flush())
-            output_explain_failure();
-        else
+        else if (printf("%.*s\n", BYTES_ARG(buffer_bytes(&token))) >= 0 && output_flush())
             status = COMMAND_DONE;
     }
     json_decref(claims);
@@ -243,7 +241,6 @@ static enum command_status run_show(const void *options)
             return COMMAND_USAGE;
         }
     }
-    (void)output_open(&o->common);
     if (o->operand == NULL)
         ask_read_line(line, sizeof line);
     result = jwt_parse(&jwt, bytes_of_str(o->operand != NULL ? o->operand : line));

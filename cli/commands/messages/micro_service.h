@@ -1,6 +1,6 @@
 /* micro_service: makes a responder a NATS micro-service, as described in ADR-32.
  *
- * It answers $SRV.PING, $SRV.INFO and $SRV.STATS, so `natter services`, `nats micro` and others
+ * It answers $SRV.PING, $SRV.INFO and $SRV.STATS, so `natter service`, `nats micro` and others
  * find it. It has one endpoint.
  *
  * Threads   The main thread calls these functions. A thread of libnats answers, even while the main

@@ -172,13 +172,12 @@ static void compare(struct search *s, const char *pattern, const char *client)
 static void add_closed(struct search *s, const json_t *client, const char *text)
 {
     int64_t now_ms = (int64_t)(clock_wall_ns() / CLOCK_NS_A_MS);
-    int64_t stop_ms = now_ms;
+    int64_t stop_ms = (int64_t)(json_read_time_ns(client, "stop") / CLOCK_NS_A_MS);
     char age[QUANTITY_SIZE];
     struct candidate *place;
     int64_t age_ms;
 
-    quantity_read_time(bytes_of_str(json_read_text(client, "stop")), &stop_ms);
-    age_ms = now_ms > stop_ms ? now_ms - stop_ms : 0;
+    age_ms = stop_ms > 0 && now_ms > stop_ms ? now_ms - stop_ms : 0;
     place = make_room(s->closed, age_ms < INT_MAX ? INT_MAX - (int)age_ms : 1);
     if (place == NULL)
         return;

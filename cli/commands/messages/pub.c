@@ -3,7 +3,6 @@
 #include "cli/client/connection.h"
 #include "cli/client/outgoing.h"
 #include "cli/commands/messages/payload.h"
-#include "cli/commands/messages/req.h"
 #include "cli/commands/messages/template.h"
 #include "cli/commands/messages/trace_tree.h"
 #include "cli/print/output.h"
@@ -26,7 +25,6 @@ struct pub_options {
     int64_t timeout_ms;
     bool by_lines;
     bool confirms;
-    bool waits;
 };
 static_assert(offsetof(struct pub_options, common) == 0, "common comes first");
 
@@ -132,7 +130,7 @@ static enum command_status send_lines(struct publisher *p)
 
 /* Publishes <payload>, or the lines of standard input if it is NULL, and waits for the server's
  * confirmation. */
-static enum command_status publish(struct publisher *p, const struct payload *payload)
+static enum command_status publish(struct publisher *p, const struct buffer *payload)
 {
     const struct pub_options *o = p->options;
     enum connection_use use = o->confirms ? CONNECTION_TO_REQUEST : CONNECTION_TO_PUBLISH;
@@ -144,7 +142,7 @@ static enum command_status publish(struct publisher *p, const struct payload *pa
         return status;
     p->tracer = (struct tracer){
         .connection = &p->connection, .inbox_prefix = o->inbox_prefix, .timeout_ms = o->timeout_ms};
-    status = payload != NULL ? send_copies(p, payload_bytes(payload)) : send_lines(p);
+    status = payload != NULL ? send_copies(p, buffer_bytes(payload)) : send_lines(p);
     if (status == COMMAND_DONE && !o->confirms)
         status = connection_confirm(&p->connection, o->timeout_ms);
     if (status == COMMAND_DONE && !o->confirms) {
@@ -157,40 +155,22 @@ static enum command_status publish(struct publisher *p, const struct payload *pa
     return status;
 }
 
-static enum command_status run_as_request(const struct pub_options *o)
-{
-    if (o->by_lines || o->confirms || o->reply != NULL) {
-        report_error("--wait cannot be combined with --lines, --confirm or --reply");
-        return COMMAND_USAGE;
-    }
-    return command_req.run(&(struct req_options){.common = o->common,
-                                                 .subject = o->subject,
-                                                 .payload = o->payload,
-                                                 .headers = o->headers,
-                                                 .templates = o->templates,
-                                                 .count = o->count,
-                                                 .replies = 1,
-                                                 .interval_ms = o->interval_ms,
-                                                 .timeout_ms = o->timeout_ms});
-}
-
 static enum command_status read_and_publish(struct publisher *p)
 {
     const struct pub_options *o = p->options;
-    struct payload payload;
+    struct buffer payload;
     enum command_status status;
 
     if (!fill_message(p, bytes_of_str(""))) /* find mistakes before waiting for standard input */
         return COMMAND_USAGE;
-    if (o->confirms &&
-        (!output_open(&o->common) || !tracer_check_options(o->inbox_prefix, &o->headers)))
+    if (o->confirms && !tracer_check_options(o->inbox_prefix, &o->headers))
         return COMMAND_USAGE;
     if (o->by_lines)
         return publish(p, NULL);
     if (!payload_read(&payload, o->payload))
         return COMMAND_FAILED;
-    status = fill_message(p, payload_bytes(&payload)) ? publish(p, &payload) : COMMAND_USAGE;
-    payload_free(&payload);
+    status = fill_message(p, buffer_bytes(&payload)) ? publish(p, &payload) : COMMAND_USAGE;
+    buffer_fini(&payload);
     return status;
 }
 
@@ -201,8 +181,6 @@ static enum command_status run_pub(const void *options)
                           .message = {.options = o->templates, .is_input = o->payload == NULL}};
     enum command_status status;
 
-    if (o->waits)
-        return run_as_request(o);
     if (o->by_lines && o->payload != NULL) {
         report_error("--lines reads the payloads from standard input; remove '%.60s'", o->payload);
         return COMMAND_USAGE;
@@ -221,8 +199,6 @@ static const struct args_option own_options[] = {
     {'i', "interval", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "wait between messages"},
     {0, "sleep", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "the same"},
     TEMPLATE_ROWS(FIELD(templates)),
-    {'w', "wait", NULL, ARGS_FLAG, 0, FIELD(waits),
-     "wait for a reply and print it, as 'natter req'"},
     {'l', "lines", NULL, ARGS_FLAG, 0, FIELD(by_lines),
      "publish each line of standard input as a message"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),

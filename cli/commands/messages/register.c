@@ -204,7 +204,6 @@ static enum command_status stay_registered(const void *arg)
     snprintf(name, sizeof name, "natter register %s", r.options->name);
     signal(SIGINT, leave);
     signal(SIGTERM, leave);
-    signal(SIGPIPE, SIG_IGN);
     curl_global_init(CURL_GLOBAL_DEFAULT);
     check(&r, r.options->program.count > 0 ? START_MS : 0);
     while (is_allowed) {
@@ -361,7 +360,7 @@ const struct command command_register = {
     .name = "register",
     .summary = "make any program an instance of a service",
     .details = "Registers an instance of the service NAME for as long as it runs. Lookup daemons\n"
-               "then tell others its address and its health; see 'natter services'. It keeps\n"
+               "then tell others its address and its health; see 'natter service'. It keeps\n"
                "trying if no server answers. It is an ordinary NATS micro-service, and exits\n"
                "with status 1 if its user may not register NAME.\n"
                "\n"

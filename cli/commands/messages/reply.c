@@ -40,7 +40,7 @@ static_assert(offsetof(struct reply_options, common) == 0, "common comes first")
 struct responder {
     const struct reply_options *options;
     struct connection connection;
-    struct payload payload;
+    struct buffer payload;
     struct template_message message; /* the next reply */
     struct buffer command;           /* the next command, with a NUL */
     struct random random;
@@ -75,7 +75,7 @@ static void delay_reply(struct responder *r)
 static bool fill_reply(struct responder *r, struct bytes request)
 {
     const struct reply_options *o = r->options;
-    const struct outgoing given = {.headers = &o->headers, .payload = payload_bytes(&r->payload)};
+    const struct outgoing given = {.headers = &o->headers, .payload = buffer_bytes(&r->payload)};
     const struct template_values values = {
         .count = r->answered_count + 1, .wall_ns = clock_wall_ns(), .is_command = true};
     struct args_error error;
@@ -157,10 +157,8 @@ static bool answer_request(const struct inbox_message *message, uint64_t number,
     const char *reply_to = natsMsg_GetReply(request);
     natsStatus s;
 
-    if (!output_message(&(struct output_message){.msg = request, .number = number, .rtt_ms = -1})) {
-        output_explain_failure();
+    if (!output_message(&(struct output_message){.msg = request, .number = number, .rtt_ms = -1}))
         return false;
-    }
     if (reply_to == NULL || *reply_to == '\0') {
         r->unanswerable_count++;
         return true;
@@ -282,8 +280,7 @@ static enum command_status run_reply(const void *options)
                           .message = {.options = o->templates, .is_input = o->payload == NULL}};
     enum command_status status;
 
-    if (!output_open(&o->common) ||
-        !outgoing_check_subject("subject", o->subject, OUTGOING_TO_SUBSCRIBE) ||
+    if (!outgoing_check_subject("subject", o->subject, OUTGOING_TO_SUBSCRIBE) ||
         (o->queue != NULL && !outgoing_check_queue(o->queue)) ||
         !outgoing_check_headers(&o->headers) ||
         (o->service != NULL && !micro_service_check_name("--service", o->service)) ||
@@ -296,7 +293,7 @@ static enum command_status run_reply(const void *options)
     status = fill_reply(&r, bytes_of_str("")) ? answer_requests(&r) : COMMAND_USAGE;
     buffer_fini(&r.command);
     template_fini(&r.message);
-    payload_free(&r.payload);
+    buffer_fini(&r.payload);
     return status;
 }
 
@@ -338,7 +335,7 @@ const struct command command_reply = {
         "--command runs a shell command, one request after another. It gets the payload\n"
         "on standard input and in NATS_REQUEST_BODY, the subject in NATS_REQUEST_SUBJECT,\n"
         "and the subject's tokens as $1, $2 and so on. It is a NATS micro-service, which\n"
-        "'natter services' and 'nats micro' list. Start several to share the requests.\n"
+        "'natter service' and 'nats micro' list. Start several to share the requests.\n"
         "With --queue it is a worker of a work queue. After Ctrl-C or SIGTERM it\n"
         "unsubscribes, and still answers the requests that it has received.\n"
         "\n"

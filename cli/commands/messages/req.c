@@ -1,12 +1,11 @@
 /* natter req: sends requests and prints the replies. */
-#include "cli/commands/messages/req.h"
-
 #include "cli/base/report.h"
 #include "cli/client/connection.h"
 #include "cli/client/inbox.h"
 #include "cli/client/listen.h"
 #include "cli/client/outgoing.h"
 #include "cli/commands/messages/payload.h"
+#include "cli/commands/messages/template.h"
 #include "cli/print/output.h"
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
@@ -16,6 +15,17 @@
 #include <stdio.h>
 #include <string.h>
 
+struct req_options {
+    struct command_common common;
+    const char *subject;
+    const char *payload;
+    struct args_list headers;
+    struct template_options templates;
+    uint32_t count;   /* requests */
+    uint32_t replies; /* to wait for after each request; 0: all until the timeout */
+    int64_t interval_ms;
+    int64_t timeout_ms;
+};
 static_assert(offsetof(struct req_options, common) == 0, "common comes first");
 
 /* Longest wait for a reply before checking the connection. */
@@ -149,10 +159,8 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
             return finish_after_timeout(r);
         msg = inbox_take(left_ms < REQ_POLL_MS ? (int64_t)left_ms : REQ_POLL_MS).msg;
         if (msg == NULL) {
-            if (!output_flush()) {
-                output_explain_failure();
+            if (!output_flush())
                 return COMMAND_FAILED;
-            }
             if (has_ended)
                 return connection_failed(r->connection, NATS_CONNECTION_CLOSED,
                                          "wait for the reply");
@@ -167,10 +175,8 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
             bool is_printed = print_reply(r, msg, printed);
 
             natsMsg_Destroy(msg);
-            if (!is_printed) {
-                output_explain_failure();
+            if (!is_printed)
                 return COMMAND_FAILED;
-            }
             r->reply_count++;
         }
     }
@@ -190,10 +196,8 @@ static enum command_status request_once(const struct req_options *o, struct conn
                                      ? collect_replies(&r, printed)
                                      : connection_failed(connection, s, "send the request");
 
-    if (status != COMMAND_FAILED && !output_flush()) {
-        output_explain_failure();
+    if (status != COMMAND_FAILED && !output_flush())
         status = COMMAND_FAILED;
-    }
     if (inbox_dropped_count() > 0)
         status = listen_report_lost(inbox_dropped_count());
     connection_unsubscribe(connection, r.sub);
@@ -230,21 +234,21 @@ static enum command_status run_req(const void *options)
     const struct req_options *o = options;
     struct template_message message = {.options = o->templates, .is_input = o->payload == NULL};
     struct outgoing given = {.subject = o->subject, .headers = &o->headers};
-    struct payload payload = {0};
+    struct buffer payload = {0};
     enum command_status status;
 
     /* Find mistakes before waiting for standard input, and again before connecting. */
-    if (!output_open(&o->common) || !template_fill(&message, &given, 1, NULL)) {
+    if (!template_fill(&message, &given, 1, NULL)) {
         status = COMMAND_USAGE;
     } else if (!payload_read(&payload, o->payload)) {
         status = COMMAND_FAILED;
     } else {
-        given.payload = payload_bytes(&payload);
+        given.payload = buffer_bytes(&payload);
         status = template_fill(&message, &given, 1, NULL) ? request_all(o, &given, &message)
                                                           : COMMAND_USAGE;
     }
     template_fini(&message);
-    payload_free(&payload);
+    buffer_fini(&payload);
     return status;
 }
 

@@ -162,8 +162,6 @@ static enum command_status run_rtt(const void *options)
         report_error("COUNT is a number from 1, not '%.40s'", o->iterations);
         return COMMAND_USAGE;
     }
-    if (!output_open(&o->common))
-        return COMMAND_USAGE;
     urls = strdup(connection_urls(&o->common));
     if (urls == NULL) {
         report_error("out of memory");

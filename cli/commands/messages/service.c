@@ -1,8 +1,8 @@
-/* natter service list, info, stats, ping: asks micro-services with the $SRV requests of ADR-32.
- * Unlike `natter services`, these need no lookup daemon. */
+/* natter service list, info, stats: asks micro-services with the $SRV requests of ADR-32. */
 #include "cli/base/report.h"
 #include "cli/client/answers.h"
 #include "cli/client/outgoing.h"
+#include "cli/commands/messages/service_health.h"
 #include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
@@ -12,13 +12,7 @@
 #include <assert.h>
 #include <stdio.h>
 
-struct service_options {
-    struct command_common common;
-    const char *name; /* NULL: all services */
-    const char *id;   /* NULL: all instances */
-    int64_t timeout_ms;
-};
-static_assert(offsetof(struct service_options, common) == 0, "common comes first");
+static_assert(offsetof(struct service_options, list.daemon.common) == 0, "common comes first");
 
 #define COLUMNS(columns) (columns), sizeof(columns) / sizeof((columns)[0])
 
@@ -30,18 +24,8 @@ static bool print_list(const json_t *answers)
         {"NAME", "name", TABLE_TEXT, 0},
         {"VERSION", "version", TABLE_TEXT, 0},
         {"INSTANCE", "id", TABLE_TEXT, 0},
+        {"RTT", "rtt_ms", TABLE_MS, 1},
         {"DESCRIPTION", "description", TABLE_LONG, 0},
-    };
-
-    return table_print(COLUMNS(columns), answers);
-}
-
-static bool print_pings(const json_t *answers)
-{
-    static const struct table_column columns[] = {
-        {"NAME", "name", TABLE_TEXT, 0},
-        {"INSTANCE", "id", TABLE_TEXT, 0},
-        {"RTT", "rtt_ms", TABLE_MS, 0},
     };
 
     return table_print(COLUMNS(columns), answers);
@@ -133,8 +117,9 @@ static enum command_status report_nobody(const struct service_options *o,
         return COMMAND_NOT_FOUND;
     }
     report_notice("no services are running in this user's account");
-    return !o->common.is_json || (output_line(0, "[]") && output_flush()) ? COMMAND_DONE
-                                                                          : COMMAND_FAILED;
+    return !o->list.daemon.common.is_json || (output_line(0, "[]") && output_flush())
+               ? COMMAND_DONE
+               : COMMAND_FAILED;
 }
 
 static enum command_status ask_services(const struct service_options *o, const char *verb,
@@ -142,21 +127,21 @@ static enum command_status ask_services(const struct service_options *o, const c
 {
     static const struct rows_key by_id = {"id", "id"};
     static const struct rows_key by_name = {"name", "name"};
+    int64_t timeout_ms = o->list.daemon.timeout_ms;
     char subject[512];
     const struct answers_request request = {
-        .subject = subject, .payload = "", .timeout_ms = o->timeout_ms, .wants_all = o->id == NULL};
+        .subject = subject, .payload = "", .timeout_ms = timeout_ms, .wants_all = o->id == NULL};
     struct connection connection;
     enum command_status status;
     json_t *answers;
 
     snprintf(subject, sizeof subject, "$SRV.%s%s%.240s%s%.240s", verb, o->name != NULL ? "." : "",
              o->name != NULL ? o->name : "", o->id != NULL ? "." : "", o->id != NULL ? o->id : "");
-    if (!output_open(&o->common) ||
-        !outgoing_check_subject("subject", subject, OUTGOING_TO_PUBLISH))
+    if (!outgoing_check_subject("subject", subject, OUTGOING_TO_PUBLISH))
         return COMMAND_USAGE;
-    status = connection_open(&connection, &o->common,
+    status = connection_open(&connection, &o->list.daemon.common,
                              &(struct connection_purpose){"natter service", CONNECTION_TO_REQUEST,
-                                                          o->timeout_ms, o->timeout_ms});
+                                                          timeout_ms, timeout_ms});
     if (status != COMMAND_DONE)
         return status;
     status = answers_collect(&connection, &request, &answers);
@@ -167,15 +152,25 @@ static enum command_status ask_services(const struct service_options *o, const c
         return status;
     rows_sort(answers, &by_id, false, 0);
     rows_sort(answers, &by_name, false, 0);
-    if (!(o->common.is_json ? output_document(answers) : print(answers)))
+    if (!(o->list.daemon.common.is_json ? output_document(answers) : print(answers)))
         status = COMMAND_FAILED;
     json_decref(answers);
     return status;
 }
 
+static bool asks_lookupd(const void *options)
+{
+    const struct service_options *o = options;
+
+    return o->list.daemon.common.lookupd != NULL || o->wants_health || o->wants_addresses ||
+           o->watches || o->waits || o->tag != NULL || o->zone != NULL || o->list.account != NULL ||
+           o->list.cluster != NULL || o->list.limit > 0 || o->list.offset > 0;
+}
+
 static enum command_status run_list(const void *options)
 {
-    return ask_services(options, "INFO", print_list);
+    return asks_lookupd(options) ? service_health_list(options)
+                                 : ask_services(options, "INFO", print_list);
 }
 
 static enum command_status run_info(const void *options)
@@ -188,29 +183,41 @@ static enum command_status run_stats(const void *options)
     return ask_services(options, "STATS", print_stats);
 }
 
-static enum command_status run_ping(const void *options)
-{
-    return ask_services(options, "PING", print_pings);
-}
-
 /* --- commands --------------------------------------------------------------------------------- */
 
 #define FIELD(field) offsetof(struct service_options, field)
 #define DETAILS                                                                                    \
     "Asks the services in your account, until none has answered for 0.3 seconds.\n"                \
-    "Exits with status 6 if NAME has no instances. 'natter services' asks a lookup\n"              \
-    "daemon instead, which also knows their nodes, and instances that do not answer.\n"
+    "Exits with status 6 if NAME has no instances.\n"
 
-static const struct service_options defaults = {.timeout_ms = CONNECTION_TIMEOUT_MS};
+static const struct service_options defaults = {.list = DAEMON_LIST_OPTIONS_DEFAULT,
+                                                .wait_timeout_ms = 60000};
 
 static const struct args_option own_options[] = {
-    {'j', "json", NULL, ARGS_FLAG, 0, FIELD(common.is_json), "print the answers as JSON"},
-    {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(common.is_wide),
+    {'j', "json", NULL, ARGS_FLAG, 0, FIELD(list.daemon.common.is_json),
+     "print the answers as JSON"},
+    {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(list.daemon.common.is_wide),
      "show all columns and whole values, however wide"},
-    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(list.daemon.timeout_ms),
      "limit to connect and for all answers"},
 };
 
+static const struct args_option health_options[] = {
+    {0, "health", NULL, ARGS_FLAG, 0, FIELD(wants_health),
+     "show the status of each service or instance"},
+    {0, "addresses", NULL, ARGS_FLAG, 0, FIELD(wants_addresses),
+     "print only HOST:PORT of the passing instances, one\non each line"},
+    {0, "tag", "TAG", ARGS_TEXT, 0, FIELD(tag), "only instances with this tag"},
+    {0, "zone", "ZONE", ARGS_TEXT, 0, FIELD(zone), "only instances in this zone"},
+    {0, "watch", NULL, ARGS_FLAG, 0, FIELD(watches),
+     "print again after each change, until Ctrl-C; with\n--addresses, one line with all of them"},
+    {0, "wait", NULL, ARGS_FLAG, 0, FIELD(waits), "first wait until an instance is healthy"},
+    {0, "wait-timeout", "DURATION", ARGS_DURATION, 0, FIELD(wait_timeout_ms),
+     "give up --wait after this time"},
+    DAEMON_LOOKUPD_ROW,
+};
+
+static const struct args_group health_group = ARGS_GROUP("With a lookup daemon", health_options);
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);
 static const struct args_group *const groups[] = {&own_group, &command_common_group, NULL};
 
@@ -220,16 +227,37 @@ static const struct args_operand any_service[] = {{"NAME", false, FIELD(name), "
 
 const struct command command_service_list = {
     .name = "service list",
-    .alias = "ls, l",
-    .summary = "list the instances of micro-services",
-    .details = DETAILS,
+    .alias = "ls, l, ping",
+    .summary = "list services, their health and addresses",
+    .details =
+        DETAILS "\n"
+                "With --health, another option of its group or a filter, it asks a lookup daemon\n"
+                "instead, and --user logs in there. The daemon says that an instance is:\n"
+                "\n"
+                "  ok        it answers, and works\n"
+                "  moving    its node is gone or draining; it may come back elsewhere\n"
+                "  unknown   permissions keep it from answering\n"
+                "  failing   its check fails, or most of its recent requests do\n"
+                "  silent    it does not answer\n"
+                "  new       it has not answered yet\n"
+                "\n"
+                "The first three are healthy, and passing. If no instance is ok, failing ones\n"
+                "are passing, too. TIME is the average for one request.\n"
+                "\n"
+                "--watch and --wait keep trying while no lookup daemon answers. The exit status\n"
+                "is 1 if --addresses finds no passing instance, and 5 after --wait-timeout.\n",
     .examples = "  natter service list\n"
-                "  natter micro ls billing --json\n",
-    .groups = groups,
+                "  natter micro ls billing --json\n"
+                "  natter service list billing --health --account SHOP\n"
+                "  natter service list postgres --tag primary --addresses --wait\n"
+                "  natter service list web --addresses --watch | while read -r all; do ...; done\n",
+    .groups = (const struct args_group *const[]){&own_group, &health_group, &daemon_subjects_group,
+                                                 &command_common_group, NULL},
     .operands = any_service,
     .defaults = &defaults,
     .options_bytes = sizeof(struct service_options),
     .run = run_list,
+    .asks_lookupd = asks_lookupd,
 };
 
 const struct command command_service_info = {
@@ -258,16 +286,4 @@ const struct command command_service_stats = {
     .defaults = &defaults,
     .options_bytes = sizeof(struct service_options),
     .run = run_stats,
-};
-
-const struct command command_service_ping = {
-    .name = "service ping",
-    .summary = "show how fast each instance answers",
-    .details = DETAILS,
-    .examples = "  natter service ping\n",
-    .groups = groups,
-    .operands = any_service,
-    .defaults = &defaults,
-    .options_bytes = sizeof(struct service_options),
-    .run = run_ping,
 };

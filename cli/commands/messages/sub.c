@@ -3,10 +3,7 @@
 #include "cli/client/connection.h"
 #include "cli/client/listen.h"
 #include "cli/client/outgoing.h"
-#include "cli/client/tracer.h"
-#include "cli/commands/messages/subject_report.h"
 #include "cli/print/output.h"
-#include "cli/print/screen.h"
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 
@@ -17,9 +14,6 @@
 #include <string.h>
 #include <time.h>
 
-/* --match-replies forgets the oldest requests beyond this. */
-#define REQUESTS_MAX 10000
-
 struct sub_options {
     struct command_common common;
     struct args_list subjects;
@@ -29,10 +23,6 @@ struct sub_options {
     uint32_t count;
     int64_t timeout_ms;
     int64_t wait_ms;
-    const char *inbox_prefix;
-    uint32_t report_top;
-    bool matches_replies;
-    bool reports_subjects;
     bool has_times;
     bool has_delays;
     bool is_headers_only;
@@ -42,11 +32,6 @@ static_assert(offsetof(struct sub_options, common) == 0, "common comes first");
 struct subscriber {
     const struct sub_options *options;
     uint64_t last_ns; /* arrival of the previous message; 0: none */
-    /* For --match-replies. */
-    char inboxes[TRACER_INBOX_SIZE]; /* "_INBOX.>" */
-    json_t *requests;   /* [number, arrival in ns] for each reply subject, the oldest first */
-    json_t *unanswered; /* the same for those without a reply */
-    struct subject_report report;
 };
 
 /* --- filters ---------------------------------------------------------------------------------- */
@@ -84,8 +69,6 @@ static bool is_wanted(natsMsg *msg, const void *arg)
     const struct sub_options *o = s->options;
     struct bytes subject = bytes_of_str(natsMsg_GetSubject(msg));
 
-    if (json_object_get(s->requests, subject.data) != NULL)
-        return false; /* it arrives once more, as a reply */
     for (size_t i = 0; i < o->ignored.count; i++) {
         if (subject_matches(bytes_of_str(o->ignored.items[i]), subject))
             return false;
@@ -135,24 +118,18 @@ static void write_time(const struct sub_options *o, uint64_t wall_ns, char out[C
              (unsigned)(wall_ns % CLOCK_NS_A_SECOND / CLOCK_NS_A_MS));
 }
 
-/* <rtt_ms>: for a reply, the time since its request; otherwise negative. */
-static bool print_message(struct subscriber *s, const struct inbox_message *message,
-                          uint64_t number, double rtt_ms)
+static bool print_message(const struct inbox_message *message, uint64_t number, void *arg)
 {
+    struct subscriber *s = arg;
     struct output_message shown = {.msg = message->msg,
                                    .number = number,
-                                   .rtt_ms = rtt_ms,
+                                   .rtt_ms = -1,
                                    .hides_payload = s->options->is_headers_only};
     uint64_t since_ns =
         message->arrived_ns > s->last_ns && s->last_ns > 0 ? message->arrived_ns - s->last_ns : 0;
     char time[CLOCK_TEXT_SIZE + 32] = "";
-    char heading[64];
     size_t len;
 
-    if (rtt_ms >= 0) {
-        snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
-        shown.heading = heading;
-    }
     if (s->options->has_times)
         write_time(s->options, message->arrived_ns, time);
     len = strlen(time);
@@ -162,102 +139,25 @@ static bool print_message(struct subscriber *s, const struct inbox_message *mess
     if (*time != '\0')
         shown.time = time;
     s->last_ns = message->arrived_ns;
-    if (output_message(&shown))
-        return true;
-    output_explain_failure();
-    return false;
-}
-
-/* --- replies and reports ---------------------------------------------------------------------- */
-
-static void remember_request(struct subscriber *s, const struct inbox_message *message,
-                             uint64_t number)
-{
-    const char *reply = natsMsg_GetReply(message->msg);
-    json_t *request;
-
-    if (reply == NULL || !subject_matches(bytes_of_str(s->inboxes), bytes_of_str(reply)))
-        return;
-    if (json_object_size(s->requests) == REQUESTS_MAX) {
-        const char *oldest = json_object_iter_key(json_object_iter(s->requests));
-
-        json_object_del(s->unanswered, oldest);
-        json_object_del(s->requests, oldest);
-    }
-    request = json_pack("[I, I]", (json_int_t)number, (json_int_t)message->arrived_ns);
-    if (json_object_set_new_nocheck(s->requests, reply, request) == 0)
-        json_object_set_nocheck(s->unanswered, reply, request);
-}
-
-/* Prints a message to an inbox if it answers one of the requests. */
-static bool print_reply(struct subscriber *s, const struct inbox_message *message)
-{
-    const char *subject = natsMsg_GetSubject(message->msg);
-    const json_t *request = json_object_get(s->requests, subject);
-    uint64_t number = (uint64_t)json_integer_value(json_array_get(request, 0));
-    uint64_t asked_ns = (uint64_t)json_integer_value(json_array_get(request, 1));
-    uint64_t took_ns = message->arrived_ns > asked_ns ? message->arrived_ns - asked_ns : 0;
-
-    if (request == NULL)
-        return true;
-    json_object_del(s->unanswered, subject);
-    return print_message(s, message, number, (double)took_ns / (double)CLOCK_NS_A_MS);
-}
-
-static bool awaits_replies(const void *arg)
-{
-    return json_object_size(((const struct subscriber *)arg)->unanswered) > 0;
-}
-
-static bool show_report(bool is_last, void *arg)
-{
-    const struct subscriber *s = arg;
-    bool is_json = s->options->common.is_json;
-    bool is_live = !is_json && screen_is_possible() && s->report.rows != NULL;
-
-    if (is_live)
-        fputs("\033[H\033[J", stdout); /* clears the terminal */
-    return !(is_live || is_last) ||
-           subject_report_print(&s->report, s->options->report_top, is_json);
+    return output_message(&shown);
 }
 
 /* --- the command ------------------------------------------------------------------------------ */
 
-static bool handle_message(const struct inbox_message *message, uint64_t number, void *arg)
-{
-    struct subscriber *s = arg;
-
-    if (s->options->reports_subjects) {
-        return subject_report_add(&s->report, natsMsg_GetSubject(message->msg),
-                                  (size_t)natsMsg_GetDataLength(message->msg));
-    }
-    if (message->is_reply)
-        return print_reply(s, message);
-    if (s->options->matches_replies)
-        remember_request(s, message, number);
-    return print_message(s, message, number, -1);
-}
-
 static bool check_options(const struct sub_options *o)
 {
-    if (o->reports_subjects && (o->matches_replies || o->common.is_raw)) {
-        report_error("--report-subjects prints no messages; remove %s",
-                     o->matches_replies ? "--match-replies" : "--raw");
-        return false;
-    }
     for (size_t i = 0; i < o->subjects.count; i++) {
         if (!outgoing_check_subject("subject", o->subjects.items[i], OUTGOING_TO_SUBSCRIBE))
             return false;
     }
-    return check_filters(o) && (o->queue == NULL || outgoing_check_queue(o->queue)) &&
-           tracer_check_options(o->inbox_prefix, &(struct args_list){.count = 0});
+    return check_filters(o) && (o->queue == NULL || outgoing_check_queue(o->queue));
 }
 
 static enum command_status run_sub(const void *options)
 {
     const struct sub_options *o = options;
     struct subscriber s = {.options = o};
-    bool has_filters = o->headers.count + o->ignored.count > 0 || o->matches_replies;
+    bool has_filters = o->headers.count + o->ignored.count > 0;
     const struct listen_options listening = {
         .subjects = &o->subjects,
         .queue = o->queue,
@@ -265,32 +165,23 @@ static enum command_status run_sub(const void *options)
         .timeout_ms = o->timeout_ms,
         .silence_ms = o->wait_ms,
         .accepts = has_filters ? is_wanted : NULL,
-        .replies = o->matches_replies ? s.inboxes : NULL,
-        .awaits_replies = awaits_replies,
-        .show = o->reports_subjects ? show_report : NULL,
     };
     struct connection connection;
     enum command_status status;
 
-    if (!output_open(&o->common) || !check_options(o))
+    if (!check_options(o))
         return COMMAND_USAGE;
-    snprintf(s.inboxes, sizeof s.inboxes, "%s.>", o->inbox_prefix);
     status = connection_open(
         &connection, &o->common,
         &(struct connection_purpose){"natter sub", CONNECTION_TO_LISTEN, o->timeout_ms, 0});
     if (status != COMMAND_DONE)
         return status;
-    s.requests = json_object();
-    s.unanswered = json_object();
-    status = listen_run(&connection, &listening, handle_message, &s);
+    status = listen_run(&connection, &listening, print_message, &s);
     connection_close(&connection);
-    json_decref(s.requests);
-    json_decref(s.unanswered);
-    subject_report_fini(&s.report);
     return status;
 }
 
-static const struct sub_options defaults = {.inbox_prefix = "_INBOX", .report_top = 10};
+static const struct sub_options defaults; /* all zero */
 
 #define FIELD(name) offsetof(struct sub_options, name)
 
@@ -314,13 +205,6 @@ static const struct args_option shown_options[] = {
     {'d', "delta-time", NULL, ARGS_FLAG, 0, FIELD(has_delays),
      "show the time since the previous message"},
     {0, "headers-only", NULL, ARGS_FLAG, 0, FIELD(is_headers_only), "do not print payloads"},
-    {0, "match-replies", NULL, ARGS_FLAG, 0, FIELD(matches_replies),
-     "also print the replies to requests, each with the\nnumber of its request"},
-    {0, "inbox-prefix", "SUBJECT", ARGS_TEXT, 0, FIELD(inbox_prefix),
-     "replies go to subjects below this one, not _INBOX"},
-    {0, "report-subjects", NULL, ARGS_FLAG, 0, FIELD(reports_subjects),
-     "print the subjects with most messages instead: at\nthe end, and on a terminal each second"},
-    {0, "report-top", "N", ARGS_NUMBER, 1, FIELD(report_top), "report N subjects"},
 };
 
 static const struct args_group shown_group = ARGS_GROUP("Details", shown_options);
@@ -335,16 +219,12 @@ const struct command command_sub = {
                "\n"
                "After Ctrl-C, SIGTERM and --timeout it still prints the messages that the server\n"
                "has already sent. The exit status is then 0, unless fewer than --count messages\n"
-               "arrived.\n"
-               "\n"
-               "--match-replies subscribes to all inboxes of the account. After --count requests\n"
-               "it waits for their replies: five seconds at most, or as long as --wait says.\n",
+               "arrived.\n",
     .examples = "  natter sub 'orders.*'\n"
                 "  natter sub 'orders.>' 'stock.>' --timestamp\n"
                 "  natter sub '>' --ignore-subject '_INBOX.>' --header 'Region: eu-*'\n"
                 "  natter sub '>' --json | jq -r .subject\n"
-                "  natter sub 'billing.>' --match-replies\n"
-                "  natter sub '>' --report-subjects --timeout 10s\n"
+                "  natter sub 'billing.>' '_INBOX.>'\n"
                 "  natter sub jobs --queue workers --count 10 --raw\n"
                 "  natter sub orders.paid --count 1 --timeout 30s || echo nobody paid\n",
     .groups =

@@ -1,6 +1,5 @@
 /* natter trace: shows where a message goes, and why it does not get further. */
 #include "cli/commands/messages/trace_tree.h"
-#include "cli/print/output.h"
 
 #include <assert.h>
 
@@ -26,8 +25,7 @@ static enum command_status run_trace(const void *options)
                            .payload = bytes_of_str(o->payload != NULL ? o->payload : "")};
     enum command_status status;
 
-    if (!output_open(&o->common) ||
-        !outgoing_check_subject("subject", o->subject, OUTGOING_TO_PUBLISH) ||
+    if (!outgoing_check_subject("subject", o->subject, OUTGOING_TO_PUBLISH) ||
         !outgoing_check_headers(&o->headers) || !tracer_check_options(o->inbox_prefix, &o->headers))
         return COMMAND_USAGE;
     status = connection_open(&connection, &o->common,

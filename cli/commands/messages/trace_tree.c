@@ -115,27 +115,16 @@ static bool is(const json_t *object, const char *key, const char *text)
 
 /* --- times ----------------------------------------------------------------------------------- */
 
-/* Reads a time with up to nine digits after the point. */
-static bool read_time(const char *text, int64_t *ms, int64_t *more_ns)
-{
-    const char *point = strchr(text, '.');
-    size_t digits = point == NULL ? 0 : strspn(point + 1, "0123456789");
-
-    *more_ns = 0;
-    for (size_t i = 4; i <= 9; i++)
-        *more_ns = *more_ns * 10 + (i <= digits ? point[i] - '0' : 0);
-    return quantity_read_time(bytes_of_str(text), ms);
-}
-
 /* Sets *<ns> to the time from <start> to <ts>, which is negative if it makes no sense. False if one of them is no
  * time. */
 static bool measure(const char *start, const char *ts, int64_t *ns)
 {
-    int64_t start_ms, start_ns, ms;
+    uint64_t start_ns = json_parse_time_ns(start);
+    uint64_t ts_ns = json_parse_time_ns(ts);
 
-    if (!read_time(start, &start_ms, &start_ns) || !read_time(ts, &ms, ns))
+    if (start_ns == 0 || ts_ns == 0)
         return false;
-    *ns = llabs(ms - start_ms) < 100000 ? (ms - start_ms) * 1000000 + *ns - start_ns : -1;
+    *ns = ts_ns - start_ns < 100 * CLOCK_NS_A_SECOND ? (int64_t)(ts_ns - start_ns) : -1;
     return true;
 }
 
@@ -326,6 +315,8 @@ static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
     } else if (mark == MARK_MISSED) {
         append(text, ": ");
         append_reason(t, text, entry);
+    } else if (has(entry, "outcome")) {
+        append(text, ": %.300s", json_read_text(entry, "outcome"));
     }
     /* After a jam, a server gets everything at once. Its subscribers are not to blame. */
     if (is_behind(v, entry) && !(is_client && t->is_after_jam))
@@ -366,7 +357,8 @@ static bool is_shown(const struct visit *v, const json_t *member)
     for (size_t i = 1; i < json_array_size(v->entries); i++) {
         const json_t *entry = json_array_get(v->entries, i);
 
-        if (json_read_signed(entry, "cid") == cid && json_read_signed(entry, "kind") == kind &&
+        if ((has(entry, "outcome") || /* a work queue stands in for all members */
+             (json_read_signed(entry, "cid") == cid && json_read_signed(entry, "kind") == kind)) &&
             has_word(json_read_text(entry, "queue"), json_read_text(member, "queue")))
             return true;
     }
@@ -678,10 +670,7 @@ static bool print_text(struct tree *t, const struct tracer *tracer, const json_t
     }
     if (t->unmatched != NULL && output_flush())
         near_misses_print(tracer, t->trace, json_read_text(in, "acc"), t->unmatched);
-    if (output_flush())
-        return true;
-    output_explain_failure();
-    return false;
+    return output_flush();
 }
 
 static enum command_status choose_status(const struct tree *t, const json_t *in)

@@ -16,7 +16,7 @@
 #define TRACE_TREE_LINES_MAX 10000
 #define TRACE_TREE_CLIENTS_MAX 20
 
-/* Traces a message and prints the result, as text or as JSON; call output_open() first. Returns COMMAND_DONE if the
+/* Traces a message and prints the result, as text or as JSON. Returns COMMAND_DONE if the
  * message reaches a subscriber, or a place where the trace cannot follow it. */
 enum command_status trace_tree_run(struct tracer *tracer, const struct outgoing *out,
                                    bool is_delivered, bool is_json);

@@ -78,8 +78,6 @@ static enum command_status run_account_info(const void *options)
     json_t *answers;
     json_t *info;
 
-    if (!output_open(&o->common))
-        return COMMAND_USAGE;
     status = connection_open(&connection, &o->common,
                              &(struct connection_purpose){"natter account", CONNECTION_TO_REQUEST,
                                                           o->timeout_ms, o->timeout_ms});

@@ -1,4 +1,4 @@
-/* natter events: prints what happens on the servers, from the system account. */
+/* natter events: prints what happens on the servers, from the system account; or the incidents of a lookup daemon. */
 #include "cli/base/escape.h"
 #include "cli/base/interrupt.h"
 #include "cli/base/report.h"
@@ -6,6 +6,7 @@
 #include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
+#include "cli/query/listing.h"
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
 
@@ -18,6 +19,8 @@
 #define LEARN_SERVERS_MS 1000 /* to learn which servers there are */
 #define LOST_MS 35000         /* servers report every 10 s; nats-server 2.9 every 30 s */
 
+#define INCIDENTS_DEFAULT 100 /* without --since and --count */
+
 #define NAME_WIDTH 20  /* of a client, on terminals */
 #define TEXT_COLUMN 32 /* after the time and the event */
 
@@ -28,11 +31,13 @@
 #define PLAIN "\033[0m"
 
 struct events_options {
-    struct command_common common;
-    const char *account;
-    uint32_t count;
+    struct daemon_list_options list; /* its limit is --count */
+    int64_t since_ms;
+    const char *kind;
+    const char *node;
+    const char *search;
 };
-static_assert(offsetof(struct events_options, common) == 0, "common comes first");
+static_assert(offsetof(struct events_options, list.daemon.common) == 0, "common comes first");
 
 struct watcher {
     const struct events_options *options;
@@ -123,7 +128,7 @@ static void print_event(struct watcher *w, const struct event *event, json_t *da
     struct buffer line;
     bool is_printed;
 
-    if (w->options->common.is_json) {
+    if (w->options->list.daemon.common.is_json) {
         json_object_set_new(data, "event", json_string(event->name));
         is_printed = output_json(data);
     } else {
@@ -133,10 +138,8 @@ static void print_event(struct watcher *w, const struct event *event, json_t *da
         buffer_fini(&line);
     }
     w->printed++;
-    if (!is_printed || !output_flush()) {
-        output_explain_failure();
+    if (!is_printed || !output_flush())
         w->has_failed = true;
-    }
 }
 
 /* --- servers ---------------------------------------------------------------------------------- */
@@ -200,7 +203,7 @@ static void on_client(struct watcher *w, const struct event *event, json_t *data
     const char *reason = json_read_text_or_null(data, "reason");
 
     if (!rows_is_of_account(json_object_get(data, "client"), "acc", "name_tag",
-                            w->options->account))
+                            w->options->list.account))
         return;
     if (reason != NULL && strncmp(reason, "Slow Consumer", strlen("Slow Consumer")) == 0)
         event = &slow;
@@ -250,7 +253,7 @@ static void on_message(struct watcher *w, natsMsg *msg)
 static enum command_status watch(struct watcher *w, struct connection *c, natsSubscription *sub)
 {
     json_int_t learned_ms = now_ms() + LEARN_SERVERS_MS;
-    uint32_t wanted = w->options->count;
+    uint32_t wanted = w->options->list.limit;
 
     while (!interrupt_received() && !w->has_failed && (wanted == 0 || w->printed < wanted)) {
         natsMsg *msg = NULL;
@@ -286,7 +289,7 @@ static enum command_status start(struct connection *c, natsSubscription **sub)
     natsMsg_Destroy(reply);
     if (s == NATS_NO_RESPONDERS || s == NATS_TIMEOUT) {
         report_error("only users of the system account see events; log in with --user or --creds, "
-                     "or use 'natter watch' to see nodes and subjects");
+                     "or ask a lookup daemon for past events with --since 1h");
         return COMMAND_FAILED;
     }
     if (s == NATS_OK)
@@ -299,18 +302,15 @@ static enum command_status start(struct connection *c, natsSubscription **sub)
                         : connection_failed(c, s, "subscribe");
 }
 
-static enum command_status run_events(const void *options)
+static enum command_status print_live_events(const struct events_options *o)
 {
-    const struct events_options *o = options;
     struct watcher watcher = {.options = o, .servers = json_object()};
     struct connection connection;
     natsSubscription *sub = NULL;
     enum command_status status;
 
-    if (!output_open(&o->common))
-        return COMMAND_USAGE;
     status =
-        connection_open(&connection, &o->common,
+        connection_open(&connection, &o->list.daemon.common,
                         &(struct connection_purpose){"natter events", CONNECTION_TO_LISTEN, 0, 0});
     if (status != COMMAND_DONE)
         return status;
@@ -325,35 +325,110 @@ static enum command_status run_events(const void *options)
     return status;
 }
 
+/* --- past events ------------------------------------------------------------------------------ */
+
+static const struct table_column columns[] = {
+    {"TIME", "at", TABLE_TEXT, 4},         {"AGO", "at", TABLE_AGE, 0},
+    {"CLUSTER", "cluster", TABLE_TEXT, 3}, {"NODE", "node", TABLE_ID, 0},
+    {"CLIENT", "client", TABLE_TEXT, 0},   {"CID", "cid", TABLE_NUMBER, 2},
+    {"ACCOUNT", "account", TABLE_TEXT, 1}, {"ACCOUNT NAME", "name_tag", TABLE_LONG, TABLE_IF_ANY},
+    {"SERVICE", "service", TABLE_TEXT, 0}, {"WHAT", "text", TABLE_TEXT, 0},
+};
+
+static enum command_status list_incidents(const struct events_options *o)
+{
+    struct daemon_list_options list = o->list;
+    struct listing listing = {
+        .list = "incidents",
+        .none = "no incidents",
+        .columns = columns,
+        .column_count = sizeof columns / sizeof columns[0],
+    };
+    char since[32];
+
+    if (list.limit == 0 && o->since_ms == 0)
+        list.limit = INCIDENTS_DEFAULT;
+    snprintf(since, sizeof since, "%lldms", (long long)o->since_ms);
+    listing.path = listing_path("/incidents?");
+    daemon_url_put_argument(&listing.path, "since", o->since_ms > 0 ? since : NULL);
+    daemon_url_put_argument(&listing.path, "kind", o->kind);
+    daemon_url_put_argument(&listing.path, "node", o->node);
+    daemon_url_put_argument(&listing.path, "search", o->search);
+    daemon_url_put_argument(&listing.path, "account", list.account);
+    return listing_run(&listing, &list);
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
+static bool asks_lookupd(const void *options)
+{
+    const struct events_options *o = options;
+
+    return o->list.daemon.common.lookupd != NULL || o->since_ms > 0 || o->kind != NULL ||
+           o->node != NULL || o->search != NULL || o->list.cluster != NULL;
+}
+
+static enum command_status run_events(const void *options)
+{
+    return asks_lookupd(options) ? list_incidents(options) : print_live_events(options);
+}
+
 #define FIELD(name) offsetof(struct events_options, name)
 
 static const struct args_option own_options[] = {
-    {'a', "account", "NAME", ARGS_TEXT, 0, FIELD(account), "only clients of this account"},
-    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "exit after N events"},
-    {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(common.is_wide), "show whole names, and addresses"},
-    {'j', "json", NULL, ARGS_FLAG, 0, FIELD(common.is_json),
+    {'a', "account", "NAME", ARGS_TEXT, 0, FIELD(list.account), "only clients of this account"},
+    {'n', "count", "N", ARGS_NUMBER, 1, FIELD(list.limit), "exit after N events"},
+    {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(list.daemon.common.is_wide),
+     "show whole names, and addresses"},
+    {'j', "json", NULL, ARGS_FLAG, 0, FIELD(list.daemon.common.is_json),
      "print each event as one line of JSON, as the server\nsends it, with the member \"event\""},
 };
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);
+
+static const struct args_option past_options[] = {
+    {0, "since", "DURATION", ARGS_DURATION, 0, FIELD(since_ms),
+     "all of this time before now, such as 1h\n(default: the latest 100)"},
+    {0, "kind", "KINDS", ARGS_TEXT, 0, FIELD(kind), "only these kinds, separated by commas"},
+    {0, "node", "NODE", ARGS_TEXT, 0, FIELD(node), "only the node with this name or id"},
+    {'c', "cluster", "NAME", ARGS_TEXT, 0, FIELD(list.cluster), "only this cluster"},
+    DAEMON_LOOKUPD_ROW,
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(list.daemon.timeout_ms),
+     "limit for each answer of a daemon"},
+};
+static const struct args_group past_group = ARGS_GROUP("Past events", past_options);
 
 const struct command command_events = {
     .name = "events",
     .alias = "event",
     .peer = COMMAND_OF_SYSTEM,
-    .summary = "print connects, slow clients and lost servers live",
+    .summary = "what happens to clients and servers, live or past",
     .details = "Needs a user of the system account. Runs until Ctrl-C or --count. Events:\n"
                "\n"
                "  client.connected, client.disconnected\n"
                "  client.slow      closed, because it did not read fast enough\n"
                "  client.refused   wrong password or token\n"
                "  server.joined, server.draining, server.left\n"
-               "  server.lost      silent for 35 seconds\n",
+               "  server.lost      silent for 35 seconds\n"
+               "\n"
+               "With TEXT or an option for past events, it lists the incidents that a lookup\n"
+               "daemon remembers instead, the latest first. --user then logs in there, and\n"
+               "--json prints one document. Kinds:\n"
+               "\n"
+               "  node     joined, left, lost, returned, replaced, dismissed,\n"
+               "           drained, undrained\n"
+               "  client   cut_off: a slow consumer, a stale connection, and others\n"
+               "  service  down, up; broken, recovered: one instance\n",
     .examples = "  natter events --user admin\n"
                 "  natter events --account SHOP\n"
+                "  natter events --since 1h --kind lost,drained\n"
                 "  natter events --json | jq -r 'select(.event == \"client.slow\").client.name'\n",
-    .groups = (const struct args_group *const[]){&own_group, &command_common_group, NULL},
-    .operands = (const struct args_operand[]){{.name = NULL}},
-    .defaults = &(const struct events_options){.count = 0},
+    .groups =
+        (const struct args_group *const[]){&own_group, &past_group, &command_common_group, NULL},
+    .operands = (const struct args_operand[]){{"TEXT", false, FIELD(search),
+                                               "only past events that contain this, in any case"},
+                                              {.name = NULL}},
+    .defaults = &(const struct events_options){.list = DAEMON_LIST_OPTIONS_DEFAULT},
     .options_bytes = sizeof(struct events_options),
     .run = run_events,
+    .asks_lookupd = asks_lookupd,
 };

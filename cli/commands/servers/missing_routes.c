@@ -65,8 +65,5 @@ bool missing_routes_print(const json_t *answers)
                         explain(json_read_text(route, "error")));
         }
     }
-    if (output_flush())
-        return true;
-    output_explain_failure();
-    return false;
+    return output_flush();
 }

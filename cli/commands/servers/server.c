@@ -1,13 +1,10 @@
-/* natter server list, info, ping: the servers of a cluster. */
-#include "cli/base/report.h"
+/* natter server list, info: the servers of a cluster. */
 #include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "cli/query/server_source.h"
-#include "lib/json/read.h"
 
 #include <assert.h>
-#include <stdio.h>
 
 struct list_options {
     struct server_options server;
@@ -15,33 +12,6 @@ struct list_options {
     bool is_reversed;
 };
 static_assert(offsetof(struct list_options, server.common) == 0, "common comes first");
-
-static const struct server_question varz = {.page = "VARZ"};
-
-/* Opens the source, asks for the pages of all servers, and closes it. */
-static enum command_status ask_all(const struct server_options *options, json_t **answers)
-{
-    struct server_source source;
-    enum command_status status;
-
-    if (!output_open(&options->common))
-        return COMMAND_USAGE;
-    status = server_source_open(&source, options);
-    if (status != COMMAND_DONE)
-        return status;
-    status = server_source_ask(&source, &varz, answers);
-    server_source_close(&source);
-    return status;
-}
-
-static enum command_status print_rows(const struct server_options *o, json_t *rows,
-                                      const struct table_column *columns, size_t column_count)
-{
-    bool is_printed =
-        o->common.is_json ? output_document(rows) : table_print(columns, column_count, rows);
-
-    return is_printed ? COMMAND_DONE : COMMAND_FAILED;
-}
 
 /* --- server list ------------------------------------------------------------------------------ */
 
@@ -84,12 +54,15 @@ static enum command_status run_list(const void *options)
 
     if (key == NULL)
         return COMMAND_USAGE;
-    status = ask_all(&o->server, &answers);
+    status =
+        server_source_ask_once(&o->server, &(struct server_question){.page = "VARZ"}, &answers);
     if (status != COMMAND_DONE)
         return status;
     rows_sort(answers, key, o->is_reversed, 0);
-    status =
-        print_rows(&o->server, answers, list_columns, sizeof list_columns / sizeof list_columns[0]);
+    if (!(o->server.common.is_json
+              ? output_document(answers)
+              : table_print(list_columns, sizeof list_columns / sizeof list_columns[0], answers)))
+        status = COMMAND_FAILED;
     json_decref(answers);
     return status;
 }
@@ -104,7 +77,7 @@ static const struct args_group list_group = {"Order", list_rows, 2};
 
 const struct command command_server_list = {
     .name = "server list",
-    .alias = "ls",
+    .alias = "ls, ping",
     .peer = COMMAND_OF_SYSTEM,
     .summary = "list the servers with their load",
     .details = "A user of the system account sees the whole cluster, any other user only the\n"
@@ -155,19 +128,13 @@ static const struct table_column info_columns[] = {
 static enum command_status run_info(const void *options)
 {
     const struct server_options *o = options;
-    struct server_source source;
     enum command_status status;
     const json_t *answer;
     json_t *answers;
     bool is_printed;
 
-    if (!output_open(&o->common))
-        return COMMAND_USAGE;
-    status = server_source_open(&source, o);
-    if (status != COMMAND_DONE)
-        return status;
-    status = server_source_ask_one(&source, &answers);
-    server_source_close(&source);
+    status = server_source_ask_once(
+        o, &(struct server_question){.page = "VARZ", .is_for_one = true}, &answers);
     if (status != COMMAND_DONE)
         return status;
     answer = json_array_get(answers, 0);
@@ -195,56 +162,4 @@ const struct command command_server_info = {
     .defaults = &(const struct server_options){.timeout_ms = SERVER_SOURCE_TIMEOUT_MS},
     .options_bytes = sizeof(struct server_options),
     .run = run_info,
-};
-
-/* --- server ping ------------------------------------------------------------------------------ */
-
-static const struct table_column ping_columns[] = {
-    {"NAME", "server.name", TABLE_ID, 0},
-    {"CLUSTER", "server.cluster", TABLE_LONG, 1},
-    {"RTT", "rtt_ms", TABLE_MS, 0},
-    {"ID", "server.id", TABLE_ID, 0},
-};
-
-static void print_summary(const json_t *answers)
-{
-    size_t count = json_array_size(answers);
-    double sum = 0;
-
-    for (size_t i = 0; i < count; i++)
-        sum += json_read_real(json_array_get(answers, i), "rtt_ms");
-    report_notice("%zu server%s, %.2f ms on average", count, REPORT_PLURAL(count),
-                  sum / (double)count);
-}
-
-static enum command_status run_ping(const void *options)
-{
-    static const struct rows_key by_rtt = {"rtt", "rtt_ms"};
-    const struct server_options *o = options;
-    json_t *answers;
-    enum command_status status = ask_all(o, &answers);
-
-    if (status != COMMAND_DONE)
-        return status;
-    rows_sort(answers, &by_rtt, true, 0); /* the nearest one first */
-    status = print_rows(o, answers, ping_columns, sizeof ping_columns / sizeof ping_columns[0]);
-    if (status == COMMAND_DONE && !o->common.is_json)
-        print_summary(answers);
-    json_decref(answers);
-    return status;
-}
-
-const struct command command_server_ping = {
-    .name = "server ping",
-    .peer = COMMAND_OF_SYSTEM,
-    .summary = "measure how long each server takes to answer",
-    .details = "The times include the way through the server that you are connected to.\n",
-    .examples = "  natter server ping --user admin\n"
-                "  natter server ping --cluster shop\n",
-    .groups = (const struct args_group *const[]){&server_filter_group, &server_source_group,
-                                                 &command_common_group, NULL},
-    .operands = (const struct args_operand[]){{.name = NULL}},
-    .defaults = &(const struct server_options){.timeout_ms = SERVER_SOURCE_TIMEOUT_MS},
-    .options_bytes = sizeof(struct server_options),
-    .run = run_ping,
 };

@@ -131,23 +131,16 @@ static enum command_status run_account(const void *options)
 {
     static const struct rows_key by_name = {"name", "server.name"};
     const struct account_options *o = options;
-    struct server_source source;
     enum command_status status;
     json_t *question_options;
     json_t *answers;
     bool is_printed;
 
-    if (!output_open(&o->server.common))
-        return COMMAND_USAGE;
-    status = server_source_open(&source, &o->server);
-    if (status != COMMAND_DONE)
-        return status;
     question_options = json_pack("{s:s}", "account", o->account);
-    status = server_source_ask(
-        &source, &(struct server_question){.page = "ACCOUNTZ", .options = question_options},
+    status = server_source_ask_once(
+        &o->server, &(struct server_question){.page = "ACCOUNTZ", .options = question_options},
         &answers);
     json_decref(question_options);
-    server_source_close(&source);
     if (status != COMMAND_DONE)
         return status;
     rows_sort(answers, &by_name, false, 0);

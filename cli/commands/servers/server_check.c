@@ -157,16 +157,15 @@ static void check_number(struct check *check, const char *label, const json_t *v
 }
 
 /* Checks the time since (<sign> 1) or until (-1) a moment. */
-static void check_moment(struct check *check, const char *label, const json_t *value, int sign,
+static void check_moment(struct check *check, const char *label, uint64_t moment_ns, int sign,
                          const struct time_limits *limits, const char *what)
 {
-    const char *text = json_string_value(value);
-    int64_t moment_ms;
+    int64_t moment_ms = (int64_t)(moment_ns / CLOCK_NS_A_MS);
     int64_t time_ms;
     int64_t time_s;
     char shown[QUANTITY_SIZE];
 
-    if (text == NULL || !quantity_read_time(bytes_of_str(text), &moment_ms))
+    if (moment_ns == 0)
         return;
     time_ms = sign * ((int64_t)(clock_wall_ns() / CLOCK_NS_A_MS) - moment_ms);
     time_s = time_ms / 1000;
@@ -194,8 +193,8 @@ static void check_varz(struct check *check, const struct check_options *o, const
                  "clients");
     check_number(check, "subscriptions", json_object_get(varz, "subscriptions"), &o->subscriptions,
                  "subscriptions");
-    check_moment(check, "uptime", json_object_get(varz, "start"), 1, &o->uptime, "up");
-    check_moment(check, "certificate", json_object_get(varz, "tls_cert_not_after"), -1,
+    check_moment(check, "uptime", json_read_time_ns(varz, "start"), 1, &o->uptime, "up");
+    check_moment(check, "certificate", json_read_time_ns(varz, "tls_cert_not_after"), -1,
                  &o->certificate, "certificate valid for");
     check_value(check, "slow_consumers", slow_count, "c", no_limits, "slow consumers %.0f",
                 slow_count);
@@ -208,16 +207,14 @@ static void check_varz(struct check *check, const struct check_options *o, const
 
 static enum command_status run_server(const void *options)
 {
+    static const struct server_question varz = {.page = "VARZ", .is_for_one = true};
     const struct check_options *o = options;
-    struct server_source source;
     struct check check;
     json_t *answers;
 
     check_begin(&check, "SERVER");
-    if (server_source_open(&source, &o->server) != COMMAND_DONE ||
-        server_source_ask_one(&source, &answers) != COMMAND_DONE)
+    if (server_source_ask_once(&o->server, &varz, &answers) != COMMAND_DONE)
         return COMMAND_CHECK_CRITICAL; /* check.c has reported the error */
-    server_source_close(&source);
     check_varz(&check, o, json_object_get(json_array_get(answers, 0), "data"));
     json_decref(answers);
     return check_end(&check);

@@ -34,6 +34,11 @@ static_assert(offsetof(struct report_options, server.common) == 0, "common comes
         {'R', "reverse", NULL, ARGS_FLAG, 0, FIELD(is_reversed), "reverse the order"},             \
         {0, "top", "N", ARGS_NUMBER, 1, FIELD(top), "print only the first N"}
 
+static const struct report_options defaults = {
+    .server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS, .state = "open", .top = 1000};
+static const struct args_operand any_account[] = {
+    {"ACCOUNT", false, FIELD(account), "only this account"}, {.name = NULL}};
+
 /* The parts of a report. */
 struct report {
     const struct rows_key *keys;
@@ -92,8 +97,7 @@ static enum command_status ask(struct server_source *source, const struct report
 {
     enum command_status status;
 
-    if (!output_open(&o->server.common) ||
-        (o->sort != NULL && rows_find_key(keys, o->sort) == NULL))
+    if (o->sort != NULL && rows_find_key(keys, o->sort) == NULL)
         return COMMAND_USAGE;
     status = server_source_open(source, &o->server);
     if (status != COMMAND_DONE)
@@ -381,9 +385,7 @@ const struct command command_server_report_connections = {
     .groups = (const struct args_group *const[]){&connection_group, &server_filter_group,
                                                  &server_source_group, &command_common_group, NULL},
     .operands = (const struct args_operand[]){{.name = NULL}},
-    .defaults = &(const struct report_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS,
-                                               .state = "open",
-                                               .top = 1000},
+    .defaults = &defaults,
     .options_bytes = sizeof(struct report_options),
     .run = run_connections,
 };
@@ -544,11 +546,8 @@ const struct command command_server_report_accounts = {
                 "  natter server report accounts --sort out-bytes --top 10\n",
     .groups = (const struct args_group *const[]){&account_group, &server_filter_group,
                                                  &server_source_group, &command_common_group, NULL},
-    .operands =
-        (const struct args_operand[]){{"ACCOUNT", false, FIELD(account), "only this account"},
-                                      {.name = NULL}},
-    .defaults =
-        &(const struct report_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS, .top = 1000},
+    .operands = any_account,
+    .defaults = &defaults,
     .options_bytes = sizeof(struct report_options),
     .run = run_accounts,
 };
@@ -607,9 +606,7 @@ static json_t *list_routes(const json_t *answers)
                                     ? find_name(answers, id)
                                     : json_object_get(route, "remote_id"));
             }
-            json_object_set_new(route, "address",
-                                json_sprintf("%s:%lld", json_read_text_or_null(route, "ip"),
-                                             (long long)json_read_signed(route, "port")));
+            add_address(route);
             json_array_append(rows, route);
         }
     }
@@ -661,8 +658,7 @@ const struct command command_server_report_routes = {
     .groups = (const struct args_group *const[]){&route_group, &server_filter_group,
                                                  &server_source_group, &command_common_group, NULL},
     .operands = (const struct args_operand[]){{.name = NULL}},
-    .defaults =
-        &(const struct report_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS, .top = 1000},
+    .defaults = &defaults,
     .options_bytes = sizeof(struct report_options),
     .run = run_routes,
 };
@@ -694,38 +690,22 @@ static const struct rows_key leaf_keys[] = {
     {"dropped", "dropped_msgs"}, {NULL, NULL},
 };
 
-static void add_leafs(json_t *rows, const json_t *answer, const char *only)
+/* Adds the leaf connections; or, if not <is_up>, the hubs that a natter-node cannot reach. */
+static void add_leafs(json_t *rows, const json_t *answer, const char *only, bool is_up)
 {
-    const json_t *list = rows_find(answer, "data.leafs");
+    const json_t *list = rows_find(answer, is_up ? "data.leafs" : "data.remotes_down");
 
     for (size_t i = 0; i < json_array_size(list); i++) {
         json_t *leaf = json_array_get(list, i);
-        bool is_hub = json_is_true(json_object_get(leaf, "is_spoke"));
+        bool is_hub = !is_up || json_is_true(json_object_get(leaf, "is_spoke"));
 
         if (!is_text(json_object_get(leaf, "account"), only))
             continue;
         json_object_set(leaf, "server", (json_t *)rows_find(answer, "server.name"));
-        json_object_set_new(leaf, "state", json_string("up"));
+        json_object_set_new(leaf, "state", json_string(is_up ? "up" : "down"));
         json_object_set_new(leaf, "kind", json_string(is_hub ? "hub" : "leaf node"));
         add_address(leaf);
         json_array_append(rows, leaf);
-    }
-}
-
-/* Adds the hubs that a leaf node cannot reach. Only natter-nodes tell. */
-static void add_remotes_down(json_t *rows, const json_t *answer, const char *only)
-{
-    const json_t *list = rows_find(answer, "data.remotes_down");
-
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        json_t *remote = json_array_get(list, i);
-
-        if (!is_text(json_object_get(remote, "account"), only))
-            continue;
-        json_object_set(remote, "server", (json_t *)rows_find(answer, "server.name"));
-        json_object_set_new(remote, "state", json_string("down"));
-        json_object_set_new(remote, "kind", json_string("hub"));
-        json_array_append(rows, remote);
     }
 }
 
@@ -750,8 +730,8 @@ static enum command_status run_leafnodes(const void *options)
     server_source_close(&source);
     rows = json_array();
     for (size_t i = 0; i < json_array_size(answers); i++) {
-        add_leafs(rows, json_array_get(answers, i), o->account);
-        add_remotes_down(rows, json_array_get(answers, i), o->account);
+        add_leafs(rows, json_array_get(answers, i), o->account, true);
+        add_leafs(rows, json_array_get(answers, i), o->account, false);
     }
     json_decref(answers);
     return print_report(&report, o, rows);
@@ -774,11 +754,8 @@ const struct command command_server_report_leafnodes = {
                 "  natter server report leafnodes SHOP --sort in-msgs\n",
     .groups = (const struct args_group *const[]){&leaf_group, &server_filter_group,
                                                  &server_source_group, &command_common_group, NULL},
-    .operands =
-        (const struct args_operand[]){{"ACCOUNT", false, FIELD(account), "only this account"},
-                                      {.name = NULL}},
-    .defaults =
-        &(const struct report_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS, .top = 1000},
+    .operands = any_account,
+    .defaults = &defaults,
     .options_bytes = sizeof(struct report_options),
     .run = run_leafnodes,
 };
@@ -937,10 +914,7 @@ static bool print_losses(const struct report_options *o, json_t *rows, json_t *o
              output_wrapped(bytes_of_str(""), 0)) &&
             table_print(outage_columns, sizeof outage_columns / sizeof outage_columns[0], outages);
         json_array_extend(rows, outages);
-        if (is_printed && !print_advice(rows)) {
-            output_explain_failure();
-            is_printed = false;
-        }
+        is_printed = is_printed && print_advice(rows);
     }
     json_decref(rows);
     json_decref(outages);
@@ -979,11 +953,8 @@ const struct command command_server_report_lost = {
                 "  natter server report lost SHOP --user admin\n",
     .groups = (const struct args_group *const[]){&lost_group, &server_filter_group,
                                                  &server_source_group, &command_common_group, NULL},
-    .operands =
-        (const struct args_operand[]){{"ACCOUNT", false, FIELD(account), "only this account"},
-                                      {.name = NULL}},
-    .defaults =
-        &(const struct report_options){.server.timeout_ms = SERVER_SOURCE_TIMEOUT_MS, .top = 1000},
+    .operands = any_account,
+    .defaults = &defaults,
     .options_bytes = sizeof(struct report_options),
     .run = run_lost,
 };

@@ -7,7 +7,6 @@
 #include "cli/print/rows.h"
 #include "cli/print/screen.h"
 #include "cli/print/table.h"
-#include "cli/query/pages.h"
 #include "cli/query/server_source.h"
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
@@ -21,9 +20,6 @@
 #define CLIENTS_MAX 1024 /* of each server */
 #define TRAFFIC_ROWS 100 /* unless --limit asks for more */
 #define TITLE_LINES 4    /* besides the rows: summary, empty line, headings, keys */
-
-/* Within this time a lookup daemon receives two reports of each node. */
-#define REPORTS_NS (12 * CLOCK_NS_A_SECOND)
 
 struct top_options {
     struct server_options server;
@@ -128,8 +124,6 @@ struct top {
     const struct top_options *options;
     struct server_options server; /* with <name> */
     struct server_source source;
-    struct daemon daemon; /* with --lookupd */
-    struct daemon_options daemon_options;
     bool is_open;
     bool is_live;
     int view;   /* index in <views> */
@@ -143,15 +137,9 @@ struct top {
     uint64_t asked_ns;
 };
 
-static bool uses_lookupd(const struct top *t)
-{
-    return t->options->server.common.lookupd != NULL;
-}
-
 static enum command_status open_source(struct top *t)
 {
-    enum command_status status = uses_lookupd(t) ? daemon_open(&t->daemon, &t->daemon_options)
-                                                 : server_source_open(&t->source, &t->server);
+    enum command_status status = server_source_open(&t->source, &t->server);
 
     t->is_open = status == COMMAND_DONE;
     return status;
@@ -159,9 +147,7 @@ static enum command_status open_source(struct top *t)
 
 static void close_source(struct top *t)
 {
-    if (t->is_open && uses_lookupd(t))
-        daemon_close(&t->daemon);
-    else if (t->is_open)
+    if (t->is_open)
         server_source_close(&t->source);
     t->is_open = false;
 }
@@ -182,20 +168,6 @@ static const char *server_side_order(const char *key)
             return orders[i].order;
     }
     return "cid";
-}
-
-static enum command_status ask_daemon(struct top *t, json_t **rows)
-{
-    const struct daemon_list_options all = {.cluster = t->server.cluster};
-    json_t *document;
-    enum command_status status = pages_fetch(
-        &t->daemon, &(struct pages_request){.path = "/nodes?", .list = "nodes"}, &all, &document);
-
-    if (status != COMMAND_DONE)
-        return status;
-    *rows = top_rows_of_nodes(json_object_get(document, "nodes"));
-    json_decref(document);
-    return status;
 }
 
 static enum command_status ask_servers(struct top *t, json_t **rows)
@@ -229,8 +201,7 @@ static enum command_status ask_for_traffic(struct top *t, json_t **rows)
         .is_recent = t->view != NO_SUBSCRIBERS,
         .is_hurried = t->is_live};
     json_t *sum;
-    enum command_status status = uses_lookupd(t) ? traffic_ask_daemon(&t->daemon, &question, &sum)
-                                                 : traffic_ask_servers(&t->source, &question, &sum);
+    enum command_status status = traffic_ask_servers(&t->source, &question, &sum);
 
     if (status != COMMAND_DONE)
         return status;
@@ -250,7 +221,7 @@ static enum command_status ask(struct top *t)
     if (status == COMMAND_DONE && views[t->view].traffic != NULL)
         status = ask_for_traffic(t, &rows);
     else if (status == COMMAND_DONE)
-        status = uses_lookupd(t) ? ask_daemon(t, &rows) : ask_servers(t, &rows);
+        status = ask_servers(t, &rows);
     if (status != COMMAND_DONE) {
         close_source(t);
         return status;
@@ -328,9 +299,10 @@ static void print_last_line(const struct top *t, const char *error)
     const char *colour = !output_is_coloured() ? "" : is_error ? "\033[31m" : "\033[2m";
     char text[REPORT_LINE_MAX];
 
-    snprintf(text, sizeof text, "%sby %s%s | q quit, ? keys, s servers, %st subjects, n no subs",
+    snprintf(text, sizeof text,
+             "%sby %s%s | q quit, ? keys, s servers, c clients, t subjects, n no subs",
              t->is_paused ? "PAUSED, " : "", views[t->view].keys[t->key].name,
-             t->is_reversed ? " reversed" : "", uses_lookupd(t) ? "" : "c clients, ");
+             t->is_reversed ? " reversed" : "");
     if (t->shows_keys)
         snprintf(text, sizeof text,
                  "q quit, <> order, r reverse, up/down scroll, space pause, p publishers");
@@ -365,7 +337,7 @@ static bool draw(struct top *t)
 
 static void change_view(struct top *t, int view)
 {
-    if (t->view == view || (uses_lookupd(t) && view == CLIENTS))
+    if (t->view == view)
         return;
     t->view = view;
     t->key = 0;
@@ -439,8 +411,7 @@ static void choose_view(struct top *t)
 {
     const struct top_options *o = t->options;
 
-    if (!uses_lookupd(t) &&
-        (o->shows_clients || (!o->shows_servers && json_array_size(t->rows) == 1)))
+    if (o->shows_clients || (!o->shows_servers && json_array_size(t->rows) == 1))
         change_view(t, CLIENTS);
 }
 
@@ -465,8 +436,6 @@ static enum command_status begin(struct top *t, const struct top_options *option
         .options = options, .server = options->server, .is_reversed = options->is_reversed};
     if (options->name != NULL)
         t->server.host = options->name;
-    t->daemon_options = (struct daemon_options){.common = options->server.common,
-                                                .timeout_ms = options->server.timeout_ms};
     t->view = first_view(options);
     if (t->view != SERVERS)
         return choose_key(t) ? ask(t) : COMMAND_USAGE;
@@ -527,23 +496,17 @@ static enum command_status run_live(const void *options)
     return status;
 }
 
-/* Without a terminal: prints one table. Rates need two answers, and nodes report to a lookup daemon only every five
- * seconds. */
+/* Without a terminal: prints one table. Rates need two answers. */
 static enum command_status run_once(const struct top_options *o)
 {
-    uint64_t deadline_ns = clock_now_ns() + REPORTS_NS;
     struct top t;
     enum command_status status = begin(&t, o);
 
     if (status == COMMAND_DONE && t.rows == NULL)
         status = ask(&t);
     if (status == COMMAND_DONE && views[t.view].traffic == NULL) {
-        do {
-            nats_Sleep(o->delay_ms);
-            status = ask(&t);
-        } while (status == COMMAND_DONE && uses_lookupd(&t) &&
-                 top_rows_count_rates(t.rows) < json_array_size(t.rows) &&
-                 clock_now_ns() < deadline_ns);
+        nats_Sleep(o->delay_ms);
+        status = ask(&t);
     }
     if (status == COMMAND_DONE) {
         json_t *rows = choose_rows(&t, o->limit > 0 ? o->limit : SIZE_MAX);
@@ -563,12 +526,6 @@ static enum command_status run_top(const void *options)
 {
     const struct top_options *o = options;
 
-    if (!output_open(&o->server.common))
-        return COMMAND_USAGE;
-    if (o->server.common.lookupd != NULL && (o->shows_clients || o->name != NULL)) {
-        report_error("a lookup daemon knows no clients; use --server or --http for them");
-        return COMMAND_USAGE;
-    }
     if (!o->server.common.is_json && screen_is_possible())
         return screen_run(run_live, o);
     return run_once(o);
@@ -593,8 +550,6 @@ static const struct args_option own_rows[] = {
     {'R', "reverse", NULL, ARGS_FLAG, 0, FIELD(is_reversed), "reverse the order"},
     {'n', "limit", "N", ARGS_NUMBER, 1, FIELD(limit), "show at most N rows"},
     {'d', "delay", "DURATION", ARGS_DURATION, 0, FIELD(delay_ms), "time between two answers"},
-    {'l', "lookupd", "URL", ARGS_URL, 0, FIELD(server.common.lookupd),
-     "ask a lookup daemon instead"},
 };
 static const struct args_group own_group = {"Options", own_rows,
                                             sizeof own_rows / sizeof *own_rows};
@@ -604,8 +559,7 @@ const struct command command_top = {
     .peer = COMMAND_OF_SYSTEM,
     .summary = "show busy servers, clients and subjects live",
     .details = "A user of the system account sees the whole cluster, any other user only the\n"
-               "server that it is connected to, through its monitoring port. Lookup daemons\n"
-               "learn new numbers every five seconds.\n"
+               "server that it is connected to, through its monitoring port.\n"
                "\n"
                "Keys: left and right change the order, r reverses it, up and down scroll,\n"
                "space pauses, q quits. s shows servers, c clients, t subjects, p publishers,\n"
@@ -622,7 +576,6 @@ const struct command command_top = {
                 "  natter top east-1 --sort pending\n"
                 "  natter top --subjects --account SHOP --sort bytes\n"
                 "  natter top --http 127.0.0.1:8222 --delay 5s\n"
-                "  natter top --lookupd 127.0.0.1\n"
                 "  natter top --servers --json | jq '.[].cpu'\n",
     .groups = (const struct args_group *const[]){&own_group, &server_source_group,
                                                  &command_common_group, NULL},

@@ -63,38 +63,6 @@ json_t *top_rows_of_servers(const json_t *answers)
     return rows;
 }
 
-json_t *top_rows_of_nodes(const json_t *nodes)
-{
-    static const struct source sources[] = {
-        {"key", "id"},
-        {"name", "name"},
-        {"cluster", "cluster"},
-        {"version", "version"},
-        {"start", "load.started"},
-        {"cpu", "load.cpu"},
-        {"mem", "load.mem"},
-        {"clients", "load.connections"},
-        {"subs", "load.subscriptions"},
-        {"slow", "load.slow_consumers"},
-        {"in_msgs", "load.in_msgs"},
-        {"out_msgs", "load.out_msgs"},
-        {"in_client_msgs", "load.in_client_msgs"},
-        {"out_client_msgs", "load.out_client_msgs"},
-        {"in_bytes", "load.in_bytes"},
-        {"out_bytes", "load.out_bytes"},
-        {"at", "load.at"},
-    };
-    json_t *rows = json_array();
-
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        json_t *row = json_object();
-
-        COPY(row, json_array_get(nodes, i), sources);
-        json_array_append_new(rows, row);
-    }
-    return rows;
-}
-
 static json_t *make_client(const json_t *server, const json_t *connection)
 {
     static const struct source sources[] = {
@@ -166,20 +134,6 @@ static json_t *index_rows(const json_t *rows)
     return index;
 }
 
-/* The seconds between the reports in two rows, or <elapsed_s> if they have no time. */
-static double seconds_between(const json_t *row, const json_t *earlier, double elapsed_s)
-{
-    const char *now = json_read_text_or_null(row, "at");
-    const char *before = json_read_text_or_null(earlier, "at");
-    int64_t now_ms;
-    int64_t before_ms;
-
-    if (now == NULL || before == NULL || !quantity_read_time(bytes_of_str(now), &now_ms) ||
-        !quantity_read_time(bytes_of_str(before), &before_ms))
-        return elapsed_s;
-    return (double)(now_ms - before_ms) / 1000;
-}
-
 static void add_rate(json_t *row, const json_t *earlier, const char *counter, double seconds)
 {
     const json_t *now = json_object_get(row, counter);
@@ -188,11 +142,7 @@ static void add_rate(json_t *row, const json_t *earlier, const char *counter, do
     char member[32];
 
     snprintf(member, sizeof member, "%s_rate", counter);
-    if (seconds <= 0) { /* still the same report */
-        json_object_set(row, member, json_object_get(earlier, member));
-        return;
-    }
-    if (now == NULL || before == NULL)
+    if (now == NULL || before == NULL || seconds <= 0)
         return;
     /* A server that has restarted counts from 0. */
     json_object_set_new(
@@ -207,8 +157,7 @@ void top_rows_add_rates(json_t *rows, const json_t *before, uint64_t elapsed_ns)
         json_t *row = json_array_get(rows, i);
         const char *key = json_read_text_or_null(row, "key");
         const json_t *earlier = key != NULL ? json_object_get(index, key) : NULL;
-        double seconds =
-            seconds_between(row, earlier, (double)elapsed_ns / (double)CLOCK_NS_A_SECOND);
+        double seconds = (double)elapsed_ns / (double)CLOCK_NS_A_SECOND;
 
         for (size_t k = 0; k < COUNTER_COUNT && earlier != NULL; k++)
             add_rate(row, earlier, counters[k], seconds);

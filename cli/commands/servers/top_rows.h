@@ -11,16 +11,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Rows of nodes, from answers to VARZ (server_source.h) or from the list of a lookup daemon. */
+/* Rows of nodes, from answers to VARZ (server_source.h). */
 json_t *top_rows_of_servers(const json_t *answers);
-json_t *top_rows_of_nodes(const json_t *nodes);
 
 /* Rows of clients, from answers to CONNZ. */
 json_t *top_rows_of_clients(const json_t *answers);
 
 /* Adds a member "..._rate" for each counter: its growth a second since <before>, which was
- * <elapsed_ns> earlier. Reports of a lookup daemon contain the time that counts ("at"). Without an
- * earlier row with the same "key" there are no rates. <before> may be NULL. */
+ * <elapsed_ns> earlier. Without an earlier row with the same "key" there are no rates.
+ * <before> may be NULL. */
 void top_rows_add_rates(json_t *rows, const json_t *before, uint64_t elapsed_ns);
 
 /* The number of rows that have rates. */

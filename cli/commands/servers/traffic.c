@@ -102,26 +102,6 @@ enum command_status traffic_ask_servers(struct server_source *source,
     return *out == NULL ? COMMAND_FAILED : COMMAND_DONE;
 }
 
-enum command_status traffic_ask_daemon(struct daemon *daemon, const struct traffic_question *q,
-                                       json_t **out)
-{
-    enum command_status status = COMMAND_FAILED;
-    struct buffer path;
-
-    buffer_init(&path, SIZE_MAX);
-    buffer_put_str(&path, "/traffic?");
-    daemon_url_put_argument(&path, "account", q->account);
-    buffer_printf(&path, "sort=%s&recent=%d&limit=%u", q->sort, q->is_recent, q->limit);
-    buffer_put(&path, bytes_of("", 1));
-    if (path.has_failed)
-        report_error("out of memory");
-    else
-        status =
-            daemon_fetch(daemon, &(struct daemon_request){.path = buffer_bytes(&path).data}, out);
-    buffer_fini(&path);
-    return status;
-}
-
 /* --- natter server report traffic ------------------------------------------------------------- */
 
 struct traffic_options {
@@ -163,7 +143,7 @@ static enum command_status run_traffic(const void *options)
     json_int_t disabled;
     json_t *sum;
 
-    if (!output_open(&o->server.common) || rows_find_key(traffic_keys, question.sort) == NULL)
+    if (rows_find_key(traffic_keys, question.sort) == NULL)
         return COMMAND_USAGE;
     if (question.limit > TRAFFIC_LIMIT_MAX)
         question.limit = TRAFFIC_LIMIT_MAX;

@@ -7,7 +7,6 @@
 
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
-#include "cli/query/daemon.h"
 #include "cli/query/server_source.h"
 
 #define TRAFFIC_LIMIT_MAX 1000 /* rows of a list */
@@ -26,8 +25,6 @@ extern const struct rows_key traffic_keys[];
  * the error has been reported. */
 enum command_status traffic_ask_servers(struct server_source *source,
                                         const struct traffic_question *q, json_t **out);
-enum command_status traffic_ask_daemon(struct daemon *daemon, const struct traffic_question *q,
-                                       json_t **out);
 
 struct traffic_table {
     const char *list; /* the member of the sum */

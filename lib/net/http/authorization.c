@@ -80,14 +80,11 @@ static enum http_credentials_kind read_header(struct bytes text, struct http_cre
 
 void http_authorization_read(const struct http_request *request, struct http_credentials *out)
 {
-    const struct bytes name = bytes_of_str("Authorization");
-
     *out = (struct http_credentials){.kind = HTTP_CREDENTIALS_NONE};
     for (size_t i = 0; i < request->header_count; i++) {
         const struct http_header *header = &request->headers[i];
 
-        if (header->name.len != name.len ||
-            strncasecmp(header->name.data, name.data, name.len) != 0)
+        if (!bytes_equal_nocase(header->name, "Authorization"))
             continue;
         out->kind = out->kind == HTTP_CREDENTIALS_NONE ? read_header(header->value, out)
                                                        : HTTP_CREDENTIALS_BAD;

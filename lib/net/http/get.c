@@ -155,3 +155,40 @@ struct http_get *http_get_start(const struct http_get_request *request)
                                             .arg = get});
     return get;
 }
+
+/* --- waiting for the answer ------------------------------------------------------------------- */
+
+struct waiter {
+    struct ev_loop *loop;
+    struct net_error *error;
+};
+
+static void end_waiting(void *arg, struct bytes body, const char *error)
+{
+    struct waiter *waiter = arg;
+    struct bytes line = bytes_take_until(&body, '\n');
+
+    if (error == NULL || line.len == 0)
+        net_error_set(waiter->error, "%s", error == NULL ? "" : error);
+    else
+        net_error_set(waiter->error, "%s: %.*s", error, BYTES_ARG(line));
+    ev_break(waiter->loop, EVBREAK_ALL);
+}
+
+bool http_get_check(struct http_get_request request, struct net_error *error)
+{
+    struct waiter waiter = {.loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV), .error = error};
+
+    net_error_set(error, "out of memory");
+    if (waiter.loop == NULL)
+        return false;
+    request.loop = waiter.loop;
+    request.resolver = resolver_new(request.loop);
+    request.done = end_waiting;
+    request.arg = &waiter;
+    if (request.resolver != NULL && http_get_start(&request) != NULL)
+        ev_run(request.loop, 0);
+    resolver_free(request.resolver);
+    ev_loop_destroy(request.loop);
+    return error->text[0] == '\0';
+}

@@ -30,4 +30,8 @@ struct http_get *http_get_start(const struct http_get_request *request);
 /* Frees it; done() will not be called. Accepts NULL. */
 void http_get_cancel(struct http_get *get);
 
+/* Blocks until the request has ended, in a loop of its own. Ignores <loop>, <resolver> and <done>. Empties *error after
+ * success. Otherwise *error has the reason, and the first line of the body. */
+bool http_get_check(struct http_get_request request, struct net_error *error);
+
 #endif

@@ -15,14 +15,6 @@ bool http_request_header(const struct http_request *request, const char *name, s
     return false;
 }
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* Removes one character from the front of *text and decodes it. Returns -1 if it is invalid. */
 static int decode_char(struct bytes *text)
 {
@@ -35,8 +27,8 @@ static int decode_char(struct bytes *text)
         *text = bytes_after(*text, 1);
         return c;
     }
-    high = text->len < 3 ? -1 : hex_digit(text->data[1]);
-    low = text->len < 3 ? -1 : hex_digit(text->data[2]);
+    high = text->len < 3 ? -1 : bytes_hex_digit(text->data[1]);
+    low = text->len < 3 ? -1 : bytes_hex_digit(text->data[2]);
     if (high < 0 || low < 0)
         return -1;
     *text = bytes_after(*text, 3);
@@ -117,53 +109,4 @@ enum http_parameter http_request_parameter(const struct http_request *request, c
     }
     out[0] = '\0';
     return HTTP_PARAMETER_MISSING;
-}
-
-const char *http_reason(int status)
-{
-    static const struct {
-        int status;
-        const char *reason;
-    } reasons[] = {
-        {100, "Continue"},
-        {200, "OK"},
-        {201, "Created"},
-        {202, "Accepted"},
-        {204, "No Content"},
-        {301, "Moved Permanently"},
-        {302, "Found"},
-        {303, "See Other"},
-        {304, "Not Modified"},
-        {307, "Temporary Redirect"},
-        {308, "Permanent Redirect"},
-        {400, "Bad Request"},
-        {401, "Unauthorized"},
-        {403, "Forbidden"},
-        {404, "Not Found"},
-        {405, "Method Not Allowed"},
-        {406, "Not Acceptable"},
-        {408, "Request Timeout"},
-        {409, "Conflict"},
-        {410, "Gone"},
-        {411, "Length Required"},
-        {413, "Payload Too Large"},
-        {414, "URI Too Long"},
-        {415, "Unsupported Media Type"},
-        {417, "Expectation Failed"},
-        {421, "Misdirected Request"},
-        {429, "Too Many Requests"},
-        {431, "Request Header Fields Too Large"},
-        {500, "Internal Server Error"},
-        {501, "Not Implemented"},
-        {502, "Bad Gateway"},
-        {503, "Service Unavailable"},
-        {504, "Gateway Timeout"},
-        {505, "HTTP Version Not Supported"},
-    };
-
-    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
-        if (reasons[i].status == status)
-            return reasons[i].reason;
-    }
-    return "Unknown";
 }

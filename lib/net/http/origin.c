@@ -9,7 +9,8 @@
     "*.localhost *.localdomain *.local *.internal *.home.arpa *.lan *.test *.svc *.natter"
 
 struct origin {
-    char scheme[8];
+    char scheme[32];
+    bool is_wildcard; /* "*." precedes the host */
     struct address address;
 };
 
@@ -37,8 +38,8 @@ static bool parse_host(struct bytes text, int port, struct address *out)
     return true;
 }
 
-/* "scheme://host:port", with any path after it. */
-static bool parse_origin(struct bytes url, struct origin *out)
+/* "scheme://host:port", with any path after it. Only an entry of the list may have a wildcard. */
+static bool parse_origin(struct bytes url, bool is_entry, struct origin *out)
 {
     const char *mark = url.len == 0 ? NULL : memmem(url.data, url.len, "://", 3);
     size_t scheme_len = mark == NULL ? 0 : (size_t)(mark - url.data);
@@ -51,15 +52,25 @@ static bool parse_origin(struct bytes url, struct origin *out)
     out->scheme[scheme_len] = '\0';
     to_lower_case(out->scheme);
     host = bytes_after(url, scheme_len + 3);
+    out->is_wildcard = is_entry && bytes_skip(&host, "*.");
     path = host.len == 0 ? NULL : memchr(host.data, '/', host.len);
     if (path != NULL)
         host.len = (size_t)(path - host.data);
     return parse_host(host, default_port(out->scheme), &out->address);
 }
 
-static bool is_same_address(const struct address *a, const struct address *b)
+static bool covers_address(const struct origin *origin, const struct address *address)
 {
-    return a->port == b->port && strcmp(a->host, b->host) == 0;
+    const char *host = address->host;
+    size_t len = strlen(origin->address.host);
+
+    if (origin->is_wildcard) {
+        if (strlen(host) < len + 2)
+            return false;
+        host += strlen(host) - len;
+    }
+    return origin->address.port == address->port && strcmp(origin->address.host, host) == 0 &&
+           (!origin->is_wildcard || host[-1] == '.');
 }
 
 static bool is_from_request_host(const struct origin *origin, const struct http_request *request,
@@ -69,8 +80,7 @@ static bool is_from_request_host(const struct origin *origin, const struct http_
     struct bytes host;
 
     return http_request_header(request, "Host", &host) &&
-           parse_host(host, is_encrypted ? 443 : 80, &here) &&
-           is_same_address(&origin->address, &here);
+           parse_host(host, is_encrypted ? 443 : 80, &here) && covers_address(origin, &here);
 }
 
 static bool is_listed(const struct origin *origin, const char *list)
@@ -79,8 +89,8 @@ static bool is_listed(const struct origin *origin, const char *list)
         size_t len = strcspn(list, " ");
         struct origin one;
 
-        if (parse_origin(bytes_of(list, len), &one) && strcmp(one.scheme, origin->scheme) == 0 &&
-            is_same_address(&one.address, &origin->address))
+        if (parse_origin(bytes_of(list, len), true, &one) &&
+            strcmp(one.scheme, origin->scheme) == 0 && covers_address(&one, &origin->address))
             return true;
         list += len + (list[len] == ' ');
     }
@@ -101,7 +111,7 @@ bool origin_is_allowed(const struct origin_policy *policy, const struct http_req
 
     if ((!policy->is_same && !has_list) || !origin_of(request, &text))
         return true;
-    return parse_origin(text, &origin) &&
+    return parse_origin(text, false, &origin) &&
            (!policy->is_same || is_from_request_host(&origin, request, policy->is_encrypted)) &&
            (!has_list || is_listed(&origin, policy->allowed));
 }
@@ -116,7 +126,7 @@ bool origin_is_own(const struct http_request *request)
     if (!http_request_header(request, "Origin", &text))
         return true;
     /* A proxy may have removed the encryption, so take the default port from the page's URL. */
-    return parse_origin(text, &origin) &&
+    return parse_origin(text, false, &origin) &&
            is_from_request_host(&origin, request, default_port(origin.scheme) == 443);
 }
 
@@ -164,6 +174,7 @@ const char *origin_check(const char *url)
 {
     struct origin origin;
 
-    return parse_origin(bytes_of_str(url), &origin) ? NULL
-                                                    : "expected a URL such as https://app.example";
+    return parse_origin(bytes_of_str(url), true, &origin)
+               ? NULL
+               : "expected a URL such as https://app.example or https://*.app.example";
 }

@@ -2,7 +2,7 @@
  *
  * Browsers name the page's origin in the "Origin" header. Requests without it come from other programs, and are
  * allowed. The rules are those of nats-server: scheme, host and port are compared, ignoring case. A missing port means
- * the default port of the scheme.
+ * the default port of the scheme. In the list, the host "*.example.com" means all names below that domain.
  *
  * Threads  Any.
  * Memory   Allocates nothing. */
@@ -10,14 +10,7 @@
 #define NATTER_LIB_NET_HTTP_ORIGIN_H
 
 #include "lib/net/http/message.h"
-
-/* If neither of the first two is set, all pages are allowed. */
-struct origin_policy {
-    bool is_same; /* only pages from the host and port in the request's Host header */
-    /* Only pages of these origins, separated by blanks: "https://app.example:8443". NULL or empty: any. */
-    const char *allowed;
-    bool is_encrypted; /* the port uses TLS: a Host header without a port means 443 instead of 80 */
-};
+#include "lib/net/http/settings.h"
 
 /* The page's origin, as the browser names it. False if there is none. */
 bool origin_of(const struct http_request *request, struct bytes *out);

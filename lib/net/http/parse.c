@@ -530,3 +530,11 @@ struct http_response_format http_parse_manner(const struct http_parse *parse)
 {
     return parse->manner;
 }
+
+/* Declared in message.h. It is here because the names of http_parser.h collide with those of that header. */
+const char *http_reason(int status)
+{
+    const char *reason = http_status_str((enum http_status)status);
+
+    return *reason != '<' ? reason : "Unknown"; /* the library says "<unknown>" */
+}

@@ -196,7 +196,7 @@ struct http_stream *http_exchange_stream(struct http_exchange *exchange, const c
 {
     struct http_connection *connection = exchange->connection;
     struct http_server *server = connection->server;
-    bool is_chunked = !exchange->manner.is_old && content_type != NULL;
+    bool is_chunked = !exchange->manner.is_old;
     struct http_head head = {.status = 200,
                              .content_type = content_type,
                              .connection = "close",
@@ -211,8 +211,7 @@ struct http_stream *http_exchange_stream(struct http_exchange *exchange, const c
         .connection = connection, .gone = gone, .arg = arg, .is_chunked = is_chunked};
     server->counts.streams++;
     count_answer(server, head.status);
-    if (content_type != NULL || exchange->manner.is_head)
-        write_head(connection, &head);
+    write_head(connection, &head);
     channel_set_output_max(connection->channel, server->limits.stream_pending_max);
     if (exchange->manner.is_head)
         channel_close(connection->channel);

@@ -112,8 +112,7 @@ void http_exchange_answer(struct http_exchange *exchange, const struct http_answ
 const char *http_exchange_ip(const struct http_exchange *exchange);
 
 /* Starts a stream: a 200 whose body continues until the connection closes. Returns NULL if there are too many
- * streams; then send another response. If <content_type> is NULL, the caller sends the head too, with any status; the
- * counts still take it for a 200.
+ * streams; then send another response.
  *
  * <gone> is called exactly once, when the stream has ended for any reason. It is called by the loop or by
  * http_server_close(), never by other functions of this header. The stream is freed after it.

@@ -98,11 +98,6 @@ static size_t iv_bytes(enum tls_cipher cipher)
     return cipher == TLS_CIPHER_CHACHA ? TLS_NONCE_BYTES : SALT_BYTES;
 }
 
-size_t tls_records_block_bytes(enum tls_cipher cipher)
-{
-    return 2 * (tls_seal_key_bytes(cipher) + iv_bytes(cipher));
-}
-
 void tls_records_use_block(struct tls_records *records, const unsigned char *block)
 {
     struct tls_keys *of_client = records->is_server ? &records->in : &records->out;

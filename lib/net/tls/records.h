@@ -69,7 +69,6 @@ bool tls_records_use_secrets(struct tls_records *records, const unsigned char *i
 /* TLS 1.2: the key block (RFC 5246, 6.3). */
 #define TLS_BLOCK_BYTES_MAX (2 * (TLS_KEY_BYTES_MAX + TLS_NONCE_BYTES))
 void tls_records_use_block(struct tls_records *records, const unsigned char *block);
-size_t tls_records_block_bytes(enum tls_cipher cipher);
 
 /* Overwrites the keys, and this thread's copies of them. */
 void tls_records_fini(struct tls_records *records);

@@ -10,7 +10,7 @@
 
 #include "lib/base/buffer.h"
 
-#define TLS_REPORT_PORTS_MAX 8
+#define TLS_REPORT_PORTS_MAX 10
 
 struct tls_context;
 

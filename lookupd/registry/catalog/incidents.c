@@ -78,67 +78,35 @@ static struct incident *copy_incident(const struct incident *incident)
 
 static struct incident_entry entry_of(struct incident *incident)
 {
-    bool is_of_client = !incident_is_of_node(incident) || incident_is_of_leaf(incident);
+    bool is_of_client = incident->kind >= INCIDENT_CUT_OFF || incident_is_of_leaf(incident);
     uint32_t share = is_of_client ? bytes_hash(bytes_of_str(incident->texts[INCIDENT_ACCOUNT])) >> 8
                                   : (uint32_t)incident->kind;
 
     uint32_t node_hash = bytes_hash(bytes_of_str(incident->texts[INCIDENT_NODE_ID]));
 
-    if (incident->texts[INCIDENT_SERVICE][0] != '\0') {
-        node_hash ^= bytes_hash(bytes_of_str(incident->texts[INCIDENT_SERVICE])) * 31 ^
-                     bytes_hash(bytes_of_str(incident->texts[INCIDENT_INSTANCE])) * 97;
-    }
     return (struct incident_entry){.incident = incident,
                                    .node_hash = node_hash,
                                    .share = (uint16_t)(share % INCIDENTS_SHARES),
                                    .is_of_client = is_of_client};
 }
 
-/* --- duplicates ------------------------------------------------------------------------------- */
-
-static uint64_t time_between(const struct incident *a, const struct incident *b)
+/* Nodes may report these two kinds again. But a client is cut off once, and a process starts once. */
+static bool is_duplicate(const struct incidents *incidents, const struct incident_entry *added)
 {
-    return a->at_ns > b->at_ns ? a->at_ns - b->at_ns : b->at_ns - a->at_ns;
-}
+    const struct incident *a = added->incident;
 
-static bool have_same(const struct incident *a, const struct incident *b, enum incident_text text)
-{
-    return strcmp(a->texts[text], b->texts[text]) == 0;
-}
-
-/* A client is cut off once, and a process starts once. A daemon that reports the other kinds twice has seen them
- * twice. */
-static bool is_same(const struct incident *a, const struct incident *b)
-{
-    if (a->kind != b->kind || a->cid != b->cid || !have_same(a, b, INCIDENT_NODE_ID))
+    if (a->kind != INCIDENT_CUT_OFF && a->kind != INCIDENT_JOINED)
         return false;
-    if (a->texts[INCIDENT_SERVICE][0] != '\0' &&
-        !(have_same(a, b, INCIDENT_SERVICE) && have_same(a, b, INCIDENT_INSTANCE) &&
-          have_same(a, b, INCIDENT_ACCOUNT) && have_same(a, b, INCIDENT_CLUSTER)))
-        return false;
-    if (a->kind == INCIDENT_CUT_OFF || a->kind == INCIDENT_JOINED || a->at_ns == b->at_ns)
-        return true;
-    return time_between(a, b) < INCIDENTS_SAME_NS &&
-           strcmp(a->texts[INCIDENT_SEEN_BY], b->texts[INCIDENT_SEEN_BY]) != 0;
-}
-
-/* Returns the index of the nearest duplicate, or <count>. */
-static size_t find_same(const struct incidents *incidents, const struct incident_entry *new)
-{
-    uint64_t nearest_ns = UINT64_MAX;
-    size_t found = incidents->count;
-
     for (size_t i = 0; i < incidents->count; i++) {
         const struct incident_entry *entry = &incidents->entries[i];
+        const struct incident *b = entry->incident;
 
-        if (entry->node_hash != new->node_hash || entry->share != new->share ||
-            !is_same(entry->incident, new->incident) ||
-            time_between(entry->incident, new->incident) >= nearest_ns)
-            continue;
-        nearest_ns = time_between(entry->incident, new->incident);
-        found = i;
+        if (entry->node_hash == added->node_hash && entry->share == added->share &&
+            a->kind == b->kind && a->cid == b->cid &&
+            strcmp(a->texts[INCIDENT_NODE_ID], b->texts[INCIDENT_NODE_ID]) == 0)
+            return true;
     }
-    return found;
+    return false;
 }
 
 /* --- the list --------------------------------------------------------------------------------- */
@@ -187,10 +155,9 @@ static void insert_entry(struct incidents *incidents, const struct incident_entr
     budget->count++;
     budget->bytes += text_bytes(entry->incident);
     budget->shares[entry->share]++;
-    entry->incident->number = ++incidents->last;
 }
 
-/* On a tie the share of <added> loses. Otherwise two daemons could give each other what they have dropped, for ever. */
+/* On a tie the share of <added> loses. */
 static void keep_limits(struct incidents *incidents, const struct incident_entry *added)
 {
     const struct incident_budget *budget = &incidents->budgets[added->is_of_client];
@@ -225,31 +192,23 @@ static bool make_room(struct incidents *incidents)
     return true;
 }
 
-bool incidents_add(struct incidents *incidents, const struct incident *incident, uint64_t wall_ns)
+void incidents_add(struct incidents *incidents, const struct incident *incident, uint64_t wall_ns)
 {
     struct incident_entry entry;
     struct incident *copy;
-    size_t same;
 
-    if (incident->at_ns > wall_ns + INCIDENTS_AHEAD_NS ||
-        incident->at_ns + INCIDENTS_KEPT_NS < wall_ns || !make_room(incidents))
-        return false;
+    if (incident->at_ns + INCIDENTS_KEPT_NS < wall_ns || !make_room(incidents))
+        return;
     copy = copy_incident(incident);
     if (copy == NULL)
-        return false;
+        return;
     entry = entry_of(copy);
-    same = find_same(incidents, &entry);
-    if (same < incidents->count) {
-        if (copy->texts[INCIDENT_BY][0] == '\0' ||
-            incidents->entries[same].incident->texts[INCIDENT_BY][0] != '\0') {
-            free(copy);
-            return false;
-        }
-        remove_entries(incidents, same, 1);
+    if (is_duplicate(incidents, &entry)) {
+        free(copy);
+        return;
     }
     insert_entry(incidents, &entry);
     keep_limits(incidents, &entry);
-    return true;
 }
 
 void incidents_expire(struct incidents *incidents, uint64_t wall_ns)

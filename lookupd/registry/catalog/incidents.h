@@ -1,6 +1,6 @@
 /* incidents: what has happened to nodes, clients and services in the last days, in the order of time.
  *
- * Several lookup daemons see the same incident, each at a slightly different time. The list keeps it once.
+ * The list is only in memory, and each lookup daemon has its own.
  *
  * Ownership  The list owns its incidents. A pointer to one is valid until the next change.
  * Threads    One.
@@ -20,10 +20,8 @@
 #define INCIDENTS_MAX 5000
 #define INCIDENTS_BYTES_MAX ((size_t)1 << 20) /* of their texts */
 #define INCIDENTS_KEPT_NS (CLOCK_NS_A_SECOND * 3600 * 24 * 7)
-#define INCIDENTS_SAME_NS (CLOCK_NS_A_SECOND * 30)    /* two daemons see one incident within this */
-#define INCIDENTS_AHEAD_NS (CLOCK_NS_A_SECOND * 3600) /* clocks differ */
-#define INCIDENTS_SHARES 1024                         /* accounts with the same hash count as one */
-#define INCIDENT_TEXT_MAX 255                         /* bytes; longer texts are cut */
+#define INCIDENTS_SHARES 1024 /* accounts with the same hash count as one */
+#define INCIDENT_TEXT_MAX 255 /* bytes; longer texts are cut */
 
 enum incident_kind {
     INCIDENT_JOINED,
@@ -53,7 +51,6 @@ enum incident_text {
     INCIDENT_USER,
     INCIDENT_ACCOUNT,
     INCIDENT_IP,
-    INCIDENT_SEEN_BY, /* the beginning of a daemon's ID */
     INCIDENT_SERVICE,
     INCIDENT_INSTANCE, /* its ID */
     INCIDENT_TEXTS
@@ -61,10 +58,9 @@ enum incident_text {
 
 struct incident {
     enum incident_kind kind;
-    uint64_t at_ns;  /* wall clock, in whole milliseconds */
-    uint64_t cid;    /* INCIDENT_CUT_OFF */
-    uint32_t nodes;  /* INCIDENT_LOST: the size of the cluster before; 0: no node is missing */
-    uint64_t number; /* set by the list: counts its changes, from 1 */
+    uint64_t at_ns; /* wall clock, in whole milliseconds */
+    uint64_t cid;   /* INCIDENT_CUT_OFF */
+    uint32_t nodes; /* INCIDENT_LOST: the size of the cluster before; 0: no node is missing */
     const char *texts[INCIDENT_TEXTS]; /* in the list never NULL, and printable UTF-8 */
 };
 
@@ -78,7 +74,7 @@ static inline bool incident_is_of_leaf(const struct incident *incident)
 
 struct incident_entry {
     struct incident *incident;
-    uint32_t node_hash; /* of the node's ID, the service and the instance */
+    uint32_t node_hash; /* of the node's ID */
     uint16_t share;
     bool is_of_client;
 };
@@ -94,27 +90,18 @@ struct incidents {
     struct incident_entry *entries; /* the oldest first */
     size_t count;
     size_t cap;
-    uint64_t last;                     /* the highest number */
     struct incident_budget budgets[2]; /* by is_of_client */
-    bool is_saved;                     /* set by the runtime: its last write to a file worked */
 };
 
-/* Adds a copy of <incident>, whose texts may be NULL. Returns false if it is known already, too old, more than an hour
- * ahead of <wall_ns>, or if memory runs out. A known incident learns who caused it, if that was missing; then it gets a
- * new number. */
-bool incidents_add(struct incidents *incidents, const struct incident *incident, uint64_t wall_ns);
+/* Adds a copy of <incident>, whose texts may be NULL. Does nothing if it is known already, too old, or if memory runs
+ * out. */
+void incidents_add(struct incidents *incidents, const struct incident *incident, uint64_t wall_ns);
 
 /* Removes those that are older than INCIDENTS_KEPT_NS. */
 void incidents_expire(struct incidents *incidents, uint64_t wall_ns);
 
 /* The index of the first incident at or after this time. <count> if there is none. */
 size_t incidents_find_time(const struct incidents *incidents, uint64_t wall_ns);
-
-/* The others belong to an account. */
-static inline bool incident_is_of_node(const struct incident *incident)
-{
-    return incident->kind < INCIDENT_CUT_OFF;
-}
 
 const char *incident_kind_name(enum incident_kind kind); /* such as "node.lost" */
 

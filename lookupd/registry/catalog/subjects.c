@@ -1,6 +1,5 @@
 #include "lookupd/registry/catalog/subjects.h"
 
-#include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/nats/subject.h"
 
@@ -480,9 +479,8 @@ static struct holding *holding_make(const struct interest_update *want)
 
     if (holding == NULL)
         return NULL;
-    *holding = (struct holding){.member = want->member,
-                                .since_wall_s = (uint32_t)(want->now_wall_ns / CLOCK_NS_A_SECOND),
-                                .queue_len = want->queue.len & HOLDING_QUEUE_MASK};
+    *holding =
+        (struct holding){.member = want->member, .queue_len = want->queue.len & HOLDING_QUEUE_MASK};
     set_weight(holding, want->weight);
     copy_bytes(holding->queue, want->queue);
     return holding;

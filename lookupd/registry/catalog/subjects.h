@@ -52,8 +52,7 @@ struct holding {
     struct holding *prev; /* the first one points to the last */
     struct subject *subject;
     struct member *member;
-    uint32_t since_wall_s; /* since 1970 */
-    uint32_t weight : 19;  /* members of the queue group on that node; 1 without a group */
+    uint32_t weight : 19; /* members of the queue group on that node; 1 without a group */
     uint32_t queue_len : 13;
     char queue[];
 };
@@ -121,12 +120,6 @@ static inline struct bytes holding_queue(const struct holding *h)
     return bytes_of(h->queue, h->queue_len);
 }
 
-/* Exact to the second. */
-static inline uint64_t holding_since_wall_ns(const struct holding *h)
-{
-    return h->since_wall_s * CLOCK_NS_A_SECOND;
-}
-
 struct subjects {
     struct interest wildcards; /* patterns with wildcards */
     struct table by_name;      /* all subjects, by place and pattern */
@@ -178,7 +171,6 @@ struct interest_update {
     uint32_t weight;    /* 0: no longer interested */
     uint32_t max;       /* limit of holdings for one member, without the reserve */
     uint64_t max_bytes; /* limit of memory for all members; 0: none */
-    uint64_t now_wall_ns;
 };
 
 /* Updates the interest of one member. */

@@ -100,37 +100,18 @@ void tombstones_add(struct tombstones *tombstones, const struct tombstone *templ
 
 void tombstones_forget(struct tombstones *tombstones, const char *id)
 {
-    struct tombstone **at = &tombstones->first;
-
-    while (*at != NULL) {
-        struct tombstone *t = *at;
-
-        if (strcmp(t->id, id) != 0) {
-            at = &t->next;
-            continue;
-        }
-        *at = t->next;
-        free_tombstone(t);
-        tombstones->count--;
-    }
+    for (struct tombstone *t; (t = tombstones_find(tombstones, id)) != NULL;)
+        tombstones_remove(tombstones, t);
 }
 
 /* The lifetime may have changed with the options, so a newer tombstone can expire before an
  * older one. */
 void tombstones_expire(struct tombstones *tombstones, uint64_t now_ns)
 {
-    struct tombstone **at = &tombstones->first;
-
-    while (*at != NULL) {
-        struct tombstone *t = *at;
-
-        if (t->until_ns > now_ns) {
-            at = &t->next;
-            continue;
-        }
-        *at = t->next;
-        free_tombstone(t);
-        tombstones->count--;
+    for (struct tombstone *t = tombstones->first, *next; t != NULL; t = next) {
+        next = t->next;
+        if (t->until_ns <= now_ns)
+            tombstones_remove(tombstones, t);
     }
 }
 

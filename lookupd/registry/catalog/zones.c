@@ -1,37 +1,25 @@
 #include "lookupd/registry/catalog/zones.h"
 
-#include <arpa/inet.h>
+#include "lib/base/ip_network.h"
+
 #include <stdlib.h>
 
 #define BITS_V4 32
 #define BITS_V6 128
 #define BITS_BEFORE_V4 (BITS_V6 - BITS_V4) /* the fixed part of an IPv4 address in its IPv6 form */
 
-/* Copies an address without its scope, as in "fe80::1%eth0". False if it is too long. */
-static bool copy_address(struct bytes text, char out[INET6_ADDRSTRLEN])
-{
-    const char *scope = memchr(text.data, '%', text.len);
-    size_t len = scope == NULL ? text.len : (size_t)(scope - text.data);
-
-    if (len >= INET6_ADDRSTRLEN || memchr(text.data, '\0', len) != NULL)
-        return false;
-    memcpy(out, text.data, len);
-    out[len] = '\0';
-    return true;
-}
-
 /* Reads an address into its IPv6 form. *is_v4 is set if it was written as IPv4. */
 static bool read_address(struct bytes text, uint8_t out[16], bool *is_v4)
 {
     static const uint8_t v4_prefix[12] = {[10] = 0xff, [11] = 0xff};
-    char copy[INET6_ADDRSTRLEN];
+    size_t len = ip_parse(text, out);
 
-    if (text.len == 0 || !copy_address(text, copy))
-        return false;
-    *is_v4 = inet_pton(AF_INET, copy, out + sizeof v4_prefix) == 1;
-    if (*is_v4)
+    *is_v4 = len == IPV4_BYTES;
+    if (*is_v4) {
+        memcpy(out + sizeof v4_prefix, out, IPV4_BYTES);
         memcpy(out, v4_prefix, sizeof v4_prefix);
-    return *is_v4 || inet_pton(AF_INET6, copy, out) == 1;
+    }
+    return len > 0;
 }
 
 /* Whether the first <bits> bits are equal. */
@@ -63,8 +51,7 @@ static bool read_network(struct bytes text, struct zone_network *out, const char
     bool is_v4;
 
     *why = "not an IP address or network";
-    if (address_len == 0 || memchr(text.data, '%', address_len) != NULL ||
-        !read_address(bytes_of(text.data, address_len), out->address, &is_v4))
+    if (!read_address(bytes_of(text.data, address_len), out->address, &is_v4))
         return false;
     *why = "the prefix length after '/' is invalid";
     bits_before = is_v4 ? BITS_BEFORE_V4 : 0;
@@ -76,35 +63,21 @@ static bool read_network(struct bytes text, struct zone_network *out, const char
     return !has_bits_after(out->address, out->bits);
 }
 
-/* Finds the position of <network>. Longer prefixes come first, so zones_find() can return the
- * first match. */
-static size_t find_position(const struct zones *zones, const struct zone_network *network,
-                            bool *is_there)
-{
-    size_t i = 0;
-
-    while (i < zones->count && zones->networks[i].bits > network->bits)
-        i++;
-    *is_there = false;
-    for (size_t same = i; same < zones->count && zones->networks[same].bits == network->bits;
-         same++)
-        *is_there |= memcmp(zones->networks[same].address, network->address, 16) == 0;
-    return i;
-}
-
 bool zones_add(struct zones *zones, struct bytes network, const char *zone, const char **why)
 {
     struct zone_network added = {.zone = zone};
     struct zone_network *bigger;
-    bool is_there;
-    size_t place;
+    size_t place = 0;
 
     if (!read_network(network, &added, why))
         return false;
-    place = find_position(zones, &added, &is_there);
     *why = "the network is listed twice";
-    if (is_there)
-        return false;
+    /* Longer prefixes come first, so zones_find() can return the first match. */
+    for (; place < zones->count && zones->networks[place].bits >= added.bits; place++) {
+        if (zones->networks[place].bits == added.bits &&
+            memcmp(zones->networks[place].address, added.address, IPV6_BYTES) == 0)
+            return false;
+    }
     *why = "out of memory";
     bigger = realloc(zones->networks, (zones->count + 1) * sizeof *bigger);
     if (bigger == NULL)
@@ -128,7 +101,7 @@ const char *zones_find(const struct zones *zones, const char *ip)
     uint8_t address[16];
     bool is_v4;
 
-    if (!read_address(bytes_of_str(ip), address, &is_v4))
+    if (!read_address(bytes_of(ip, strcspn(ip, "%")), address, &is_v4))
         return NULL;
     for (size_t i = 0; i < zones->count; i++) {
         if (has_prefix(address, zones->networks[i].address, zones->networks[i].bits))

@@ -57,6 +57,25 @@ static void read_losses(struct condition *condition, const json_t *counts, uint6
     condition->has_lost_counts = true;
 }
 
+static void read_problems(struct condition *condition, json_t *texts, uint64_t now_wall_ns)
+{
+    struct reported_problem found[CONDITION_PROBLEMS_MAX] = {0};
+    void *at = json_object_iter(texts);
+
+    for (size_t i = 0; i < CONDITION_PROBLEMS_MAX && at != NULL;
+         i++, at = json_object_iter_next(texts, at)) {
+        snprintf(found[i].kind, sizeof found[i].kind, "%s", json_object_iter_key(at));
+        snprintf(found[i].text, sizeof found[i].text, "%s",
+                 json_read_text(texts, json_object_iter_key(at)));
+        found[i].since_ns = now_wall_ns;
+        for (size_t k = 0; k < CONDITION_PROBLEMS_MAX; k++) {
+            if (strcmp(condition->problems[k].kind, found[i].kind) == 0)
+                found[i].since_ns = condition->problems[k].since_ns;
+        }
+    }
+    memcpy(condition->problems, found, sizeof found);
+}
+
 void condition_read(struct condition *condition, struct bytes json, uint64_t now_wall_ns)
 {
     json_t *answer = json_read(json);
@@ -77,9 +96,7 @@ void condition_read(struct condition *condition, struct bytes json, uint64_t now
         note(&condition->no_route_since_ns, condition->unreachable > 0, now_wall_ns);
         condition->hubs_down = count_hubs_down(varz);
         note(&condition->no_hub_since_ns, condition->hubs_down > 0, now_wall_ns);
-        snprintf(condition->login_problem, sizeof condition->login_problem, "%s",
-                 json_read_text(own, "login_problem"));
-        note(&condition->login_problem_since_ns, condition->login_problem[0] != '\0', now_wall_ns);
+        read_problems(condition, json_object_get(own, "problems"), now_wall_ns);
         read_losses(condition, json_object_get(own, "lost_msgs"), now_wall_ns);
     }
     json_decref(answer);

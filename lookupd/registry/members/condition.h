@@ -17,6 +17,15 @@
 #define CONDITION_INTERVAL_NS (UINT64_C(60) * 1000 * 1000 * 1000)
 #define CONDITION_ASKED_MAX 100 /* nodes that are asked at the same time */
 
+#define CONDITION_PROBLEMS_MAX 4 /* of one node; further ones are ignored */
+
+/* A member of "problems", in the node's words. */
+struct reported_problem {
+    char kind[24];
+    char text[224];
+    uint64_t since_ns; /* wall clock; 0: the entry is unused */
+};
+
 /* All zero while nothing is known. */
 struct condition {
     uint64_t cert_expires_s; /* the first of its certificates, in seconds since 1970; 0: none */
@@ -25,11 +34,10 @@ struct condition {
     uint64_t memory_short_since_ns;
     uint64_t no_route_since_ns;
     uint64_t no_hub_since_ns;
-    unsigned memory_percent;         /* of its limit */
-    uint64_t unreachable;            /* other nodes of the cluster */
-    uint64_t hubs_down;              /* in leafnodes.remotes */
-    char login_problem[128];         /* in the node's words; or empty */
-    uint64_t login_problem_since_ns; /* wall clock */
+    unsigned memory_percent; /* of its limit */
+    uint64_t unreachable;    /* other nodes of the cluster */
+    uint64_t hubs_down;      /* in leafnodes.remotes */
+    struct reported_problem problems[CONDITION_PROBLEMS_MAX];
 
     bool has_lost_counts;
     uint64_t lost_counts[LOSS_COUNT]; /* in the last answer */

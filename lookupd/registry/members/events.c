@@ -2,18 +2,14 @@
 
 #include "lib/base/log.h"
 #include "lib/json/put.h"
+#include "lib/nats/version.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 
 /* --- writing one event ------------------------------------------------------------------------ */
 
-static void begin_event(struct buffer *data)
-{
-    buffer_init(data, EVENT_LOG_DATA_MAX);
-}
-
-static void add_event(struct registry *registry, const struct event_scope *scope, const char *type,
-                      struct buffer *data)
+void events_add(struct registry *registry, const struct event_scope *scope, const char *type,
+                struct buffer *data)
 {
     if (data->has_failed)
         event_log_lose(&registry->events);
@@ -29,7 +25,7 @@ static void add_node_event(struct registry *registry, const struct member *membe
     const struct event_scope scope = {.cluster = bytes_of_str(member_cluster(member)),
                                       .account = bytes_of("", 0)};
 
-    add_event(registry, &scope, type, data);
+    events_add(registry, &scope, type, data);
 }
 
 static void put_node(struct buffer *data, const struct member *member)
@@ -51,7 +47,10 @@ void events_joined(struct registry *registry, const struct member *member)
               "name=\"%s\" id=%s cluster=\"%s\" remote=%s version=\"%s\" nodes=%u",
               member_name(member), member->info.server_id, member_cluster(member), member->remote,
               member->info.version == NULL ? "" : member->info.version, registry->member_count);
-    begin_event(&data);
+    if (version_is_mismatch(member->info.natter_proto))
+        log_event(LOG_WARN, "node.protocol_mismatch", "name=\"%s\" protocol=%d own=%d",
+                  member_name(member), (int)member->info.natter_proto, NATTER_PROTOCOL);
+    buffer_init(&data, EVENT_LOG_DATA_MAX);
     put_node(&data, member);
     add_node_event(registry, member, "node.joined", &data);
 }
@@ -64,7 +63,7 @@ void events_left(struct registry *registry, const struct member *member, const c
               "name=\"%s\" id=%s cluster=\"%s\" remote=%s reason=%s status=\"%s\" nodes=%u",
               member_name(member), member->info.server_id, member_cluster(member), member->remote,
               reason, status_reason(member->session->status), registry->member_count - 1);
-    begin_event(&data);
+    buffer_init(&data, EVENT_LOG_DATA_MAX);
     put_node(&data, member);
     json_put_str(&data, "reason", reason);
     add_node_event(registry, member, "node.left", &data);
@@ -77,7 +76,7 @@ void events_changed(struct registry *registry, const struct member *member)
 
     log_event(LOG_INFO, "node.changed", "name=\"%s\" id=%s cluster=\"%s\" state=%s",
               member_name(member), member->info.server_id, member_cluster(member), state);
-    begin_event(&data);
+    buffer_init(&data, EVENT_LOG_DATA_MAX);
     put_node(&data, member);
     json_put_str(&data, "state", state);
     add_node_event(registry, member, "node.changed", &data);
@@ -89,19 +88,19 @@ void events_leaf(struct registry *registry, const struct tombstone *leaf, const 
                                       .account = bytes_of_str(leaf->account)};
     struct buffer data;
 
-    begin_event(&data);
+    buffer_init(&data, EVENT_LOG_DATA_MAX);
     json_put_str(&data, "account", leaf->account);
     json_put_str(&data, "id", leaf->id);
     json_put_str(&data, "name", leaf->name);
-    add_event(registry, &scope, type, &data);
+    events_add(registry, &scope, type, &data);
 }
 
-/* --- subjects and services -------------------------------------------------------------------- */
+/* --- subjects --------------------------------------------------------------------------------- */
 
 /* Events of the global account do not name it. */
-static void begin_account_event(struct buffer *data, struct bytes account)
+void events_begin(struct buffer *data, struct bytes account)
 {
-    begin_event(data);
+    buffer_init(data, EVENT_LOG_DATA_MAX);
     if (!bytes_equal_str(account, REGISTRY_GLOBAL_ACCOUNT))
         json_put_text(data, "account", account);
 }
@@ -115,74 +114,11 @@ void events_interest(struct registry *registry, const struct subject_name *subje
     if ((change != SUBJECTS_ADDED && change != SUBJECTS_REMOVED) ||
         subject->pattern.data[0] == '$' || subject->pattern.data[0] == '_')
         return;
-    begin_account_event(&data, subject->account);
+    events_begin(&data, subject->account);
     json_put_text(&data, "subject", subject->pattern);
     json_put_text_if(&data, "queue", queue);
-    add_event(registry, &scope, change == SUBJECTS_ADDED ? "subject.added" : "subject.removed",
-              &data);
-}
-
-static void begin_service_event(struct buffer *data, const struct service *service)
-{
-    begin_account_event(data, service->account);
-    json_put_text(data, "service", service->name);
-}
-
-static void add_service_event(struct registry *registry, const struct service *service,
-                              const char *type, struct buffer *data)
-{
-    const struct event_scope scope = {.cluster = service->cluster, .account = service->account};
-
-    add_event(registry, &scope, type, data);
-}
-
-static void begin_instance_event(struct buffer *data, const struct instance *instance)
-{
-    begin_service_event(data, instance->service);
-    json_put_text(data, "id", instance->id);
-    json_put_open(data, "node", '{');
-    json_put_str(data, "id", instance->node->id);
-    json_put_str(data, "name", instance->node->name);
-    json_put_str(data, "zone", instance->node->zone);
-    json_put_close(data, '}');
-}
-
-void events_instance_added(struct registry *registry, const struct instance *instance)
-{
-    struct buffer data;
-
-    begin_instance_event(&data, instance);
-    add_service_event(registry, instance->service, "service.added", &data);
-}
-
-void events_instance_changed(struct registry *registry, const struct instance *instance)
-{
-    char reason[INSTANCE_REASON_SIZE];
-    struct buffer data;
-
-    begin_instance_event(&data, instance);
-    json_put_str(&data, "status", instance_status_name(instance->status));
-    json_put_text_if(&data, "reason", instance_reason(instance, reason));
-    json_put_text_if(&data, "address", instance->address.text);
-    json_put_number_if(&data, "port", instance->profile.port);
-    add_service_event(registry, instance->service, "service.changed", &data);
-}
-
-void events_instance_removed(struct registry *registry, const struct instance *instance)
-{
-    struct buffer data;
-
-    begin_instance_event(&data, instance);
-    add_service_event(registry, instance->service, "service.removed", &data);
-}
-
-void events_service(struct registry *registry, const struct service *service)
-{
-    struct buffer data;
-
-    begin_service_event(&data, service);
-    add_service_event(registry, service,
-                      service->down_since_wall_ns != 0 ? "service.down" : "service.up", &data);
+    events_add(registry, &scope, change == SUBJECTS_ADDED ? "subject.added" : "subject.removed",
+               &data);
 }
 
 /* --- too many changes at once ----------------------------------------------------------------- */
@@ -191,7 +127,7 @@ void events_reset(struct registry *registry, const struct member *member)
 {
     struct buffer data;
 
-    begin_event(&data);
+    buffer_init(&data, EVENT_LOG_DATA_MAX);
     json_put_str(&data, "reason", "a node with too many subjects to list has left");
     add_node_event(registry, member, "reset", &data);
 }

@@ -5,6 +5,7 @@
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_EVENTS_H
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_EVENTS_H
 
+#include "lib/base/buffer.h"
 #include "lookupd/registry/members/registry.h"
 
 /* The member is registered when these are called. */
@@ -19,13 +20,10 @@ void events_leaf(struct registry *registry, const struct tombstone *leaf, const 
 void events_interest(struct registry *registry, const struct subject_name *subject,
                      struct bytes queue, enum subjects_change change);
 
-void events_instance_added(struct registry *registry, const struct instance *instance);
-void events_instance_changed(struct registry *registry,
-                             const struct instance *instance); /* its status or node */
-void events_instance_removed(struct registry *registry, const struct instance *instance);
-
-/* Reports that <service> has lost its last healthy instance, or has one again. */
-void events_service(struct registry *registry, const struct service *service);
+/* For other events: begin <data>, append members of JSON, and add the event, which frees <data>. */
+void events_begin(struct buffer *data, struct bytes account);
+void events_add(struct registry *registry, const struct event_scope *scope, const char *type,
+                struct buffer *data);
 
 /* Reports that too much has changed to list each change. Readers must reload everything. */
 void events_reset(struct registry *registry, const struct member *member);

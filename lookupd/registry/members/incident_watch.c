@@ -23,12 +23,6 @@ struct incident incident_watch_about(const struct member *member, enum incident_
 
 void incident_watch_record(struct registry *registry, struct incident incident)
 {
-    char seen_by[9];
-
-    if (registry->is_closing)
-        return;
-    snprintf(seen_by, sizeof seen_by, "%.8s", registry->server_id);
-    incident.texts[INCIDENT_SEEN_BY] = seen_by;
     incidents_add(&registry->incidents, &incident, registry->wall_ns);
 }
 
@@ -69,60 +63,6 @@ void incident_watch_state(struct member *member)
         incident.texts[INCIDENT_BY] = watch->commanded_by;
     incident_watch_record(registry, incident);
     watch->commanded_by[0] = '\0';
-}
-
-/* --- services --------------------------------------------------------------------------------- */
-
-/* <instance> may be NULL. */
-static void record_service(struct registry *registry, struct incident incident,
-                           const struct service *service, const struct instance *instance)
-{
-    char texts[INCIDENT_TEXTS][INCIDENT_TEXT_MAX + 1];
-    char reason[INSTANCE_REASON_SIZE];
-    struct bytes parts[INCIDENT_TEXTS] = {[INCIDENT_CLUSTER] = service->cluster,
-                                          [INCIDENT_ACCOUNT] = service->account,
-                                          [INCIDENT_SERVICE] = service->name};
-
-    if (instance != NULL) {
-        parts[INCIDENT_INSTANCE] = instance->id;
-        parts[INCIDENT_NODE] = bytes_of_str(instance->node->name);
-        parts[INCIDENT_NODE_ID] = bytes_of_str(instance->node->id);
-        parts[INCIDENT_REASON] = instance_reason(instance, reason);
-    }
-    for (size_t i = 0; i < INCIDENT_TEXTS; i++) {
-        if (parts[i].len == 0)
-            continue;
-        snprintf(texts[i], sizeof texts[i], "%.*s", BYTES_ARG(parts[i]));
-        incident.texts[i] = texts[i];
-    }
-    incident_watch_record(registry, incident);
-}
-
-void incident_watch_service(struct registry *registry, struct service *service)
-{
-    bool is_down = service->down_since_wall_ns != 0;
-    const struct incident incident = {.kind = is_down ? INCIDENT_SERVICE_DOWN : INCIDENT_SERVICE_UP,
-                                      .at_ns = is_down ? service->down_since_wall_ns
-                                                       : registry->wall_ns};
-
-    if (is_down == service->has_incident || (is_down && !directory_is_known(&registry->directory)))
-        return;
-    service->has_incident = is_down;
-    record_service(registry, incident, service, NULL);
-}
-
-void incident_watch_instance(struct registry *registry, struct instance *instance)
-{
-    bool is_broken = (DIRECTORY_STATUS(instance->status) & DIRECTORY_BROKEN) != 0;
-    const struct incident incident = {.kind = is_broken ? INCIDENT_INSTANCE_BROKEN
-                                                        : INCIDENT_INSTANCE_RECOVERED,
-                                      .at_ns = instance->status_since_wall_ns};
-
-    if (is_broken == instance->has_incident ||
-        (is_broken && registry->wall_ns < incident.at_ns + INSTANCES_LASTING_NS))
-        return;
-    instance->has_incident = is_broken;
-    record_service(registry, incident, instance->service, instance);
 }
 
 /* --- clients ---------------------------------------------------------------------------------- */

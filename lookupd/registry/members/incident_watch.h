@@ -10,10 +10,8 @@
 
 #include "lookupd/registry/catalog/incidents.h"
 
-struct instance;
 struct member;
 struct registry;
-struct service;
 
 #define INCIDENT_WATCH_CLIENTS_MAX 256
 
@@ -35,7 +33,7 @@ struct incident_watch {
 /* An incident of <member> that happens now. Its texts belong to the member. */
 struct incident incident_watch_about(const struct member *member, enum incident_kind kind);
 
-/* Adds an incident that this daemon has seen itself. */
+/* Adds an incident to the registry's list. */
 void incident_watch_record(struct registry *registry, struct incident incident);
 
 /* Records that the node has joined, once. All nodes register again when a daemon restarts, so the time is that of the
@@ -44,14 +42,6 @@ void incident_watch_joined(struct member *member);
 
 void incident_watch_load(struct member *member);  /* after each load report */
 void incident_watch_state(struct member *member); /* after each change of its state */
-
-/* Records that a service is down, or that it is up again if the first was recorded. Call it when it has been down for
- * INSTANCES_LASTING_NS, and when that ends. A daemon that has lost its nodes records nothing. */
-void incident_watch_service(struct registry *registry, struct service *service);
-
-/* Records that an instance has been silent or failing for INSTANCES_LASTING_NS, and that this has ended. Call it after
- * each answer or lack of one. */
-void incident_watch_instance(struct registry *registry, struct instance *instance);
 
 /* Call it before a drain or undrain. */
 void incident_watch_command(struct member *member, const char *user);

@@ -1,8 +1,8 @@
 /* leaf_watch: notices leaf nodes that are lost or back, for lost_nodes.h.
  *
  * Leaf nodes do not register. Their hub publishes $SYS.SERVER.<id>.LEAFNODE.LOST and .JOINED instead. A leaf node may
- * connect to another node before the first one misses it, or while the daemon is down. So the daemon also asks each
- * node for its leaf nodes, once after each loss.
+ * connect to another node before the first one misses it. So the daemon also asks each node for its leaf nodes, once
+ * after each loss.
  *
  * The ID of a leaf node is a digest of its name, its account and the hub's cluster. One without server_name has a new
  * name after each start, so its IP address takes the place of the name.

@@ -1,5 +1,6 @@
 #include "lookupd/registry/members/lost_nodes.h"
 
+#include "lib/json/read.h"
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
@@ -23,18 +24,11 @@ void lost_nodes_expire(struct registry *registry)
     rearm_tombstones(registry);
 }
 
-/* The time of a step that follows <t>. lost_nodes_restore() needs them in order, also if the clock has gone back, or is
- * behind that of the daemon that saw the loss. */
-static uint64_t time_after(const struct registry *registry, const struct tombstone *t)
-{
-    return registry->wall_ns > t->since_wall_ns ? registry->wall_ns : t->since_wall_ns;
-}
-
 static void record_step(struct registry *registry, const struct tombstone *t,
                         enum incident_kind kind, const char *user)
 {
     incident_watch_record(registry, (struct incident){.kind = kind,
-                                                      .at_ns = time_after(registry, t),
+                                                      .at_ns = registry->wall_ns,
                                                       .texts = {[INCIDENT_CLUSTER] = t->cluster,
                                                                 [INCIDENT_NODE] = t->name,
                                                                 [INCIDENT_NODE_ID] = t->id,
@@ -45,7 +39,7 @@ static void record_step(struct registry *registry, const struct tombstone *t,
 /* Whether <incident> is about the node with this name and cluster. */
 static bool is_about(const struct incident *incident, const char *name, const char *cluster)
 {
-    return !incident_is_of_leaf(incident) && strcmp(incident->texts[INCIDENT_NODE], name) == 0 &&
+    return strcmp(incident->texts[INCIDENT_NODE], name) == 0 &&
            strcmp(incident->texts[INCIDENT_CLUSTER], cluster) == 0;
 }
 
@@ -60,18 +54,14 @@ static bool has_namesake(const struct registry *registry, const struct incident 
     return m != NULL;
 }
 
-/* Removes the tombstones with the name and cluster of <incident> that are not later than <wall_ns>. The ID of a leaf
- * node stands for both. */
-static void forget_namesakes(struct registry *registry, const struct incident *incident,
-                             uint64_t wall_ns)
+/* Removes the tombstones with the name and cluster of <incident>. */
+static void forget_namesakes(struct registry *registry, const struct incident *incident)
 {
     struct tombstone *next;
 
     for (struct tombstone *t = registry->tombstones.first; t != NULL; t = next) {
         next = t->next;
-        if (t->since_wall_ns <= wall_ns &&
-            (tombstone_is_leaf(t) ? strcmp(t->id, incident->texts[INCIDENT_NODE_ID]) == 0
-                                  : is_about(incident, t->name, t->cluster)))
+        if (!tombstone_is_leaf(t) && is_about(incident, t->name, t->cluster))
             tombstones_remove(&registry->tombstones, t);
     }
 }
@@ -153,7 +143,7 @@ static uint32_t count_nodes_before(const struct registry *registry, const struct
     return count;
 }
 
-/* --- what this daemon sees -------------------------------------------------------------------- */
+/* --- joining and leaving ---------------------------------------------------------------------- */
 
 void lost_nodes_joined(struct registry *registry, const struct member *member)
 {
@@ -163,7 +153,7 @@ void lost_nodes_joined(struct registry *registry, const struct member *member)
     if (own != NULL && own->is_lost)
         record_step(registry, own, INCIDENT_RETURNED, NULL);
     tombstones_forget(&registry->tombstones, member->info.server_id);
-    forget_namesakes(registry, &returned, UINT64_MAX);
+    forget_namesakes(registry, &returned);
     find_replaced(registry, member_cluster(member), NULL);
 }
 
@@ -176,7 +166,7 @@ void lost_nodes_left(struct registry *registry, const struct member *member, con
     bool is_back = has_namesake(registry, &incident, member);
 
     /* A node that has changed its cluster registers again at once. */
-    if (registry->is_closing || member->session->status == STATUS_WRONG_CLUSTER)
+    if (member->session->status == STATUS_WRONG_CLUSTER)
         return;
     incident.texts[INCIDENT_ZONE] = member->zone;
     if (is_lost) {
@@ -223,48 +213,64 @@ void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, 
     tombstones_remove(&registry->tombstones, tombstone);
 }
 
-/* --- incidents from the file and from other daemons ------------------------------------------- */
+/* --- losses before this daemon started -------------------------------------------------------- */
 
-static void replay_incident(struct registry *registry, const struct incident *incident)
+/* Any node of the cluster that has started after the loss may be the replacement. */
+static bool may_be_replaced(const struct registry *registry, const struct incident *loss)
 {
-    struct tombstone *own =
-        tombstones_find(&registry->tombstones, incident->texts[INCIDENT_NODE_ID]);
-    enum incident_kind kind = incident->kind;
-    uint64_t end_ns = incident->at_ns + CLOCK_NS_A_MS - 1; /* tombstones have exact times */
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        uint64_t started_ns = json_parse_time_ns(m->load.started);
 
-    if (kind == INCIDENT_REPLACED) {
-        if (own != NULL && own->since_wall_ns <= end_ns)
-            own->nodes_before = 0;
-        return;
+        if (strcmp(member_cluster(m), loss->texts[INCIDENT_CLUSTER]) == 0 &&
+            (started_ns == 0 || started_ns > loss->at_ns))
+            return true;
     }
-    if (own != NULL && (kind == INCIDENT_LOST || kind == INCIDENT_JOINED ||
-                        (kind == INCIDENT_LEFT && !own->is_lost)))
-        return;
-    forget_namesakes(registry, incident, end_ns);
-    if (kind == INCIDENT_LOST && (incident->nodes > 0 || incident_is_of_leaf(incident)) &&
-        !has_namesake(registry, incident, NULL) &&
-        registry_find_id(registry, bytes_of_str(incident->texts[INCIDENT_NODE_ID])) == NULL) {
-        add_tombstone(registry, incident,
-                      strcmp(incident->texts[INCIDENT_REASON], "silent") == 0 ? "silent" : "closed",
-                      LOST_NODES_SHOWN_NS);
-    }
+    return false;
 }
 
-void lost_nodes_restore(struct registry *registry)
+/* Whether this daemon has seen the node, or has recorded its loss already. */
+static bool has_incident(const struct incidents *incidents, const struct incident *loss)
 {
-    const struct incidents *incidents = &registry->incidents;
-    uint64_t wall_ns = registry->wall_ns;
-    uint64_t since_ns = wall_ns > LOST_NODES_SHOWN_NS ? wall_ns - LOST_NODES_SHOWN_NS : 0;
-
-    for (size_t i = incidents_find_time(incidents, since_ns); i < incidents->count; i++) {
-        const struct incident *incident = incidents->entries[i].incident;
-
-        if (incident_is_of_node(incident) && incident->kind != INCIDENT_DRAINED &&
-            incident->kind != INCIDENT_UNDRAINED)
-            replay_incident(registry, incident);
+    for (size_t i = 0; i < incidents->count; i++) {
+        if (is_about(incidents->entries[i].incident, loss->texts[INCIDENT_NODE],
+                     loss->texts[INCIDENT_CLUSTER]))
+            return true;
     }
-    for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next) {
-        if (tombstone_is_missing(t))
-            find_replaced(registry, t->cluster, NULL);
+    return false;
+}
+
+static void recall_outage(struct registry *registry, const struct member *witness,
+                          const json_t *outage)
+{
+    bool is_silent = strcmp(json_read_text(outage, "cause"), status_reason(STATUS_STALE)) == 0;
+    struct incident loss = incident_watch_about(witness, INCIDENT_LOST);
+
+    loss.at_ns = json_read_time_ns(outage, "start");
+    loss.texts[INCIDENT_NODE] = loss.texts[INCIDENT_NODE_ID] = json_read_text(outage, "node");
+    loss.texts[INCIDENT_ZONE] = "";
+    loss.texts[INCIDENT_REASON] = is_silent ? "silent" : "closed";
+    if (!json_is_false(json_object_get(outage, "is_back")) ||
+        loss.at_ns >= witness->since_wall_ns ||
+        loss.at_ns + LOST_NODES_SHOWN_NS <= registry->wall_ns ||
+        strlen(loss.texts[INCIDENT_NODE]) > INCIDENT_TEXT_MAX || may_be_replaced(registry, &loss) ||
+        has_namesake(registry, &loss, NULL) || has_incident(&registry->incidents, &loss))
+        return;
+    loss.nodes = count_nodes_before(registry, witness, "closed") + 1;
+    incident_watch_record(registry, loss);
+    add_tombstone(registry, &loss, loss.texts[INCIDENT_REASON], LOST_NODES_SHOWN_NS);
+}
+
+void lost_nodes_recall(struct registry *registry, const struct member *witness, struct bytes varz)
+{
+    json_t *answer = json_read(varz);
+    const json_t *own = json_object_get(json_object_get(answer, "data"), "natter");
+    const json_t *outages = json_object_get(own, "outages");
+
+    /* The replacement may be among the nodes that have not registered yet. */
+    if (count_members(registry, member_cluster(witness), UINT64_MAX, witness) >=
+        witness->routes.count) {
+        for (size_t i = 0; i < json_array_size(outages) && i < LOST_NODES_RECALLED_MAX; i++)
+            recall_outage(registry, witness, json_array_get(outages, i));
     }
+    json_decref(answer);
 }

@@ -6,7 +6,7 @@
  *
  * A lost leaf node (leaf_watch.h) has a tombstone, too. It is missing until it is back, and no node replaces it.
  *
- * Each step is an incident, so the file and other daemons can bring lost nodes back: see lost_nodes_restore().
+ * Each step is an incident. After a restart, the other nodes say which nodes are still lost.
  *
  * Threads   The registry's thread.
  * Limits    See tombstones.h. */
@@ -16,6 +16,7 @@
 #include "lookupd/registry/members/registry.h"
 
 #define LOST_NODES_SHOWN_NS (CLOCK_NS_A_SECOND * 3600 * 24)
+#define LOST_NODES_RECALLED_MAX 64 /* from one answer */
 
 /* The member is registered when these are called. <reason> is that of struct tombstone. */
 void lost_nodes_joined(struct registry *registry, const struct member *member);
@@ -30,8 +31,9 @@ void lost_nodes_leaf_seen(struct registry *registry, const char *id);
 /* Frees <tombstone>. <user> may be "". */
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user);
 
-/* Adds and removes tombstones according to the incidents of the last day. Call it after adding some from elsewhere. */
-void lost_nodes_restore(struct registry *registry);
+/* Adds the nodes that <witness> had lost before it registered, unless another node has started since. <varz> is its
+ * answer to VARZ, or any bytes. The answer has no IDs of these nodes, so their names serve as IDs. */
+void lost_nodes_recall(struct registry *registry, const struct member *witness, struct bytes varz);
 
 /* Removes the tombstones that are due. Called by registry_tick(). */
 void lost_nodes_expire(struct registry *registry);

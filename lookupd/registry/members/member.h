@@ -18,7 +18,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct instance_node;
 struct registry;
 struct server_session;
 
@@ -49,14 +48,14 @@ struct member {
     struct load_routes routes;
     uint64_t apart_since_wall_ns; /* since when it misses a route; 0: it does not */
     const struct member *part;    /* set by split_find() */
+    uint64_t mark;                /* see member_mark() */
     struct condition condition;
     uint64_t condition_due_ns;   /* when it is asked for its condition again */
     uint32_t sent_clients;       /* clients sent there since the last load report */
     uint32_t connecting_clients; /* clients sent earlier that are still connecting */
     struct balance_trial balance;
     struct incident_watch watch;
-    struct instance_node *instance_node; /* NULL until it has an instance of a service */
-    uint64_t pinged_for_instances_ns;
+    void *watcher_state;             /* see struct registry_watcher */
     bool is_lame_duck;               /* reported in its INFO */
     bool is_drained;                 /* set by the operator on this daemon */
     uint64_t tombstoned_until_ns;    /* set by the operator on this daemon; 0: not tombstoned */
@@ -108,6 +107,15 @@ uint64_t member_expected_connections(const struct member *member);
 static inline uint32_t member_subject_count(const struct member *member)
 {
     return table_count(&member->interest);
+}
+
+/* For counting each member once: returns true the first time for this <mark>. A new one is ++registry->marks. */
+static inline bool member_mark(struct member *member, uint64_t mark)
+{
+    bool is_first = member->mark != mark;
+
+    member->mark = mark;
+    return is_first;
 }
 
 /* A node drains if it said so itself, is shutting down, or was drained by an operator. */

@@ -61,6 +61,7 @@ static enum status send_own_info(struct server_session *session, const char *clu
         .server_id = registry->server_id,
         .server_name = registry->name,
         .version = NATTER_VERSION,
+        .natter_proto = NATTER_PROTOCOL,
         .proto = 2,
         .go = NATTER_LANGUAGE,
         .host = "0.0.0.0",

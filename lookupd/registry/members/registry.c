@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/nkey.h"
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/gossip.h"
@@ -50,7 +51,6 @@ bool registry_init(struct registry *registry, const struct registry_options *opt
 void registry_fini(struct registry *registry)
 {
     assert(registry->sessions == NULL && registry->members == NULL);
-    instances_fini(registry);
     requests_fini(registry);
     account_names_fini(&registry->account_names);
     table_fini(&registry->by_id);
@@ -59,7 +59,6 @@ void registry_fini(struct registry *registry)
     event_log_fini(&registry->events);
     history_fini(&registry->history);
     incidents_fini(&registry->incidents);
-    free(registry->daemons.items);
     timers_fini(&registry->timers);
 }
 
@@ -68,7 +67,8 @@ void registry_set_options(struct registry *registry, const struct registry_optio
     apply_options(registry, options);
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         member_find_zone(m);
-        instances_member_changed(registry, m);
+        if (registry->watcher != NULL)
+            registry->watcher->changed(registry, m);
     }
 }
 
@@ -108,6 +108,7 @@ static void on_condition(void *arg, uint32_t tag, struct bytes json)
 
     (void)tag;
     condition_read(&member->condition, json, member->session->registry->wall_ns);
+    lost_nodes_recall(member->session->registry, member, json);
 }
 
 /* Nodes answer requests in their own system account only. */
@@ -169,7 +170,8 @@ void registry_tick(struct registry *registry)
     }
     registration_show_gate(registry);
     requests_tick(registry);
-    instances_tick(registry);
+    if (registry->watcher != NULL)
+        registry->watcher->tick(registry);
 
     while ((timer = timers_take_due(&registry->timers, registry->now_ns)) != NULL) {
         if (timer == &registry->tombstones_end) {
@@ -181,19 +183,15 @@ void registry_tick(struct registry *registry)
     }
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 uint64_t registry_next_due(const struct registry *registry)
 {
     uint64_t due_ns = registry->leaving > 0 ? registry->now_ns : timers_next_due(&registry->timers);
 
-    due_ns = earlier(due_ns, registration_show_gate_due(registry));
-    due_ns = earlier(due_ns, requests_next_due(registry));
-    due_ns = earlier(due_ns, instances_next_due(registry));
-    return has_history(registry) ? earlier(due_ns, registry->history.due_ns) : due_ns;
+    due_ns = min_of(due_ns, registration_show_gate_due(registry));
+    due_ns = min_of(due_ns, requests_next_due(registry));
+    if (registry->watcher != NULL)
+        due_ns = min_of(due_ns, registry->watcher->next_due(registry));
+    return has_history(registry) ? min_of(due_ns, registry->history.due_ns) : due_ns;
 }
 
 /* --- members ---------------------------------------------------------------------------------- */
@@ -252,7 +250,8 @@ bool registry_join(struct registry *registry, struct member *member)
     member->watch.is_draining = member->is_lame_duck;
     lost_nodes_joined(registry, member);
     events_joined(registry, member);
-    instances_member_joined(registry);
+    if (registry->watcher != NULL)
+        registry->watcher->joined(registry);
     registry_gossip_announce(registry, member);
     return true;
 }
@@ -272,19 +271,13 @@ static void unlink_member(struct registry *registry, struct member *member)
 static void report_lost_interest(void *arg, const struct holding *holding,
                                  enum subjects_change change)
 {
+    struct registry *registry = arg;
     struct subject_name subject = subject_name(holding->subject);
 
-    instances_interest(arg, holding->member, &subject);
-    events_interest(arg, &subject, holding_queue(holding), change);
-}
-
-static void forget_lost_instance(void *arg, const struct holding *holding,
-                                 enum subjects_change change)
-{
-    struct subject_name subject = subject_name(holding->subject);
-
-    (void)change;
-    instances_interest(arg, holding->member, &subject);
+    if (registry->watcher != NULL)
+        registry->watcher->interest(registry, holding->member, &subject);
+    if (!holding->member->needs_reset)
+        events_interest(registry, &subject, holding_queue(holding), change);
 }
 
 /* Removes up to <max> of its subjects. Returns whether there are no more. */
@@ -293,8 +286,7 @@ static bool forget_subjects(struct registry *registry, struct member *member, ui
     if (member_subject_count(member) > SUBJECT_EVENTS_MAX)
         member->needs_reset = true;
     return subjects_forget(&registry->subjects, &member->interest, &member->forgotten, max,
-                           member->needs_reset ? forget_lost_instance : report_lost_interest,
-                           registry);
+                           report_lost_interest, registry);
 }
 
 bool registry_shed(struct registry *registry, struct member *member)
@@ -317,7 +309,8 @@ void registry_part(struct registry *registry, struct member *member, const char 
     requests_member_left(registry, member);
     account_names_member_left(registry, member);
     unlink_member(registry, member);
-    instances_member_left(registry, member);
+    if (registry->watcher != NULL)
+        registry->watcher->left(registry, member);
     member_free(member);
 }
 
@@ -326,7 +319,8 @@ void registry_state_changed(struct registry *registry, struct member *member)
     member->state_since_wall_ns = registry->wall_ns;
     events_changed(registry, member);
     incident_watch_state(member);
-    instances_member_changed(registry, member);
+    if (registry->watcher != NULL)
+        registry->watcher->changed(registry, member);
 }
 
 /* --- commands of the operator ----------------------------------------------------------------- */
@@ -439,6 +433,5 @@ void registry_check(const struct registry *registry)
     timers_check(&registry->timers);
     history_check(&registry->history);
     requests_check(&registry->requests);
-    instances_check(registry);
     check_sessions(registry);
 }

@@ -1,11 +1,10 @@
 /* registry: everything that a lookup daemon knows.
  *
- * It holds the registered servers, their clusters and interest, the running services, the
- * servers that left recently, the latest changes (event_log.h), and the load of the last minutes. Conversations with
- * servers (server_session.h) fill it; the gate (gate.h) and the HTTP API (lookupd/api) read it. After a restart,
- * servers register again; only incidents (incidents.h) may be saved.
+ * It holds the registered servers, their clusters and interest, the servers that left recently, the latest changes
+ * (event_log.h), and the load of the last minutes. Conversations with servers (server_session.h) fill it, and the
+ * modules read it. After a restart, servers register again.
  *
- *     session --> member --interest--> subjects --"$SRV.PING.name.id"--> services
+ *     session --> member --interest--> subjects
  *                    \---- joins, leaves -----> tombstones, event log
  *
  * Ownership  The registry owns everything except the sessions, which belong to the runtime. A
@@ -26,8 +25,6 @@
 #include "lookupd/registry/catalog/tombstones.h"
 #include "lookupd/registry/catalog/zones.h"
 #include "lookupd/registry/members/account_names.h"
-#include "lookupd/registry/members/daemons.h"
-#include "lookupd/registry/members/instances.h"
 #include "lookupd/registry/members/requests.h"
 
 #include <stdbool.h>
@@ -61,10 +58,8 @@ struct registry_options {
     char gate_url[REGISTRY_URL_SIZE]; /* that nodes tell their clients: "host:port"; "" for none */
     char websocket_url[REGISTRY_URL_SIZE];
     int64_t advertise_after_ns; /* how long nodes ignore these two after the daemon has started */
-    bool balances_clients;      /* see lookupd/registry/gate/balance.h */
-    /* for statistics; the simulator checks every message, and does not expect these */
-    bool asks_new_services;
-    bool gathers_incidents; /* from nodes and other daemons; off in the simulator, too */
+    bool balances_clients;      /* the option gate.balance */
+    bool gathers_incidents;     /* from nodes; the simulator does not expect these requests */
 };
 
 struct registry_counts {
@@ -80,7 +75,7 @@ struct registry_counts {
     uint64_t gate_sent_on; /* clients that were sent to a node */
     uint64_t gate_empty;   /* clients that could not be sent on, because there was no node */
     uint64_t gate_refused; /* connections to the gate that were rejected */
-    /* DNS; the table in lookupd/api/api_metrics.c explains them */
+    /* /metrics explains these */
     uint64_t dns_answers, dns_not_found, dns_failed, dns_refused;
     uint64_t dns_truncated, dns_limited, dns_ignored;
 };
@@ -100,6 +95,17 @@ struct refused_logins {
     uint64_t since_wall_ns;
 };
 
+/* A module that keeps state about members and their interest. The registry calls it after each change. */
+struct registry_watcher {
+    void (*interest)(struct registry *registry, struct member *member,
+                     const struct subject_name *name);
+    void (*joined)(struct registry *registry);
+    void (*left)(struct registry *registry, struct member *member);
+    void (*changed)(struct registry *registry, struct member *member); /* its name, zone or state */
+    void (*tick)(struct registry *registry); /* these two: as the registry's own */
+    uint64_t (*next_due)(const struct registry *registry);
+};
+
 struct registry {
     const struct registry_options *options; /* replaced by registry_set_options() */
     char server_id[64];
@@ -114,6 +120,7 @@ struct registry {
     struct member *members;          /* in the order in which they joined */
     struct member **members_end;
     uint32_t member_count;
+    uint64_t marks;     /* see member_mark() */
     uint32_t leaving;   /* sessions that are still being freed: see server_session_free() */
     struct table by_id; /* members by server ID */
     struct subjects subjects;
@@ -123,13 +130,10 @@ struct registry {
     struct event_log events;
     struct history history;
     struct incidents incidents;
-    struct daemons daemons;
-    bool is_closing; /* set by the runtime: it closes all sessions, and these nodes are not lost */
-    struct requests requests;   /* to nodes and micro-services */
-    struct directory directory; /* of services */
-    struct instances instances; /* fills the directory */
-    struct timers timers;       /* one for each session, and tombstones_end */
-    bool is_gate_hidden;        /* some nodes ignore our gate: see registration_show_gate() */
+    struct requests requests;         /* to nodes and micro-services */
+    struct registry_watcher *watcher; /* or NULL */
+    struct timers timers;             /* one for each session, and tombstones_end */
+    bool is_gate_hidden;              /* some nodes ignore our gate: see registration_show_gate() */
     struct registry_counts counts;
     struct refused_logins refused_logins;
     bool has_had_ready_node;         /* stays true: see registry_lacks_usable_node() */

@@ -5,6 +5,7 @@
 #include "lib/base/random.h"
 #include "lib/nats/nkey.h"
 #include "lib/nats/parser.h"
+#include "lib/nats/version.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -46,33 +47,6 @@ static void remove_request(struct requests *requests, struct request *request)
 static bool is_system(const struct member *member, struct bytes account)
 {
     return bytes_equal_str(account, member_system_account(member));
-}
-
-/* Older natter nodes accept no wildcard from a daemon. */
-static bool has_lasting_inbox(const struct member *member)
-{
-    return member->info.service_checks || !member_is_natter(member);
-}
-
-static const char *inbox_infix(const struct member *member)
-{
-    return has_lasting_inbox(member) ? SERVER_INFO_LOOKUPD_INBOX : "";
-}
-
-/* Sends RS+ or RS- for the inbox of a single request to an older natter node. In the system account, the interest in
- * all inboxes was announced when the server registered (registration.c). */
-static void send_interest(struct registry *registry, const struct request *request,
-                          const char *operation)
-{
-    char line[SUBJECTS_ACCOUNT_MAX + 256];
-    int len;
-
-    if (request->account_len == 0 || request->member == NULL || has_lasting_inbox(request->member))
-        return;
-    len =
-        snprintf(line, sizeof line, "%s %.*s " CLIENT_INBOX "%s.%016" PRIx64 "\r\n", operation,
-                 (int)request->account_len, request->account, registry->server_id, request->token);
-    server_session_send(request->member->session, bytes_of(line, (size_t)len));
 }
 
 static bool is_account(const void *item, const void *key)
@@ -133,7 +107,6 @@ static void end_request(struct registry *registry, struct request *request, stru
         introduce(request,
                   &(struct request_client){.ip = bytes_of("", 0), .name = bytes_of("", 0)});
     remove_request(&registry->requests, request);
-    send_interest(registry, request, "RS-");
     if (request->waiting != NULL)
         --*request->waiting;
     if (request->answered != NULL)
@@ -145,12 +118,11 @@ static void send_request(struct registry *registry, const struct request *reques
                          const struct request_text *text)
 {
     const char *inbox = request->account_len == 0 ? SYSTEM_INBOX : CLIENT_INBOX;
-    const char *infix = request->account_len == 0 ? "" : inbox_infix(request->member);
+    const char *infix = request->account_len == 0 ? "" : SERVER_INFO_LOOKUPD_INBOX;
     struct buffer line;
 
-    if (request->account_len > 0 && has_lasting_inbox(request->member))
+    if (request->account_len > 0)
         open_inbox(registry, request->member, text->account);
-    send_interest(registry, request, "RS+");
     buffer_init(&line, SERVER_SESSION_LINE_MAX);
     buffer_printf(&line, "RMSG %.*s %.*s %s%s.%s%016" PRIx64 " %zu\r\n%s\r\n",
                   BYTES_ARG(text->account), BYTES_ARG(text->subject), inbox, registry->server_id,
@@ -220,7 +192,6 @@ void requests_cancel(struct registry *registry, const void *arg)
             continue;
         r->answered = NULL;
         r->introduced = NULL;
-        send_interest(registry, r, "RS-");
         r->account_len = 0;
     }
 }
@@ -230,14 +201,6 @@ void requests_drop(struct registry *registry, struct request *request)
     request->answered = NULL;
     request->introduced = NULL;
     end_request(registry, request, bytes_of(NULL, 0));
-}
-
-void requests_uncount(struct registry *registry, const uint32_t *waiting)
-{
-    for (struct request *r = registry->requests.oldest; r != NULL; r = r->newer) {
-        if (r->waiting == waiting)
-            r->waiting = NULL;
-    }
 }
 
 /* --- receiving -------------------------------------------------------------------------------- */
@@ -266,7 +229,7 @@ static struct request *find_by_inbox(const struct server_session *session, struc
 
     if (!bytes_skip(&inbox, is_for_node ? SYSTEM_INBOX : CLIENT_INBOX) ||
         !bytes_skip(&inbox, registry->server_id) || !bytes_skip(&inbox, ".") ||
-        !bytes_skip(&inbox, is_for_node ? "" : inbox_infix(session->member)) ||
+        !bytes_skip(&inbox, is_for_node ? "" : SERVER_INFO_LOOKUPD_INBOX) ||
         !read_token(inbox, &token))
         return NULL;
     request = find_request(&registry->requests, token);
@@ -276,7 +239,6 @@ static struct request *find_by_inbox(const struct server_session *session, struc
 /* Reads "<allowed or denied>[ <cid> <ip> <name>]". */
 static bool read_client(struct bytes text, struct request_client *client)
 {
-    struct bytes word;
 
     *client = (struct request_client){
         .is_denied = bytes_skip(&text, "denied"), .ip = bytes_of("", 0), .name = bytes_of("", 0)};
@@ -284,8 +246,7 @@ static bool read_client(struct bytes text, struct request_client *client)
         return false;
     if (text.len == 0)
         return true;
-    if (!bytes_take_word(&text, &word) || !bytes_to_u64(word, INT64_MAX, &client->cid) ||
-        !bytes_take_word(&text, &client->ip))
+    if (!bytes_take_u64(&text, INT64_MAX, &client->cid) || !bytes_take_word(&text, &client->ip))
         return false;
     bytes_skip(&text, " ");
     client->name = text;
@@ -308,7 +269,7 @@ static void receive_client(struct registry *registry, struct request *request, s
 bool requests_receive(struct server_session *session, struct bytes account,
                       const struct event *message)
 {
-    bool is_client = session->member->info.service_checks &&
+    bool is_client = session->member->info.natter_proto == NATTER_PROTOCOL &&
                      bytes_equal_str(message->subject, SERVER_INFO_CLIENT_SUBJECT);
     struct request *request =
         find_by_inbox(session, account, is_client ? message->reply : message->subject);

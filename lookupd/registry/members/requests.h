@@ -101,9 +101,6 @@ void requests_cancel(struct registry *registry, const void *arg);
 /* Ends one request at once, without passing on an answer or a client. */
 void requests_drop(struct registry *registry, struct request *request);
 
-/* No longer counts requests in *waiting. */
-void requests_uncount(struct registry *registry, const uint32_t *waiting);
-
 /* --- for the registry's other modules --------------------------------------------------------- */
 
 /* Takes a message from a server if it answers one of the requests. */

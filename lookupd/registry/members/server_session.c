@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/route_parser.h"
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/gossip.h"
@@ -63,11 +64,6 @@ void server_session_close(struct server_session *session, enum status status)
 
 /* --- time ------------------------------------------------------------------------------------- */
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* How long the server may stay silent: during the handshake, or between PINGs. */
 static uint64_t silence_max_ns(const struct server_session *session)
 {
@@ -83,11 +79,11 @@ static uint64_t next_due(const struct server_session *session)
 
     if (session->member == NULL)
         return session->opened_ns + silence_max_ns(session);
-    due = earlier(session->ping_due_ns, session->gossip_due_ns);
+    due = min_of(session->ping_due_ns, session->gossip_due_ns);
     if (session->probed_ns != 0)
-        due = earlier(due, session->probed_ns + SERVER_SESSION_PROBE_NS);
+        due = min_of(due, session->probed_ns + SERVER_SESSION_PROBE_NS);
     if (session->member->tombstoned_until_ns != 0)
-        due = earlier(due, session->member->tombstoned_until_ns);
+        due = min_of(due, session->member->tombstoned_until_ns);
     return due;
 }
 
@@ -232,8 +228,8 @@ static enum status on_info(struct server_session *session, const struct route_ev
     st = session->member == NULL ? registration_register(session, &info)
                                  : registration_update(session, &info);
     server_info_fini(&info);
-    if (session->member != NULL)
-        instances_member_changed(session->registry, session->member);
+    if (session->member != NULL && session->registry->watcher != NULL)
+        session->registry->watcher->changed(session->registry, session->member);
     return st;
 }
 
@@ -264,7 +260,6 @@ static enum status update_interest(struct server_session *session, const struct 
         .weight = weight,
         .max = max > UINT32_MAX ? UINT32_MAX : (uint32_t)max,
         .max_bytes = registry->options->max_subject_bytes,
-        .now_wall_ns = registry->wall_ns,
     };
     enum subjects_change change;
 
@@ -285,7 +280,8 @@ static enum status update_interest(struct server_session *session, const struct 
         account_names_note(session->member, e->account);
     if (!is_ignored(change))
         events_interest(registry, &want.subject, want.queue, change);
-    instances_interest(registry, session->member, &want.subject);
+    if (registry->watcher != NULL)
+        registry->watcher->interest(registry, session->member, &want.subject);
     return STATUS_OK;
 }
 
@@ -332,7 +328,6 @@ static void store_load_report(struct server_session *session, const struct event
     session->registry->counts.loads++;
     incident_watch_load(member);
     leaf_watch_load(member);
-    daemons_announce(member);
 }
 
 static void handle_shutdown(struct server_session *session)
@@ -363,8 +358,6 @@ static enum status on_message(struct server_session *session, const struct route
         leaf_watch_lost(session->member, e->message.payload);
     else if (is_own_event(session, subject, "LEAFNODE.JOINED"))
         leaf_watch_joined(session->member, e->message.payload);
-    else if (bytes_equal_str(subject, SERVER_INFO_LOOKUPD_SUBJECT))
-        daemons_receive(session->member, e->message.payload);
     return STATUS_OK;
 }
 
@@ -404,15 +397,21 @@ static enum status on_ignored(struct server_session *session, const struct route
 }
 
 static handler *const handlers[] = {
-    [ROUTE_CONNECT] = on_connect,    [ROUTE_INFO] = on_info,
-    [ROUTE_MESSAGE] = on_message,    [ROUTE_INTEREST] = on_interest,
-    [ROUTE_PING] = on_ping,          [ROUTE_NO_INTEREST] = on_no_interest,
-    [ROUTE_PONG] = on_pong,          [ROUTE_ERROR] = on_error,
-    [ROUTE_THROTTLE] = on_ignored,   [ROUTE_VALUE] = on_ignored,
-    [ROUTE_VALUE_SYNC] = on_ignored, [ROUTE_IGNORED] = on_ignored,
-    [ROUTE_JOB] = on_ignored,        [ROUTE_WORK_QUEUE] = on_ignored,
-    [ROUTE_LANE] = on_ignored,       [ROUTE_COUNT] = on_ignored,
-    [ROUTE_TALLY] = on_ignored,      [ROUTE_CLAIM] = on_ignored,
+    [ROUTE_CONNECT] = on_connect,
+    [ROUTE_INFO] = on_info,
+    [ROUTE_MESSAGE] = on_message,
+    [ROUTE_INTEREST] = on_interest,
+    [ROUTE_PING] = on_ping,
+    [ROUTE_NO_INTEREST] = on_no_interest,
+    [ROUTE_PONG] = on_pong,
+    [ROUTE_ERROR] = on_error,
+    [ROUTE_THROTTLE] = on_ignored,
+    [ROUTE_VALUE] = on_ignored,
+    [ROUTE_VALUE_SYNC] = on_ignored,
+    [ROUTE_IGNORED] = on_ignored,
+    [ROUTE_MODULE_MESSAGE] = on_ignored,
+    [ROUTE_LANE] = on_ignored,
+    [ROUTE_MODULE] = on_ignored,
     [ROUTE_TOKEN_KEYS] = on_ignored,
 };
 

@@ -1,13 +1,13 @@
 #include "node/broker/account/account.h"
 
+#include "lib/base/list.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/subject_transform.h"
-#include "node/auth/imports.h"
-#include "node/auth/key_rules.h"
-#include "node/auth/mappings.h"
-#include "node/auth/operator/account_claims.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
+#include "node/config/imports.h"
+#include "node/config/key_rules.h"
+#include "node/config/mappings.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -46,7 +46,6 @@ void account_fini(struct account *account)
     local_interest_fini(&account->local_interest);
     interest_fini(&account->interest);
     table_fini(&account->unannounced);
-    table_fini(&account->peers);
     free(account->import_changes);
     free(account->name);
 }
@@ -71,7 +70,7 @@ uint32_t account_payload_max(const struct account *account, int64_t node_max)
 /* A token always sets max_leafnodes, so there -1 means no limit at all. */
 static bool counts_leafs_as_clients(const struct account *account)
 {
-    return atomic_load(&account->max_leafnodes) < 0 && atomic_load(&account->claims) == NULL;
+    return atomic_load(&account->max_leafnodes) < 0 && account_label(account) == NULL;
 }
 
 /* Whether max_connections is exceeded if this node has <clients> in the account. */
@@ -188,16 +187,14 @@ bool leaf_view_learns(const struct leaf_view *view, const struct interest_source
     return source->is_configured || !leaf_view_holds_back(view, pattern);
 }
 
-static void count_configured(struct leaf_interest *in, struct bytes pattern, bool is_from_system,
-                             bool is_added)
+static void count_configured(struct leaf_interest *in, struct bytes pattern, struct bytes queue,
+                             bool is_from_system, bool is_added)
 {
     /* The other side has a system account of its own, but a leaf node may want this cluster's streams. Hubs learn
      * nothing that comes from a node. */
     struct interest_source source = {
         .is_configured = true, .is_node = is_from_system, .members = 1};
-    struct bytes queue = pattern;
 
-    pattern = bytes_take_until(&queue, ' ');
     if (is_from_system && !bytes_equal_str(pattern, JETSTREAM_API))
         return;
     if (!is_added) {
@@ -207,6 +204,21 @@ static void count_configured(struct leaf_interest *in, struct bytes pattern, boo
         for (struct leaf_view *view = in->views; view != NULL; view = view->next)
             leaf_interest_rewind(in, view);
     }
+}
+
+static struct interest_change interest_of_node(const struct node_subscription *sub)
+{
+    return (struct interest_change){.pattern = bytes_of_str(sub->pattern),
+                                    .queue = bytes_of_str(sub->queue == NULL ? "" : sub->queue),
+                                    .weight = 1};
+}
+
+static void count_node_subscription(const struct node_subscription *sub, bool is_added)
+{
+    struct interest_change what = interest_of_node(sub);
+
+    if (sub->announcement == ANNOUNCE_TO_ALL && sub->account->leaf_interest.views != NULL)
+        count_configured(&sub->account->leaf_interest, what.pattern, what.queue, false, is_added);
 }
 
 void account_count_configured(struct account *account, bool is_added)
@@ -219,15 +231,15 @@ void account_count_configured(struct account *account, bool is_added)
     if (in->views == NULL)
         return;
     in->is_incomplete = false;
-    for (size_t i = 0; account->node_services != NULL && account->node_services[i] != NULL; i++)
-        count_configured(in, bytes_of_str(account->node_services[i]), false, is_added);
+    for (struct node_subscription *sub = account->node_subscriptions; sub != NULL; sub = sub->next)
+        count_node_subscription(sub, is_added);
     for (uint32_t at = 0; mappings != NULL && mappings_next_source(mappings, &at, &pattern);)
-        count_configured(in, pattern, false, is_added);
+        count_configured(in, pattern, bytes_of("", 0), false, is_added);
     for (size_t i = 0; imports != NULL && i < imports->of[IMPORT_SERVICE].count; i++) {
         const struct import *import = &imports->of[IMPORT_SERVICE].items[i];
 
-        count_configured(in, subject_transform_source(import->outward), import->is_from_system,
-                         is_added);
+        count_configured(in, subject_transform_source(import->outward), bytes_of("", 0),
+                         import->is_from_system, is_added);
     }
 }
 
@@ -319,12 +331,19 @@ bool account_set_announced(struct account *account, struct subscription *sub, bo
     return true;
 }
 
-static void tell_work_queues(struct account *account, struct subscription *sub, bool is_added)
+void account_note_member(struct account *account, struct subscription *sub, bool is_added)
 {
-    const struct work_hooks *hooks = atomic_load(&account->work_hooks);
+    bool is_hidden = false;
 
-    if (hooks != NULL && subscription_has_sid(sub) && !subscription_is_plain(sub))
-        hooks->note_subscription(account, sub, is_added);
+    if (!subscription_has_sid(sub) || subscription_is_plain(sub))
+        return;
+    MODULES_WITH (entry, on_member) {
+        void *state = account->states[entry - modules];
+
+        is_hidden |= state != NULL && entry->module->on_member(state, sub, is_added);
+    }
+    if (is_added)
+        account_set_announced(account, sub, !is_hidden);
 }
 
 static void count_subscription(const struct account *account, const struct interest_source *source,
@@ -345,7 +364,7 @@ static void note_retaining(struct account *account, const struct subscription *s
 static void remove_interest(struct account *account, struct subscription *sub,
                             const struct interest_source *source)
 {
-    tell_work_queues(account, sub, false);
+    account_note_member(account, sub, false);
     count_subscription(account, source, -1);
     interest_remove(&account->interest, &sub->entry);
     note_retaining(account, sub);
@@ -365,7 +384,7 @@ enum status account_add_from(struct account *account, struct subscription *sub,
         return STATUS_OUT_OF_MEMORY;
     }
     note_retaining(account, sub);
-    tell_work_queues(account, sub, true);
+    account_note_member(account, sub, true);
     count_subscription(account, source, 1);
     account_note_use(account);
     list_if_changed(account);
@@ -431,27 +450,48 @@ void account_unsubscribe(struct account *account, struct subscription *sub)
     account_write_end(account);
 }
 
-bool account_announce(struct account *account, struct bytes pattern)
+bool account_add_node_subscription(struct node_subscription *sub)
 {
-    struct interest_change what = {.queue = pattern, .weight = 1};
-    bool is_done;
+    struct account *account = sub->account;
+    struct interest_change what = interest_of_node(sub);
 
-    what.pattern = bytes_take_until(&what.queue, ' ');
     account_write(account);
-    is_done = account->has_cluster && local_interest_add(&account->local_interest, &what);
-    list_if_changed(account);
+    if (!account->has_cluster || sub->announcement == ANNOUNCE_TO_NOBODY ||
+        local_interest_add(&account->local_interest, &what)) {
+        LIST_ADD(&account->node_subscriptions, sub);
+        count_node_subscription(sub, true);
+        interest_touch_pattern(&account->interest, what.pattern);
+        list_if_changed(account);
+        sub->is_subscribed = true;
+    }
     account_write_end(account);
-    return is_done;
+    return sub->is_subscribed;
 }
 
-void account_withdraw(struct account *account, struct bytes pattern)
+void account_remove_node_subscription(struct node_subscription *sub)
 {
-    struct interest_change what = {.pattern = pattern, .weight = 1};
+    struct account *account = sub->account;
+    struct interest_change what = interest_of_node(sub);
 
     account_write(account);
-    local_interest_remove(&account->local_interest, &what);
+    if (account->has_cluster && sub->announcement != ANNOUNCE_TO_NOBODY)
+        local_interest_remove(&account->local_interest, &what);
+    LIST_REMOVE(sub);
+    count_node_subscription(sub, false);
+    interest_touch_pattern(&account->interest, what.pattern);
     list_if_changed(account);
+    sub->is_subscribed = false;
     account_write_end(account);
+}
+
+struct node_subscription *account_find_node_subscription(const struct account *account,
+                                                         struct bytes subject)
+{
+    struct node_subscription *sub = account->node_subscriptions;
+
+    while (sub != NULL && !subject_matches(bytes_of_str(sub->pattern), subject))
+        sub = sub->next;
+    return sub;
 }
 
 void account_unsubscribe_all(struct account *account, struct table *subs)
@@ -470,8 +510,19 @@ void account_unsubscribe_all(struct account *account, struct table *subs)
 
 const char *account_name_tag(const struct account *account)
 {
-    const struct account_claims *claims = atomic_load(&account->claims);
-    size_t len = claims == NULL ? 0 : strnlen(claims->name, AUTH_ACCOUNT_NAME_MAX + 1);
+    const char *label = account_label(account);
+    size_t len = label == NULL ? 0 : strnlen(label, AUTH_ACCOUNT_NAME_MAX + 1);
 
-    return len > 0 && len <= AUTH_ACCOUNT_NAME_MAX ? claims->name : account->name;
+    return len > 0 && len <= AUTH_ACCOUNT_NAME_MAX ? label : account->name;
+}
+
+void account_hold(struct account *account)
+{
+    atomic_fetch_add(&account->holds, 1);
+    account_note_use(account);
+}
+
+void account_release(struct account *account)
+{
+    atomic_fetch_sub(&account->holds, 1);
 }

@@ -12,34 +12,22 @@
 
 #include "lib/nats/interest.h"
 #include "lib/nats/jetstream.h"
-#include "node/broker/account/account_lock.h"
 #include "node/broker/account/leaf_interest.h"
 #include "node/broker/account/local_interest.h"
 #include "node/broker/account/usage.h"
 #include "node/broker/account/work_budget.h"
+#include "node/broker/api/account_lock.h"
+#include "node/broker/api/feature.h"
+#include "node/broker/api/login.h"
+#include "node/broker/api/store.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-struct account;
-struct account_claims;
 struct accounts;
-struct client;
-struct event;
 struct import_change;
-struct imports;
 struct key_rules;
-struct last_value_store;
-struct last_values;
-struct mappings;
-struct plan_cache;
-struct rate_limit;
-struct shard;
-struct shard_messages_record;
-struct subscription;
-struct work_account;
-struct work_queue_option;
 
 /* Limits of an account, in addition to those of the node. -1: no limit. */
 struct account_limits {
@@ -52,13 +40,6 @@ struct account_limits {
 /* Accounts whose interest has changed since other nodes were last told, linked by <next_changed>. */
 struct account_changes {
     _Atomic(struct account *) first;
-};
-
-/* Waiting requests that are answered in their order: see system_account/system_requests.h. */
-struct request_share {
-    uint32_t count;
-    size_t bytes;
-    uint64_t last_step; /* its number: see system_requests.steps */
 };
 
 /* Where interest comes from. It decides who learns of it. */
@@ -98,15 +79,6 @@ static inline bool interest_is_for_rings(struct bytes pattern)
     return bytes_start_with(pattern, bytes_of_str(INTEREST_RING_PREFIX));
 }
 
-/* Interest in exactly this subject asks for all messages with the retain flag: see delivery/storable.h. Permissions
- * apply to the subjects of these messages, not to this one. */
-#define INTEREST_RETAINED "$MQTT.natter.retained"
-
-static inline bool interest_is_for_retained(struct bytes pattern)
-{
-    return bytes_equal(pattern, bytes_of(INTEREST_RETAINED, sizeof INTEREST_RETAINED - 1));
-}
-
 /* Requests from other accounts get reply subjects with this prefix: see delivery/service_reply.h. */
 #define SERVICE_REPLY_PREFIX "_R_."
 
@@ -118,12 +90,6 @@ static inline uint64_t interest_origin(struct bytes cluster)
 {
     return cluster.len == 0 ? 0 : bytes_digest(cluster, 0) | 1;
 }
-
-/* The shards whose leaf connections may have something to do, one bit each. Any thread. */
-struct leaf_wakeups {
-    _Atomic uint64_t due;
-    _Atomic uint64_t untold; /* those of them that may be asleep */
-};
 
 /* A connection to a leaf node or to a hub, as its account sees it: leafnode/leaf.h. It learns of the account's
  * interest: see leaf_view_learns() and leaf_interest.h. */
@@ -142,35 +108,13 @@ struct leaf_view {
     bool shares_jetstream; /* default_js_domain is "" for the account */
     uint64_t domain;       /* interest_origin() of the other side's JetStream domain */
     bool has_failed;       /* memory ran out: it must be closed */
-    bool is_withdrawn;     /* it learns of no interest any more; set under the lock */
+    bool is_withdrawn;     /* it learns of no interest any more */
     /* for leaf_interest.c */
     uint32_t slot;                        /* no other view of the account has the same */
     uint32_t told_count;                  /* entries that the other side knows of */
     struct leaf_interest_entry *position; /* the next entry to look at; NULL: none */
     _Atomic bool is_behind;               /* it has entries to look at; needs no lock */
-    struct leaf_wakeups *wakeups;         /* set together with <is_behind> */
-    uint64_t shard_bit;                   /* of the connection's shard */
-};
-
-static inline void leaf_view_wake_shard(const struct leaf_view *view)
-{
-    atomic_fetch_or(&view->wakeups->due, view->shard_bit);
-    atomic_fetch_or(&view->wakeups->untold, view->shard_bit);
-}
-
-/* How the folders below work_queue reach an account's work queues. Any shard may call them. */
-struct work_hooks {
-    /* A client's subscription with a queue group was added, or is about to be removed. The account is locked. */
-    void (*note_subscription)(struct account *account, struct subscription *sub, bool is_added);
-    /* Removes the members of its groups from the matches of a new plan. The account is locked. */
-    void (*leave_out_workers)(struct plan_cache *cache);
-    /* Takes the chain of the shard's batch that begins with <first> as jobs. Returns their number. */
-    uint32_t (*take)(struct shard *shard, struct bytes group, uint16_t first);
-    /* Handles a record of SOURCE_WORK_NOTE, and its only message. */
-    void (*receive)(struct shard *shard, const struct shard_messages_record *record,
-                    const struct event *message);
-    void (*client_left)(struct client *c); /* one with <has_jobs> */
-    void (*free)(struct account *account); /* while the shards are stopped or gone */
+    _Atomic bool *has_changes;            /* set together with <is_behind> */
 };
 
 struct account {
@@ -184,73 +128,52 @@ struct account {
     uint64_t listings;               /* in <changes>, of all accounts that have had its index */
     struct leaf_interest leaf_interest; /* what leaf nodes and hubs are told */
     struct account_lock lock;
+    _Atomic(void *) states[MODULES_MAX]; /* of the modules */
 
     struct work_budget work_budget;
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
     /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept while memory
      * is short */
     _Atomic uint64_t client_bytes;
-    _Atomic uint64_t last_value_bytes;
-    _Atomic uint64_t job_bytes;          /* in its work queues */
+    _Atomic uint64_t module_bytes;       /* see account_charge() */
     _Atomic uint32_t connections;        /* current clients */
     _Atomic uint32_t logged_in;          /* those of them that have sent CONNECT */
     _Atomic uint32_t remote_connections; /* clients on other nodes, as far as known */
     _Atomic uint32_t leafnodes;          /* current connections to leaf nodes and hubs */
     _Atomic uint32_t leaf_logins;        /* those of them that the other side has opened */
-    /* home shard: see system_account/account_connections.h and system_requests.h */
-    uint32_t reported_connections; /* what other nodes were told last */
-    uint32_t reported_leafnodes;
-    uint32_t tolerated_connections; /* connected before a reload set a lower limit */
-    struct request_share requests;  /* of its clients, about itself */
-    struct shard_stats_shown past;  /* traffic of disconnected clients, leaf nodes and hubs */
+    struct shard_stats_shown past;       /* traffic of disconnected clients, leaf nodes and hubs */
     struct losses losses;
     _Atomic int64_t max_connections;
     _Atomic int64_t max_subscriptions;
     _Atomic int64_t max_payload;
     _Atomic int64_t max_leafnodes;
 
-    /* From the configuration (node/auth), replaced before a reload frees it. NULL: none. */
+    /* From the configuration (node/config), replaced before a reload frees it. NULL: none. */
     _Atomic(const struct mappings *) mappings;   /* for subjects that its clients publish to */
     _Atomic(const struct mappings *) unrouted;   /* for their messages without subscribers */
     _Atomic(struct rate_limit *) rate_limit;     /* shared by all its clients */
     _Atomic(const struct key_rules *) key_rules; /* of its queue groups */
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
-    /* In operator mode, from its token. NULL: it is not loaded, has expired or was deleted. Any shard may use the
-     * claims until its turn ends, or take a reference. Other threads must not read the pointer. */
-    _Atomic(struct account_claims *) claims;
-    _Atomic bool
-        is_withdrawn; /* it has lost its claims because resolver_preload no longer has it */
-    bool is_expired;  /* without claims: it has lost them for another reason; home shard */
-    bool is_loaded; /* operator/loaded_accounts.h configures it, so a reload does not; home shard */
-    struct table peers; /* only in operator mode: see login_enter_account(); under <lock> */
+    _Atomic(struct account_load *) load;     /* NULL unless an authority configures it */
     /* The last reload has changed the streams that it imports, also through other accounts. Written before the shards
      * get the new options. */
     bool has_new_streams;
-    _Atomic bool has_logged_wide_pattern; /* a client's filter has needed a subscription to ">" */
-
-    _Atomic uint64_t
-        logged_commands; /* unknown ones of its clients: a bit for the hash of each name */
 
     /* Changes of <interest> by accounts that import its streams: see stream_import_who_changed(). Under <lock>. */
     struct import_change *import_changes; /* INTEREST_COUNTERS of them; NULL until the first */
     _Atomic uint64_t import_change_count;
 
-    /* Patterns of the requests that the node answers itself, ended by NULL; or NULL. Set before the shards run. A
-     * blank and a queue group may follow a pattern, also in account_announce(). */
-    const char *const *node_services;
+    struct node_subscription *node_subscriptions; /* under <lock> */
 
-    _Atomic(struct last_value_store *) last_values; /* NULL until it has that option */
-    struct last_values *all_last_values;
+    struct subscription **stored; /* see account_set_stored(); they end with NULL. NULL: none */
+    _Atomic bool has_last_values; /* one of them is not for retained messages */
 
-    const struct work_queue_option *work_queues; /* for the home shard; NULL: it has no rules */
-    struct work_account *work; /* NULL until it has had a rule, like <work_hooks> */
-    _Atomic(const struct work_hooks *) work_hooks;
-    struct table unannounced; /* subscriptions: see account_set_announced() */
+    const struct auth_account *configured; /* for the home shard; NULL until account_configure() */
+    struct table unannounced;              /* subscriptions: see account_set_announced() */
 
     _Atomic uint32_t holds;       /* see account_hold() */
     _Atomic bool is_idle;         /* it has not been used since the last look of idle_accounts.h */
-    bool is_needed;               /* an account in use imports from it: see accounts.on_sweep */
     _Atomic uint8_t sets;         /* one bit for each enum account_set */
     _Atomic uint32_t local_index; /* see <local_count> in accounts.h; it stays with the struct */
     struct accounts *all;         /* NULL: it belongs to no node */
@@ -278,8 +201,7 @@ static inline uint64_t account_memory_bytes(const struct account *account)
 {
     return atomic_load_explicit(&account->subscription_bytes, memory_order_relaxed) +
            atomic_load_explicit(&account->leaf_interest.bytes, memory_order_relaxed) +
-           atomic_load_explicit(&account->last_value_bytes, memory_order_relaxed) +
-           atomic_load_explicit(&account->job_bytes, memory_order_relaxed) +
+           atomic_load_explicit(&account->module_bytes, memory_order_relaxed) +
            atomic_load_explicit(&account->client_bytes, memory_order_relaxed);
 }
 
@@ -288,7 +210,15 @@ static inline struct bytes account_name(const struct account *account)
     return bytes_of(account->name, account->name_len);
 }
 
-/* The name for people: in operator mode the one in its token, if that has at most ACCOUNT_NAME_MAX bytes. Otherwise its
+/* See <label> in struct account_load. NULL for other accounts. Any shard. */
+static inline const char *account_label(const struct account *account)
+{
+    const struct account_load *load = account->load;
+
+    return load == NULL ? NULL : load->label;
+}
+
+/* The name for people: its label, if that has at most ACCOUNT_NAME_MAX bytes. Otherwise its
  * name. Any shard; it is valid until the turn ends. */
 const char *account_name_tag(const struct account *account);
 
@@ -330,6 +260,10 @@ void account_count_silent(struct account *account, const struct subscription *su
 bool account_set_announced(struct account *account, struct subscription *sub, bool is_announced);
 bool account_is_announced(const struct account *account, const struct subscription *sub);
 
+/* If <sub> is a client's and has a queue group, calls on_member() of the features, and hides or announces it. It must
+ * not count as silent meanwhile. The caller holds the lock for writing. */
+void account_note_member(struct account *account, struct subscription *sub, bool is_added);
+
 /* Whether a leaf connection learns of interest in <pattern> from this source. Its permissions may have long lists, so
  * they are applied later, without the lock: see leaf_rules_concern() in leafnode/leaf_rules.h. */
 bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,
@@ -353,10 +287,13 @@ static inline bool leaf_view_holds_back(const struct leaf_view *view, struct byt
  * caller holds the lock for writing. */
 void account_count_configured(struct account *account, bool is_added);
 
-/* Tells other nodes that this node itself receives messages to <pattern>, or no longer does. False when out of memory,
- * or without a cluster. Only withdraw what was announced. */
-bool account_announce(struct account *account, struct bytes pattern);
-void account_withdraw(struct account *account, struct bytes pattern);
+/* For node_subscribe() and node_unsubscribe(). False, without a change, when out of memory. */
+bool account_add_node_subscription(struct node_subscription *sub);
+void account_remove_node_subscription(struct node_subscription *sub);
+
+/* Returns the one that matches <subject>, or NULL. The caller holds the lock. */
+struct node_subscription *account_find_node_subscription(const struct account *account,
+                                                         struct bytes subject);
 
 /* Removes and frees all subscriptions in <subs>, which is empty afterwards. */
 void account_unsubscribe_all(struct account *account, struct table *subs);

@@ -1,8 +1,9 @@
 #include "node/broker/account/accounts.h"
 
 #include "lib/base/poison.h"
-#include "node/auth/auth.h"
-#include "node/auth/imports.h"
+#include "node/broker/account/subscription.h"
+#include "node/config/auth.h"
+#include "node/config/imports.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -22,19 +23,21 @@ struct further_page {
 
 void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks)
 {
-    *accounts =
-        (struct accounts){.lock.callbacks = locks,
-                          .count_max = ACCOUNTS_MAX,
-                          .local_count = 1,
-                          .pages = {&accounts->first_page},
-                          .last_values = {.due_ns = UINT64_MAX, .presence_due_ns = UINT64_MAX}};
+    *accounts = (struct accounts){.lock.callbacks = locks,
+                                  .count_max = ACCOUNTS_MAX,
+                                  .local_count = 1,
+                                  .pages = {&accounts->first_page}};
 }
 
 static void free_stores(struct account *account)
 {
-    last_values_fini(account);
-    if (account->work != NULL)
-        atomic_load(&account->work_hooks)->free(account);
+    account_set_stored(account, NULL, 0);
+    if (account->load != NULL)
+        table_fini(&account->load->peers);
+    MODULES_WITH (entry, account_freed) {
+        if (account->states[entry - modules] != NULL)
+            entry->module->account_freed(account->states[entry - modules]);
+    }
 }
 
 void accounts_fini(struct accounts *accounts)
@@ -158,7 +161,6 @@ static void publish_account(struct accounts *accounts, struct account *account)
     account->has_cluster = accounts->has_cluster;
     account->leaf_interest.is_kept = accounts->has_leafnodes;
     account->changes = &accounts->changes;
-    account->all_last_values = &accounts->last_values;
     account->next_in_bucket = atomic_load(bucket);
     join_set(account, ACCOUNTS_ALL);
     atomic_store(bucket, account);
@@ -253,8 +255,6 @@ void accounts_free(struct accounts *accounts, struct account *account)
     uint64_t listings = account->listings;
 
     account_configure(account, NULL);
-    if (accounts->on_free != NULL)
-        accounts->on_free(accounts->on_free_arg, account);
     free_stores(account);
     accounts->freed_inserts += account->interest.added_count;
     before = atomic_load(bucket_of(account));
@@ -279,6 +279,41 @@ void accounts_free(struct accounts *accounts, struct account *account)
 }
 
 /* --- configuration --------------------------------------------------------------------------- */
+
+static void end_stored(struct account *account, struct subscription **subs)
+{
+    for (struct subscription **at = subs; at != NULL && *at != NULL; at++) {
+        account_unsubscribe(account, *at);
+        subscription_free(*at);
+    }
+    free(subs);
+}
+
+bool account_set_stored(struct account *account, const struct bytes *patterns, uint32_t count)
+{
+    struct subscription **subs =
+        count == 0 ? NULL : calloc(count + 1, sizeof(struct subscription *));
+    bool has_last_values = false;
+
+    if (count > 0 && subs == NULL)
+        return false;
+    for (uint32_t i = 0; i < count; i++) {
+        struct subscription *sub = subscription_new(
+            &accounts_store_peer, &(struct subscription_request){.pattern = patterns[i]});
+
+        if (sub == NULL || account_subscribe(account, sub) != STATUS_OK) {
+            subscription_free(sub);
+            end_stored(account, subs);
+            return false;
+        }
+        subs[i] = sub;
+        has_last_values |= !interest_is_for_retained(patterns[i]);
+    }
+    end_stored(account, account->stored);
+    account->stored = subs;
+    account->has_last_values = has_last_values;
+    return true;
+}
 
 bool account_configure(struct account *account, const struct auth_account *configured)
 {
@@ -307,10 +342,10 @@ bool account_configure(struct account *account, const struct auth_account *confi
     atomic_store(&account->key_rules, configured->key_rules);
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
-    account->work_queues =
-        configured->work_queues.rule_count == 0 ? NULL : &configured->work_queues;
-    return has_clients ? last_values_configure_retaining(account, &configured->last_value)
-                       : last_values_configure(account, &configured->last_value);
+    account->configured = configured;
+    return store_callbacks == NULL || account->all == NULL ||
+           store_callbacks->configure(account->all->store_state, &account->all->store_settings,
+                                      account, configured, has_clients);
 }
 
 /* Passes <has_new_streams> on to the importers of such accounts. False if there were none. */
@@ -345,13 +380,13 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
         struct account *account = accounts_take(accounts, bytes_of_str(configured->name));
 
         is_complete &= account != NULL;
-        if (account == NULL || account->is_loaded)
+        if (account == NULL || account->load != NULL)
             continue;
         account->is_configured = true;
         is_complete &= account_configure(account, configured);
     }
     for (struct account *a = accounts->first; a != NULL; a = accounts_next_local(a)) {
-        if (!a->is_configured && !a->is_loaded)
+        if (!a->is_configured && a->load == NULL)
             is_complete &= account_configure(a, NULL);
     }
     accounts->has_new_options = true;
@@ -360,13 +395,17 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
     return is_complete;
 }
 
+/* Subscriptions count for other nodes only from now on, so the store subscribes again. */
 void accounts_join_cluster(struct accounts *accounts)
 {
     accounts->has_cluster = true;
     for (struct account *a = accounts->first; a != NULL; a = accounts_next(a)) {
-        last_values_set_subscribed(a, false);
+        bool has_store = a->stored != NULL;
+
+        account_set_stored(a, NULL, 0);
         a->has_cluster = true;
-        last_values_set_subscribed(a, true);
+        if (has_store)
+            account_configure(a, a->configured);
     }
 }
 
@@ -422,7 +461,6 @@ void accounts_check(const struct accounts *accounts)
         interest_check(&a->interest);
         local_interest_check(&a->local_interest);
         leaf_interest_check(&a->leaf_interest);
-        last_values_check(a);
         assert(account_is_in(a, ACCOUNTS_LOCAL) || a->connections + a->leafnodes == 0);
         listed += a->is_listed;
     }

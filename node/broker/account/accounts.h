@@ -18,7 +18,6 @@
 
 #include "lib/base/bytes.h"
 #include "node/broker/account/account.h"
-#include "node/broker/account/last_values.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -32,9 +31,6 @@
 #define ACCOUNTS_A_PAGE 512
 #define ACCOUNTS_BUCKETS 256 /* for the first page */
 #define ACCOUNTS_MORE_BUCKETS (ACCOUNTS_MAX / 2)
-
-struct auth;
-struct auth_account;
 
 /* Most accounts of a large cluster have nothing here but the interest of other nodes. So frequent walks take only a
  * part of the accounts. An account stays in its sets until it is freed. The first account is in all sets. */
@@ -68,21 +64,11 @@ struct accounts {
     struct account *vacant;         /* linked by <next_in_bucket> */
     _Atomic uint64_t subscriptions; /* in all accounts, without the interest of other nodes */
     struct account_changes changes;
-    struct last_values last_values;
+    struct store_settings store_settings;
+    void *store_state; /* of the module with the store */
     uint32_t
         readers; /* home shard: pages that keep pointers to any accounts. None is freed meanwhile */
-    bool has_new_options; /* the home shard has yet to apply <work_queues> of the accounts */
-    /* Optional: called just before an unused account is freed, on the home shard while all other shards are stopped.
-     * The account still has its name, and no longer points into what account_configure() gave it. The function may
-     * free that, and release other accounts. accounts_fini() does not call it. */
-    void (*on_free)(void *arg, struct account *account);
-    /* Optional: called in the same way before some local accounts with <is_idle> are freed. It may save any of them
-     * with <is_needed>. */
-    void (*on_sweep)(void *arg);
-    /* Called in the same way for an account with <is_loaded> that is unused but for interest, and has rules of
-     * last_value or work_queues. The function must take these rules away soon. */
-    void (*on_idle_rules)(void *arg, struct account *account);
-    void *on_free_arg;                                   /* for all three */
+    bool has_new_options; /* the home shard has yet to call account_configured() of the modules */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
     _Atomic(struct account *) *_Atomic more_buckets;     /* NULL until there is a second page */
     struct account_page *pages[ACCOUNTS_MAX / ACCOUNTS_A_PAGE];
@@ -109,21 +95,6 @@ void accounts_free(struct accounts *accounts, struct account *account);
 static inline void account_note_use(struct account *account)
 {
     atomic_store_explicit(&account->is_idle, false, memory_order_relaxed);
-}
-
-/* An account that has been unused for the option account_idle_time is freed, unless it is in the configuration. That
- * happens only between two turns of all shards. So a pointer from accounts_find() or accounts_take() is valid until
- * the caller's turn ends, or as long as a connection of the account exists. To keep it longer, hold the account, and
- * release it later. Holds are counted. Hold on a shard; release on any thread. */
-static inline void account_hold(struct account *account)
-{
-    atomic_fetch_add(&account->holds, 1);
-    account_note_use(account);
-}
-
-static inline void account_release(struct account *account)
-{
-    atomic_fetch_sub(&account->holds, 1);
 }
 
 /* Whether the name has 1 to ACCOUNT_NAME_MAX bytes, without spaces and control characters. */
@@ -185,6 +156,9 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth);
 
 /* From now on, maintain local_interest for other nodes. Call it before any shard runs. */
 void accounts_join_cluster(struct accounts *accounts);
+
+/* Owns the subscriptions of account_set_stored(). It has no shard, and nothing is ever sent to it. */
+extern struct peer accounts_store_peer;
 
 /* Whether interest may have changed since other nodes were last told. Any thread. */
 static inline bool accounts_have_changed(const struct accounts *accounts)

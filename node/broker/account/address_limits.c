@@ -1,7 +1,7 @@
 #include "node/broker/account/address_limits.h"
 
 #include "node/broker/account/account.h"
-#include "node/broker/options.h"
+#include "node/config/options.h"
 
 #include <stdlib.h>
 

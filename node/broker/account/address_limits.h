@@ -12,7 +12,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/table.h"
-#include "node/broker/account/account_lock.h"
+#include "node/broker/api/account_lock.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -26,7 +26,7 @@ struct leaf_interest_entry {
     struct leaf_interest_entry *older;
     struct leaf_interest_entry *newer;
     struct share *shares; /* sorted, so the sums come first */
-    /* The interest that each connection has told, by its slot: a bit, or a queue weight. */
+    /* The interest that each connection has told, by its slot: a bit, or a queue weight. Home shard only. */
     union {
         uint32_t words[INLINE_WORDS];
         uint32_t *more; /* if <word_count> is above INLINE_WORDS */
@@ -70,7 +70,7 @@ static void wake_view(struct leaf_interest *in, struct leaf_view *view,
 {
     set_position(in, view, e);
     atomic_store_explicit(&view->is_behind, true, memory_order_relaxed);
-    leaf_view_wake_shard(view);
+    atomic_store_explicit(view->has_changes, true, memory_order_release);
 }
 
 static void append_entry(struct leaf_interest *in, struct leaf_interest_entry *e)

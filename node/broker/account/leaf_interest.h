@@ -14,7 +14,7 @@
  *
  * Ownership  Owns its entries. An entry stays until no connection has told of it any more.
  * Threads    The caller holds the account's lock for writing, unless a function says otherwise. Any shard adds and
- *            removes interest. Only a connection's shard takes entries for its view.
+ *            removes interest. Only the home shard calls the functions that take a view.
  * Cost       About 90 bytes and the text for each entry, and 24 bytes for each link or kind of link that it comes from.
  *            Each connection adds one bit, or four bytes for a queue group. A change may look at each connection. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LEAF_INTEREST_H
@@ -30,7 +30,8 @@ struct leaf_interest {
     bool is_kept;        /* otherwise it is empty, and the account does not call it */
     bool is_incomplete;  /* memory ran out for a configured subject: the connections must close */
     bool has_idle_views; /* some may be up to date */
-    struct leaf_view *views; /* in the order of their <slot> */
+    struct leaf_view
+        *views; /* in the order of their <slot>; only the home shard changes the list */
     struct table entries;
     struct leaf_interest_entry *oldest;
     struct leaf_interest_entry *newest;
@@ -76,8 +77,8 @@ uint32_t leaf_interest_take(struct leaf_interest *in, struct leaf_view *view,
 bool leaf_interest_take_subject(struct leaf_interest *in, struct leaf_view *view,
                                 struct bytes pattern, struct leaf_change *out);
 
-/* Notes that the other side learns change->what.weight, which the caller may have set to 0. False when out of memory,
- * which cannot happen for a weight of 0. */
+/* Notes that the other side learns change->what.weight, which the caller may have set to 0. Needs no lock. False when
+ * out of memory, which cannot happen for a weight of 0. */
 bool leaf_interest_note_told(struct leaf_interest *in, struct leaf_view *view,
                              struct leaf_change *change);
 

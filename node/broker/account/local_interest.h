@@ -28,7 +28,7 @@ struct buffer;
 struct local_interest_entry;
 
 /* The weight of a queue group whose members on a node are all silent (client/silent_member.h). natter nodes write it as
- * "0" to each other. Older ones and lookup daemons read that as 1, and nats-servers are told 1. */
+ * "0" to each other. Lookup daemons read that as 1, and nats-servers are told 1. */
 #define INTEREST_WEIGHT_SILENT UINT32_MAX
 
 /* So many subscriptions to one pattern are a crowd. Plain interest then has their number as its weight, rounded down to

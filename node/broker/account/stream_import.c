@@ -1,9 +1,9 @@
 #include "node/broker/account/stream_import.h"
 
 #include "lib/base/log.h"
-#include "node/auth/imports.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
+#include "node/config/imports.h"
 
 #include <assert.h>
 #include <stdlib.h>

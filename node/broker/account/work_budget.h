@@ -4,8 +4,8 @@
  * clients for at least twice as long as the work took. So other accounts have most of the time, and wait for one
  * piece of work at most. No pause lasts longer than WORK_PAUSE_MAX_MS, whatever is charged meanwhile.
  *
- *     client_session_input()       suspends the client
- *     link_session_input()         suspends a leaf connection like a client
+ *     client_session_input()       lets the client wait
+ *     link_session_input()         lets a leaf connection wait like a client
  *     delivery_publish_routed()    delivers, since other accounts need the route, and asks the other node to
  *                                  throttle the account, too
  *

@@ -1,27 +1,24 @@
 #include "node/broker/client/client.h"
 
+#include "lib/jwt/jwt.h"
 #include "lib/nats/route_url.h"
-#include "node/auth/auth.h"
-#include "node/auth/tokens.h"
-#include "node/broker/account/last_values.h"
-#include "node/broker/account/presence.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/client/catch_up.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/client/permission_cache.h"
-#include "node/broker/client/replay.h"
 #include "node/broker/client/silent_member.h"
+#include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
-#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/tokens.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* With more subscriptions than this, invalidating all plans of the account is cheaper than
@@ -29,7 +26,7 @@
 #define REGROUP_SINGLY_MAX 64
 
 /* Each idle connection has one, and malloc() rounds up in steps of 16 bytes. */
-static_assert(sizeof(struct client) <= 744, "keep idle connections small");
+static_assert(sizeof(struct client) <= 760, "keep idle connections small");
 
 /* --- +OK and -ERR ---------------------------------------------------------------------------- */
 
@@ -48,6 +45,14 @@ static void send_text(struct client *c, const char *text)
 void client_deny(struct client *c, const struct denial *denial)
 {
     peer_log_refusal(&c->peer, STATUS_DENIED);
+    if (c->peer.kind->explain != NULL) {
+        char text[STATUS_ERROR_MAX];
+
+        snprintf(text, sizeof text, "Permissions Violation for %s \"%.*s\"%s", denial->what,
+                 BYTES_ARG(denial->name),
+                 denial->more == NULL || denial->end != NULL ? "" : denial->more);
+        c->peer.kind->explain(&c->peer, text);
+    }
     if (c->peer.kind->send_error != NULL)
         return;
     send_text(c, "-ERR 'Permissions Violation for ");
@@ -106,7 +111,7 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
 {
     struct broker *broker = client->peer.shard->broker;
     const struct options *options = client->peer.shard->options;
-    struct port_options of_port = client_protocols[client->port_kind].options(options);
+    struct port_options of_port = client_protocol_options(client->port_kind, options);
     uint16_t port = broker->ports[client->port_kind];
     const char *items[CLIENT_URLS_MAX];
     struct route_url advertised;
@@ -172,10 +177,11 @@ void client_send_due_info(struct client *c)
 
 bool client_ask_to_move(struct client *c)
 {
-    if (!c->peer.has_ponged || c->connect.protocol < 1)
+    if (client_protocols[c->port_kind].notify == NULL &&
+        (!c->peer.has_ponged || c->connect.protocol < 1))
         return false;
     c->must_move = true;
-    client_send_info(c);
+    c->peer.kind->info_changed(&c->peer);
     return true;
 }
 
@@ -263,7 +269,7 @@ enum status client_rebuild_imports(struct client *c)
 void client_drop_subscription(struct client *c, struct subscription *sub)
 {
     if (c->waiting != NULL) {
-        replay_forget(c, sub);
+        stored_forget(c, sub);
         waiting_forget(c, sub, LOSS_NONE);
     }
     silent_member_end(c);
@@ -310,8 +316,8 @@ enum status client_add_subscription(struct client *c, const struct subscription_
 
         st = stream_import_add(&importer, sub);
     }
-    if (st == STATUS_OK && !request->skips_stored)
-        st = replay_begin(c, sub);
+    if (st == STATUS_OK && !request->skips_stored && !stored_subscribe(sub, false))
+        st = STATUS_OUT_OF_MEMORY;
     if (st != STATUS_OK)
         client_drop_subscription(c, sub);
     return st;
@@ -320,8 +326,8 @@ enum status client_add_subscription(struct client *c, const struct subscription_
 void client_limit_subscription(struct client *c, struct subscription *sub, uint32_t max)
 {
     if (max == 0 && !waiting_flush(c, sub)) {
-        replay_forget(c, sub); /* stored messages must not follow newer ones */
-        if (!peer_suspend_until(&c->peer, c->peer.shard->now_ns + 1))
+        stored_forget(c, sub); /* stored messages must not follow newer ones */
+        if (!peer_wait_until(&c->peer, WAIT_OPERATION, c->peer.shard->now_ns + 1))
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
         return;
     }
@@ -389,10 +395,11 @@ void client_regroup(struct peer *p)
     stream_import_touch_all(&importer);
     client_unlock(c);
     if (c->waiting != NULL) {
+        stored_follow_client(c);
         waiting_follow_client(c);
-        replay_follow_client(c);
-        catch_up_follow_client(c);
     }
+    if (stored_knows(c))
+        store_callbacks->moved(c);
 }
 
 void client_set_checked(struct client *c)
@@ -402,7 +409,7 @@ void client_set_checked(struct client *c)
                     atomic_load(&c->account->mappings) != NULL ||
                     (c->permission_cache != NULL &&
                      (!permission_cache_is_steady(c->permission_cache) ||
-                      c->login.permissions->is_personal || last_values_are_kept(c->account)));
+                      c->login.permissions->is_personal || c->account->has_last_values));
 }
 
 void client_options_changed(struct peer *p)
@@ -413,6 +420,8 @@ void client_options_changed(struct peer *p)
     bool has_changed = p->limits.payload_max != 0 && p->limits.payload_max != payload_max;
 
     p->limits.control_line_max = (uint32_t)options->max_control_line;
+    p->limits.connect_line_max =
+        options->auth != NULL && options->auth->issuers != NULL ? JWT_BYTES_MAX : 0;
     p->limits.payload_max = payload_max;
     p->headers = c->connect.headers && !options->no_header_support;
     p->limits.headers_allowed = p->headers;
@@ -435,54 +444,25 @@ void client_refill(struct peer *p, enum refill how)
 
     if (c->waiting == NULL)
         return;
-    if (how == REFILL_SOME) {
-        replay_refill(c);
-        catch_up_refill(c);
-    }
+    if (how == REFILL_SOME)
+        stored_refill(c);
     waiting_refill(c, how);
 }
 
 size_t client_waiting_bytes(const struct client *c)
 {
-    return c->waiting == NULL ? 0 : c->waiting->bytes + replay_bytes(c) + catch_up_bytes(c);
-}
+    const struct protocol *protocol = &client_protocols[c->port_kind];
 
-bool client_send_message(struct subscription *sub, struct bytes subject, struct bytes text,
-                         size_t payload_bytes)
-{
-    struct peer *p = sub->peer;
-    struct shard *shard = p->shard;
-
-    if (!outbox_append(&p->outbox, &shard->slices, shard->writer.block, text.data, text.len))
-        return false;
-    writer_commit(&shard->writer, text.len);
-    outbox_mark(&p->outbox, p->out_msgs);
-    sub->delivered++;
-    p->out_msgs++;
-    p->out_bytes += payload_bytes;
-    p->active_ns = shard->now_ns;
-    shard->stats.out_msgs++;
-    shard->stats.out_bytes += payload_bytes;
-    peer_mark_dirty(p);
-    if (protocol_log_is_on())
-        protocol_log_delivery(sub, subject, 1);
-    return true;
-}
-
-void client_note_delivered(struct client *c, struct subscription *sub, bool ended_soon)
-{
-    if (subscription_is_exhausted(sub))
-        client_drop_subscription(c, sub);
-    else if (!ended_soon && subscription_ends_soon(sub))
-        client_touch_subscription(c, sub);
+    return (protocol->held_bytes == NULL ? 0 : protocol->held_bytes(c)) +
+           (c->waiting == NULL ? 0 : c->waiting->bytes) +
+           (stored_knows(c) ? store_callbacks->client_bytes(c) : 0);
 }
 
 void client_drop_waiting(struct client *c)
 {
     if (c->waiting == NULL)
         return;
-    replay_forget(c, NULL);
-    catch_up_end(c, NULL);
+    stored_forget(c, NULL);
     waiting_clear(c);
 }
 
@@ -515,17 +495,23 @@ struct client *client_new(const struct peer_setup *setup)
     return c;
 }
 
-void client_set_port(struct client *c, enum port_kind kind)
-{
-    c->port_kind = (uint8_t)kind;
-    c->login.type = (uint8_t)client_protocols[kind].connection_type;
-}
-
-void client_count_login(struct client *c)
+static void client_count_login(struct client *c)
 {
     c->is_logged_in = true;
     atomic_fetch_add(&c->account->logged_in, 1);
     note_account_change(c);
+}
+
+void client_note_login(struct client *c)
+{
+    /* no_auth_user admits a client before its CONNECT, which may then be refused. */
+    if (!c->login.is_admitted || c->login.verification != NULL || c->login.has_failed)
+        return;
+    c->has_new_login = false;
+    if (c->is_logged_in)
+        return;
+    client_count_login(c);
+    MODULES_CALL(peer_joined, &c->peer);
 }
 
 enum status client_join(struct client *c, struct account *account)
@@ -547,6 +533,8 @@ enum status client_join(struct client *c, struct account *account)
         atomic_fetch_sub(&c->account->logged_in, 1);
         atomic_fetch_add(&account->logged_in, 1);
     }
+    atomic_fetch_sub(&c->account->subscription_bytes, c->subscription_bytes);
+    atomic_fetch_add(&account->subscription_bytes, c->subscription_bytes);
     c->account = account;
     peer_set_flow(&c->peer, FLOW_ACCOUNTS + account->index);
     note_account_change(c);
@@ -602,15 +590,15 @@ void client_free(struct peer *p)
     struct importer importer = importer_of(c);
 
     record_closed(c);
-    if (c->holds_values)
-        presence_leave(c->account->all_last_values, NULL, p->cid, VALUE_CLIENT_GONE);
     client_drop_waiting(c);
     free(c->waiting);
     silent_member_end(c);
     stream_import_remove_all(&importer);
     account_unsubscribe_all(c->account, &c->subs);
-    if (c->has_jobs && atomic_load(&c->account->work_hooks) != NULL)
-        atomic_load(&c->account->work_hooks)->client_left(c);
+    MODULES_WITH (entry, client_freed) {
+        if (c->states[entry - modules] != NULL)
+            entry->module->client_freed(c);
+    }
     permission_cache_free(c->permission_cache);
     client_charge(c, -(int64_t)c->subscription_bytes);
     p->shard->has_new_interest = true;
@@ -650,7 +638,8 @@ void client_check(const struct peer *p)
     stream_import_check(&c->stream_imports, p);
     assert(c->is_checked || !c->pedantic);
     assert((c->permission_cache != NULL) == (c->login.permissions != NULL));
-    assert(c->peer.is_suspended == (c->login.verification != NULL || c->peer.resume_due_ns != 0));
+    assert(((p->waits & WAIT_LOGIN) != 0) == (c->login.verification != NULL));
+    assert(((p->waits & WAIT_TIMED) != 0) == (p->resume_due_ns != 0));
     if (c->permission_cache != NULL)
         permission_cache_check(c->permission_cache);
 }

@@ -12,13 +12,11 @@
 
 #include "lib/base/table.h"
 #include "lib/nats/connect.h"
+#include "node/broker/api/intake.h"
+#include "node/broker/api/protocol.h"
 #include "node/broker/login/login.h"
 
-struct account;
-struct frame;
 struct permission_cache;
-struct slow_rules;
-struct subscription;
 struct subscription_request;
 struct waiting;
 
@@ -38,12 +36,14 @@ struct client {
     bool must_move : 1;          /* INFO asks it to use another server */
     bool is_logged_in : 1;       /* its CONNECT was accepted */
     bool has_new_login : 1;      /* it has sent CONNECT: see system_account/client_events.h */
-    bool has_rate_excess : 1;    /* a rate limit has dropped a message; HTTP reports it */
+    bool hands_over : 1;         /* see client_hand_over() */
     bool is_recorded : 1;        /* among the closed clients, for monitoring */
-    bool holds_values : 1;       /* see account/presence.h */
+    bool is_new_reader : 1;      /* see stored_begin_reader(); it has not started yet */
     bool has_subscribed : 1;     /* since its last PING: see session/held_pongs.h */
-    bool has_jobs : 1;           /* it has received one from a work queue */
-    bool is_finishing : 1;       /* see work_queues_finish_client() */
+    bool is_logging_in : 1;      /* client_login() has begun a check */
+    bool had_credentials : 1;    /* login.has_credentials before that */
+    bool is_other_user : 1;      /* the check has found somebody else than the client is */
+    bool is_finishing : 1;       /* see finish_client() in api/module.h */
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */
@@ -52,41 +52,9 @@ struct client {
     struct waiting *waiting; /* messages that are not in its outbox yet; NULL: never needed */
     struct connect_options connect;
 
+    void *states[FEATURES_MAX]; /* of the features */
     struct login login;
     struct permission_cache *permission_cache; /* NULL if login.permissions is */
-};
-
-/* The filters for one message take about so many steps of a few nanoseconds. Beyond that, each takes only a few steps
- * for each byte, and may remain undecided. */
-#define FILTER_STEPS_MAX (UINT64_C(1) << 20)
-#define FILTER_STEPS_A_VISIT 64 /* see step.h */
-
-enum filter_result { FILTER_REJECTS, FILTER_ACCEPTS, FILTER_UNDECIDED };
-
-/* Bytes that the prefix of a format needs besides batch_prefix_len(). */
-#define FORMAT_PREFIX_EXTRA 48
-
-/* How a client with another protocol than NATS receives messages: a prefix, then "<size>CRLF<payload>CRLF",
- * or else frames (output/batch.h). It gets neither headers nor reply subjects. */
-struct message_format {
-    /* Whether <sub> receives messages to <subject>, which its pattern matches. Adds its work to *steps. The result
-     * must depend on nothing else that can change. Any shard, with its own <options>, while the account is locked. */
-    enum filter_result (*filter)(const struct options *options, const struct subscription *sub,
-                                 struct bytes subject, uint64_t *steps);
-    /* Writes the prefix for a subject that the filter accepts, and returns its length. It depends only on the subject,
-     * the sid and first_byte(). */
-    size_t (*write_prefix)(const struct subscription *sub, struct bytes subject, char *out);
-    /* The first byte of each message: a printable one, which may differ between versions of the protocol. When it
-     * changes, call client_regroup(). NULL with frames. */
-    char (*first_byte)(const struct peer *p);
-    /* NULL without frames. Subscriptions with the same prefix and <variant> of their frame share the bytes of their
-     * messages. When it changes, call client_touch_subscription(). Only the client's shard. */
-    struct frame (*frame)(const struct subscription *sub);
-    /* Whether <sub> gets the messages of its own client, although peer.echo is false. NULL: never. */
-    bool (*echoes)(const struct subscription *sub);
-    bool takes_retained; /* its subscriptions get retained values: see last_values.h */
-    /* With takes_retained: whether <sub> has never wanted them. */
-    bool (*skips_retained)(const struct subscription *sub);
 };
 
 /* The parts of "Permissions Violation for <what> "<name>" using queue "<queue>"<more><of><end>". All but the first two
@@ -99,11 +67,6 @@ struct denial {
     struct bytes of;
     const char *end;
 };
-
-static inline bool client_takes_retained(const struct peer *p)
-{
-    return p->kind->format != NULL && p->kind->format->takes_retained;
-}
 
 /* Returns NULL if the peer is not a client. */
 static inline struct client *client_of(struct peer *p)
@@ -120,12 +83,9 @@ struct client *client_new(const struct peer_setup *setup);
  *   STATUS_ACCOUNT_FULL, STATUS_OUT_OF_MEMORY  it stays in its account */
 enum status client_join(struct client *c, struct account *account);
 
-/* The client turns out to use another protocol of its port. Its next operation must be CONNECT. */
-void client_set_port(struct client *c, enum port_kind kind);
-
-/* Its first CONNECT was accepted. Other connections may be anybody's, and are not counted among the clients of a
- * node. */
-void client_count_login(struct client *c);
+/* Call it at the end of an input in which the client has sent CONNECT. Once its credentials have been checked, counts
+ * it among the logins of its account, and tells the modules. */
+void client_note_login(struct client *c);
 
 /* Removes some subscriptions of a closing client: up to SHED_COUNT, or fewer if their patterns are long. This takes
  * about half a millisecond. True if only few are left. */
@@ -178,36 +138,20 @@ void client_options_changed(struct peer *p);
 /* Its rules of slow_subscribers. Never NULL. */
 const struct slow_rules *client_slow_rules(const struct client *c);
 
-/* Moves messages that wait (waiting.h, replay.h) to its outbox: see peer_refill(). */
+/* Moves messages that wait (waiting.h, stored.h) to its outbox: see peer_refill(). */
 void client_refill(struct peer *p, enum refill how);
 
-/* Memory for these messages. */
+/* Memory for these messages, and for those that its protocol holds. */
 size_t client_waiting_bytes(const struct client *c);
 
 /* Frees them, and counts them as lost. The client must be closing, and no batch may be pending. */
 void client_drop_waiting(struct client *c);
 
-/* Appends one such message for <sub> to the outbox, and counts it. <text> must be the room that writer_reserve() has
- * just returned. Takes no lock and closes nobody. False when out of memory. */
-bool client_send_message(struct subscription *sub, struct bytes subject, struct bytes text,
-                         size_t payload_bytes);
-
-/* Call this afterwards. Removes <sub> if it has received its maximum. <ended_soon> is what subscription_ends_soon()
- * said before. */
-void client_note_delivered(struct client *c, struct subscription *sub, bool ended_soon);
-
 /* The number of its subscriptions. */
 uint32_t client_subscription_count(const struct client *c);
 
-/* Returns NULL if there is no subscription with this sid. */
-struct subscription *client_find_subscription(const struct client *c, struct bytes sid);
-
 /* Estimated memory for the client, without its subscriptions and outbox. */
 size_t client_memory_bytes(const struct client *c);
-
-/* Counts memory like that of its subscriptions, or takes it back if <bytes> is negative. client_free() takes back the
- * rest. The client must stay in its account until then. */
-void client_charge(struct client *c, int64_t bytes);
 
 /* Adds a subscription. The sid must not be in use. Errors are those of interest_add(). */
 enum status client_add_subscription(struct client *c, const struct subscription_request *request);
@@ -217,13 +161,9 @@ enum status client_rebuild_imports(struct client *c);
 
 /* UNSUB: removes and frees the subscription once <max> messages have been delivered since it began.
  * Immediately if that is already so, or if <max> is 0: then the messages that wait for it are sent. If that takes
- * several steps, the client is suspended meanwhile, and client_resumed() continues. */
+ * several steps, the client waits meanwhile, and client_resumed() continues. */
 void client_limit_subscription(struct client *c, struct subscription *sub, uint32_t max);
 void client_resumed(struct peer *p);
-
-/* Whether the client's permissions allow it to receive messages with this subject. It may have subscribed to a pattern
- * of which only a part is denied. Any shard, while the account is locked. */
-bool client_may_receive(const struct subscription *sub, struct bytes subject);
 
 /* Whether the subscription gets the messages of its own client. */
 static inline bool client_echoes(const struct peer *p, const struct subscription *sub)

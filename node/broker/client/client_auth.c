@@ -1,6 +1,5 @@
 #include "node/broker/client/client_auth.h"
 
-#include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -8,6 +7,7 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/auth.h"
 
 #include <stdlib.h>
 
@@ -54,9 +54,8 @@ static enum status drop_denied_subscriptions(struct client *c)
         client_drop_subscription(c, denied[i]);
     }
     free(denied);
-    return denied_count > 0 && client_protocols[c->port_kind].has_own_protocol
-               ? STATUS_ACCOUNT_CHANGED
-               : STATUS_OK;
+    return denied_count > 0 && client_protocol_is_module(c->port_kind) ? STATUS_ACCOUNT_CHANGED
+                                                                       : STATUS_OK;
 }
 
 /* Plans contain the permissions and rules of their subscribers. A reload clears the plans of this shard, and those of
@@ -68,8 +67,8 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
     login_set_user(&c->peer, user);
     tokens_count_subscriptions(user, client_subscription_count(c));
     c->peer.allows_responses = c->login.permissions != NULL && c->login.permissions->has_responses;
-    c->peer.hides_replies =
-        c->peer.kind->format != NULL || permissions_hide_replies(c->login.permissions);
+    c->peer.hides_replies = (c->peer.kind->format != NULL && c->peer.kind->format->write == NULL) ||
+                            permissions_hide_replies(c->login.permissions);
     c->may_wait = c->waiting != NULL || slow_rules_exist(client_slow_rules(c));
     if (c->waiting != NULL)
         waiting_rules_changed(c);
@@ -108,19 +107,20 @@ static enum status apply_user(struct client *c, const struct user *user, bool is
 
 /* --- the rules of its login ------------------------------------------------------------------ */
 
-static const struct auth *auth_of_clients(const struct options *options)
+static const struct auth *auth_of_clients(const struct peer *p)
 {
-    return options->auth;
+    return client_protocol_auth(((const struct client *)p)->port_kind, p->shard->options);
 }
 
 static int64_t timeout_of_clients(const struct peer *p)
 {
     const struct options *options = p->shard->options;
+    enum port_kind kind = ((const struct client *)p)->port_kind;
+    int64_t own_ns = client_protocol_is_module(kind)
+                         ? client_protocol_settings(kind, options)->auth_timeout_ns
+                         : 0;
 
-    if (options->mqtt_auth_timeout_ns != 0 &&
-        client_protocol_is_mqtt(((const struct client *)p)->port_kind))
-        return options->mqtt_auth_timeout_ns;
-    return options->auth->timeout_ns;
+    return own_ns != 0 ? own_ns : options->auth->timeout_ns;
 }
 
 static const struct connect_options *connect_of_client(const struct peer *p)
@@ -133,7 +133,7 @@ static bool must_not_become(const struct client *c, const struct user *user)
 {
     const struct user *now = c->login.user;
 
-    return client_protocols[c->port_kind].has_own_protocol && c->is_logged_in && user != NULL &&
+    return client_protocol_is_module(c->port_kind) && c->is_logged_in && user != NULL &&
            now != NULL &&
            (strcmp(user->account, now->account) != 0 ||
             !login_is_same_user(&c->login, &(struct login){.user = user}));
@@ -183,17 +183,30 @@ enum status client_auth_set_credentials(struct client *c, struct bytes user, str
                                         bool may_be_token)
 {
     struct connect_options *connect = &c->connect;
-    bool is_jwt = c->peer.shard->options->auth->trust != NULL &&
+    bool is_jwt = auth_is_external(c->peer.shard->options->auth) &&
                   bytes_start_with(password, bytes_of_str("eyJ"));
+    size_t len = user.len + password.len;
 
-    if (user.len + password.len > c->peer.limits.control_line_max || has_nul(user) ||
-        has_nul(password))
+    if ((len > c->peer.limits.control_line_max && len > c->peer.limits.connect_line_max) ||
+        has_nul(user) || has_nul(password))
         return login_refuse(&c->peer);
     return set_text(&connect->user, user) && set_text(&connect->pass, password) &&
                    (!may_be_token ||
                     set_text(is_jwt ? &connect->jwt : &connect->auth_token, password))
                ? STATUS_OK
                : STATUS_OUT_OF_MEMORY;
+}
+
+enum status client_auth_take_request(struct client *c, const struct login_request *login)
+{
+    const struct bytes texts[] = {login->token, login->jwt, login->user, login->password};
+    char **fields[] = {&c->connect.auth_token, &c->connect.jwt, &c->connect.user, &c->connect.pass};
+
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        if (texts[i].len > 0 && !set_text(fields[i], texts[i]))
+            return STATUS_OUT_OF_MEMORY;
+    }
+    return STATUS_OK;
 }
 
 /* --- new clients, and reloads ---------------------------------------------------------------- */

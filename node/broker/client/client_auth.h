@@ -10,8 +10,6 @@
 
 #include "node/broker/login/login.h"
 
-struct client;
-
 extern const struct login_rules client_login_rules;
 
 /* Call this for a new client, before its INFO.
@@ -26,12 +24,18 @@ bool client_auth_asks_for_credentials(struct client *c);
 
 /* For a protocol that has only a user name and a password: puts them where CONNECT has them. Each is missing if its
  * <data> is NULL. Call it only if login_is_required().
- *   STATUS_NOT_AUTHORIZED  they contain a NUL, or are longer than max_control_line together
+ *   STATUS_NOT_AUTHORIZED  they contain a NUL, or are longer together than a CONNECT may be
  *   STATUS_OUT_OF_MEMORY */
 enum status client_auth_set_credentials(struct client *c, struct bytes user, struct bytes password,
                                         bool may_be_token);
 
 /* Call this after a reload, also for a closing client. Afterwards the old configuration may be freed. */
 void client_auth_options_changed(struct client *c);
+
+struct login_request;
+
+/* Sets the credentials that a request on the WebSocket port has shown.
+ *   STATUS_OUT_OF_MEMORY */
+enum status client_auth_take_request(struct client *c, const struct login_request *login);
 
 #endif

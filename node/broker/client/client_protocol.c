@@ -1,7 +1,9 @@
 #include "node/broker/client/client_protocol.h"
 
-#define HTTP_PING_INTERVAL_NS_MAX                                                                  \
-    INT64_C(30000000000) /* proxies close a silent stream after 60 s */
+#include <assert.h>
+
+/* Proxies close a silent response after 60 s. */
+#define RESPONSE_PING_NS_MAX INT64_C(30000000000)
 
 static const struct tls_settings without_tls = {.pinned_certs = ""};
 
@@ -52,107 +54,104 @@ bool client_protocol_websocket_verifies_like(const struct options *options,
 }
 
 /* These clients come through the WebSocket port, so there is nothing to open. */
-static struct port_options guest_options(const struct options *o)
+static struct port_options guest_options(enum port_kind kind, const struct options *o)
 {
     struct port_options port = websocket_options(o);
 
+    if (client_protocols[kind].takes_requests && port.ping_interval_ns > RESPONSE_PING_NS_MAX)
+        port.ping_interval_ns = RESPONSE_PING_NS_MAX;
     port.port = 0;
     port.tls = &without_tls;
     return port;
 }
 
-static struct port_options http_options(const struct options *o)
+static struct port_options module_options(enum port_kind kind, const struct options *o)
 {
-    struct port_options port = guest_options(o);
+    const struct port_settings *own = client_protocol_settings(kind, o);
 
-    if (port.ping_interval_ns > HTTP_PING_INTERVAL_NS_MAX)
-        port.ping_interval_ns = HTTP_PING_INTERVAL_NS_MAX;
-    return port;
+    return (struct port_options){
+        .host = own->host == NULL ? o->host : own->host,
+        .port = own->port,
+        .advertise = own->advertise,
+        .tls = own->port == 0 || own->tls.cert_file == NULL ? &without_tls : &own->tls,
+        .tls_is_optional = o->allow_non_tls && client_protocols[kind].allows_non_tls,
+        .tls_first_ns = TLS_FIRST_ALWAYS,
+        .ping_interval_ns = o->ping_interval_ns,
+        .proxies = proxies_of(o)};
 }
 
-static struct port_options redis_options(const struct options *o)
+struct port_options client_protocol_options(enum port_kind kind, const struct options *options)
 {
-    return (struct port_options){.host = o->redis_host,
-                                 .port = o->redis_port,
-                                 .advertise = o->redis_advertise,
-                                 .tls = o->redis_port == 0 ? &without_tls : &o->redis_tls,
-                                 .tls_first_ns = TLS_FIRST_ALWAYS,
-                                 .ping_interval_ns = o->ping_interval_ns,
-                                 .proxies = proxies_of(o)};
+    if (kind == PORT_NATS)
+        return nats_options(options);
+    if (kind == PORT_WEBSOCKET)
+        return websocket_options(options);
+
+    return client_protocols[kind].is_served != NULL ? guest_options(kind, options)
+                                                    : module_options(kind, options);
 }
 
-static struct port_options mqtt_options(const struct options *o)
+const struct auth *client_protocol_auth(enum port_kind kind, const struct options *options)
 {
-    return (struct port_options){.host = o->mqtt_host,
-                                 .port = o->mqtt_port,
-                                 .tls = o->mqtt_port == 0 ? &without_tls : &o->mqtt_tls,
-                                 .tls_is_optional = o->allow_non_tls,
-                                 .tls_first_ns = TLS_FIRST_ALWAYS,
-                                 .ping_interval_ns = o->ping_interval_ns,
-                                 .proxies = proxies_of(o)};
+    const struct auth *own =
+        client_protocol_is_module(kind) ? client_protocol_settings(kind, options)->auth : NULL;
+
+    return own != NULL ? own : options->auth;
+}
+
+bool client_protocol_takes_requests(const struct options *options)
+{
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        if (client_protocols[kind].takes_requests && client_protocols[kind].is_served(options))
+            return true;
+    }
+    return false;
 }
 
 #define URLS(member) .urls_name = #member, .urls_offset = offsetof(struct server_info, member)
 
-const struct client_protocol client_protocols[PORT_KINDS] = {
+struct protocol client_protocols[PORT_KINDS] = {
     [PORT_NATS] = {.name = "nats",
                    .label = "clients",
                    .connection_type = CONNECTION_STANDARD,
-                   .transport = TRANSPORT_TCP,
                    .scheme = "nats",
                    .tls_scheme = "tls",
-                   URLS(connect_urls),
-                   .options = nats_options},
+                   URLS(connect_urls)},
     [PORT_WEBSOCKET] = {.name = "websocket",
                         .label = "websocket",
                         .connection_type = CONNECTION_WEBSOCKET,
-                        .transport = TRANSPORT_WEBSOCKET,
                         .scheme = "ws",
                         .tls_scheme = "wss",
-                        URLS(ws_connect_urls),
-                        .options = websocket_options},
-    [PORT_HTTP] = {.name = "http",
-                   .label = "http",
-                   .connection_type = CONNECTION_HTTP,
-                   .transport = TRANSPORT_WEBSOCKET, /* until its first request has arrived */
-                   .hides_pings = true,
-                   .scheme = "http",
-                   .tls_scheme = "https",
-                   .options = http_options},
-    [PORT_REDIS] = {.name = "redis",
-                    .label = "redis",
-                    .connection_type = CONNECTION_REDIS,
-                    .transport = TRANSPORT_TCP,
-                    .has_own_protocol = true,
-                    .hides_pings = true,
-                    .scheme = "redis",
-                    .tls_scheme = "rediss",
-                    .urls_name = "urls",
-                    .urls_offset = offsetof(struct server_info, redis.urls),
-                    .options = redis_options},
-    [PORT_MQTT] = {.name = "mqtt",
-                   .label = "mqtt",
-                   .connection_type = CONNECTION_MQTT,
-                   .transport = TRANSPORT_TCP,
-                   .has_own_protocol = true,
-                   .hides_pings = true,
-                   .scheme = "mqtt",
-                   .tls_scheme = "mqtts",
-                   .options = mqtt_options},
-    [PORT_MQTT_WEBSOCKET] = {.name = "mqtt",
-                             .label = "mqtt_websocket",
-                             .connection_type = CONNECTION_MQTT_WEBSOCKET,
-                             .transport = TRANSPORT_WEBSOCKET,
-                             .has_own_protocol = true,
-                             .hides_pings = true,
-                             .scheme = "ws",
-                             .tls_scheme = "wss",
-                             .options = guest_options},
+                        URLS(ws_connect_urls)},
 };
+
+unsigned client_protocol_count = PORT_OF_MODULES;
+static unsigned slots[PORT_KINDS]; /* of their modules */
+
+/* Runs before main(), and before constructors without a number. */
+__attribute__((constructor(200))) static void add_modules(void)
+{
+    MODULES_WITH (entry, protocols) {
+        for (const struct protocol *row = entry->module->protocols; row->name != NULL; row++) {
+            unsigned kind = client_protocol_count++;
+
+            assert(kind < PORT_KINDS);
+            slots[kind] = (unsigned)(entry - modules);
+            client_protocols[kind] = *row;
+            if (row->connection_type == 0) /* a bit that no name stands for */
+                client_protocols[kind].connection_type = (unsigned)CONNECTION_OTHER << kind;
+        }
+    }
+}
+
+struct port_settings *client_protocol_settings(enum port_kind kind, const struct options *options)
+{
+    return options_of_module(options, slots[kind]);
+}
 
 struct server_urls client_protocol_urls(enum port_kind kind, const struct server_info *info)
 {
-    const struct client_protocol *protocol = &client_protocols[kind];
+    const struct protocol *protocol = &client_protocols[kind];
 
     if (protocol->urls_name == NULL)
         return (struct server_urls){0};
@@ -162,7 +161,7 @@ struct server_urls client_protocol_urls(enum port_kind kind, const struct server
 void client_protocol_set_urls(enum port_kind kind, struct server_info *info,
                               struct server_urls urls)
 {
-    const struct client_protocol *protocol = &client_protocols[kind];
+    const struct protocol *protocol = &client_protocols[kind];
 
     if (protocol->urls_name != NULL)
         *(struct server_urls *)((char *)info + protocol->urls_offset) = urls;

@@ -1,17 +1,17 @@
 /* client_protocol: the differences between the ports that clients connect to, as one table.
  *
  * Each kind of port has one row. The broker, the runtime and the monitoring pages read the row of a port, and do not
- * compare its kind. A row is plain data: it names a transport, and node/runtime/loop/handshake.c starts that transport.
- * The broker reads and writes the text of NATS on every port, unless the row has <has_own_protocol>.
+ * compare its kind. The first rows are for clients that speak NATS, and modules add the others.
  *
- * Ownership  The table is constant. Results point into the options or the INFO that the caller passes.
+ * Ownership  The table is constant once main() runs. Results point into the options or the INFO of the caller.
  * Threads    Any. */
 #ifndef NATTER_NODE_BROKER_CLIENT_CLIENT_PROTOCOL_H
 #define NATTER_NODE_BROKER_CLIENT_CLIENT_PROTOCOL_H
 
 #include "lib/nats/server_info.h"
-#include "node/auth/auth.h"
-#include "node/broker/options.h"
+#include "node/broker/api/protocol.h"
+#include "node/config/auth.h"
+#include "node/config/options.h"
 
 #include <stddef.h>
 
@@ -28,31 +28,34 @@ struct port_options {
         *proxies; /* the networks that may send a PROXY header (proxy_header.h); NULL: none */
 };
 
-struct client_protocol {
-    const char *name;  /* a client's type in /connz and in events; the key in the ports file */
-    const char *label; /* names the port and its certificate in the log and in metrics */
-    enum connection_type connection_type; /* that a user must be allowed */
-    enum transport transport;
-    /* Its clients do not speak NATS. They receive no INFO and no PING, so they know no other nodes, and may not connect
-     * again. */
-    bool has_own_protocol;
-    bool hides_pings;   /* the transport answers PINGs, so a PONG says nothing about the client */
-    const char *scheme; /* of the port's URL without TLS */
-    const char *tls_scheme; /* and with TLS */
-    /* The list in which nodes advertise this port to each other: its name in INFO and /varz, and its offset in struct
-     * server_info. NULL: nodes do not advertise the port. */
-    const char *urls_name;
-    size_t urls_offset;
-    struct port_options (*options)(const struct options *options);
-};
-
 /* Indexed by enum port_kind. */
-extern const struct client_protocol client_protocols[PORT_KINDS];
+extern struct protocol client_protocols[PORT_KINDS];
+extern unsigned client_protocol_count;
 
-static inline bool client_protocol_is_mqtt(enum port_kind kind)
+/* Whether its clients do not speak NATS. They receive no INFO and no PING, so they know no other nodes, and may not
+ * connect again. */
+static inline bool client_protocol_is_module(enum port_kind kind)
 {
-    return kind == PORT_MQTT || kind == PORT_MQTT_WEBSOCKET;
+    return kind >= PORT_OF_MODULES;
 }
+
+static inline enum transport client_protocol_transport(enum port_kind kind)
+{
+    return kind == PORT_WEBSOCKET || client_protocols[kind].is_served != NULL ? TRANSPORT_WEBSOCKET
+                                                                              : TRANSPORT_TCP;
+}
+
+/* Returns the options of its module. Only for such a kind. */
+struct port_settings *client_protocol_settings(enum port_kind kind, const struct options *options);
+
+/* A protocol that shares the WebSocket port has no port and no TLS here. */
+struct port_options client_protocol_options(enum port_kind kind, const struct options *options);
+
+/* Returns the users of the port. NULL: anybody may connect. */
+const struct auth *client_protocol_auth(enum port_kind kind, const struct options *options);
+
+/* Whether the WebSocket port serves a protocol with <takes_requests>. */
+bool client_protocol_takes_requests(const struct options *options);
 
 /* Whether the WebSocket port demands the same certificates as a port with <tls>, if that demands any. Otherwise it
  * would be a way around them, for MQTT clients and leaf nodes. */

@@ -11,7 +11,7 @@
 #define NATTER_NODE_BROKER_CLIENT_CLOSED_CLIENTS_H
 
 #include "lib/nats/status.h"
-#include "node/broker/options.h"
+#include "node/config/options.h"
 
 #include <stdbool.h>
 #include <stdint.h>

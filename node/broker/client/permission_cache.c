@@ -2,7 +2,7 @@
 
 #include "lib/base/list.h"
 #include "lib/base/table.h"
-#include "node/auth/permissions.h"
+#include "node/config/permissions.h"
 
 #include <assert.h>
 #include <stdlib.h>

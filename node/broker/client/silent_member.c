@@ -11,7 +11,7 @@
 
 void silent_member_watch(struct peer *p)
 {
-    if (client_protocols[client_of(p)->port_kind].hides_pings)
+    if (client_of(p)->port_kind > PORT_WEBSOCKET)
         p->watch = WATCH_NEVER;
     else if (p->has_ponged && p->shard->options->queue_member_timeout_ns > 0)
         keepalive_watch(p);

@@ -28,7 +28,7 @@ void silent_member_set(struct peer *p, bool is_silent);
  * finds it silent again. */
 void silent_member_end(struct client *c);
 
-/* Call this after a reload: groups with a rule for keys (node/auth/key_rules.h) keep their full weight. */
+/* Call this after a reload: groups with a rule for keys (node/config/key_rules.h) keep their full weight. */
 void silent_member_recount(struct client *c);
 
 #endif

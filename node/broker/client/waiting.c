@@ -1,9 +1,9 @@
 #include "node/broker/client/waiting.h"
 
 #include "lib/base/list.h"
-#include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/subscriber.h"
 #include "node/broker/output/batch.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
@@ -25,9 +25,9 @@
 struct waiting_entry {
     struct waiting_entry *older;
     struct waiting_entry *newer;
-    struct block *shared; /* ends with the payload and its CR LF; NULL: <text> has them */
+    struct block *shared; /* has the rest of the message: see shared_piece(); or NULL */
     uint64_t due_ns;      /* it is delayed until then; 0: it is ready */
-    uint32_t len;         /* of the message in <text>; 0: there is none to send */
+    uint32_t len;         /* of the message in <text> */
     uint32_t cap;         /* room for the message */
     uint32_t payload_bytes;
     uint32_t subject_len;
@@ -233,6 +233,11 @@ static struct bytes subject_of(const struct waiting_entry *e)
     return bytes_of(e->text, e->subject_len);
 }
 
+static bool has_message(const struct waiting_entry *e)
+{
+    return e->len > 0 || e->shared != NULL;
+}
+
 static size_t shared_bytes(const struct waiting_entry *e)
 {
     return e->shared == NULL ? 0 : e->shared->capacity;
@@ -364,7 +369,7 @@ static struct waiting_entry *replace_entry(struct waiting_queue *q, struct waiti
     *(e->older == NULL ? &list->oldest : &e->older->newer) = e;
     *(e->newer == NULL ? &list->newest : &e->newer->older) = e;
     table_replace(&q->by_subject, bytes_hash(subject_of(e)), old, e);
-    q->message_count -= old->len > 0;
+    q->message_count -= has_message(old);
     set_shared(q, old, NULL);
     count_entry_bytes(q, entry_bytes(old), entry_bytes(e));
     free(old);
@@ -379,7 +384,7 @@ static void remove_entry(struct waiting_queue *q, struct waiting_entry *e)
     assert(q->ready.oldest != e && q->delayed.oldest != e); /* for clang-tidy */
     if (q->keeps_latest)
         table_remove(&q->by_subject, bytes_hash(subject_of(e)), e);
-    q->message_count -= e->len > 0;
+    q->message_count -= has_message(e);
     set_shared(q, e, NULL);
     count_entry_bytes(q, entry_bytes(e), 0);
     free(e);
@@ -431,7 +436,7 @@ static void drop_beyond_limits(struct client *c, struct waiting_queue *q)
     struct waiting_entry *e;
 
     while ((e = oldest_entry(q)) != NULL && is_too_long(c, q)) {
-        count_loss(c, LOSS_DROPPED_OLDEST, e->len > 0, subject_of(e));
+        count_loss(c, LOSS_DROPPED_OLDEST, has_message(e), subject_of(e));
         remove_entry(q, e);
     }
 }
@@ -442,18 +447,20 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
     const struct message *m = &what->messages[at];
     const char *end = m->tail + m->tail_len;
     uint32_t payload_bytes = m->size - (what->form->headers ? 0 : m->header_len);
-    bool is_shared = m->size >= BATCH_SHARE_BYTES;
+    struct shard *shard = q->state->sub->peer->shard;
+    bool is_whole = what->form->shape == FORM_WHOLE;
+    bool is_shared = is_whole || m->size >= BATCH_SHARE_BYTES;
     uint32_t copied = is_shared ? 0 : payload_bytes + 2;
-    uint32_t kept = what->form->is_framed && !is_shared ? payload_bytes : copied; /* of these */
-    size_t room = batch_line_room(what->form, m) + kept;
+    uint32_t kept = what->form->shape == FORM_FRAMED && !is_shared ? payload_bytes : copied;
+    size_t room = is_whole ? 0 : batch_line_room(what->form, m) + kept;
     struct waiting_entry *e = find_entry(q, what->subject);
-    bool replaces = e != NULL && e->len > 0;
+    bool replaces = e != NULL && has_message(e);
 
     if (!batch_fits(what->form, m))
         return true; /* the caller has counted it */
     if (is_shared && what->payloads[at] == NULL)
-        what->payloads[at] =
-            copy_to_block(q->state->sub->peer->shard, end - m->size - 2, m->size + 2);
+        what->payloads[at] = is_whole ? batch_render_alone(what->form, m, &shard->blocks)
+                                      : copy_to_block(shard, end - m->size - 2, m->size + 2);
     if (is_shared && what->payloads[at] == NULL)
         return false;
     if (e == NULL)
@@ -462,8 +469,8 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
         e = replace_entry(q, e, room + room / 8);
     if (e == NULL)
         return false;
-    q->message_count += e->len == 0;
-    e->len = (uint32_t)batch_write_line(what->form, m, e->text + e->subject_len);
+    q->message_count += !has_message(e);
+    e->len = is_whole ? 0 : (uint32_t)batch_write_line(what->form, m, e->text + e->subject_len);
     memcpy(e->text + e->subject_len + e->len, end - copied, kept);
     e->len += kept;
     e->payload_bytes = payload_bytes;
@@ -552,28 +559,36 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
 
 /* --- sending them ----------------------------------------------------------------------------- */
 
+/* The block is the whole message, or else ends with the payload and CR LF. */
+static struct piece shared_piece(const struct message_format *format, const struct waiting_entry *e)
+{
+    size_t len = e->len == 0 ? e->shared->capacity : e->payload_bytes + 2;
+
+    return (struct piece){e->shared, e->shared->data + e->shared->capacity - len,
+                          format != NULL && format->write_head != NULL ? len - 2 : len};
+}
+
 /* False when out of memory. Closes the client if that happens in the middle of the message. */
 static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting_entry *e)
 {
-    struct shard *shard = c->peer.shard;
-    char *text = c->waiting->is_broken ? NULL : writer_reserve(&shard->writer, e->len);
-    const struct message_format *format = c->peer.kind->format;
-    bool is_framed = format != NULL && format->frame != NULL;
-    size_t rest = e->payload_bytes + 2;
+    struct writer *writer = &c->peer.shard->writer;
+    char *text = c->waiting->is_broken ? NULL : writer_reserve(writer, e->len);
+    size_t pending = c->peer.outbox.pending;
+    struct bytes subject = subject_of(e);
+    struct piece pieces[2] = {{writer->block, text, e->len}};
+    struct batch rendered = {.pieces = pieces, .piece_count = e->len > 0};
 
     if (text == NULL)
         return false;
     memcpy(text, e->text + e->subject_len, e->len);
-    if (format != NULL && !is_framed) /* the client may have changed its protocol meanwhile */
-        text[0] = format->first_byte(&c->peer);
-    if (!client_send_message(q->state->sub, subject_of(e), bytes_of(text, e->len),
-                             e->payload_bytes))
-        return false;
-    if (e->shared != NULL && !outbox_append(&c->peer.outbox, &shard->slices, e->shared,
-                                            e->shared->data + e->shared->capacity - rest,
-                                            is_framed ? e->payload_bytes : rest)) {
-        c->waiting->is_broken = true;
-        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    writer_commit(writer, e->len);
+    if (shared_bytes(e) > 0)
+        pieces[rendered.piece_count++] = shared_piece(c->peer.kind->format, e);
+    if (!subscriber_append(q->state->sub, &subject, &rendered,
+                           &(struct selection){.count = 1, .payload_bytes = e->payload_bytes})) {
+        c->waiting->is_broken = c->peer.outbox.pending > pending;
+        if (c->waiting->is_broken)
+            peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
         return false;
     }
     set_shared(q, e, NULL);
@@ -601,7 +616,7 @@ static bool send_next(struct client *c, struct waiting_queue *q)
     QUEUE_REMOVE(c->waiting, q);
     q->has_turn = false;
     settle_queue(c, q);
-    client_note_delivered(c, sub, ended_soon);
+    subscriber_note_delivered(sub, ended_soon);
     return true;
 }
 
@@ -611,7 +626,7 @@ static bool send_at_once(struct client *c, struct waiting_queue *q, size_t pendi
 {
     struct waiting_entry *e = oldest_entry(q);
 
-    if (e->len > 0 && !subscription_is_exhausted(q->state->sub) &&
+    if (has_message(e) && !subscription_is_exhausted(q->state->sub) &&
         (c->peer.outbox.pending + e->len + shared_bytes(e) > pending_max || !send_entry(c, q, e)))
         return false;
     remove_entry(q, e);
@@ -627,7 +642,7 @@ static void flush_entry(struct client *c, struct waiting_queue *q)
 
     if (fits && send_at_once(c, q, pending_max))
         return;
-    count_loss(c, fits ? LOSS_OUT_OF_MEMORY : LOSS_DROPPED_OLDEST, e->len > 0, subject_of(e));
+    count_loss(c, fits ? LOSS_OUT_OF_MEMORY : LOSS_DROPPED_OLDEST, has_message(e), subject_of(e));
     remove_entry(q, e);
 }
 
@@ -688,7 +703,7 @@ static void on_due(struct deadline *deadline, uint64_t now_ns)
     if (c->peer.is_closing)
         return;
     while ((e = q->delayed.oldest) != NULL && e->due_ns <= now_ns) {
-        if (e->len > 0)
+        if (has_message(e))
             set_due(q, e, 0);
         else
             remove_entry(q, e);
@@ -826,14 +841,20 @@ void waiting_rules_changed(struct client *c)
 {
     struct waiting *w = c->waiting;
     uint64_t digest = slow_rules_digest(client_slow_rules(c));
-    struct sub_state *state;
 
     if (digest == w->rules_digest)
         return;
     w->rules_digest = digest;
     w->rule_id = 0;
     c->peer.has_slow_rule = false;
-    for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;)
+    waiting_flush_all(c);
+}
+
+void waiting_flush_all(struct client *c)
+{
+    struct sub_state *state;
+
+    for (uint32_t at = 0; (state = table_next(&c->waiting->subs, &at)) != NULL;)
         flush_queues(c, state, false);
 }
 
@@ -906,14 +927,14 @@ static size_t check_queue(const struct client *c, const struct waiting_queue *q)
     uint32_t without_message = 0;
 
     for (const struct waiting_entry *e = q->ready.oldest; e != NULL; e = e->newer, count++) {
-        assert(e->due_ns == 0 && e->len > 0 && e->len <= e->cap);
+        assert(e->due_ns == 0 && has_message(e) && e->len <= e->cap);
         assert(e->shared == NULL || e->shared->pool == &c->peer.shard->blocks);
         bytes += entry_bytes(e);
     }
     for (const struct waiting_entry *e = q->delayed.oldest; e != NULL; e = e->newer, count++) {
         assert(e->due_ns != 0 && (e->newer == NULL || e->newer->due_ns >= e->due_ns));
         bytes += entry_bytes(e);
-        without_message += e->len == 0;
+        without_message += !has_message(e);
     }
     assert(bytes == q->bytes && q->message_count == count - without_message);
     assert(table_count(&q->by_subject) == (q->keeps_latest ? count : 0));

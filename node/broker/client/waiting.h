@@ -4,7 +4,7 @@
  * dropped. Messages wait for one of two reasons:
  *
  *     a rule (slow_rules.h)    the socket is full, or the subject has had a message within `every`
- *     a hold                   the subscription receives stored messages first (replay.h)
+ *     a hold                   the subscription receives stored messages first (stored.h)
  *
  *     message --> outbox                                      (waiting_may_pass())
  *             --> queue of its subscription and rule --> outbox    (waiting_add(), waiting_refill())
@@ -25,14 +25,11 @@
 
 #include "lib/base/bytes.h"
 #include "lib/base/table.h"
-#include "lib/base/timers.h"
 #include "node/broker/shard/peer.h"
 
 struct client;
 struct form;
 struct message;
-struct reader;
-struct replays;
 struct slow_rule;
 struct subscription;
 struct waiting_queue;
@@ -45,14 +42,23 @@ struct waiting_queue;
  * this size. */
 #define WAITING_READY_BYTES ((size_t)16 << 10)
 
+/* Belongs to stored.c. */
+struct stored_portion {
+    struct deadline deadline; /* first; set if no write will ask for the next portion */
+    struct client *client;
+    size_t pending_max;          /* of the outbox */
+    uint64_t mark;               /* its end: see waiting_mark_outbox() */
+    struct subscription *ending; /* has reached its maximum, or has come near it */
+    bool has_failed;
+};
+
 struct waiting {
+    struct stored_portion portion;
     struct table subs; /* the state of those subscriptions that have any */
     struct waiting_queue
         *oldest; /* the queues with messages to send, in the order of their turns */
     struct waiting_queue *newest;
     struct shard *shard;               /* that has the timers and the blocks of the queues */
-    struct replays *replays;           /* belongs to replay.c */
-    struct reader *reader;             /* belongs to catch_up.c */
     struct subscription *unsubscribed; /* see waiting_flush(); NULL: none */
     size_t bytes;                      /* memory for all queues and messages */
     size_t held_bytes;                 /* the part of that for messages without a rule */
@@ -60,7 +66,6 @@ struct waiting {
     bool is_broken;                    /* the outbox ends with an incomplete message */
     uint64_t dropped;                  /* messages so far */
     uint64_t refilled_bytes;           /* where the last portion ends: see waiting_mark_outbox() */
-    uint64_t replayed_bytes;           /* the same for stored messages */
     uint64_t rules_digest;
     uint64_t rule_id; /* the rule of its last message that had one; 0: none */
 };
@@ -112,7 +117,7 @@ bool waiting_portion_is_due(const struct client *c, uint64_t mark);
 bool waiting_hold(struct client *c, struct subscription *sub, uint64_t number);
 void waiting_release(struct client *c, struct subscription *sub);
 
-/* Whether a message with this number (last_values_put()) was stored before <sub> began. It may have been on its way
+/* Whether a message with this number (struct arrival) was stored before <sub> began. It may have been on its way
  * from another shard. */
 bool waiting_came_before(const struct client *c, const struct subscription *sub, uint64_t number);
 
@@ -123,6 +128,9 @@ bool waiting_is_held(const struct client *c, const struct subscription *sub);
  * Returns false if the step is over first. Then <sub> is the client's <unsubscribed> and gets no newer messages, and
  * the caller continues in a later step, before it flushes another subscription. */
 bool waiting_flush(struct client *c, struct subscription *sub);
+
+/* The same for all subscriptions, in one step. */
+void waiting_flush_all(struct client *c);
 
 /* Discards the messages for <sub>, which is about to be freed. Counts them for <reason>, unless that is LOSS_NONE. */
 void waiting_forget(struct client *c, struct subscription *sub, enum loss reason);

@@ -1,6 +1,7 @@
 #include "node/broker/cluster/admission.h"
 
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/base/secret.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/gossip.h"
@@ -349,20 +350,16 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
         admission->is_ready = was_ready || may_become_ready(admission, &tally, now_ns);
     }
     if (admission->is_ready && !was_ready) {
-        admission->waits_for_values =
-            admission->waits_for_nodes && cluster->home->broker->value_exchanges.fetching > 0;
+        admission->is_ready = false; /* modules must still see that the node joins */
         admission->waits_for_keys = key_sharing_holds_back(cluster);
-        admission->is_ready = !admission->waits_for_values && !admission->waits_for_keys;
+        admission->module_reason =
+            admission->waits_for_nodes ? broker_find_unready_module(cluster->home) : NULL;
+        admission->is_ready = admission->module_reason == NULL && !admission->waits_for_keys;
     }
     if (admission->is_ready && !was_ready)
         admission->log_due_ns = now_ns; /* if it is alone, it serves clients now */
     log_state(admission, &tally, now_ns);
     return admission->is_ready && !was_ready;
-}
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 /* Returns when the next node counts as silent. */
@@ -374,7 +371,7 @@ static uint64_t next_silent_ns(const struct dial_targets *targets, uint64_t now_
         uint64_t silent_ns = silent_from_ns(targets, t);
 
         if (silent_ns > now_ns)
-            due = min_u64(due, silent_ns);
+            due = min_of(due, silent_ns);
     }
     return due;
 }
@@ -389,18 +386,18 @@ uint64_t admission_due_ns(const struct cluster *cluster)
     else if (!admission->is_ready && cluster->home->now_ns < admission->ignore_unready_ns)
         due = admission->ignore_unready_ns;
     if (!admission->is_ready && cluster->home->now_ns < admission->meet_until_ns)
-        due = min_u64(due, admission->meet_until_ns);
+        due = min_of(due, admission->meet_until_ns);
     if (!admission->is_ready && cluster->home->now_ns < admission->overrule_ns)
-        due = min_u64(due, admission->overrule_ns);
-    if (admission->waits_for_keys)
-        due = min_u64(due, cluster->home->now_ns + CLOCK_NS_A_SECOND / 4);
+        due = min_of(due, admission->overrule_ns);
+    if (admission->waits_for_keys || admission->module_reason != NULL)
+        due = min_of(due, cluster->home->now_ns + 20 * CLOCK_NS_A_MS);
     if (admission_is_alone(admission))
-        due = min_u64(due, admission->log_due_ns);
+        due = min_of(due, admission->log_due_ns);
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
         if (r->link.is_registered && !r->is_accepted)
-            due = min_u64(due, accept_due_ns(r));
+            due = min_of(due, accept_due_ns(r));
     }
-    return min_u64(due, next_silent_ns(&cluster->dial_targets, cluster->home->now_ns));
+    return min_of(due, next_silent_ns(&cluster->dial_targets, cluster->home->now_ns));
 }
 
 uint32_t admission_count_ready(const struct route *to)
@@ -438,6 +435,7 @@ void admission_accept(struct route *route)
     route->is_accepted = true;
     if (!route->cluster->admission.is_ready && !route->is_lookupd)
         keepalive_ping(&route->peer); /* the PONG follows all interest */
+    (void)link_check_protocol(&route->link, route->info.natter_proto);
     cluster_end_outage(route->cluster, route);
     route->cluster->client_urls_are_old |=
         route->link.is_dialled && gossip_clients_need(route->cluster, route);
@@ -481,10 +479,10 @@ const char *admission_explain(const struct admission *admission)
         if (admission->waits_for_keys)
             return "jwks_url has changed, and has given no keys: see token_keys.failed in the "
                    "node's log";
-        if (admission->meet_until_ns != 0 && !admission->waits_for_values)
+        if (admission->module_reason != NULL)
+            return admission->module_reason;
+        if (admission->meet_until_ns != 0)
             return "the node is starting: it has no routes yet to some nodes that serve clients";
-        if (admission->waits_for_values)
-            return "the node is starting: it receives the last values of the other nodes";
         return "the node is starting: it has not yet tried to reach every node and lookup daemon";
     }
 }

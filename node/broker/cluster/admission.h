@@ -71,8 +71,8 @@ struct admission {
     enum admission_state state;
     bool is_ready; /* stays true */
     bool waits_for_nodes;
-    bool waits_for_values; /* otherwise it would be ready */
-    bool waits_for_keys;   /* the same: see key_sharing.h */
+    bool waits_for_keys;       /* otherwise it would be ready: see key_sharing.h */
+    const char *module_reason; /* the same, from unready() of a module; or NULL */
     uint64_t wait_until_ns;
     uint64_t ignore_unready_ns; /* when to ignore refusals by nodes that are not ready either */
     uint64_t meet_until_ns;     /* how long to wait for routes to the remaining ready nodes */

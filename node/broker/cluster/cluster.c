@@ -2,8 +2,6 @@
 
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/lanes.h"
-#include "node/broker/cluster/route.h"
-#include "node/broker/shard/shard.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -12,11 +12,11 @@
 #define NATTER_NODE_BROKER_CLUSTER_CLUSTER_H
 
 #include "node/broker/account/usage.h"
+#include "node/broker/api/deadline.h"
 #include "node/broker/cluster/admission.h"
 #include "node/broker/cluster/dial_targets.h"
 #include "node/broker/cluster/node_sync.h"
 #include "node/broker/cluster/route.h"
-#include "node/broker/shard/deadline.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -108,11 +108,6 @@ struct cluster {
     _Atomic uint32_t lane_count; /* open lanes; any shard */
     bool is_reloading;           /* lanes end meanwhile: see lanes_carry() */
     bool ends_lanes;             /* see lanes_leave() */
-
-    /* that wait for other nodes: see session/subscriber_count.h */
-    struct count_question *questions;
-    struct table questions_by_id;
-    uint64_t last_question;
 };
 
 /* Whether the route leads to a node of the cluster, and not to a lookup daemon. */

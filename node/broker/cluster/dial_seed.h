@@ -5,7 +5,7 @@
 #define NATTER_NODE_BROKER_CLUSTER_DIAL_SEED_H
 
 #include "node/broker/cluster/dial_target.h"
-#include "node/broker/options.h"
+#include "node/config/options.h"
 
 /* How often to resolve a seed: more often while there is no route to any of its addresses. After a failure the
  * backoff of a dial target applies. */

@@ -1,6 +1,7 @@
 #include "node/broker/cluster/dial_targets.h"
 
 #include "lib/base/bytes.h"
+#include "lib/base/minmax.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -352,11 +353,6 @@ bool dial_targets_set_options(struct dial_targets *targets, const struct options
 
 /* --- what is due ------------------------------------------------------------------------------ */
 
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t resolve_due_ns(const struct seed *seed)
 {
     return seed->is_resolving ? NEVER : seed->due_ns;
@@ -454,11 +450,11 @@ uint64_t dial_targets_next_due(const struct dial_targets *targets)
     uint64_t due_ns = NEVER;
 
     for (const struct seed *seed = targets->seeds; seed != NULL; seed = seed->next)
-        due_ns = min_u64(due_ns, resolve_due_ns(seed));
+        due_ns = min_of(due_ns, resolve_due_ns(seed));
     for (const struct dial_target *target = targets->first; target != NULL; target = target->next) {
         if (can_dial || !is_limited(target))
-            due_ns = min_u64(due_ns, dial_due_ns(target));
-        due_ns = min_u64(due_ns, forget_due_ns(targets, target, kept_since));
+            due_ns = min_of(due_ns, dial_due_ns(target));
+        due_ns = min_of(due_ns, forget_due_ns(targets, target, kept_since));
     }
     return due_ns;
 }

@@ -3,7 +3,6 @@
 #include "node/broker/cluster/key_sharing.h"
 
 #include "lib/base/log.h"
-#include "node/auth/auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/cluster_name.h"
@@ -13,6 +12,7 @@
 #include "node/broker/link/link_interest.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/auth.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -83,7 +83,8 @@ static void set_own_urls(const struct cluster *cluster, struct route *route,
     bool may_send_clients =
         leads_to_lookupd(route) ? !info->unready : !cluster->home->options->no_advertise;
 
-    for (enum port_kind kind = 0; may_send_clients && !info->ldm && kind < PORT_KINDS; kind++)
+    for (enum port_kind kind = 0; may_send_clients && !info->ldm && kind < client_protocol_count;
+         kind++)
         client_protocol_set_urls(kind, info,
                                  broker_urls_for(&broker->own_urls[kind], route->peer.ip));
     if (broker->leafnode_url != NULL)
@@ -124,23 +125,20 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .ldm = broker_is_leaving(broker),
         .unready = !is_ready,
         .stopping = cluster->is_stopping,
-        .ws_http = options->websocket_http,
         .ready_nodes = admission_count_ready(route),
         .lnoc = true,
         .lnocu = true,
-        .value_versions = true,
-        .work_queues = true,
-        .client_ids = options->mqtt_port != 0,
+        .value_versions = store_callbacks != NULL,
         .wants_keys = key_sharing_lacks_keys(cluster),
         .lanes = lanes_are_possible(cluster),
-        .service_checks = true,
+        .natter_proto = NATTER_PROTOCOL,
         .export = export,
-        .redis.separator = options->redis_port != 0 ? options_redis_separator(options) : NULL,
     };
     char url_text[ROUTE_URL_SIZE];
     struct route_url url;
 
     route->info_number = cluster->info_number;
+    MODULES_CALL(describe, options, &info);
     set_own_urls(cluster, route, &info);
     if (options->cluster_advertise != NULL && options->cluster_advertise[0] != '\0' &&
         route_url_read(bytes_of_str(options->cluster_advertise), cluster->port, &url)) {
@@ -227,7 +225,7 @@ static bool announce_to(const struct route *node, struct route *to)
     if (gossip_write_info(to, &info))
         return true;
     /* too long: leave out the URLs for clients */
-    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++)
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++)
         client_protocol_set_urls(kind, &info, (struct server_urls){0});
     gossip_write_info(to, &info); /* if this fails, gossip_announce_random() tries again */
     return true;
@@ -503,8 +501,8 @@ static bool update_urls(struct cluster *cluster, enum port_kind kind)
 
 bool gossip_clients_need(const struct cluster *cluster, const struct route *route)
 {
-    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
-        if (!client_protocols[kind].has_own_protocol &&
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+        if (!client_protocol_is_module(kind) &&
             client_protocol_urls(kind, &route->info).count > 0 &&
             cluster->client_nodes[kind] < GOSSIP_CLIENT_NODES_MAX)
             return true;
@@ -519,8 +517,8 @@ void gossip_update_client_urls(struct cluster *cluster)
     if (!cluster->client_urls_are_old)
         return;
     cluster->client_urls_are_old = false;
-    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
-        if (!client_protocols[kind].has_own_protocol)
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+        if (!client_protocol_is_module(kind))
             has_changed = update_urls(cluster, kind) || has_changed;
     }
     if (has_changed && cluster->callbacks.info_changed != NULL)

@@ -407,7 +407,7 @@ static void send_for_a_step(struct cluster *cluster, struct route *route, int64_
     if (route->interest_form != INTEREST_AS_LINES)
         interest_sync_stop(route);
     else if (route->synced_account != NULL &&
-             !peer_suspend_until(&route->peer, cluster->home->now_ns + 1))
+             !peer_wait_until(&route->peer, WAIT_OPERATION, cluster->home->now_ns + 1))
         route->interest_form = INTEREST_LOST;
     close_lost_routes(cluster, route);
 }

@@ -24,7 +24,7 @@ void interest_sync_changes(struct cluster *cluster);
 
 /* Sends all interest to a route that has just been registered, or that asks for it again.
  *
- * Much interest takes several steps (step.h). Until the last one, the route has a <synced_account> and is suspended. So
+ * Much interest takes several steps (step.h). Until the last one, the route has a <synced_account> and is waiting. So
  * a new route learns all interest before it gets a PONG, or a message that may be answered. Call
  * interest_sync_continue() whenever the route is resumed, and interest_sync_stop() when it closes. */
 void interest_sync_all(struct cluster *cluster, struct route *route);

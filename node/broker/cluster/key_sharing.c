@@ -1,10 +1,10 @@
 #include "node/broker/cluster/key_sharing.h"
 
 #include "lib/base/log.h"
-#include "node/auth/auth.h"
-#include "node/auth/token_keys.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/auth.h"
+#include "node/config/token_keys.h"
 
 #include <stdio.h>
 
@@ -62,10 +62,9 @@ enum status key_sharing_on_line(struct route *route, struct bytes words)
 {
     bool has_source = false;
     const char *reason;
-    struct bytes word;
     uint64_t source;
 
-    if (!bytes_take_word(&words, &word) || !bytes_to_u64(word, UINT64_MAX, &source))
+    if (!bytes_take_u64(&words, UINT64_MAX, &source))
         return STATUS_BAD_ARGUMENTS;
     if (!cluster_has_node(route))
         return STATUS_OK;

@@ -65,7 +65,7 @@ bool lane_follow_interest(struct route *link, const struct account *account, str
 {
     uint64_t count = atomic_load(&account->interest_count);
     struct shard *shard = link->peer.shard;
-    char line[sizeof "LANE AFTER+  \r\n" + (size_t)2 * BYTES_U64_MAX];
+    char line[sizeof "LANE AFTER  \r\n" + (size_t)2 * BYTES_U64_MAX];
     size_t len;
 
     if (count == link->lane->announced[account->index])
@@ -73,8 +73,8 @@ bool lane_follow_interest(struct route *link, const struct account *account, str
     link->lane->announced[account->index] = count;
     if (accounts_have_changed(&shard->broker->accounts))
         shard_messages_send_interest_changed(shard, SHARD_HOME);
-    len = (size_t)snprintf(line, sizeof line, "LANE AFTER%s %u %llu\r\n", lane_verb_suffix(account),
-                           account->index, (unsigned long long)count);
+    len = (size_t)snprintf(line, sizeof line, "LANE AFTER %u %llu\r\n", account->index,
+                           (unsigned long long)count);
     *bytes += len;
     return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, len));
 }
@@ -104,7 +104,7 @@ static enum status on_after(struct route *link, struct bytes args)
         return STATUS_OK;
     lane->awaited_mark = mark;
     LIST_ADD(&link->peer.shard->waiting_lanes, link);
-    peer_suspend(&link->peer); /* so it does not move to another shard */
+    peer_wait(&link->peer, WAIT_INTEREST); /* so it does not move to another shard */
     return STATUS_OK;
 }
 
@@ -121,7 +121,7 @@ void lane_resume_waiting(struct shard *shard)
         if (!has_mark_arrived(link, link->lane->awaited_index, link->lane->awaited_mark))
             continue;
         stop_waiting(link);
-        peer_resume(&link->peer);
+        peer_continue(&link->peer, WAIT_INTEREST);
     }
 }
 
@@ -134,7 +134,7 @@ static enum status on_barrier(struct route *link, struct bytes args, bool is_las
     if (!lane_take_number(&args, INT64_MAX, &lane->barrier) || lane->barrier == 0)
         return STATUS_BAD_ARGUMENTS;
     lane_set_stage(link, is_last ? LANE_ENDING : LANE_ACTIVE);
-    peer_suspend(&link->peer);
+    peer_wait(&link->peer, WAIT_LANES);
     arrived = atomic_fetch_add(&lane->shared->arrived, 1) + 1;
     expected = atomic_load(&lane->shared->expected);
     if (expected != 0 && arrived >= expected)
@@ -158,7 +158,7 @@ enum status lane_on_line(struct route *link, struct bytes args)
     bool is_last = bytes_equal_str(verb, "LAST");
     bool receives = lane->way == LANE_IN && lane->stage <= LANE_ACTIVE;
 
-    if (bytes_equal_str(verb, "AFTER") || bytes_equal_str(verb, "AFTER+"))
+    if (bytes_equal_str(verb, "AFTER"))
         return receives ? on_after(link, args) : STATUS_PROTOCOL_ORDER;
     if (is_last || bytes_equal_str(verb, "BARRIER"))
         return receives ? on_barrier(link, args, is_last) : STATUS_PROTOCOL_ORDER;
@@ -194,10 +194,6 @@ void lane_publish(struct route *link)
         if (counts[i] != lane->counts[i])
             atomic_fetch_add(&shared->counts[i], counts[i] - lane->counts[i]);
         lane->counts[i] = counts[i];
-    }
-    if (link->link.values.has_dropped && link->queue.pending == 0) {
-        link->link.values.has_dropped = false;
-        atomic_store(&shared->has_dropped, true);
     }
 }
 

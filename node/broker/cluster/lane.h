@@ -50,7 +50,6 @@ struct lanes_shared {
     _Atomic uint64_t waiting_shards; /* have lanes that wait for a MARK, one bit each */
 
     /* for the exchange of last values */
-    _Atomic bool has_dropped;
 
     _Atomic uint64_t work[SHARDS_MAX]; /* lane_work() that a shard has sent since the last tick */
     _Atomic uint64_t counts[LANE_COUNTS]; /* of all lanes, closed ones included */
@@ -86,12 +85,6 @@ static inline uint64_t lane_work(uint64_t messages, uint64_t bytes)
     return messages + bytes / 256;
 }
 
-/* Older nodes refuse MARK and AFTER with a higher index, but ignore MARK+ and AFTER+. */
-static inline const char *lane_verb_suffix(const struct account *account)
-{
-    return account->index < 4096 ? "" : "+";
-}
-
 /* Returns the lane that carries this shard's messages to the route <cid>, or NULL. */
 struct route *lane_find(const struct shard *shard, uint64_t cid);
 
@@ -104,7 +97,7 @@ void lane_unlist(struct route *link);
 bool lane_follow_interest(struct route *link, const struct account *account, struct outbox *outbox,
                           size_t *bytes);
 
-/* Handles the words behind LANE, on a lane that is past READY. May suspend or close it. Ignores unknown verbs. */
+/* Handles the words behind LANE, on a lane that is past READY. May close it or let it wait. Ignores unknown verbs. */
 enum status lane_on_line(struct route *link, struct bytes args);
 
 /* Resumes the lanes whose MARK has arrived. Call it at the end of a turn, if there are shard->waiting_lanes. */

@@ -54,21 +54,6 @@ static void stop_soon(const struct cluster *cluster)
     cluster->callbacks.lanes.stop_soon(cluster->callbacks.lanes.arg);
 }
 
-/* Reads nothing more from the route until lanes_while_stopped(). */
-static void hold(struct route *route)
-{
-    route->is_held = true;
-    if (!route->peer.is_suspended)
-        peer_suspend(&route->peer);
-}
-
-static void release(struct route *route)
-{
-    if (route->is_held && route->peer.is_suspended && route->peer.resume_due_ns == 0)
-        peer_resume(&route->peer);
-    route->is_held = false;
-}
-
 /* --- routes ----------------------------------------------------------------------------------- */
 
 static bool make_key(char key[LANE_KEY_LEN + 1])
@@ -90,7 +75,8 @@ void lanes_route_opened(struct route *route)
         return;
     for (lanes = cluster->lanes; lanes != NULL; lanes = lanes->next) {
         if (lanes->route == NULL && lanes->has_had_lanes)
-            hold(route); /* lanes of an earlier route may still deliver messages */
+            peer_wait(&route->peer,
+                      WAIT_LANES); /* lanes of an earlier route may still deliver messages */
     }
     lanes = calloc(1, sizeof *lanes);
     if (lanes == NULL || (!route->link.is_dialled && !make_key(lanes->key))) {
@@ -126,7 +112,7 @@ void lanes_route_closed(struct route *route)
     for (struct route *r = cluster_find(cluster, route->info.server_id);
          r != NULL && lanes->has_had_lanes;
          r = cluster_next_route(cluster, ROUTE_BY_ID, route->info.server_id, r))
-        hold(r);
+        peer_wait(&r->peer, WAIT_LANES);
     if (lanes->has_had_lanes)
         stop_soon(cluster);
 }
@@ -228,11 +214,7 @@ static void copy_node(struct route *link, const struct route *route, char *name)
                                       .memory = name};
     link->peer.headers = route->peer.headers;
     link->link.id = route->link.id;
-    link->link.values = (struct link_values){.link = &link->link,
-                                             .has_versions = route->info.value_versions,
-                                             .is_upstream = true,
-                                             .is_trusted = true,
-                                             .author = value_author(route->info.server_id)};
+    link->link.store.is_known = route->link.store.is_known;
 }
 
 static bool add_lane(struct lanes *lanes, struct route *link, enum lane_way way, unsigned sender)
@@ -323,7 +305,7 @@ void lanes_register(struct route *link)
 bool lanes_carry(const struct broker *broker, const struct account *account)
 {
     return account != &broker->system && atomic_load(&account->key_rules) == NULL &&
-           !last_values_are_kept(account);
+           !account->has_last_values;
 }
 
 static bool may_send_on_lanes(const struct route *route)
@@ -372,15 +354,6 @@ static void follow_load(struct lanes *lanes, unsigned sender)
         ask_for_lane(lanes, sender);
 }
 
-/* Tells the exchange of last values about the messages that lanes have dropped. */
-static void pass_on_drops(struct route *route)
-{
-    if (atomic_exchange(&route->lanes->shared.has_dropped, false)) {
-        route->link.values.has_dropped = true;
-        keepalive_ping(&route->peer); /* the exchange looks at that after a write */
-    }
-}
-
 /* The other node gets no PONG meanwhile. If it stops, it would take the route for silent after two seconds. */
 static void wait_at_barrier(struct lanes *lanes)
 {
@@ -401,8 +374,6 @@ void lanes_tick(struct cluster *cluster)
         next = lanes->next;
         for (unsigned i = 1; i < cluster->home->shard_messages.count && lanes->route != NULL; i++)
             follow_load(lanes, i);
-        if (lanes->route != NULL)
-            pass_on_drops(lanes->route);
         if (lanes->route != NULL && lanes->barrier != 0)
             wait_at_barrier(lanes);
         if (lanes->route == NULL && !lanes->has_had_lanes)
@@ -419,7 +390,7 @@ void lanes_leave(struct cluster *cluster)
 
 bool lanes_mark_interest(struct route *route, const struct account *account, uint64_t count)
 {
-    enum { ROOM = sizeof "LANE MARK+  \r\n" + (size_t)2 * BYTES_U64_MAX };
+    enum { ROOM = sizeof "LANE MARK  \r\n" + (size_t)2 * BYTES_U64_MAX };
     struct writer *writer = &route->peer.shard->writer;
     char *line;
     size_t len;
@@ -429,8 +400,8 @@ bool lanes_mark_interest(struct route *route, const struct account *account, uin
     if (!route_queue_write_interest(&route->queue, &route->peer) ||
         (line = writer_reserve(writer, ROOM)) == NULL)
         return false;
-    len = (size_t)snprintf(line, ROOM, "LANE MARK%s %u %llu\r\n", lane_verb_suffix(account),
-                           account->index, (unsigned long long)count);
+    len = (size_t)snprintf(line, ROOM, "LANE MARK %u %llu\r\n", account->index,
+                           (unsigned long long)count);
     if (!route_queue_add_interest(&route->queue, &route->peer, account, bytes_of(line, len)))
         return false;
     writer_commit(writer, len);
@@ -505,7 +476,7 @@ static enum status on_barrier(struct lanes *lanes, struct bytes args)
         return STATUS_BAD_ARGUMENTS;
     lanes->barrier = number;
     lanes->barrier_ticks = 0;
-    hold(lanes->route);
+    peer_wait(&lanes->route->peer, WAIT_LANES);
     atomic_store(&lanes->shared.expected, (uint32_t)count);
     if (atomic_load(&lanes->shared.arrived) >= count)
         stop_soon(lanes->route->cluster);
@@ -520,7 +491,7 @@ enum status lanes_on_line(struct route *route, struct bytes args)
 
     if (lanes == NULL)
         return STATUS_OK;
-    if (bytes_equal_str(verb, "MARK") || bytes_equal_str(verb, "MARK+"))
+    if (bytes_equal_str(verb, "MARK"))
         return on_mark(lanes, args);
     if (bytes_equal_str(verb, "BARRIER"))
         return on_barrier(lanes, args);
@@ -528,7 +499,7 @@ enum status lanes_on_line(struct route *route, struct bytes args)
         atomic_store(&lanes->shared.is_hurried, true);
     } else if (bytes_equal_str(verb, "FENCE") && lanes->sending != 0) {
         lanes->is_barrier_asked = true;
-        hold(route);
+        peer_wait(&route->peer, WAIT_LANES);
         stop_soon(route->cluster);
     } else if (bytes_equal_str(verb, "KEY") && route->link.is_dialled) {
         if (args.len != LANE_KEY_LEN)
@@ -583,7 +554,7 @@ static void pass_barrier(struct route *link)
 
     lane->barrier = 0;
     atomic_fetch_sub(&lane->shared->arrived, 1);
-    peer_resume(&link->peer);
+    peer_continue(&link->peer, WAIT_LANES);
     if (lane->stage == LANE_ENDING) {
         lane_set_stage(link, LANE_ENDED);
         lane_send(link, "END");
@@ -765,6 +736,6 @@ void lanes_while_stopped(struct cluster *cluster)
     }
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
         if (r->lanes == NULL || r->lanes->barrier == 0)
-            release(r);
+            peer_continue(&r->peer, WAIT_LANES);
     }
 }

@@ -48,7 +48,7 @@ static inline bool lanes_are_possible(const struct cluster *cluster)
  * one publisher must stay in order. A reload can change the answer, so it ends all lanes first. */
 bool lanes_carry(const struct broker *broker, const struct account *account);
 
-/* Call these when a route has been registered, and when it closes. The first one may suspend or close it. */
+/* Call these when a route has been registered, and when it closes. The first one may close it or let it wait. */
 void lanes_route_opened(struct route *route);
 void lanes_route_closed(struct route *route);
 void lanes_fini(struct cluster *cluster); /* after all routes and lanes have been freed */
@@ -82,7 +82,7 @@ bool lanes_mark_interest(struct route *route, const struct account *account, uin
 /* Call it before a PING whose PONG must follow all messages that the other node has sent, also those on its lanes. */
 void lanes_ask_for_barrier(struct route *route);
 
-/* Handles the words behind LANE on a registered route. May suspend it. Ignores unknown verbs. */
+/* Handles the words behind LANE on a registered route. May let it wait. Ignores unknown verbs. */
 enum status lanes_on_line(struct route *route, struct bytes args);
 
 /* For struct peer_kind, of a route or a lane, on its shard: whether it is between HURRY and the end of that barrier. */

@@ -3,6 +3,7 @@
 #include "lib/base/conf.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/base/secret.h"
 #include "node/broker/cluster/cluster_name.h"
 #include "node/broker/cluster/gossip.h"
@@ -30,11 +31,6 @@ static uint64_t now_of(const struct cluster *cluster)
 }
 
 /* --- timer ------------------------------------------------------------------------------------ */
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* Returns when to check whether this route is a duplicate; UINT64_MAX: never. */
 static uint64_t route_due(const struct route *r)
@@ -71,12 +67,12 @@ static void set_deadline(struct cluster *cluster)
         cluster->info_number++;
         cluster->has_become_ready = true;
     }
-    due = cluster->has_become_ready ? 0 : min_u64(due, admission_due_ns(cluster));
+    due = cluster->has_become_ready ? 0 : min_of(due, admission_due_ns(cluster));
     if (cluster->registered_count > 1)
-        due = min_u64(due, cluster->next_gossip_ns);
-    due = min_u64(due, node_sync_due_ns(&cluster->node_sync));
+        due = min_of(due, cluster->next_gossip_ns);
+    due = min_of(due, node_sync_due_ns(&cluster->node_sync));
     for (const struct route *r = cluster->routes; r != NULL; r = r->next)
-        due = min_u64(due, route_due(r));
+        due = min_of(due, route_due(r));
     if (due == UINT64_MAX)
         timers_cancel(&cluster->home->timers, &cluster->deadline.timer);
     else
@@ -286,8 +282,8 @@ bool membership_set_drained(struct cluster *cluster, bool is_drained)
 
 /* Logs a failure at INFO level only if it is the first, or if something answers now that did not
  * before, or the reverse. */
-static void record_failed_dial(struct cluster *cluster, struct dial_target *dial_target,
-                               enum dial_target_answer answer, const char *reason, uint64_t now_ns)
+void membership_dial_failed(struct cluster *cluster, struct dial_target *dial_target,
+                            enum dial_target_answer answer, const char *reason, uint64_t now_ns)
 {
     bool must_log = dial_target->failures == 0 ||
                     (dial_target->answer == DIAL_TARGET_REFUSES) != (answer == DIAL_TARGET_REFUSES);
@@ -298,12 +294,6 @@ static void record_failed_dial(struct cluster *cluster, struct dial_target *dial
     dial_target->answer = answer;
     dial_targets_failed(&cluster->dial_targets, dial_target, now_ns);
     cluster->has_changed = true;
-}
-
-void membership_dial_failed(struct cluster *cluster, struct dial_target *dial_target,
-                            enum dial_target_answer answer, const char *reason, uint64_t now_ns)
-{
-    record_failed_dial(cluster, dial_target, answer, reason, now_ns);
 }
 
 /* Whether the other side accepted the connection, but said nothing: its process may be stopped. */
@@ -321,9 +311,9 @@ void membership_end_dial(struct route *route, const char *reason)
     if (dial_target == NULL)
         return;
     dial_target->readiness = admission_readiness_of(route);
-    record_failed_dial(route->cluster, dial_target,
-                       is_silent(route) ? DIAL_TARGET_SILENT : DIAL_TARGET_REFUSES, reason,
-                       now_of(route->cluster));
+    membership_dial_failed(route->cluster, dial_target,
+                           is_silent(route) ? DIAL_TARGET_SILENT : DIAL_TARGET_REFUSES, reason,
+                           now_of(route->cluster));
 }
 
 void membership_dial_without_tls(struct route *route)
@@ -551,20 +541,6 @@ static void record_address(struct cluster *cluster, const struct route *route)
                                      route->info.server_id, true, now_of(cluster));
 }
 
-static void compare_separators(const struct options *options, const struct route *route)
-{
-    const char *theirs = route->info.redis.separator;
-
-    if (options->redis_port != 0 && theirs != NULL &&
-        strcmp(theirs, options_redis_separator(options)) != 0) {
-        log_ratelimited(
-            LOG_WARN, "redis.separator_differs",
-            "peer=\"%s\" theirs=\"%.8s\" ours=\"%s\" text=\"Redis clients of the two nodes miss "
-            "each other's messages; give all nodes the same redis.separator\"",
-            route_name(route), theirs, options_redis_separator(options));
-    }
-}
-
 static void register_route(struct cluster *cluster, struct route *route)
 {
     const struct server_info *info = &route->info;
@@ -593,7 +569,6 @@ static void register_route(struct cluster *cluster, struct route *route)
     dial_targets_route_opened(&cluster->dial_targets, info->server_id, now_of(cluster));
     admission_hear(route);
     record_address(cluster, route);
-    compare_separators(options_of(cluster), route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));
 }
 

@@ -213,7 +213,8 @@ void node_sync_tick(struct cluster *cluster, uint64_t now_ns)
     /* The introducer may be as new as this node, and know as little. Ready nodes know the missing ones. */
     for (struct route *r = cluster->routes; r != NULL && !cluster->admission.is_ready;
          r = r->next) {
-        if (cluster->admission.meet_until_ns != 0 && r->is_accepted && r->info.ready_nodes > 0)
+        if (cluster->admission.meet_until_ns != 0 && r->is_accepted && route_is_natter(r) &&
+            r->info.ready_nodes > 0)
             send_nodes(&ours, r);
     }
     free(ours.items);

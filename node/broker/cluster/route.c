@@ -1,6 +1,8 @@
 #include "node/broker/cluster/route.h"
 
+#include "lib/base/array.h"
 #include "lib/base/log.h"
+#include "lib/nats/version.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
@@ -12,7 +14,7 @@ const char *route_name(const struct route *route)
 
 bool route_is_natter(const struct route *route)
 {
-    return route->info.version != NULL && strstr(route->info.version, "natter") != NULL;
+    return route->info.natter_proto == NATTER_PROTOCOL;
 }
 
 /* --- the other node's interest ---------------------------------------------------------------- */
@@ -106,10 +108,32 @@ bool route_make_room(struct route *route, const struct outbox *outbox, size_t by
 
         shard->last_loss = last_loss; /* these are older messages, not the one being delivered */
         route->link.dropped += count;
-        route->link.values.has_dropped = true;
         p->confirmed_msgs += count; /* they will not be written */
         p->pinged_msgs += count;
         outbox_clear(&dropped, &shard->slices);
     }
     return has_room;
+}
+
+void route_set_connections(struct route *route, struct account *account, uint32_t count)
+{
+    uint32_t known = route->connections_cap;
+
+    if (!array_grow(&route->connections, &route->connections_cap, account->index + 1,
+                    sizeof *route->connections))
+        return; /* the limit counts fewer clients until the next event */
+    while (known < route->connections_cap)
+        route->connections[known++] = 0;
+    atomic_fetch_add(&account->remote_connections, count - route->connections[account->index]);
+    route->connections[account->index] = count;
+}
+
+void route_forget_connections(struct route *route)
+{
+    struct accounts *accounts = &route->peer.shard->broker->accounts;
+
+    for (uint32_t i = 0; i < route->connections_cap; i++) {
+        if (route->connections[i] > 0)
+            route_set_connections(route, accounts_at(accounts, i), 0);
+    }
 }

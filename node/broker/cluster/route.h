@@ -16,13 +16,11 @@
 #ifndef NATTER_NODE_BROKER_CLUSTER_ROUTE_H
 #define NATTER_NODE_BROKER_CLUSTER_ROUTE_H
 
-#include "lib/base/table.h"
 #include "lib/nats/server_info.h"
 #include "node/broker/account/local_interest.h"
 #include "node/broker/cluster/route_queue.h"
 #include "node/broker/link/link_interest.h"
 
-struct account;
 struct cluster;
 struct dial_target;
 struct lane;
@@ -81,17 +79,12 @@ struct route {
     uint32_t *connections;
     uint32_t connections_cap;
     bool has_left; /* the other node has announced that it stops, so its clients do not count */
-    uint32_t info_number;       /* cluster->info_number when it received this node's INFO */
-    uint64_t handover_ping;     /* of the last fence of leafnode/leaf_handover.h: see link_ping() */
-    uint64_t subscription_ping; /* the same for session/held_pongs.h */
-    bool is_awaited;            /* that PING belongs to the running fence */
-    bool was_sent_keys;         /* see key_sharing.h */
-    bool has_other_keys;        /* from a source that this node has none from */
-    bool owes_count;            /* its answer is overdue: see session/subscriber_count.h */
+    uint32_t info_number; /* cluster->info_number when it received this node's INFO */
+    bool was_sent_keys;   /* see key_sharing.h */
+    bool has_other_keys;  /* from a source that this node has none from */
     uint64_t registered_ns;
     struct lane *lane;   /* NULL, unless this connection is a lane of another route: see lane.h */
     struct lanes *lanes; /* see lanes.h; NULL: it can have none, or has closed */
-    bool is_held;        /* its input waits for lanes_while_stopped() */
     char *tls_names[3];  /* that were accepted in the certificate, for dialling lanes; or NULL */
     enum interest_form interest_form;  /* while interest_sync.c sends something */
     struct account *synced_account;    /* see interest_sync_all(); NULL: it has all interest */
@@ -103,7 +96,7 @@ static inline struct route *route_of(struct peer *p)
     return p->type == PEER_ROUTE ? (struct route *)p : NULL;
 }
 
-/* Whether the other side is natter, by the version in its INFO. */
+/* Whether the other side is natter with the same NATTER_PROTOCOL. */
 bool route_is_natter(const struct route *route);
 
 /* Whether the other side reads and writes the cluster of the leaf nodes that interest and messages come from.
@@ -146,5 +139,11 @@ bool route_make_room(struct route *route, const struct outbox *outbox, size_t by
 
 /* Returns the other node's name for the log, or "" if it is unknown. */
 const char *route_name(const struct route *route);
+
+/* Notes how many clients <account> has on the other node. */
+void route_set_connections(struct route *route, struct account *account, uint32_t count);
+
+/* The other node is leaving or gone: its clients do not count any more. */
+void route_forget_connections(struct route *route);
 
 #endif

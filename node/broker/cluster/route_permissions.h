@@ -12,26 +12,18 @@
 
 #include "lib/base/bytes.h"
 
+#include "node/broker/api/feature.h"
+
 #include <stdbool.h>
 
-struct account;
 struct route;
-struct shard;
 
 /* Whether any subject is restricted. */
 bool route_permissions_restrict(const struct shard *shard);
 
-/* Whether a message to <subject> may come in. A pattern counts as a subject, as in nats-server. */
-bool route_permissions_import(const struct shard *shard, const struct account *account,
-                              struct bytes subject);
-
 /* Whether to announce interest in <pattern> to other nodes: some subject that it matches may come in. */
 bool route_permissions_announce(const struct shard *shard, const struct account *account,
                                 struct bytes pattern);
-
-/* Whether a message to <subject> may go out. */
-bool route_permissions_export(const struct shard *shard, const struct account *account,
-                              struct bytes subject);
 
 /* Whether this node or the one at <route> restricts any subject. The account must be locked. */
 bool route_permissions_concern(const struct shard *shard, const struct route *route);

@@ -1,6 +1,7 @@
 #include "node/broker/cluster/route_queue.h"
 
 #include "lib/base/list.h"
+#include "lib/base/minmax.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/cluster/pending_interest.h"
 #include "node/broker/shard/shard.h"
@@ -231,17 +232,12 @@ static void end_waiting(struct route_queue *queue, struct account_queue *waiting
     free(waiting);
 }
 
-static size_t min_size(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 bool route_queue_make_room(struct route_queue *queue, const struct peer *peer,
                            const struct outbox *outbox, size_t bytes, size_t max,
                            struct outbox *dropped)
 {
     size_t sending = peer->outbox.pending;
-    size_t room = min_size(ROUTE_SHARE_BYTES, max / 8);
+    size_t room = min_of(ROUTE_SHARE_BYTES, max / 8);
 
     if (sending + room < max)
         room = max - sending;
@@ -307,13 +303,13 @@ static bool move_quantum(struct route_queue *queue, struct peer *peer,
     if (!write_interest(queue, peer, waiting, ROUTE_QUANTUM_BYTES))
         return false;
     moved = outbox_move(&peer->outbox, &waiting->interest.lines,
-                        min_size(lines_max, ROUTE_QUANTUM_BYTES));
+                        min_of(lines_max, ROUTE_QUANTUM_BYTES));
     queue->lines_pending -= moved;
     if (has_limit)
-        waiting->lines_before_pong -= min_size(moved, lines_max);
+        waiting->lines_before_pong -= min_of(moved, lines_max);
     if (moved < ROUTE_QUANTUM_BYTES)
         take_messages(queue, waiting, &peer->outbox,
-                      min_size(messages_max, ROUTE_QUANTUM_BYTES - moved));
+                      min_of(messages_max, ROUTE_QUANTUM_BYTES - moved));
     return true;
 }
 
@@ -333,7 +329,7 @@ uint64_t route_queue_hurry_interest(struct route_queue *queue, struct peer *peer
             moved = outbox_move(&peer->outbox, &waiting->interest.lines, ROUTE_QUANTUM_BYTES);
         queue->lines_pending -= moved;
         if (waiting->lines_before_pong != SIZE_MAX)
-            waiting->lines_before_pong -= min_size(moved, waiting->lines_before_pong);
+            waiting->lines_before_pong -= min_of(moved, waiting->lines_before_pong);
         if (!pending_interest_is_empty(&waiting->interest))
             left |= route_queue_account_bit(waiting->account);
     }

@@ -36,9 +36,7 @@
 
 #define ROUTE_QUANTUM_BYTES ((size_t)32 << 10)
 
-struct account;
 struct account_queue;
-struct interest_change;
 
 /* Queues are grouped by length, to find the longest: group n has those with 2^n to 2^(n+1) - 1 bytes. */
 #define ROUTE_QUEUE_LENGTHS 48

@@ -4,30 +4,20 @@
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
 #include "node/broker/account/account.h"
-#include "node/broker/client/client.h"
-#include "node/broker/client/replay.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
-#include "node/broker/delivery/no_responders.h"
-#include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/receivers.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
-#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
-#include "node/broker/delivery/system_service.h"
-#include "node/broker/delivery/tracing.h"
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/protocol_log.h"
-#include "node/broker/shard/shard.h"
-#include "node/broker/shard/shard_messages.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -67,8 +57,6 @@ void delivery_fini(struct shard *shard)
 
     subject_mapping_clear(shard);
     service_replies_free(shard);
-    if (shard->callouts != NULL)
-        shard->callouts->free(shard->callouts);
     waiting_free_discarded(shard, false);
     closed_clients_fini(&d->closed_clients);
     plan_cache_fini(&d->plans);
@@ -133,6 +121,18 @@ void delivery_lose(struct shard *shard, enum loss reason, uint64_t count, const 
                                      .peer = p});
 }
 
+__attribute__((noinline)) void delivery_call_store(struct delivery *d, struct account *account,
+                                                   struct bytes subject)
+{
+    unsigned work = d->store_work;
+
+    d->store_work = 0;
+    if ((work & STORE_REPEAT) != 0)
+        store_callbacks->repeat(d->shard, account, subject);
+    if ((work & STORE_FLUSH) != 0)
+        store_callbacks->flush(d->shard, account);
+}
+
 static void end_batch(struct delivery *d)
 {
     struct plan *p = d->current.plan;
@@ -141,6 +141,8 @@ static void end_batch(struct delivery *d)
     batch_clear(&d->batch);
     if (p->has_ending)
         deliver_drop_exhausted(p);
+    if (d->store_work != 0)
+        delivery_call_store(d, d->source.account, plan_subject(p));
 }
 
 void delivery_flush(struct shard *shard)
@@ -219,8 +221,7 @@ static bool publish_normalized(struct shard *shard, const struct event *event)
 static struct account *payer_of_import(const struct shard *shard, const struct source *from,
                                        struct bytes subject)
 {
-    if (storable_is_answer(from->left_accounts) || storable_is_retained(from->left_accounts) ||
-        storable_mark_for(subject).len == 0)
+    if ((from->flags & MESSAGE_ANSWER) != 0 || storable_answer_flags(subject) == 0)
         return from->account;
     return service_import_first_account(shard, from->left_accounts);
 }
@@ -275,9 +276,8 @@ __attribute__((always_inline)) static inline bool open_batch(struct shard *shard
     d->current.rule = *source_rule_of(from);
     d->current.origin_id = origin_id_of(from);
     d->batch.holder = holder;
-    d->current.plan = has_links
-                          ? plan_for_links(shard, from->account, subject)
-                          : plan_find(shard, d->source.account, subject, d->source.left_accounts);
+    d->current.plan =
+        has_links ? plan_for_links(shard, from->account, subject) : plan_find(shard, from, subject);
     if (d->current.plan == NULL) {
         d->current.subject = subject;
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
@@ -394,6 +394,29 @@ static void count_held_back(struct shard *shard, struct account *account, struct
                                      .subject = subject});
 }
 
+/* Returns the node's own subscription if it gets the message that begins the batch. If another server has chosen it in
+ * a queue group, that group is then served. */
+static struct node_subscription *choose_node_subscription(struct delivery *d)
+{
+    struct node_subscription *sub = d->current.plan->node_subscription;
+    struct source *from = &d->source;
+    struct bytes names = from->queues;
+    struct bytes name;
+
+    if (sub == NULL || from->kind == SOURCE_RESPONSE || from->client_ref.cid == 0 ||
+        (from->flags & MESSAGE_ANSWER) != 0)
+        return NULL;
+    if (sub->queue == NULL)
+        return sub;
+    if (from->kind == SOURCE_CLIENT || from->kind == SOURCE_SHARD)
+        return plan_find_queue(d->current.plan, bytes_of_str(sub->queue)) == NULL ? sub : NULL;
+    if (!bytes_take_word(&names, &name) || !bytes_equal_str(name, sub->queue) ||
+        bytes_take_word(&names, &name))
+        return NULL;
+    from->queues.len = 0;
+    return sub;
+}
+
 static uint32_t publish_at_once(struct shard *shard, const struct source *from,
                                 const struct event *event, struct block *holder)
 {
@@ -401,6 +424,7 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
     struct bytes tail = event->tail;
     struct block *held = NULL;
     uint32_t reached = 0;
+    struct node_subscription *of_node;
     bool crosses_accounts;
     bool is_held_back;
     bool is_forwarded = may_ask_twice(shard, from->account, event->subject);
@@ -408,11 +432,12 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
 
     if (!begin_batch(shard, from, event->subject, holder))
         return reached_there; /* out of memory: the message is lost */
+    of_node = choose_node_subscription(d);
     crosses_accounts = d->current.plan->crosses_accounts && !is_forwarded;
     is_held_back = d->current.plan->is_held_back;
     if (reached_there > 0) /* otherwise both clusters would create the stream */
         d->current.rule.plain &= (uint8_t)~(TO_LEAF_NODES | TO_HUBS);
-    if ((!d->current.plan->is_empty || from->queues.len > 0) &&
+    if ((!d->current.plan->is_empty || d->source.queues.len > 0) &&
         (tail.len > 0 || normalize_tail(shard, event, &tail, &held))) {
         if (held != NULL)
             d->batch.holder = held;
@@ -423,6 +448,8 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
     d->current.plan = NULL;
     if (held != NULL)
         block_unref(held);
+    if (of_node != NULL)
+        reached += !tracing_note_node(shard) || of_node->on_message(of_node, event);
     if (crosses_accounts)
         reached_there = service_import_forward(shard, from, event);
     if (is_held_back && reached + reached_there == 0)
@@ -454,9 +481,10 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from
 
 /* Not inlined, to keep delivery_publish() small. */
 __attribute__((noinline)) bool delivery_publish_alone(struct client *c, const struct event *event,
-                                                      struct block *holder)
+                                                      struct block *holder, uint8_t flags)
 {
-    struct source from = {.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT};
+    struct source from = {
+        .peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT, .flags = flags};
     struct delivery *d = c->peer.shard->delivery;
     uint32_t copies_before = d->source.client_ref.copy;
     uint32_t reached;
@@ -469,6 +497,14 @@ __attribute__((noinline)) bool delivery_publish_alone(struct client *c, const st
             no_responders_send(c, event->reply);
         else if (d->results.reached == 0 && d->results.asked_shards > 0)
             no_responders_expect(c, event->reply, d->results.asked_shards, copies_before);
+    }
+    if (flags == MESSAGE_RETAINED && unrouted_is_configured(c)) {
+        /* Each node keeps retained messages of all subjects, which does not make it a subscriber. */
+        const struct plan *p =
+            plan_find(d->shard, &(struct source){.account = c->account}, event->subject);
+
+        if (p != NULL && p->is_empty && !p->crosses_accounts)
+            reached = 0;
     }
     return reached > 0 || unrouted_publish(c, event);
 }
@@ -508,7 +544,7 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
     struct delivery *d = c->peer.shard->delivery;
 
     if (d->current.plan->bypasses_batch) {
-        return d->current.plan->crosses_accounts ? delivery_publish_alone(c, event, holder)
+        return d->current.plan->crosses_accounts ? delivery_publish_alone(c, event, holder, 0)
                                                  : publish_to_nobody(c, event);
     }
     if (event->tail.len == 0)
@@ -557,17 +593,14 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
     if (!begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : holder))
         return false;
     if (shard->delivery->current.plan->crosses_accounts && source_rule_of(from)->plain != 0) {
-        struct source rest = *from;
-
-        if (from->queues.len > 0 && system_service_receive_pack(shard, from, m))
-            rest.queues.len = 0;
-        delivery_publish_at_once(shard, &rest, m, holder);
+        delivery_publish_at_once(shard, from, m, holder);
         return false;
     }
     if (queue_reroute_is_needed(shard->delivery->current.plan, from->queues))
         shard->delivery->current.limit = 1; /* each message may be much work */
-    if (shard->delivery->current.plan->is_stored && storable_batch_is_late(shard))
-        shard->delivery->current.limit = 1;
+    if (from->stamp.version_ns != 0 &&
+        shard->delivery->current.limit > link_stamps_left(link_of(from->peer)))
+        shard->delivery->current.limit = (uint32_t)link_stamps_left(link_of(from->peer));
     if (m->tail.len > 0)
         return true;
     if (!shard->delivery->current.plan->is_empty || from->queues.len > 0)
@@ -599,6 +632,7 @@ __attribute__((noinline)) static bool publish_mapped(const struct source *from,
         protocol_log_mapping(from->peer, m->subject, mapped->subject);
     tracing_note_mapping(shard, mapped->subject);
     event.subject = mapped->subject;
+    sender.stamp.version_ns = 0;
     if (from->queues.len == 0)
         sender.kind = from->kind == SOURCE_HUB ? SOURCE_HUB_RENAMED : SOURCE_LEAF_RENAMED;
     delivery_publish_at_once(shard, &sender, &event, holder);
@@ -627,16 +661,16 @@ static void note_reroutes(struct source *from)
         from->kind = from->kind == SOURCE_ROUTE ? SOURCE_ROUTE_REROUTED : SOURCE_LEAF_REROUTED;
 }
 
-/* Removes the left accounts from the names in a message. A leaf connection can only send a mark: see storable.h. */
-static inline struct bytes take_left_accounts(const struct peer *from, struct bytes *queues)
+/* Removes the mark and the left accounts from the names in a message. A leaf connection can only send a mark. */
+static inline struct bytes take_left_accounts(const struct peer *from, struct bytes *queues,
+                                              uint8_t *flags)
 {
-    if (queues->len == 0)
-        return bytes_of("", 0);
-    return from->type == PEER_ROUTE ? service_import_take_left_accounts(queues)
-                                    : storable_take_mark(queues);
+    *flags = queues->len == 0 ? 0 : storable_take_mark(queues);
+    return queues->len > 0 && from->type == PEER_ROUTE ? service_import_take_left_accounts(queues)
+                                                       : bytes_of("", 0);
 }
 
-/* Whether readers would take the reply subject for an id: see catch_up.h. */
+/* Whether readers would take the reply subject for an id: see api/history.h. */
 static inline bool has_forged_id(const struct event *m)
 {
     return m->reply.len > 0 && m->reply.data[0] == '$' && catch_up_is_subject(m->reply);
@@ -645,9 +679,11 @@ static inline bool has_forged_id(const struct event *m)
 /* Whether the names of queue groups and left accounts in a message are those of the current batch. */
 static inline bool names_the_same(const struct source *source, struct bytes queues)
 {
-    struct bytes left_accounts = take_left_accounts(source->peer, &queues);
+    uint8_t flags;
+    struct bytes left_accounts = take_left_accounts(source->peer, &queues, &flags);
 
-    return bytes_equal(source->queues, queues) && bytes_equal(source->left_accounts, left_accounts);
+    return source->flags == flags && bytes_equal(source->queues, queues) &&
+           bytes_equal(source->left_accounts, left_accounts);
 }
 
 /* Whether a message has the source of the current batch, which comes from the same link. */
@@ -686,6 +722,7 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
 {
     const struct event *m = &event->message;
     struct delivery *d = peer->shard->delivery;
+    const struct link *link = (const struct link *)peer;
     struct source from;
     const struct mappings *mappings = NULL;
 
@@ -702,7 +739,9 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
         delivery_refuse_routed(peer, account, LOSS_PUBLISH_DENIED, m);
         return false;
     }
-    from.left_accounts = take_left_accounts(peer, &from.queues);
+    if (link_stamps_left(link) > 0)
+        from.stamp = stamp_of_message(link->store.stamp, peer->in_msgs - link->store.first_msg);
+    from.left_accounts = take_left_accounts(peer, &from.queues, &from.flags);
     begin_work_for(peer->shard, &from, m->subject, m);
     note_reroutes(&from);
     if (peer->type == PEER_LEAF) {
@@ -744,6 +783,7 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
     struct source source = {.account = account};
     struct event event = *message;
 
+    delivery_flush(from->shard); /* the next message keeps its own stamp */
     if (message->kind == EVENT_TRACED)
         begin_work_for(from->shard, &source, message->subject, message);
     if (message->kind != EVENT_TRACED || tracing_begin(from, account, &event))
@@ -752,68 +792,47 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
         tracing_end(from->shard);
 }
 
-void delivery_publish_own(struct shard *shard, struct account *account, const struct event *event)
+size_t delivery_publish_own(struct shard *shard, struct account *account, const struct event *event)
 {
     struct source nobody = {.account = account, .kind = SOURCE_RESPONSE};
     struct delivery *d = shard->delivery;
     uint64_t receiver_shards;
     size_t least_pending;
+    size_t pending = SIZE_MAX;
     struct pace_consumer fastest;
 
-    /* The node itself has chosen the subjects of its events. */
+    /* The node itself has chosen the subjects of its events. Only a reply subject can name a command. */
     if (account != &shard->broker->system ||
-        !bytes_start_with(event->subject, bytes_of_str("$SYS.")))
-        nobody.left_accounts = storable_mark_for(event->subject);
+        !bytes_start_with(event->subject, bytes_of_str("$SYS.")) ||
+        bytes_start_with(event->subject, bytes_of_str("$SYS.REQ.SERVER.")))
+        nobody.flags = storable_answer_flags(event->subject);
     delivery_flush(shard);
     receiver_shards = d->results.receiver_shards;
     least_pending = d->results.least_pending;
     fastest = d->results.fastest;
-    delivery_publish_at_once(shard, &nobody, event, NULL);
+    d->results.least_pending = SIZE_MAX;
+    if (delivery_publish_at_once(shard, &nobody, event, NULL) > 0)
+        pending = d->results.least_pending == SIZE_MAX ? 0 : d->results.least_pending;
     d->results.fastest = fastest;
     d->results.receiver_shards = receiver_shards;
     d->results.least_pending = least_pending;
+    return pending;
 }
 
-void delivery_publish_stored(struct shard *shard, struct account *account,
-                             const struct last_value *value, uint64_t number, const char *why)
+struct receivers_view delivery_find_receivers(struct shard *shard, struct account *account,
+                                              struct bytes subject)
 {
-    struct source from = {.account = account,
-                          .kind = SOURCE_STORED,
-                          .left_accounts = bytes_of_str(value->is_retained ? RETAIN_MARK : ""),
-                          .version.author = why == NULL ? STORABLE_VALUE : STORABLE_NOTICE};
-    struct delivery *d = shard->delivery;
-    char age[BYTES_U64_MAX];
-    const struct headers_field fields[] = {
-        {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, value->age_ns / CLOCK_NS_A_MS))},
-        {last_value_is_deletion(value) ? LAST_VALUE_DELETED_HEADER : NULL,
-         bytes_of_str(why == NULL ? LAST_VALUE_DELETED : why)},
-        {NULL, {0}}};
-    struct bytes headers = bytes_of(value->payload.data, value->header_len);
-    struct bytes body = bytes_after(value->payload, value->header_len);
-    struct event event = {.kind = EVENT_PUBLISH, .subject = value->subject, .has_headers = true};
-    char *text;
+    struct receivers_view view = {0};
+    const struct plan *p;
 
-    if (atomic_load(&shard->broker->connections) == 0)
-        return; /* a node that joins needs no plan for each value */
-    if (why != NULL && storable_is_outdated(shard, &from, value->subject, number))
-        return;
-    if (!begin_batch(shard, &from, value->subject, NULL) ||
-        (d->current.plan->group_count == 0 && d->current.plan->plain_shards == 0)) {
-        d->current.plan = NULL;
-        return;
-    }
-    text = malloc(headers_prepend_room(headers, fields) + body.len);
-    if (text == NULL) {
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
-    } else {
-        event.header_len = (uint32_t)(headers_prepend(headers, fields, text) - text);
-        memcpy(text + event.header_len, body.data, body.len);
-        event.payload = bytes_of(text, event.header_len + body.len);
-        d->current.number = number;
-        if (why == NULL && d->current.plan->is_kept && history_keeps(account, value->subject))
-            d->source.kept.position.source = HISTORY_LOCAL; /* readers learn of the gap instead */
-        publish_normalized(shard, &event);
-    }
-    d->current.plan = NULL;
-    free(text);
+    delivery_flush(shard); /* plan_find() may replace the plan of the current batch */
+    p = plan_find(shard, &(struct source){.account = account}, subject);
+    if (p == NULL)
+        return view;
+    view.has_any = (p->group_count | p->queue_count | p->link_count | p->plain_shards) != 0;
+    view.node_count = p->plain_node_count == p->plain_link_count ? p->plain_node_count : 0;
+    view.has_queue = p->queue_count > 0;
+    for (uint32_t i = 0; i < p->link_count; i++)
+        view.links_sum += p->links[i].cid;
+    return view;
 }

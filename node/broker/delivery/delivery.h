@@ -18,7 +18,6 @@
 #include "lib/nats/parser.h"
 #include "lib/nats/route_parser.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/account/work_budget.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/delivery/no_responders.h"
@@ -32,11 +31,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct account;
-struct block;
-struct last_value;
 struct subject_mapping;
 struct service_replies;
+
+/* Owns the subscription of an intake: see api/intake.h. */
+struct intake_peer {
+    struct peer peer; /* first */
+    struct intake *intake;
+};
 
 /* One message that a queue group sends to a member on another server. */
 struct link_assignment {
@@ -58,7 +60,7 @@ struct current_batch {
     uint16_t subject_len;    /* the same, if it is not the plan's subject; otherwise 0 */
     uint32_t limit;          /* deliver the batch when it has this many messages */
     uint32_t misfits; /* subjects in a row that did not fit the plan before: see continue_batch() */
-    uint64_t number;  /* of a stored batch, also from another shard: see last_values_put() */
+    uint64_t number;  /* of a stored batch, also from another shard: see struct arrival */
     struct bytes links;  /* TO_NAMED_LINKS: their cids, eight bytes each */
     unsigned from_shard; /* TO_NAMED_LINKS: the shard that has named them */
 };
@@ -77,8 +79,7 @@ struct delivery_results {
 
 /* Memory that each batch uses again. */
 struct delivery_scratch {
-    struct frame frame; /* of the form for the current subscribers */
-    char *prefix;       /* the beginning of each message for one receiver */
+    char *prefix; /* the beginning of each message for one receiver */
     uint32_t prefix_cap;
     char *named; /* the payload that person_add_sender() has written last */
     uint32_t named_cap;
@@ -97,18 +98,31 @@ struct delivery_scratch {
     uint64_t *targets; /* cids of links */
     uint32_t target_cap;
     char *names;   /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
-    char *cleaned; /* the tails that storable_clean_batch() has written last */
+    char *cleaned; /* the tails that storable_store_batch() has written last */
 };
+
+/* Where the messages of a module's client are, while its input is handled: see client_publish(). */
+struct protocol_input {
+    struct block *holder; /* the block with the input, or NULL */
+    struct block *copies; /* messages that were converted to the text of NATS; or NULL */
+    char *room;           /* the unused rest of <copies> */
+    size_t room_bytes;
+};
+
+/* The callbacks of api/store.h that are due after the current batch. */
+enum { STORE_REPEAT = 1, STORE_FLUSH = 2 };
 
 struct delivery {
     struct shard *shard;
     struct source source;
     struct current_batch current;
     struct batch batch; /* the messages */
+    unsigned store_work;
     struct delivery_results results;
     struct delivery_scratch scratch;
 
     /* the state of other modules */
+    struct protocol_input input;
     struct plan_cache plans;
     struct subject_mapping *subject_mapping; /* NULL until a message is mapped */
     struct service_replies *service_replies; /* NULL until a request goes to another account */
@@ -116,6 +130,7 @@ struct delivery {
     struct tracing tracing;
     struct closed_clients closed_clients;
     struct no_responders no_responders;
+    char marked[STORABLE_MARK_ROOM + LEFT_ACCOUNTS_MAX + 1]; /* a mark, then the left accounts */
 };
 
 /* Calls shard_init() with these arguments, and creates shard->delivery. False when out of memory; then do not call
@@ -162,9 +177,7 @@ static inline bool delivery_would_return(const struct delivery *d, unsigned plac
         return true;
     if (origin == 0 || origin != d->current.origin_id)
         return false;
-    if (!is_imported &&
-        (d->source.left_accounts.len < sizeof ANSWER_MARK ||
-         storable_is_retained(d->source.left_accounts))) /* it has left no account */
+    if (!is_imported && d->source.left_accounts.len == 0)
         return place !=
                TO_HUBS; /* two connections of one account to a hub lead to different accounts */
     return place == TO_HUBS && (d->current.rule.plain & TO_NODES) == 0; /* it comes from a hub */
@@ -222,7 +235,7 @@ static inline struct event delivery_event_of(struct bytes subject, const struct 
 }
 
 /* Notes how many bytes a receiver has to take before these messages. The fastest receiver sets the publisher's pace.
- * <to> and <account>: see peer_pending(); <to> is NULL for a work queue. */
+ * <to> and <account>: see peer_pending(); <to> is NULL for an intake. */
 static inline void delivery_note_pending(struct delivery *d, size_t pending, const struct peer *to,
                                          const struct account *account)
 {
@@ -269,16 +282,9 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
                             const struct event *message);
 
 /* Delivers a client's message at once, after the current batch, and answers "no responders" if nobody receives it.
- * Returns true. */
-bool delivery_publish_alone(struct client *from, const struct event *event, struct block *holder);
-
-/* Delivers a message of the node itself. It does not slow down any publisher, and is no request to another account. */
-void delivery_publish_own(struct shard *shard, struct account *account, const struct event *event);
-
-/* Delivers a value that last_values_merge() has stored with this <number> to the plain subscriptions of this node's
- * clients, marked as stored. <why> is NULL, or makes an empty value a notice with this reason: see presence.h. */
-void delivery_publish_stored(struct shard *shard, struct account *account,
-                             const struct last_value *value, uint64_t number, const char *why);
+ * <flags>: 0 or MESSAGE_RETAINED. False if the step may be over. */
+bool delivery_publish_alone(struct client *from, const struct event *event, struct block *holder,
+                            uint8_t flags);
 
 /* Delivers a message at once, after the current batch, in this account and in those that it reaches by
  * service imports. Returns the number of receivers. Does not send the "no responders" answer. */
@@ -295,6 +301,9 @@ void delivery_note_receivers(struct shard *shard, struct peer *from);
 
 /* Handles one record from shard <from>. <record> may be freed afterwards. */
 void delivery_receive(struct shard *shard, unsigned from, struct bytes record);
+
+/* Does d->store_work. No batch may be pending. */
+void delivery_call_store(struct delivery *d, struct account *account, struct bytes subject);
 
 /* For delivery_receive(). The first function lets the publisher's account pay from now on: see step.h. The second one
  * delivers the current batch, and starts the next one. False when out of memory: the first message is lost. */

@@ -1,6 +1,7 @@
 #include "node/broker/delivery/forward.h"
 
 #include "lib/base/array.h"
+#include "node/broker/client/subscriber.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/lanes.h"
@@ -8,7 +9,6 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_reroute.h"
-#include "node/broker/delivery/receivers.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
@@ -27,7 +27,6 @@
 struct route_targets {
     uint64_t *cids;
     uint32_t count;
-    unsigned shard;         /* that owns them all */
     struct bytes subject;   /* differs from that of the plan for leaf connections that import it */
     struct bytes queues;    /* names of queue groups to serve, each followed by a blank */
     bool is_for_queue_only; /* see send_for_queue_only() */
@@ -53,6 +52,7 @@ static const struct account *waiting_account(const struct shard *shard, const st
     const struct account *first_account;
 
     if (d->source.account != &shard->broker->system || d->source.left_accounts.len == 0 ||
+        (d->source.flags & MESSAGE_ANSWER) != 0 ||
         route_queue_has_interest(&route->queue, d->source.account))
         return d->source.account;
     first_account = service_import_first_account(shard, d->source.left_accounts);
@@ -62,47 +62,36 @@ static const struct account *waiting_account(const struct shard *shard, const st
 static void drop_for_link(struct shard *shard, struct link *link, enum loss reason, uint32_t count)
 {
     link->dropped += count;
-    link->values.has_dropped |=
-        reason != LOSS_TOO_LARGE && shard->delivery->source.version.time_ns != 0;
+    if (reason == LOSS_LEAFNODE_FULL && link->store.is_open &&
+        shard->delivery->source.stamp.version_ns != 0)
+        store_callbacks->on_drop(link, shard->delivery->source.account,
+                                 &shard->delivery->source.stamp);
     delivery_lose(shard, reason, count, &link->peer);
     if (lane_of(&link->peer) != NULL)
         lane_publish(route_of(&link->peer));
 }
 
-/* Appends "LVER subject-digest time author count", and adds its length to *bytes. False when out of memory. */
-__attribute__((noinline)) static bool append_version(struct shard *shard, struct outbox *outbox,
-                                                     const struct selection *what, size_t *bytes)
+/* Appends LVER (api/store.h), and adds its length to *bytes. False when out of memory. */
+__attribute__((noinline)) static bool append_stamp(struct link *link, struct outbox *outbox,
+                                                   const struct selection *what, size_t *bytes)
 {
-    const struct value_version *version = &shard->delivery->source.version;
-    char line[sizeof "LVER    \r\n" + (size_t)4 * BYTES_U64_MAX] = "LVER ";
-    size_t len = sizeof "LVER " - 1;
+    struct shard *shard = link->peer.shard;
+    struct stamp s =
+        stamp_of_message(shard->delivery->source.stamp, what->next == NULL ? 0 : what->at);
+    const uint64_t numbers[] = {what->count,   s.version_ns, s.run,
+                                s.previous_ns, s.time_ns,    s.person};
+    size_t count = link->account == NULL ? sizeof numbers / sizeof *numbers : 2;
+    char line[sizeof "LVER\r\n" + sizeof numbers / sizeof *numbers * (1 + BYTES_U64_MAX)] = "LVER";
+    size_t len = sizeof "LVER" - 1;
 
-    len += bytes_put_u64(line + len,
-                         value_subject_digest(plan_subject(shard->delivery->current.plan)));
-    line[len++] = ' ';
-    len += bytes_put_u64(line + len, version->time_ns + (what->next == NULL ? 0 : what->at));
-    line[len++] = ' ';
-    len += bytes_put_u64(line + len, version->author);
-    line[len++] = ' ';
-    len += bytes_put_u64(line + len, what->count);
+    for (size_t i = 0; i < count; i++) {
+        line[len++] = ' ';
+        len += bytes_put_u64(line + len, numbers[i]);
+    }
     line[len++] = '\r';
     line[len++] = '\n';
     *bytes += len;
     return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, len));
-}
-
-/* The same for "LVSYNC account AT source previous time". Nodes without `keep` ignore it. */
-__attribute__((noinline)) static bool append_position(struct shard *shard, struct outbox *outbox,
-                                                      size_t *bytes)
-{
-    const struct source *from = &shard->delivery->source;
-    char line[sizeof "LVSYNC  AT   \r\n" + ACCOUNT_NAME_MAX + (size_t)3 * BYTES_U64_MAX];
-    int len = snprintf(line, sizeof line, "LVSYNC %s AT %u %llu %llu\r\n", from->account->name,
-                       from->kept.position.source, (unsigned long long)from->kept.previous_ns,
-                       (unsigned long long)from->kept.position.time_ns);
-
-    *bytes += (size_t)len;
-    return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, (size_t)len));
 }
 
 /* Appends the rendered messages, which have <bytes>, or drops them if the link is full. On a route, accounts take
@@ -127,15 +116,17 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
     }
     if ((route != NULL && route->lane != NULL &&
          !lane_follow_interest(route, shard->delivery->source.account, outbox, &bytes)) ||
-        (shard->delivery->source.version.time_ns != 0 && link->values.has_versions &&
-         (!append_version(shard, outbox, what, &bytes) ||
-          (route != NULL && shard->delivery->source.kept.position.time_ns != 0 &&
-           !append_position(shard, outbox, &bytes))))) {
+        (shard->delivery->source.stamp.version_ns != 0 && link->store.is_known &&
+         !append_stamp(link, outbox, what, &bytes))) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
         return;
     }
-    deliver_pieces(shard, to, outbox, what);
+    if (!peer_append_messages(to, outbox, &shard->delivery->batch, what)) {
+        peer_close(to, STATUS_OUT_OF_MEMORY);
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
+        return;
+    }
     if (route != NULL && route->lane != NULL) {
         shard->stats.lane_out_msgs += what->count;
         shard->stats.lane_out_bytes += what->payload_bytes;
@@ -151,24 +142,40 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
 static bool fits(const struct link *link, const struct form *form, uint64_t size, uint64_t more)
 {
     return size <= link->sent_payload_max &&
-           form->prefix.len + form->queues.len + form->left_accounts.len + more + LINE_SLACK <=
+           form->prefix.len + form->queues.len + form->marks.len + more + LINE_SLACK <=
                LINK_SENT_LINE_MAX;
 }
 
-/* If some messages are too large for the link, drops these, sends the others, and returns true. The batch has no pieces
- * then. */
+static void append_chain(struct link *link, const struct form *form, const uint16_t *next,
+                         uint16_t first)
+{
+    struct shard *shard = link->peer.shard;
+    struct batch *batch = &shard->delivery->batch;
+    struct selection chain;
+
+    batch_drop_pieces(batch);
+    if (first == BATCH_END)
+        return;
+    chain = batch_select_chain(batch, form, next, first);
+    if (batch_render(batch, &shard->writer, form, &chain))
+        append_to_link(shard, link, &chain, rendered_bytes(batch));
+    else
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain.count, &link->peer);
+    batch_drop_pieces(batch);
+}
+
+/* If some messages are too large for the link, drops these, sends those between them, and returns true. The batch has
+ * no pieces then. */
 static bool append_fitting(struct shard *shard, struct link *link, const struct selection *chain,
                            const struct form *form)
 {
-    struct batch *batch = &shard->delivery->batch;
     uint16_t next[BATCH_MAX];
     uint16_t first = BATCH_END;
     uint16_t *end = &first;
-    struct selection fitting;
     uint32_t too_large = 0;
 
     for (uint32_t n = 0, at = chain->at; n < chain->count; n++) {
-        const struct message *m = &batch->messages[at];
+        const struct message *m = &shard->delivery->batch.messages[at];
         uint64_t longer =
             m->subject_len > form->subject_len ? m->subject_len - form->subject_len : 0;
 
@@ -177,32 +184,18 @@ static bool append_fitting(struct shard *shard, struct link *link, const struct 
             *end = (uint16_t)at;
             end = &next[at];
         } else {
+            append_chain(link, form, next, first);
+            end = &first;
             too_large++;
         }
+        *end = BATCH_END;
         at = chain->next == NULL ? at + 1 : chain->next[at];
     }
-    *end = BATCH_END;
     if (too_large == 0)
         return false;
     drop_for_link(shard, link, LOSS_TOO_LARGE, too_large);
-    batch_drop_pieces(batch);
-    if (first == BATCH_END)
-        return true;
-    fitting = batch_select_chain(batch, form, next, first);
-    if (batch_render(batch, &shard->writer, form, &fitting))
-        append_to_link(shard, link, &fitting, rendered_bytes(batch));
-    else
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, fitting.count, &link->peer);
-    batch_drop_pieces(batch);
+    append_chain(link, form, next, first);
     return true;
-}
-
-/* nats-server takes each name from a leaf connection for a queue group. */
-static bool gets_mark(const struct leaf *leaf, struct bytes left_accounts)
-{
-    return storable_is_retained(left_accounts)
-               ? leaf->knows_retain_mark
-               : leaf->is_natter && storable_is_answer(left_accounts);
 }
 
 /* Whether this connection receives the batch in this form. */
@@ -212,10 +205,9 @@ static bool receives(const struct delivery *d, struct peer *to, const struct for
 
     if (to->is_closing || to->headers != form->headers || (to->type == PEER_LEAF) != is_for_leafs)
         return false;
-    if (is_for_leafs) {
-        return (form->left_accounts.len > 0) ==
-               (d->source.left_accounts.len > 0 && gets_mark(leaf_of(to), d->source.left_accounts));
-    }
+    if (is_for_leafs) /* nats-server takes each name from a leaf connection for a queue group */
+        return (form->marks.len > 0) ==
+               ((d->source.flags & MESSAGE_MARKS) != 0 && leaf_of(to)->is_natter);
     return form->has_origin == (d->source.origin.len > 0 && route_reads_origins(route_of(to)));
 }
 
@@ -286,6 +278,18 @@ static void append_with_origin(struct shard *shard, const struct route_targets *
     append_in_both_forms(shard, targets, chain, form);
 }
 
+/* Returns what stands for the flags and the left accounts of the batch on a route. */
+__attribute__((noinline)) static struct bytes write_marks(struct delivery *d)
+{
+    struct bytes mark = storable_mark_of(d->source.flags);
+
+    if (d->source.left_accounts.len == 0)
+        return mark;
+    snprintf(d->marked, sizeof d->marked, "%.*s %.*s", BYTES_ARG(mark),
+             BYTES_ARG(d->source.left_accounts));
+    return bytes_of_str(d->marked);
+}
+
 static void append_to_nodes(struct shard *shard, const struct route_targets *targets,
                             const struct selection *chain)
 {
@@ -294,7 +298,9 @@ static void append_to_nodes(struct shard *shard, const struct route_targets *tar
     struct form form = {.prefix = plan_text(p, p->route_prefix_at, p->route_prefix_len),
                         .subject_len = p->subject_len,
                         .queues = targets->queues,
-                        .left_accounts = d->source.left_accounts,
+                        .marks = (d->source.flags & MESSAGE_MARKS) == 0
+                                     ? d->source.left_accounts
+                                     : write_marks(shard->delivery),
                         .server_letter = 'R'};
 
     append_in_both_forms(shard, targets, chain, &form);
@@ -328,11 +334,10 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     struct delivery *d = shard->delivery;
     struct bytes subject = targets->subject;
     struct bytes no_sid = bytes_of("", 0);
-    struct bytes names = d->source.left_accounts;
     struct form form = {
         .subject_len = subject.len, .queues = targets->queues, .server_letter = 'L'};
 
-    if (leafnodes_have_changes(shard->broker->leafnodes, shard->index))
+    if (leafnodes_have_changes(shard->broker->leafnodes))
         send_interest_to_leafs(shard, targets, chain);
     if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, batch_prefix_len(subject, no_sid),
                     1)) {
@@ -342,7 +347,8 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     form.prefix = batch_write_prefix(subject, no_sid, d->scratch.prefix);
     form.prefix.len--; /* the blank after the sid */
     append_in_both_forms(shard, targets, chain, &form);
-    if (names.len > 0 && (form.left_accounts = storable_take_mark(&names)).len > 0)
+    if ((d->source.flags & MESSAGE_MARKS) != 0 &&
+        (form.marks = storable_mark_of(d->source.flags)).len > 0)
         append_in_both_forms(shard, targets, chain, &form);
 }
 
@@ -419,7 +425,7 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     struct route_targets rest;
     struct shard_batch batch;
 
-    if (shard->index == targets->shard) {
+    if (shard->index == SHARD_HOME) {
         append_to_routes(shard, targets, chain);
         return;
     }
@@ -429,7 +435,7 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
         if (rest.count == 0)
             return;
     }
-    batch = delivery_for_shard(d, targets->shard, SOURCE_SHARD_LINKS);
+    batch = delivery_for_shard(d, SHARD_HOME, SOURCE_SHARD_LINKS);
     batch.source.queues = targets->queues;
     if (targets->is_for_queue_only && batch.source.reroutes == 0)
         batch.source.reroutes = 1;
@@ -439,11 +445,11 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     batch.next = chain->next;
     batch.at = chain->at;
     batch.count = chain->count;
-    d->results.receiver_shards |= UINT64_C(1) << targets->shard;
+    d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
     shard_messages_send(shard, &batch);
 }
 
-/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Neighbours on one shard
+/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Neighbours
  * that know the subject by the same name get the same bytes. */
 static uint32_t forward_plain(struct shard *shard)
 {
@@ -466,11 +472,10 @@ static uint32_t forward_plain(struct shard *shard)
             delivery_would_return(d, link->place, link->cid, link->origin, link->name.len > 0) ||
             (next < d->scratch.assignment_count && d->scratch.assignments[next].link == r))
             continue;
-        if (link->name.end != name_end || link->shard != targets.shard) {
+        if (link->name.end != name_end) {
             if (targets.count > 0)
                 send_to_routes(shard, &targets, &all);
             targets.count = 0;
-            targets.shard = link->shard;
             targets.subject = plan_subject_for(p, link->name);
             name_end = link->name.end;
         }
@@ -505,6 +510,7 @@ static bool is_same_queue_set(const struct queue_set *a, const struct queue_set 
 static size_t queue_names_max(const struct delivery *d)
 {
     size_t others = d->current.plan->route_prefix_len + d->source.left_accounts.len +
+                    ((d->source.flags & MESSAGE_MARKS) == 0 ? 0 : STORABLE_MARK_ROOM) +
                     d->source.origin.len + d->batch.subject_max + LINE_SLACK;
     size_t reply_len = 0;
 
@@ -562,10 +568,8 @@ static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set q
     struct delivery *d = shard->delivery;
     const struct plan_link *link = &d->current.plan->links[r];
     uint64_t cid = link->cid;
-    struct route_targets targets = {.cids = &cid,
-                                    .count = 1,
-                                    .shard = link->shard,
-                                    .subject = plan_subject_for(d->current.plan, link->name)};
+    struct route_targets targets = {
+        .cids = &cid, .count = 1, .subject = plan_subject_for(d->current.plan, link->name)};
     bool is_plain = r < d->current.plan->plain_link_count;
 
     if (d->source.reroutes > 0) {
@@ -698,10 +702,8 @@ uint32_t forward_to_named(struct shard *shard)
     struct delivery *d = shard->delivery;
     struct selection all = {.count = d->batch.count};
     uint32_t count = (uint32_t)(d->current.links.len / sizeof *d->scratch.targets);
-    struct route_targets targets = {.count = count,
-                                    .shard = shard->index,
-                                    .subject = plan_subject(d->current.plan),
-                                    .queues = d->source.queues};
+    struct route_targets targets = {
+        .count = count, .subject = plan_subject(d->current.plan), .queues = d->source.queues};
 
     if (!reserve_scratch(d, count)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * count, NULL);
@@ -730,12 +732,10 @@ uint32_t forward_to_named(struct shard *shard)
     return count;
 }
 
-void forward_rerouted(struct shard *shard, const struct forward_target *to, struct bytes name,
+void forward_rerouted(struct shard *shard, uint64_t cid, struct bytes subject, struct bytes name,
                       uint16_t at)
 {
-    uint64_t cid = to->cid;
-    struct route_targets targets = {
-        .cids = &cid, .count = 1, .shard = to->shard, .subject = to->subject};
+    struct route_targets targets = {.cids = &cid, .count = 1, .subject = subject};
     struct selection one = {.next = shard->delivery->scratch.next, .at = at, .count = 1};
 
     send_for_queue_only(shard, &targets, name, &one);

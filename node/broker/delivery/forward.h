@@ -6,7 +6,7 @@
  *     RMSG account subject [reply] size             for plain subscriptions
  *     RMSG account subject | workers audit size     also for one member of each of these groups
  *
- * Nodes that get the same bytes share one rendering. The shard that owns a link renders for it; other shards send it
+ * Nodes that get the same bytes share one rendering. The home shard renders for all links; other shards send it
  * the messages and the names, unless they have a lane to that node (cluster/lane.h).
  *
  * Threads   the shard's.
@@ -26,16 +26,9 @@ uint32_t forward_batch(struct shard *shard);
 /* Sends a batch from another shard to the links that it names (TO_NAMED_LINKS). Returns their number. */
 uint32_t forward_to_named(struct shard *shard);
 
-/* A link, and the subject as it knows it. */
-struct forward_target {
-    uint64_t cid;
-    unsigned shard;
-    struct bytes subject;
-};
-
-/* Sends message <at> of the batch to one link, only for a queue group: see queue_reroute.h. <name> ends with a blank,
- * and is at the beginning of d->scratch.names. The chain of <at> must end there: d->scratch.next[at] == BATCH_END. */
-void forward_rerouted(struct shard *shard, const struct forward_target *to, struct bytes name,
+/* Home shard: sends message <at> of the batch to one link as <subject>, only for a queue group: see queue_reroute.h.
+ * <name> ends with a blank, and is at the beginning of d->scratch.names. d->scratch.next[at] must be BATCH_END. */
+void forward_rerouted(struct shard *shard, uint64_t cid, struct bytes subject, struct bytes name,
                       uint16_t at);
 
 #endif

@@ -7,15 +7,6 @@
 
 #include <assert.h>
 
-/* An answer to a fence that has no cid is for the exchange of last values. */
-static void note_value_fence_answer(struct shard *shard)
-{
-    struct value_exchanges *all = &shard->broker->value_exchanges;
-
-    if (all->answers_due > 0 && --all->answers_due == 0 && all->oldest != NULL)
-        value_exchanges_continue(all, &shard->timers, shard->now_ns + 1);
-}
-
 /* Delivers a message from another shard that also reaches other accounts. Only service replies
  * do. */
 static void receive_across_accounts(struct shard *shard, const struct source *from,
@@ -68,22 +59,20 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
         (record->subject_max > 0 && record->stamp == 0 &&
          !bytes_equal(message_subject(m, record->subject), d->current.subject))) {
         delivery_flush(shard);
-        if (from->kind == SOURCE_WORK_NOTE) {
-            struct event event = delivery_event_of(record->subject, m);
-
-            atomic_load(&from->account->work_hooks)->receive(shard, record, &event);
-            return;
-        }
         if (!begin_received(shard, record, m, block))
             return;                      /* out of memory: the message is lost */
         assert(d->current.plan != NULL); /* for clang-tidy, which does not see who sets it */
         if (d->current.plan->crosses_accounts && (d->current.rule.plain & TO_HERE) != 0) {
-            receive_across_accounts(shard, from, message_subject(m, record->subject), m, block);
+            struct source of_message = *from;
+
+            of_message.stamp = stamp_of_message(from->stamp, index);
+            receive_across_accounts(shard, &of_message, message_subject(m, record->subject), m,
+                                    block);
             return;
         }
         d->current.links = record->links;
-        if (from->version.time_ns != 0)
-            d->source.version.time_ns += index;
+        if (from->stamp.version_ns != 0)
+            d->source.stamp = stamp_of_message(from->stamp, index);
     }
     if (record->stamp == 0)
         m->subject_len = 0; /* it has the subject of the plan */
@@ -107,8 +96,17 @@ static inline struct block *take_message(struct shard *shard, struct shard_messa
 
 static void receive_messages(struct shard *shard, struct shard_messages_record *record)
 {
-    if (record->number != 0 &&
-        storable_is_outdated(shard, &record->source, record->subject, record->number)) {
+    struct delivery *d = shard->delivery;
+    struct account *account = record->source.account;
+    enum freshness freshness =
+        record->number == 0
+            ? FRESHNESS_CURRENT
+            : store_callbacks->check(shard, account, record->subject, record->number);
+
+    if (freshness == FRESHNESS_ENDED && (record->source.flags & MESSAGE_NOTICE) != 0)
+        freshness = FRESHNESS_CURRENT;
+    if (freshness != FRESHNESS_CURRENT &&
+        (record->source.flags & (MESSAGE_STORED | MESSAGE_NOTICE)) != 0) {
         struct message only;
         struct block *block = take_message(shard, record, &only);
 
@@ -135,6 +133,13 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
             block_unref(block);
     }
     delivery_flush(shard);
+    if (record->number == 0)
+        return;
+    d->store_work =
+        (freshness >= FRESHNESS_LOST ? STORE_REPEAT : 0) |
+        ((record->source.flags & MESSAGE_KEPT) != 0 && shard->index == SHARD_HOME ? STORE_FLUSH
+                                                                                  : 0);
+    delivery_call_store(d, account, record->subject);
 }
 
 /* Delivers the messages of a record, and tells the publisher's shard whether their receivers keep up. */
@@ -144,11 +149,31 @@ static void receive_paced(struct shard *shard, unsigned from, struct shard_messa
 
     results->least_pending = SIZE_MAX;
     receive_messages(shard, record);
-    if (record->source.kind != SOURCE_WORK_NOTE)
-        pace_note_record(shard, from, &record->source.client_ref, record->pace_mark,
-                         results->least_pending, &results->fastest);
+    pace_note_record(shard, from, &record->source.client_ref, record->pace_mark,
+                     results->least_pending, &results->fastest);
     results->least_pending = SIZE_MAX;
     results->receiver_shards = 0; /* this shard does not read from the publisher */
+}
+
+static void receive_note(struct shard *shard, struct shard_messages_record *record)
+{
+    struct message payload;
+    struct block *block = take_message(shard, record, &payload);
+    struct note note;
+
+    shard_messages_read_note(record->subject, &note);
+    note.message.payload.data = payload.tail;
+    step_set_payer(shard, note.account);
+    shard->step.ordinary_ns += step_ordinary_ns(1, payload.tail_len);
+    shard->has_new_interest |=
+        shard->index == SHARD_HOME; /* so turn_end() of the module runs soon */
+    if (payload.tail_len == note.message.payload.len)
+        modules[note.slot].module->on_note(shard, &note);
+    else
+        lost_count(shard, &(struct lost){
+                              .reason = LOSS_OUT_OF_MEMORY, .count = 1, .account = note.account});
+    if (block != NULL)
+        block_unref(block);
 }
 
 void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
@@ -163,11 +188,15 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
     switch (record.kind) {
     case SHARD_MESSAGES_MESSAGES:
+    case SHARD_MESSAGES_NOTE:
         shard->delivery->current.from_shard = from;
         shard->is_bulk = record.is_bulk;
         shard->trace = record.trace;
         shard->last_loss = LOSS_NONE;
-        receive_paced(shard, from, &record);
+        if (record.kind == SHARD_MESSAGES_NOTE)
+            receive_note(shard, &record);
+        else
+            receive_paced(shard, from, &record);
         if (record.trace != NULL)
             tracing_end(shard);
         shard->is_bulk = false;
@@ -186,8 +215,6 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     case SHARD_MESSAGES_FENCED:
         if (p != NULL)
             peer_note_fence_answer(p);
-        else if (record.source.client_ref.cid == 0)
-            note_value_fence_answer(shard);
         break;
     case SHARD_MESSAGES_INTEREST_CHANGED: /* turn_end() sends the changes */
         break;

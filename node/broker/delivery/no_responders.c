@@ -5,6 +5,7 @@
 #include "node/broker/account/account.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/shard/shard.h"
@@ -60,6 +61,10 @@ void no_responders_send(struct client *c, struct bytes reply)
 
     if (inbox == NULL)
         return;
+    if (c->peer.kind->format != NULL) {
+        client_protocols[c->port_kind].notify(c, NOTICE_NO_RESPONDERS, bytes_of("", 0));
+        return;
+    }
     peer_send(&c->peer, bytes_of_str("HMSG "));
     peer_send(&c->peer, reply);
     peer_send(&c->peer, bytes_of_str(" "));

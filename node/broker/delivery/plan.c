@@ -1,14 +1,11 @@
 #include "node/broker/delivery/plan.h"
 
 #include "lib/base/array.h"
-#include "node/auth/callout.h"
-#include "node/auth/permissions.h"
-#include "node/auth/slow_rules.h"
 #include "node/broker/account/account.h"
-#include "node/broker/account/last_values.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
@@ -18,6 +15,9 @@
 #include "node/broker/delivery/system_service.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/authority.h"
+#include "node/config/permissions.h"
+#include "node/config/slow_rules.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -37,7 +37,6 @@
 
 #define PREFETCH_MATCHES 32
 
-#define STYLE_FRAMED 2 /* see struct plan_match */
 #define RECENT_NAMES 16
 #define RECENT_LEAFS 16
 
@@ -47,7 +46,7 @@ struct builder {
     struct plan_cache *cache;
     struct plan *plan;
     enum queue_affinity affinity;
-    bool has_work_queues;                 /* among the matches */
+    bool has_intakes;                     /* among the matches */
     bool goes_to_routes;                  /* messages may go to other nodes */
     bool depends_on_subject;              /* other subjects may need another plan */
     const struct import *import;          /* the last one; NULL: none, or a chain of imports */
@@ -93,12 +92,12 @@ static struct plan_match *add_match(const struct builder *builder, struct subscr
     match = &cache->matches[cache->match_count++];
     *match = (struct plan_match){.sub = sub, .shard = (uint8_t)sub->peer->shard->index};
     match->headers = match->shard == cache->own_shard && sub->peer->headers;
-    if (match->shard == cache->own_shard && sub->peer->hides_replies) {
-        const struct message_format *format = sub->peer->kind->format;
-
-        match->style = format == NULL          ? 1
-                       : format->frame != NULL ? STYLE_FRAMED
-                                               : (uint8_t)format->first_byte(sub->peer);
+    if (match->shard == cache->own_shard && sub->peer->type == PEER_CLIENT) {
+        match->hides_replies = sub->peer->hides_replies;
+        if (sub->peer->kind->format != NULL) {
+            match->protocol = client_of(sub->peer)->port_kind;
+            match->variant = subscriber_variant(sub);
+        }
     }
     if (!subscription_is_plain(sub))
         match->is_silent = sub->peer->type == PEER_CLIENT ? client_of(sub->peer)->is_silent
@@ -137,7 +136,7 @@ static bool find_imported_name(struct builder *builder, const struct stream_impo
     builder->plan->depends_on_left_accounts = true;
     *name = (struct plan_name){0};
     if (service_import_has_left(plan_left_accounts(builder->plan), importer) ||
-        callout_uses(plan_subject(builder->plan)))
+        authority_uses(plan_subject(builder->plan)))
         return true;
     if (import != NULL && import == builder->import) {
         *name = builder->imported;
@@ -184,12 +183,15 @@ static inline void note_waiting(struct builder *builder, struct plan_match *matc
 static inline bool is_for_client(struct builder *builder, const struct subscription *sub,
                                  struct bytes name)
 {
+    const struct message_format *format = sub->peer->kind->format;
+
     if (!client_may_receive(sub, name))
         return false;
-    if (sub->peer->kind->format == NULL)
+    if (format == NULL)
         return true;
-    builder->depends_on_subject = true;
-    return plan_filter(builder->plan, builder->shard, sub, name, &builder->filter_steps);
+    builder->depends_on_subject |= format->write == NULL || format->filter != NULL;
+    return format->filter == NULL ||
+           plan_filter(builder->plan, builder->shard, sub, name, &builder->filter_steps);
 }
 
 /* Adds a client in another account that imports the subject as a stream. */
@@ -232,14 +234,13 @@ static bool is_for_one_subject(const struct builder *builder, const struct subsc
 static bool collect_without_sid(struct builder *builder, struct subscription *sub)
 {
     builder->depends_on_subject = true;
-    if (last_values_is_subscription(sub)) {
+    if (sub->peer == &accounts_store_peer) {
         builder->plan->is_stored = true;
-        builder->plan->is_kept |= last_values_has_keep(sub);
         return true;
     }
     if (client_of(sub->peer) != NULL)
         return collect_imported(builder, sub->stream_import);
-    builder->has_work_queues |= !subscription_is_plain(sub);
+    builder->has_intakes |= !subscription_is_plain(sub);
     if (sub->peer->shard->index != builder->cache->own_shard || !subscription_is_plain(sub))
         return add_match(builder, sub) != NULL;
     builder->plan->crosses_accounts = true;
@@ -339,7 +340,7 @@ static bool collect_retaining(struct interest_entry *entry, void *arg)
     if (sub->peer->type == PEER_ROUTE || sub->peer->type == PEER_LEAF)
         return (sub->peer->type == PEER_LEAF && sub->stream_import != NULL) ||
                collect_match(entry, arg);
-    if (last_values_is_subscription(sub) && !p->is_stored)
+    if (sub->peer == &accounts_store_peer && !p->is_stored)
         p->is_stored = p->is_only_retained = true;
     return true;
 }
@@ -362,9 +363,21 @@ static uint64_t rule_id(const struct plan_match *match)
     return match->rule == NULL ? 0 : match->rule->id;
 }
 
-static uint64_t variant_of(const struct plan_match *match)
+/* Returns 0 if two plain subscriptions get the same bytes, under the same rule. */
+static inline int compare_groups(const struct plan_match *a, const struct plan_match *b)
 {
-    return match->sub->peer->kind->format->frame(match->sub).variant;
+    int order = compare_numbers(4U * a->protocol + 2U * a->hides_replies + a->headers,
+                                4U * b->protocol + 2U * b->hides_replies + b->headers);
+
+    if (order == 0 && a->protocol != 0)
+        order = compare_numbers(a->variant, b->variant);
+    if (order == 0 && (a->protocol == 0 || a->sub->peer->kind->format->write == NULL))
+        order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
+    if (order == 0)
+        order = compare_numbers(a->name.end, b->name.end);
+    if (order == 0 && a->rule != b->rule)
+        order = compare_numbers(rule_id(a), rule_id(b));
+    return order;
 }
 
 /* Order: plain subscriptions, then one queue group after the other. Within these: clients before
@@ -389,16 +402,7 @@ static int compare_matches(const void *left, const void *right)
         return order;
     if (!subscription_is_plain(a->sub))
         return compare_numbers(a->is_silent, b->is_silent);
-    order = compare_numbers(2U * a->style + a->headers, 2U * b->style + b->headers);
-    if (order == 0 && a->style == STYLE_FRAMED)
-        order = compare_numbers(variant_of(a), variant_of(b));
-    if (order == 0)
-        order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
-    if (order == 0)
-        order = compare_numbers(a->name.end, b->name.end);
-    if (order == 0 && a->rule != b->rule)
-        order = compare_numbers(rule_id(a), rule_id(b));
-    return order;
+    return compare_groups(a, b);
 }
 
 /* Returns match <i>. Very many subscriptions do not fit into the processor's cache, so a later one is fetched now. */
@@ -445,14 +449,6 @@ static void note_client(struct plan *p, struct plan_cache *cache, const struct s
     sub->peer->last_plan_serial = cache->serial;
 }
 
-static bool same_group(const struct plan_match *a, const struct plan_match *b)
-{
-    return a->headers == b->headers && a->style == b->style && a->name.end == b->name.end &&
-           rule_id(a) == rule_id(b) &&
-           (a->style != STYLE_FRAMED || variant_of(a) == variant_of(b)) &&
-           bytes_equal(subscription_sid(a->sub), subscription_sid(b->sub));
-}
-
 static bool add_group(struct plan *p, const struct plan_match *match)
 {
     struct plan_group *g;
@@ -463,7 +459,7 @@ static bool add_group(struct plan *p, const struct plan_match *match)
     *g = (struct plan_group){.name = match->name,
                              .member_at = p->member_count,
                              .headers = match->headers,
-                             .hides_replies = match->style != 0,
+                             .hides_replies = match->hides_replies,
                              .rule = match->rule};
     return true;
 }
@@ -481,11 +477,8 @@ static uint32_t take_link(struct plan *p, const struct plan_match *match, uint32
     }
     if (!GROW(p->links, p->link_cap, p->link_count + 1))
         return UINT32_MAX;
-    p->links[p->link_count] = (struct plan_link){.cid = match->cid,
-                                                 .origin = match->origin,
-                                                 .name = match->name,
-                                                 .place = match->place,
-                                                 .shard = match->shard};
+    p->links[p->link_count] = (struct plan_link){
+        .cid = match->cid, .origin = match->origin, .name = match->name, .place = match->place};
     p->link_places |= match->place;
     return p->link_count++;
 }
@@ -529,7 +522,7 @@ static int64_t add_groups(struct plan *p, struct plan_cache *cache)
             p->plain_shards |= UINT64_C(1) << match->shard;
             continue;
         }
-        if ((before == NULL || !same_group(before, match)) && !add_group(p, match))
+        if ((before == NULL || compare_groups(before, match) != 0) && !add_group(p, match))
             return -1;
         if (!GROW(p->members, p->member_cap, p->member_count + 1))
             return -1;
@@ -660,7 +653,7 @@ static bool add_queue_match(struct plan *p, struct plan_cache *cache,
 
     q->has_silent |= match->is_silent;
     if (match->sub->peer->type == PEER_INTERNAL) {
-        q->has_work_queue = true;
+        q->intake = ((struct intake_peer *)match->sub->peer)->intake;
         return true;
     }
     if (match->place != 0)
@@ -707,7 +700,7 @@ static void plan_clear(struct plan *p)
     p->copies = p->crowd = p->subscriber_count = 0;
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = p->has_importers = false;
-    p->is_stored = p->is_only_retained = p->is_kept = p->may_wait = p->is_held_back = false;
+    p->is_stored = p->is_only_retained = p->may_wait = p->is_held_back = false;
     p->depends_on_left_accounts = false;
     p->has_too_many_wildcards = p->has_undecided_filter = false;
 }
@@ -721,8 +714,8 @@ static bool collect_matches(struct builder *builder, struct account *account)
     bool is_complete =
         interest_match(&account->interest, subject, collect_match, builder, &visited);
 
-    if (storable_is_retained(plan_left_accounts(builder->plan))) {
-        builder->depends_on_subject = builder->plan->depends_on_left_accounts = true;
+    if (builder->plan->is_for_retained) {
+        builder->depends_on_subject = true;
         is_complete = is_complete &&
                       interest_match_literal(&account->interest, bytes_of_str(INTEREST_RETAINED),
                                              collect_retaining, builder);
@@ -745,16 +738,48 @@ static void add_system_service(struct builder *builder, const struct account *ac
 {
     const struct shard *shard = builder->shard;
     struct plan *p = builder->plan;
-    enum system_service service = system_service_find(shard->broker, account, plan_subject(p));
+    struct node_subscription *sub = account_find_node_subscription(account, plan_subject(p));
 
-    if (service == SYSTEM_SERVICE_NODE && shard->index != SHARD_HOME) {
-        p->plain_shards |= UINT64_C(1) << SHARD_HOME;
+    p->node_subscription = NULL;
+    if (sub != NULL && sub->shard != shard) {
+        p->plain_shards |= UINT64_C(1) << sub->shard->index;
         p->is_empty = false;
         p->subscriber_count++;
         builder->depends_on_subject = true;
-    } else if (service != SYSTEM_SERVICE_NONE) {
+    } else if (sub != NULL || system_service_find(shard->broker, account, plan_subject(p)) !=
+                                  SYSTEM_SERVICE_NONE) {
+        p->node_subscription = sub;
         p->crosses_accounts = true;
     }
+}
+
+/* Removes the members of queue groups that an intake stands in for. */
+static void leave_out_members(struct plan_cache *cache)
+{
+    const struct intake *intakes[INTAKES_MAX];
+    uint32_t intake_count = 0;
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < cache->match_count && intake_count < INTAKES_MAX; i++) {
+        const struct subscription *sub = cache->matches[i].sub;
+
+        if (sub->peer->type == PEER_INTERNAL && !subscription_is_plain(sub))
+            intakes[intake_count++] = ((struct intake_peer *)sub->peer)->intake;
+    }
+    for (uint32_t i = 0; i < cache->match_count; i++) {
+        const struct subscription *sub = cache->matches[i].sub;
+        uint64_t link_cid = sub->peer->type == PEER_ROUTE && sub->origin == 0 ? sub->peer->cid : 0;
+        bool is_kept = true;
+
+        for (uint32_t k = 0; k < intake_count && is_kept; k++) {
+            is_kept = sub == intakes[k]->sub ||
+                      !bytes_equal(subscription_queue(sub), intakes[k]->group) ||
+                      !modules[intakes[k]->slot].module->stands_in_for(intakes[k], link_cid);
+        }
+        if (is_kept)
+            cache->matches[kept++] = cache->matches[i];
+    }
+    cache->match_count = kept;
 }
 
 /* Fills in the plan. The account must be locked for reading. */
@@ -779,8 +804,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     p->import_change_count = atomic_load(&account->import_change_count);
     if (!collect_matches(&builder, account))
         return false;
-    if (builder.has_work_queues)
-        atomic_load(&account->work_hooks)->leave_out_workers(cache);
+    if (builder.has_intakes)
+        leave_out_members(cache);
     p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards && !p->is_stored;
     p->is_special = p->is_stored || p->may_wait;
     p->crosses_accounts = p->crosses_accounts || service_import_matches(account, plan_subject(p));
@@ -864,7 +889,9 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
     }
     fits = plan_is_current(p) && cache->has_patterns &&
            interest_find_patterns(&account->interest, subject, &patterns, &visited) &&
-           same_patterns(&patterns, &cache->patterns);
+           same_patterns(&patterns, &cache->patterns) &&
+           (account->node_subscriptions == NULL ||
+            account_find_node_subscription(account, subject) == NULL);
     account_read_end(account);
     /* Nodes with a pattern that fits are visited again and again, which takes little time. */
     if (!fits || visited > patterns.count)
@@ -877,30 +904,31 @@ bool plan_is_current(const struct plan *p)
     return interest_stamp(p->stamp_at) == p->stamp;
 }
 
-static inline bool plan_is_for(const struct plan *p, const struct account *account,
-                               struct bytes subject, struct bytes left_accounts, uint32_t hash)
+static inline bool plan_is_for(const struct plan *p, const struct source *from,
+                               struct bytes subject, uint32_t hash)
 {
-    return p->hash == hash && p->account == account && bytes_equal(plan_subject(p), subject) &&
-           (bytes_equal(plan_left_accounts(p), left_accounts) ||
-            (!p->depends_on_left_accounts && !storable_is_retained(left_accounts)));
+    return p->hash == hash && p->account == from->account &&
+           bytes_equal(plan_subject(p), subject) &&
+           p->is_for_retained == ((from->flags & MESSAGE_RETAINED) != 0) &&
+           (!p->depends_on_left_accounts ||
+            bytes_equal(plan_left_accounts(p), from->left_accounts));
 }
 
 /* Returns the slot for <subject>. Each subject has a pair of slots. If neither has its plan, the one used less recently
  * is replaced. */
-static struct plan *find_slot(struct plan_cache *cache, const struct account *account,
-                              struct bytes subject, struct bytes left_accounts, uint32_t hash,
-                              bool *is_found)
+static struct plan *find_slot(struct plan_cache *cache, const struct source *from,
+                              struct bytes subject, uint32_t hash, bool *is_found)
 {
     uint32_t at =
-        (hash ^ account->index * ACCOUNT_HASH_FACTOR) % (PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS);
+        (hash ^ from->account->index * ACCOUNT_HASH_FACTOR) % (PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS);
     struct plan *pair = &cache->plans[at * PLAN_CACHE_WAYS];
     unsigned last = cache->last_used[at] >> 1;
 
     *is_found = true;
-    if (plan_is_for(&pair[last], account, subject, left_accounts, hash))
+    if (plan_is_for(&pair[last], from, subject, hash))
         return &pair[last];
     cache->last_used[at] = (uint8_t)(2 - last);
-    *is_found = plan_is_for(&pair[1 - last], account, subject, left_accounts, hash);
+    *is_found = plan_is_for(&pair[1 - last], from, subject, hash);
     return &pair[1 - last];
 }
 
@@ -923,8 +951,7 @@ __attribute__((noinline)) static bool build_for_payer(struct plan *p, struct sha
     return is_built;
 }
 
-struct plan *plan_find(struct shard *shard, struct account *account, struct bytes subject,
-                       struct bytes left_accounts)
+struct plan *plan_find(struct shard *shard, const struct source *from, struct bytes subject)
 {
     struct plan_cache *cache = &shard->delivery->plans;
     uint32_t hash = bytes_hash(subject);
@@ -939,13 +966,14 @@ struct plan *plan_find(struct shard *shard, struct account *account, struct byte
             return NULL;
     }
     cache->has_patterns = false;
-    p = find_slot(cache, account, subject, left_accounts, hash, &is_found);
+    p = find_slot(cache, from, subject, hash, &is_found);
     if (is_found && plan_is_current(p))
         return p;
     bytes_before = plan_bytes(p);
-    is_built = (is_found && bytes_equal(plan_left_accounts(p), left_accounts)) ||
-               plan_set_subject(p, account, subject, left_accounts, hash);
-    is_built = is_built && build_for_payer(p, shard, account, is_found);
+    p->is_for_retained = (from->flags & MESSAGE_RETAINED) != 0;
+    is_built = (is_found && bytes_equal(plan_left_accounts(p), from->left_accounts)) ||
+               plan_set_subject(p, from->account, subject, from->left_accounts, hash);
+    is_built = is_built && build_for_payer(p, shard, from->account, is_found);
     cache->bytes += plan_bytes(p) - bytes_before;
     if (cache->bytes > PLAN_CACHE_BYTES_MAX)
         plan_free_all_except(cache, p);

@@ -30,9 +30,9 @@
 struct account;
 struct key_candidate;
 struct key_rule;
-struct peer;
 struct shard;
 struct slow_rule;
+struct source;
 struct subscription;
 
 /* The distance of queue members behind leaf nodes and hubs. They are further away than all nodes of the cluster: see
@@ -87,8 +87,9 @@ struct plan_queue {
     unsigned fallback_tier;   /* distance of those in <fallback_weight>; 0: there are none */
     uint32_t silent_count;    /* the last ones of <local_count>: see silent_member.h */
     bool has_silent;          /* here or in a remote */
-    bool has_work_queue;      /* it takes the messages that no member in the plan can receive */
-    uint64_t named_in;        /* the last batch that named it: see struct delivery_scratch */
+    struct intake
+        *intake; /* takes what no member in the plan can receive; only the home shard may read it */
+    uint64_t named_in; /* the last batch that named it: see struct delivery_scratch */
 
     const struct key_rule *key_rule; /* see queue_key.h; NULL: the choice is random */
     uint32_t candidate_at;           /* into <candidates> */
@@ -121,7 +122,6 @@ struct plan_link {
     struct plan_name
         name; /* a leaf connection is listed once for each name that its account has for the subject */
     uint8_t place;       /* TO_NODES, TO_LEAF_NODES or TO_HUBS: see source.h */
-    uint8_t shard;       /* that owns the link */
     bool is_natter_node; /* only set if it has members of a queue group */
 };
 
@@ -163,12 +163,12 @@ struct plan {
      * must arrive in order, or a subscription ends soon */
     bool delivers_singly;
     bool has_ending;       /* a subscription on this shard ends soon */
-    bool is_stored;        /* the node keeps the last value of the subject: see last_values.h */
+    bool is_stored;        /* the node keeps the last value of the subject: see storable.h */
     bool is_only_retained; /* it is stored only because the messages have the retain flag */
-    bool is_kept;    /* it may keep more messages: see history.h. Each is a batch of its own */
-    bool may_wait;   /* messages may have to wait at a subscription: see waiting.h */
-    bool is_special; /* one of these two */
-    bool depends_on_left_accounts; /* there are stream imports, or it is for RETAIN_MARK */
+    bool may_wait;         /* messages may have to wait at a subscription: see waiting.h */
+    bool is_special;       /* one of these two */
+    bool depends_on_left_accounts; /* there are stream imports */
+    bool is_for_retained;          /* messages with MESSAGE_RETAINED */
     bool is_general; /* the receivers are the same for all subjects that match the same patterns */
 
     struct plan_group *groups;
@@ -183,7 +183,8 @@ struct plan {
     uint32_t group_cap, queue_cap, queue_member_cap, remote_cap, link_cap, member_cap, text_cap;
     uint32_t queue_member_count, remote_count, member_count, text_len;
     uint32_t subscriber_count; /* plain subscriptions of the account on all shards */
-    bool has_importers;        /* on any shard, a client of another account has one */
+    struct node_subscription *node_subscription; /* on this shard; it sets <crosses_accounts> */
+    bool has_importers; /* on any shard, a client of another account has one */
 };
 
 /* A subscription that matches the subject, while a plan is being built. For a subscription on another shard,
@@ -194,11 +195,12 @@ struct plan_match {
     uint64_t origin; /* the cluster of leaf nodes that it belongs to; 0: none */
     uint8_t place;   /* of that link: see struct plan_link; 0: a client */
     uint8_t shard;
-    uint8_t tier;   /* distance: see queue_affinity */
-    bool headers;   /* a client on this shard that accepts headers */
-    bool is_silent; /* a member of a queue group: see silent_member.h */
-    /* 0, unless such a client gets no reply subjects. Then 1, 2 with frames, or the first byte of its format. */
-    uint8_t style;
+    uint8_t tier;                 /* distance: see queue_affinity */
+    bool headers;                 /* a client on this shard that accepts headers */
+    bool is_silent;               /* a member of a queue group: see silent_member.h */
+    bool hides_replies;           /* of a client on this shard */
+    uint8_t protocol;             /* the port_kind of such a client if it has a format, or 0 */
+    uint64_t variant;             /* of that format */
     const struct slow_rule *rule; /* of such a client */
     struct plan_name name;
 };
@@ -228,10 +230,9 @@ void plan_cache_fini(struct plan_cache *cache);
 void plan_cache_clear(struct plan_cache *cache);
 
 /* Returns the plan for <subject>, built anew if the interest has changed. NULL when out of memory. It is
- * valid until the next call, and until this shard's interest changes. Clients in the accounts <left_accounts> do
- * not get the message by stream imports: see service_import.h. */
-struct plan *plan_find(struct shard *shard, struct account *account, struct bytes subject,
-                       struct bytes left_accounts);
+ * valid until the next call, and until this shard's interest changes. It depends only on the account of <from>,
+ * on MESSAGE_RETAINED, and on the left accounts, whose clients get nothing by stream imports (service_import.h). */
+struct plan *plan_find(struct shard *shard, const struct source *from, struct bytes subject);
 
 /* Returns a plan without receivers, for messages whose links another shard has chosen. It searches no interest and
  * takes no lock. Valid until the next call. NULL when out of memory. */

@@ -3,7 +3,6 @@
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/client/client.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/output/batch.h"
@@ -48,7 +47,8 @@ void plan_limit_batches(struct plan *p, uint32_t match_count)
     uint32_t receivers = p->member_count + p->queue_count + p->link_count + p->copies +
                          (p->has_ending ? p->queue_member_count : 0);
 
-    p->delivers_singly |= p->is_kept;
+    /* A link with only queue groups gets some of the messages, but a stamp needs consecutive ones. */
+    p->delivers_singly |= p->is_stored && p->link_count > p->plain_link_count;
     p->batch_max = p->delivers_singly ? 1 : BATCH_MAX;
     p->mixed_max = BATCH_MAX;
     if (match_count > PLAN_MIXED_MATCHES_MAX / BATCH_MAX &&

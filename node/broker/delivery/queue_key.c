@@ -4,11 +4,11 @@
 #include "lib/base/rendezvous.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
-#include "node/auth/key_rules.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
+#include "node/config/key_rules.h"
 
 #define HASHES_A_VISIT 32 /* see step.h */
 

@@ -1,4 +1,4 @@
-/* queue_key: chooses the member of a queue group by a key, if the account has a rule for it (node/auth/key_rules.h).
+/* queue_key: chooses the member of a queue group by a key, if the account has a rule for it (node/config/key_rules.h).
  *
  * Other nodes know only how many members a node has. So rendezvous hashing chooses twice: the node, by its server id
  * and that number, and then the member, among those on all shards of that node. Each shard and node that the message

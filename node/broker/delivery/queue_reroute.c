@@ -1,6 +1,5 @@
 #include "node/broker/delivery/queue_reroute.h"
 
-#include "lib/base/clock.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
@@ -13,7 +12,7 @@
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_key.h"
 #include "node/broker/delivery/service_import.h"
-#include "node/broker/leafnode/leaf_shards.h"
+#include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
@@ -87,7 +86,7 @@ static bool find_member_here(struct interest_entry *entry, void *arg)
  * the sender has served its own members. */
 static bool may_return(const struct delivery *d)
 {
-    return d->current.rule.groups != GROUPS_ALL && d->source.kind != SOURCE_REFUSED_RENAMED;
+    return d->current.rule.groups != GROUPS_ALL;
 }
 
 static bool find_next_node(struct interest_entry *entry, void *arg)
@@ -171,9 +170,8 @@ static struct peer *sender_of(struct shard *shard)
 struct leaf_search {
     const struct delivery *delivery;
     struct bytes queue;
-    const struct peer *from; /* see sender_of() */
-    struct forward_target
-        found; /* <cid> 0: none. Its shard may free it once the account is unlocked */
+    const struct peer *from; /* the leaf node or hub that sent the message, or NULL */
+    struct leaf *found;
     const struct stream_import *imported; /* by which <found> receives the message, or NULL */
     uint64_t looked_at;                   /* subscriptions */
     int rank;                             /* of <found> */
@@ -193,8 +191,7 @@ static int rank_of(const struct leaf_search *search, const struct subscription *
     bool returns =
         delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->origin, imported != NULL);
 
-    if ((leaf->peer.shard == d->shard && leaf->peer.is_closing) || leaf->link.is_gone ||
-        subject.len == 0 ||
+    if (leaf->peer.is_closing || leaf->link.is_gone || subject.len == 0 ||
         !leaf_rules_reach(sub, subject, leaf_rules_check(leaf, LEAF_OUTWARD, subject)) ||
         (imported != NULL && service_import_has_left(d->source.left_accounts, leaf->link.account)))
         return 0;
@@ -202,7 +199,7 @@ static int rank_of(const struct leaf_search *search, const struct subscription *
         return 0;
     if (!leaf->is_natter)
         return returns || (leaf->is_hub && is_from_node) ? 0 : 3;
-    if (leaf->peer.cid == d->source.client_ref.cid)
+    if (&leaf->peer == search->from)
         return d->source.reroutes > 0 ? 0 : 1;
     return returns ? 2 : 3;
 }
@@ -219,8 +216,7 @@ static bool find_leaf(struct interest_entry *entry, void *arg)
         return true;
     rank = leaf == NULL ? 0 : rank_of(search, sub);
     if (rank > search->rank) {
-        search->found =
-            (struct forward_target){.cid = leaf->peer.cid, .shard = leaf->peer.shard->index};
+        search->found = leaf;
         search->imported = sub->stream_import;
         search->rank = rank;
     }
@@ -228,10 +224,8 @@ static bool find_leaf(struct interest_entry *entry, void *arg)
 }
 
 /* Looks for a leaf node or hub with members of the group. A client here may have just joined the group, or may not
- * receive the message; rank_of() and the limit of crossings end its way. If the connection imports the message, <out>
- * gets its subject there. */
-static struct forward_target choose_leaf(struct shard *shard, struct bytes queue,
-                                         char out[TRANSFORM_RESULT_MAX])
+ * receive the message; rank_of() and the limit of crossings end its way. */
+static struct leaf_search choose_leaf(struct shard *shard, struct bytes queue)
 {
     struct delivery *d = shard->delivery;
     struct account *account = d->source.account;
@@ -239,28 +233,12 @@ static struct forward_target choose_leaf(struct shard *shard, struct bytes queue
     uint32_t visited = INTEREST_VISITS_MAX;
 
     if (shard->broker->leafnodes == NULL || !queue_reroute_may_cross(d))
-        return search.found;
+        return search;
     account_read(account);
     interest_match(&account->interest, d->current.subject, find_leaf, &search, &visited);
-    if (search.imported != NULL)
-        search.found.subject = stream_import_subject(search.imported, d->current.subject, out);
     account_read_end(account);
     step_count(shard, visited + search.looked_at);
-    return search.found;
-}
-
-static bool has_cid(struct leaf *leaf, void *cid)
-{
-    return leaf->peer.cid == *(const uint64_t *)cid;
-}
-
-static bool comes_from_leaf(struct shard *shard)
-{
-    struct source *source = &shard->delivery->source;
-    const struct peer *from = sender_of(shard);
-
-    return from != NULL ? from->type == PEER_LEAF
-                        : leaf_shards_find(source->account, has_cid, &source->client_ref.cid) != 0;
+    return search;
 }
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -313,9 +291,8 @@ struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct pee
 /* Sends the chain of messages to the home shard. */
 static uint32_t send_to_home(struct shard *shard, struct bytes names, uint16_t first)
 {
-    enum source_kind kind = may_return(shard->delivery) ? SOURCE_REFUSED : SOURCE_REFUSED_RENAMED;
     struct shard_batch batch =
-        delivery_chain_for_shard(shard->delivery, SHARD_HOME, kind, names, first);
+        delivery_chain_for_shard(shard->delivery, SHARD_HOME, SOURCE_REFUSED, names, first);
 
     shard_messages_send(shard, &batch);
     return batch.count;
@@ -344,30 +321,32 @@ static enum loss find_obstacle(struct shard *shard, struct bytes queue)
 
 /* Sends message <at> on, or counts it as lost and returns false. The interest may have changed since the plan fitted
  * the message, so the searches use its own subject. */
-static bool reroute_message(struct shard *shard, struct bytes queue, uint16_t at, bool was_rerouted)
+static bool reroute_message(struct shard *shard, struct bytes queue, uint16_t at,
+                            const struct peer *from, bool was_rerouted)
 {
     struct delivery *d = shard->delivery;
     struct message *m = &d->batch.messages[at];
     uint16_t subject_len = m->subject_len;
+    struct bytes subject = plan_subject(d->current.plan);
     char out[TRANSFORM_RESULT_MAX];
-    struct forward_target to;
+    struct leaf_search search;
     struct route *route = NULL;
+    struct peer *to;
 
-    d->current.subject = message_subject(m, plan_subject(d->current.plan));
-    to = choose_leaf(shard, queue, out);
-    if (to.cid == 0 || to.cid == d->source.client_ref.cid)
+    d->current.subject = message_subject(m, subject);
+    search = choose_leaf(shard, queue);
+    if (search.found == NULL || &search.found->peer == from)
         route = choose_next_node(shard, queue, m, was_rerouted);
-    if (route != NULL)
-        to = (struct forward_target){.cid = route->peer.cid, .shard = SHARD_HOME};
-    if (to.cid == 0) {
+    to = route != NULL ? &route->peer : search.found != NULL ? &search.found->peer : NULL;
+    if (to == NULL) {
         lose_chain(shard, LOSS_NO_QUEUE_MEMBER, at);
         return false;
     }
-    if (to.subject.len == 0)
-        to.subject = plan_subject(d->current.plan);
-    else
+    if (route == NULL && search.imported != NULL) {
+        subject = stream_import_subject(search.imported, d->current.subject, out);
         m->subject_len = 0;
-    forward_rerouted(shard, &to, bytes_of(d->scratch.names, queue.len + 1), at);
+    }
+    forward_rerouted(shard, to->cid, subject, bytes_of(d->scratch.names, queue.len + 1), at);
     m->subject_len = subject_len;
     return true;
 }
@@ -375,7 +354,8 @@ static bool reroute_message(struct shard *shard, struct bytes queue, uint16_t at
 uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
 {
     struct delivery *d = shard->delivery;
-    bool was_rerouted;
+    bool was_rerouted = d->source.reroutes > 0;
+    struct peer *from;
     uint32_t reached = 0;
     enum loss obstacle;
 
@@ -390,14 +370,15 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
     d->scratch.names[queue.len] = ' ';
     if (shard->index != SHARD_HOME)
         return send_to_home(shard, bytes_of(d->scratch.names, queue.len + 1), first);
-    /* No node of this cluster has seen a message from a leaf connection. */
-    was_rerouted = d->source.reroutes > 0 && !comes_from_leaf(shard);
+    from = sender_of(shard);
+    if (from != NULL && from->type == PEER_LEAF)
+        was_rerouted = false; /* no node of this cluster has seen it */
     while (first != BATCH_END) {
         uint16_t at = first;
 
         first = d->scratch.next[at];
         d->scratch.next[at] = BATCH_END;
-        reached += reroute_message(shard, queue, at, was_rerouted);
+        reached += reroute_message(shard, queue, at, from, was_rerouted);
     }
     return reached;
 }

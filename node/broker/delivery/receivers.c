@@ -1,13 +1,12 @@
 #include "node/broker/delivery/receivers.h"
 
 #include "lib/base/array.h"
-#include "node/auth/slow_rules.h"
-#include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/client/catch_up.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/silent_member.h"
+#include "node/broker/client/stored.h"
+#include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/forward.h"
@@ -17,7 +16,6 @@
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 
@@ -25,30 +23,6 @@
 #include <stdlib.h>
 
 /* --- one outbox ------------------------------------------------------------------------------- */
-
-void deliver_pieces(struct shard *shard, struct peer *to, struct outbox *outbox,
-                    const struct selection *what)
-{
-    struct delivery *d = shard->delivery;
-
-    for (uint32_t i = 0; i < d->batch.piece_count; i++) {
-        const struct piece *piece = &d->batch.pieces[i];
-
-        if (!outbox_append(outbox, &shard->slices, piece->block, piece->data, piece->len)) {
-            peer_close(to, STATUS_OUT_OF_MEMORY);
-            delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
-            return;
-        }
-        if (i == 0)
-            outbox_mark(outbox, to->out_msgs);
-    }
-    to->out_msgs += what->count;
-    to->out_bytes += what->payload_bytes;
-    shard->stats.out_msgs += what->count;
-    shard->stats.out_bytes += what->payload_bytes;
-    peer_mark_unwritten(to);
-    to->active_ns = shard->now_ns;
-}
 
 /* The end of each reply that clients do not receive. */
 static size_t reply_cut(const struct delivery *d, bool hides_replies)
@@ -75,7 +49,7 @@ static void allow_responses(struct shard *shard, struct client *to, const struct
     }
 }
 
-/* Appends the rendered messages to one subscriber's outbox. */
+/* Appends the rendered messages to one subscriber's outbox, and applies the rules that concern their publisher. */
 static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
                                   const struct selection *what)
 {
@@ -86,18 +60,18 @@ static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
     if (subscription_is_exhausted(sub))
         return; /* its last message was this one, received by another import */
     delivery_note_pending(d, to->outbox.pending, to, NULL);
-    deliver_pieces(shard, to, &to->outbox, what);
-    if (protocol_log_is_on())
-        protocol_log_delivery(sub, plan_subject(d->current.plan), what->count);
-    if (to->allows_responses && to != d->source.peer)
+    if (!subscriber_append(sub, &shard->renderer.message.subject, &d->batch, what)) {
+        peer_close(to, STATUS_OUT_OF_MEMORY);
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
+    }
+    if (to->allows_responses && to != d->source.peer &&
+        (d->source.flags & MESSAGE_FOR_READERS) == 0)
         allow_responses(shard, client_of(to), what);
-    sub->delivered += what->count;
     if (!ended_soon && subscription_ends_soon(sub))
         client_touch_subscription(client_of(to), sub);
     if (d->source.peer != NULL)
         d->source.peer->receiver_cid = to->cid;
-    if (to->outbox.pending > (size_t)shard->options->max_pending)
-        peer_close(to, STATUS_SLOW_PENDING);
+    subscriber_close_if_slow(to);
 }
 
 /* The same for a traced message, which the subscriber knows by <name>. */
@@ -120,55 +94,23 @@ static inline uint32_t next_accepting_member(const struct delivery *d, const str
     return i;
 }
 
-static inline bool write_nats_prefix(struct delivery *d, const struct subscription *sub,
-                                     struct bytes subject, struct form *form)
-{
-    struct bytes sid = subscription_sid(sub);
-
-    if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, batch_prefix_len(subject, sid), 1))
-        return false;
-    form->prefix = batch_write_prefix(subject, sid, d->scratch.prefix);
-    form->sid_len = sid.len;
-    return true;
-}
-
-/* For a subscriber that does not get the whole reply. With a format of its own, it also gets JetStream's messages under
- * the subject that it has subscribed to. Such a plan is not general, so the batch has one subject. */
-__attribute__((noinline)) static bool write_rare_prefix(struct delivery *d,
-                                                        const struct subscription *sub,
-                                                        struct bytes subject, struct form *form)
+/* See subscriber_set_form(). A format with a prefix gets JetStream's messages under the subject that it has subscribed
+ * to. */
+static inline bool set_form(struct delivery *d, const struct subscription *sub,
+                            struct plan_name name, struct form *form)
 {
     const struct message_format *format = sub->peer->kind->format;
-    struct bytes stored = d->source.stored_subject;
-
-    if (format == NULL)
-        return write_nats_prefix(d, sub, stored.len > 0 ? stored : subject, form);
-    if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap,
-                    batch_prefix_len(subject, subscription_sid(sub)) + FORMAT_PREFIX_EXTRA, 1))
-        return false;
-    d->scratch.prefix[0] = 'H'; /* messages without headers skip it */
-    form->prefix =
-        bytes_of(d->scratch.prefix, 1 + format->write_prefix(sub, subject, d->scratch.prefix + 1));
-    form->reply_cut = BATCH_WHOLE_REPLY;
-    if (format->frame != NULL) {
-        d->scratch.frame = format->frame(sub);
-        d->scratch.frame.is_stored = storable_is_value(&d->source);
-        d->scratch.frame.is_retained = storable_is_retained(d->source.left_accounts);
-        form->frame = &d->scratch.frame;
-        form->prefix = bytes_after(form->prefix, 1);
-        form->is_framed = true;
-    }
-    return true;
-}
-
-/* Sets the prefix of the messages for one subscriber, after form->reply_cut. False when out of memory. */
-static bool write_prefix(struct delivery *d, const struct subscription *sub, struct plan_name name,
-                         struct form *form)
-{
+    struct outgoing *message = &d->shard->renderer.message;
     struct bytes subject = plan_subject_for(d->current.plan, name);
 
-    return form->reply_cut > 0 ? write_rare_prefix(d, sub, subject, form)
-                               : write_nats_prefix(d, sub, subject, form);
+    if (d->source.stored_subject.len > 0 && (format == NULL || format->write != NULL))
+        subject = d->source.stored_subject;
+    message->subject = subject;
+    if (format != NULL) {
+        message->is_stored = (d->source.flags & MESSAGE_STORED) != 0;
+        message->is_retained = (d->source.flags & MESSAGE_RETAINED) != 0;
+    }
+    return subscriber_set_form(&d->shard->renderer, sub, form);
 }
 
 /* Leaves out the messages that are too large for the frames of <receivers> subscribers, such as <sub>. */
@@ -189,9 +131,9 @@ static inline bool render_for(struct shard *shard, const struct subscription *su
                               struct plan_name name, struct form *form, struct selection *what,
                               uint32_t receivers)
 {
-    if (!write_prefix(shard->delivery, sub, name, form))
+    if (!set_form(shard->delivery, sub, name, form))
         return false;
-    if (form->is_framed)
+    if (form->shape == FORM_FRAMED)
         keep_fitting(shard, form, what, sub, receivers);
     return batch_render(&shard->delivery->batch, &shard->writer, form, what);
 }
@@ -224,64 +166,40 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
 
 /* --- last values, and messages that may wait -------------------------------------------------- */
 
-/* Keeps the last value of a batch that has just entered this node. Returns false if no plain subscription of a client
- * may get the batch. */
-static bool store_batch(struct shard *shard)
+/* Stores a batch that has just entered this node. */
+static void store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
+    uint64_t shards = 0;
 
-    d->current.number = 0;
-    if (tracing_note_node(shard) && !storable_store_batch(shard)) {
-        if (d->current.plan->group_count > 0 || d->current.plan->plain_shards != 0)
-            delivery_lose(shard, LOSS_REPLACED, d->batch.count, NULL);
-        d->current.rule.plain &= (uint8_t)~TO_SHARDS;
-        return false;
-    }
+    storable_store_batch(shard);
     /* A client on another shard may have subscribed since the plan was found, and read the store before this
      * message. */
-    if (d->current.number != 0 && !plan_is_current(d->current.plan)) {
-        d->current.plan->plain_shards |=
-            atomic_load(&shard->broker->used_shards) & ~(UINT64_C(1) << shard->index);
-    }
-    return true;
+    if (d->current.number != 0 && !plan_is_current(d->current.plan))
+        shards = atomic_load(&shard->broker->used_shards);
+    if ((d->source.flags & MESSAGE_KEPT) != 0)
+        shards |= UINT64_C(1) << SHARD_HOME; /* for STORE_FLUSH */
+    d->current.plan->plain_shards |= shards & ~(UINT64_C(1) << shard->index);
 }
 
-/* Whether a batch from another shard or an exchange may have been stored before a subscription here began. */
+/* Whether a batch from another shard may have been stored before a subscription here began. */
 static bool may_be_replayed(const struct shard *shard)
 {
     const struct delivery *d = shard->delivery;
 
     return !d->current.rule.is_stored && d->current.number != 0 &&
-           (d->current.number <= shard->replayed_number ||
-            d->current.number >= LAST_VALUE_BEFORE_RELOAD);
+           d->current.number <= shard->replayed_number;
 }
 
-/* Whether <sub> gets such a batch from the store, or may have received it before a reload. */
-static bool has_batch_already(const struct delivery *d, const struct subscription *sub)
+/* Whether <sub> gets the batch from the store instead, or takes nothing of its kind. */
+static bool is_left_out(const struct delivery *d, const struct subscription *sub)
 {
-    const struct client *c = client_of(sub->peer);
+    unsigned flags = d->source.flags;
 
-    return waiting_came_before(c, sub, d->current.number & ~LAST_VALUE_BEFORE_RELOAD) ||
-           (d->current.number >= LAST_VALUE_BEFORE_RELOAD &&
-            !waiting_came_before(c, sub, last_values_reloaded(d->source.account)));
-}
-
-/* Whether the batch is a retained value from an exchange. */
-static bool is_retained_value(const struct delivery *d)
-{
-    return d->current.plan->is_only_retained && storable_is_value(&d->source);
-}
-
-/* Whether it is a retained message that such a value has overtaken. */
-static bool is_overtaken(const struct delivery *d)
-{
-    return d->current.plan->is_only_retained && (d->current.number & STORABLE_OVERTAKEN) != 0;
-}
-
-/* A subscription gets either the value or the messages that it has overtaken, never both. */
-static bool takes_retained_values(const struct subscription *sub)
-{
-    return client_takes_retained(sub->peer) && !sub->peer->kind->format->skips_retained(sub);
+    return ((flags & (MESSAGE_STORED | MESSAGE_NOTICE)) != 0 &&
+            !stored_reaches(sub, (flags & MESSAGE_RETAINED) != 0)) ||
+           (may_be_replayed(d->shard) &&
+            waiting_came_before(client_of(sub->peer), sub, d->current.number));
 }
 
 /* Gives one subscriber the batch, now or later. <passing> are the messages that it gets if they need not wait. */
@@ -312,69 +230,50 @@ static void deliver_or_wait(struct shard *shard, const struct waiting_messages *
 
 static bool is_for_reader(const struct delivery *d, const struct subscription *sub)
 {
-    return d->source.kept.position.source != 0 &&
-           catch_up_reads(client_of(sub->peer), d->source.account);
+    struct client *c = client_of(sub->peer);
+
+    return (d->source.flags & MESSAGE_KEPT) != 0 && stored_knows(c) &&
+           store_callbacks->is_reader(c, d->source.account);
 }
 
-/* Renders a kept message. It has no reply subject, so its id can end the prefix. False when out of memory. */
-static bool render_with_id(struct shard *shard, const struct plan_group *g,
-                           const struct event_id *id)
+/* Delivers a batch with MESSAGE_FOR_READERS. Its reply subjects are ids, which nobody hides. */
+static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
 {
     struct delivery *d = shard->delivery;
     struct form form = {.headers = g->headers};
     struct selection all = batch_select_all(&d->batch, &form);
-    size_t len;
+    const struct message *last = &d->batch.messages[all.count - 1];
 
-    batch_drop_pieces(&d->batch);
-    if (!write_prefix(d, d->current.plan->members[g->member_at], g->name, &form) ||
-        !array_grow(&d->scratch.prefix, &d->scratch.prefix_cap,
-                    form.prefix.len + CATCH_UP_REPLY_MAX + 1, 1))
-        return false;
-    len = form.prefix.len + catch_up_write_reply(id, d->scratch.prefix + form.prefix.len);
-    d->scratch.prefix[len] = ' ';
-    form.prefix = bytes_of(d->scratch.prefix, len + 1);
-    return batch_render(&d->batch, &shard->writer, &form, &all);
-}
-
-/* Gives a kept message to the readers (catch_up.h) in a group. Neighbours with equal ids share the text. Returns
- * the number of readers. */
-static uint32_t deliver_to_readers(struct shard *shard, const struct plan_group *g,
-                                   const struct history_progress *progress)
-{
-    struct delivery *d = shard->delivery;
-    struct selection all = batch_select_all(&d->batch, &(struct form){.headers = g->headers});
-    struct event_id rendered = {0};
-    struct event_id id;
-    uint32_t readers = 0;
-
-    for (uint32_t i = next_accepting_member(d, g, 0); i < g->member_count;
-         i = next_accepting_member(d, g, i + 1)) {
+    for (uint32_t i = 0; i < g->member_count; i++) {
         struct subscription *sub = d->current.plan->members[g->member_at + i];
+        struct client *c = client_of(sub->peer);
 
-        if (!is_for_reader(d, sub))
+        if (c->peer.is_closing || subscription_is_exhausted(sub) || !stored_knows(c) ||
+            !store_callbacks->reader_takes(
+                c, d->source.account, d->source.stamp.version_ns + all.count - 1,
+                bytes_of(last->tail, last->reply_len),
+                g->rule != NULL && c->peer.outbox.pending > WAITING_PASS_BYTES))
             continue;
-        readers++;
-        if (subscription_is_exhausted(sub) ||
-            !catch_up_advance(client_of(sub->peer), d->source.kept.position, progress,
-                              g->rule != NULL, &id))
-            continue;
-        if (d->batch.piece_count > 0 && event_id_equal(&id, &rendered)) {
+        if (d->batch.piece_count > 0 || render_for(shard, sub, g->name, &form, &all, 1))
             deliver_to_subscriber(shard, sub, &all);
-        } else if (render_with_id(shard, g, &id)) {
-            memcpy(&rendered, &id, event_id_bytes(&id));
-            deliver_to_subscriber(shard, sub, &all);
-        } else {
-            peer_close(sub->peer, STATUS_OUT_OF_MEMORY);
-            delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, sub->peer);
-        }
+        else
+            peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
     }
     batch_drop_pieces(&d->batch);
-    return readers;
+}
+
+static void release_payloads(struct block **payloads, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (payloads[i] != NULL)
+            block_unref(payloads[i]);
+        payloads[i] = NULL;
+    }
 }
 
 /* The same as deliver_group(), for subscribers that may have a rule, or get stored messages. */
 static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_group *g,
-                                      struct block **payloads)
+                                      struct block **payloads, uint32_t count)
 {
     struct delivery *d = shard->delivery;
     struct form form = {.headers = g->headers, .reply_cut = reply_cut(d, g->hides_replies)};
@@ -386,10 +285,10 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
                                     .form = &form,
                                     .messages = d->batch.messages,
                                     .payloads = payloads,
-                                    .count = d->batch.count};
+                                    .count = count};
     uint32_t reached = 0;
 
-    if (!write_prefix(d, d->current.plan->members[g->member_at], g->name, &form)) {
+    if (!set_form(d, d->current.plan->members[g->member_at], g->name, &form)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)what.count * g->member_count, NULL);
         return g->member_count;
     }
@@ -397,26 +296,28 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
         d->scratch.next[what.count - 1] = BATCH_END;
         passing = batch_select_chain(&d->batch, &form, d->scratch.next, (uint16_t)(what.count - 1));
     }
-    if (form.is_framed)
+    if (form.shape == FORM_FRAMED)
         keep_fitting(shard, &form, &passing, d->current.plan->members[g->member_at],
                      g->member_count);
+    if (form.shape == FORM_WHOLE) /* it shares its own texts */
+        release_payloads(payloads, count);
     what.bytes = passing.tail_bytes + passing.count * form.prefix.len;
     for (uint32_t i = next_accepting_member(d, g, 0); i < g->member_count;
          i = next_accepting_member(d, g, i + 1), reached++) {
         what.sub = d->current.plan->members[g->member_at + i];
-        if (subscription_is_exhausted(what.sub) ||
-            (is_retained_value(d) && !takes_retained_values(what.sub)) ||
-            (may_be_replayed(shard) && has_batch_already(d, what.sub)))
+        if (subscription_is_exhausted(what.sub))
             continue;
-        if (is_overtaken(d) && takes_retained_values(what.sub)) {
-            delivery_lose(shard, LOSS_REPLACED, what.count, NULL);
-            continue;
-        }
-        if (!tracing_is_only(shard) && !is_for_reader(d, what.sub))
+        if (is_for_reader(d, what.sub)) {
+            if (g->rule == NULL)
+                delivery_note_pending(d, what.sub->peer->outbox.pending, what.sub->peer, NULL);
+        } else if (!tracing_is_only(shard) && !is_left_out(d, what.sub)) {
             deliver_or_wait(shard, &what, &passing);
+        }
         if (shard->trace != NULL)
             tracing_note_subscriber(shard, what.sub, plan_subject_for(d->current.plan, g->name));
     }
+    if (form.shape == FORM_WHOLE)
+        release_payloads(payloads, count);
     batch_drop_pieces(&d->batch);
     return reached;
 }
@@ -430,40 +331,23 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     const struct plan *p = d->current.plan;
     uint32_t reached = p->is_stored;
     uint32_t count = d->batch.count;
-    uint32_t readers = 0;
     struct block *payloads[BATCH_MAX];
 
-    if (p->is_stored && d->current.rule.is_stored) {
-        if (!p->is_only_retained)
-            storable_clean_batch(shard);
-        if (!store_batch(shard)) {
-            *is_delivered = true;
-            return reached;
-        }
-    }
-    *is_delivered = p->may_wait || p->is_kept || may_be_replayed(shard) || is_retained_value(d) ||
-                    is_overtaken(d);
+    if (p->is_stored && d->current.rule.is_stored)
+        store_batch(shard);
+    *is_delivered =
+        p->may_wait || (d->source.flags & ~MESSAGE_MARKS) != 0 || may_be_replayed(shard);
     if (!*is_delivered)
         return reached;
-    if (d->source.kept.position.source != 0 && p->group_count > 0) {
-        struct history_progress progress;
-
-        history_copy_progress(d->source.account, &progress);
-        for (uint32_t i = 0; i < p->group_count; i++)
-            readers += deliver_to_readers(shard, &p->groups[i], &progress);
-    }
     for (uint32_t i = 0; i < count; i++)
         payloads[i] = NULL;
-    if (readers == p->member_count && shard->trace == NULL) {
-        reached += readers; /* saves a second walk through thousands of clients */
-    } else {
-        for (uint32_t i = 0; i < p->group_count; i++)
-            reached += deliver_waiting_group(shard, &p->groups[i], payloads);
+    for (uint32_t i = 0; i < p->group_count; i++) {
+        if ((d->source.flags & MESSAGE_FOR_READERS) != 0)
+            deliver_to_readers(shard, &p->groups[i]);
+        else
+            reached += deliver_waiting_group(shard, &p->groups[i], payloads, count);
     }
-    for (uint32_t i = 0; i < count; i++) {
-        if (payloads[i] != NULL)
-            block_unref(payloads[i]);
-    }
+    release_payloads(payloads, count);
     /* However many they are, that is ordinary work. */
     step_count(shard,
                p->member_count < STEP_VISITS_A_READING ? p->member_count : STEP_VISITS_A_READING);
@@ -475,7 +359,8 @@ static uint32_t deliver_plain(struct shard *shard, const struct plan *p)
 {
     uint32_t reached = 0;
 
-    if (p->is_special) {
+    if (p->is_special ||
+        shard->delivery->source.flags > MESSAGE_MARKS) { /* a reload may have ended the rule */
         bool is_delivered;
 
         reached = deliver_special(shard, &is_delivered);
@@ -533,6 +418,33 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
 
     d->results.receiver_shards |= UINT64_C(1) << batch.to;
     shard_messages_send(shard, &batch);
+}
+
+/* Returns the number of messages in the chain. */
+static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *q, uint16_t first)
+{
+    struct delivery *d = shard->delivery;
+    struct shard_batch batch =
+        delivery_chain_for_shard(d, SHARD_HOME, SOURCE_SHARD_INTAKE,
+                                 plan_text(d->current.plan, q->name_at, q->name_len), first);
+    bool is_behind = false;
+
+    if (batch.count == 0)
+        return 0;
+    if (shard->index != SHARD_HOME) {
+        d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
+        shard_messages_send(shard, &batch);
+        return batch.count;
+    }
+    for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at]) {
+        struct event e = delivery_event_of(batch.subject, &d->batch.messages[at]);
+
+        e.reply.len -= reply_cut(d, false);
+        is_behind = modules[q->intake->slot].module->on_intake(q->intake, &e, shard->trace);
+    }
+    delivery_note_pending(d, is_behind ? PACE_BEHIND_BYTES + 1 : 0, NULL, NULL);
+    shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
+    return batch.count;
 }
 
 /* Notes that message <i> of the batch goes to this group's members on another node. False when
@@ -603,10 +515,8 @@ static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
             send_to_queue_shard(shard, q, member - q->local_count, first);
         }
     }
-    if (q->has_work_queue) {
-        reached +=
-            atomic_load(&d->source.account->work_hooks)
-                ->take(shard, plan_text(d->current.plan, q->name_at, q->name_len), undeliverable);
+    if (q->intake != NULL) {
+        reached += deliver_to_intake(shard, q, undeliverable);
     } else if (d->current.rule.reroutes) {
         reached += queue_reroute(shard, plan_text(d->current.plan, q->name_at, q->name_len),
                                  undeliverable);
@@ -720,6 +630,38 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
     return tally.reached + tally.asked;
 }
 
+/* Returns how many of the first messages are all requests, or are all none. */
+static uint32_t count_alike(const struct message *messages, uint32_t count)
+{
+    uint32_t alike = 1;
+
+    while (alike < count && (messages[alike].reply_len > 0) == (messages[0].reply_len > 0))
+        alike++;
+    return alike;
+}
+
+/* Requests are not stored, so they form batches of their own. */
+__attribute__((noinline)) static uint32_t deliver_in_parts(struct shard *shard)
+{
+    struct delivery *d = shard->delivery;
+    struct batch whole = d->batch;
+    struct source from = d->source;
+    uint32_t reached = 0;
+
+    for (uint32_t at = 0; at < whole.count;) {
+        uint32_t end = at + count_alike(whole.messages + at, whole.count - at);
+
+        batch_clear(&d->batch);
+        d->batch.holder = whole.holder;
+        d->source.stamp = stamp_of_message(from.stamp, at);
+        d->source.flags = from.flags;
+        while (at < end)
+            batch_add(&d->batch, &whole.messages[at++]);
+        reached = deliver_batch(shard);
+    }
+    return reached;
+}
+
 uint32_t deliver_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -731,6 +673,8 @@ uint32_t deliver_batch(struct shard *shard)
     assert(p->account == d->source.account);
     if ((rule->plain & TO_NAMED_LINKS) != 0)
         return forward_to_named(shard);
+    if (p->is_stored && count_alike(d->batch.messages, d->batch.count) < d->batch.count)
+        return deliver_in_parts(shard);
     d->scratch.assignment_count = 0;
     if ((rule->plain & TO_HERE) != 0)
         tally.reached = deliver_plain(shard, p);

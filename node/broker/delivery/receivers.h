@@ -12,20 +12,12 @@
 
 #include <stdint.h>
 
-struct outbox;
-struct peer;
 struct plan;
-struct selection;
 struct shard;
 
 /* Delivers the shard's batch as far as its source allows (source.h). Returns the number of receivers, where another
  * shard or server counts as one. */
 uint32_t deliver_batch(struct shard *shard);
-
-/* Appends the rendered pieces of the batch to <outbox>, which belongs to <to>. They contain the messages in <what>.
- * Closes the peer when out of memory. */
-void deliver_pieces(struct shard *shard, struct peer *to, struct outbox *outbox,
-                    const struct selection *what);
 
 /* Removes the subscriptions in <plan> that have received their maximum number of messages (UNSUB sid max). */
 void deliver_drop_exhausted(struct plan *plan);

@@ -6,9 +6,6 @@
 #include "lib/nats/jetstream.h"
 #include "lib/nats/request_info.h"
 #include "lib/nats/subject.h"
-#include "node/auth/auth.h"
-#include "node/auth/callout.h"
-#include "node/auth/permissions.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/delivery.h"
@@ -21,6 +18,8 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/authority.h"
+#include "node/config/permissions.h"
 
 #include <stdlib.h>
 
@@ -95,26 +94,10 @@ static struct bytes add_left_account(const struct source *from, char out[LEFT_AC
 
     if (from->left_accounts.len + sizeof LEFT_ACCOUNT_PREFIX + name.len > LEFT_ACCOUNTS_MAX)
         return from->left_accounts;
-    if (from->left_accounts.len > 0 && !storable_is_retained(from->left_accounts))
+    if (from->left_accounts.len > 0)
         at = append_text(append_text(at, from->left_accounts), bytes_of_str(" "));
     at = append_text(append_text(at, bytes_of_str(LEFT_ACCOUNT_PREFIX)), name);
     return bytes_of(out, (size_t)(at - out));
-}
-
-/* The same for a response to <reply>, which is an answer: see storable.h. */
-static struct bytes add_left_account_and_mark(const struct source *from, struct bytes reply,
-                                              char out[LEFT_ACCOUNTS_MAX])
-{
-    struct bytes mark = storable_mark_for(reply);
-    struct bytes left = add_left_account(from, out);
-
-    if (mark.len == 0 || storable_is_answer(left))
-        return left;
-    if (mark.len + 1 + left.len > LEFT_ACCOUNTS_MAX)
-        return mark;
-    memmove(out + mark.len + 1, left.data, left.len);
-    *append_text(out, mark) = ' ';
-    return bytes_of(out, mark.len + 1 + left.len);
 }
 
 struct account *service_import_first_account(const struct shard *shard, struct bytes left_accounts)
@@ -247,6 +230,7 @@ static uint32_t send_request(struct shard *shard, const struct source *from, con
                            .account = target->account,
                            .kind = stays_here ? SOURCE_HUB_RENAMED : SOURCE_CLIENT,
                            .hops = (uint8_t)(from->hops + 1),
+                           .flags = from->flags & MESSAGE_ANSWER,
                            .is_shared = from->is_shared,
                            .origin = stays_here ? from->origin : bytes_of("", 0),
                            .left_accounts = add_left_account(from, left_accounts)};
@@ -394,10 +378,8 @@ static uint32_t request_system_service(struct shard *shard, const struct source 
 {
     enum system_service service = system_service_find(shard->broker, from->account, e->subject);
 
-    if (service == SYSTEM_SERVICE_USER)
-        return system_service_describe_user(shard, from, e);
-    if (service == SYSTEM_SERVICE_LAST_VALUE)
-        return system_service_send_values(shard, from, e);
+    if (service == SYSTEM_SERVICE_CLIENT)
+        return system_service_answer(shard, from, e);
     return service == SYSTEM_SERVICE_ACCOUNT && from->hops == 0
                ? request_about_account(shard, from, e)
                : 0;
@@ -437,7 +419,7 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
         loss = find_service(shard, import, e->subject, text, &target);
         if (loss == LOSS_NONE &&
             (is_for_operators(shard, &target) || is_denied_to_client(from, &target) ||
-             callout_uses(target.subject)))
+             authority_uses(target.subject)))
             loss = LOSS_PUBLISH_DENIED;
         if (loss == LOSS_NONE && !import_walk_enter(walk, imports, import, target.subject))
             loss = LOSS_IMPORT_FAILED;
@@ -497,8 +479,9 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
                            .hops = (uint8_t)(from->hops + 1),
                            .stored_subject = from->stored_subject,
                            .origin = bytes_of("", 0),
-                           .left_accounts =
-                               add_left_account_and_mark(from, return_path->reply, left_accounts)};
+                           .left_accounts = add_left_account(from, left_accounts),
+                           .flags = (from->flags & MESSAGE_ANSWER) |
+                                    storable_answer_flags(return_path->reply)};
     char reply[SERVICE_REPLY_SUBJECT_LEN];
     struct trace_crossing crossing = {.from = from->account, .subject = e->subject};
     struct event response = *e;
@@ -553,8 +536,5 @@ uint32_t service_import_forward(struct shard *shard, const struct source *from,
         return lose(shard, LOSS_IMPORT_FAILED, from, event); /* imports may form a circle */
     if (bytes_start_with(event->subject, bytes_of_str(SERVICE_REPLY_PREFIX)))
         return forward_response(shard, from, event);
-    if (shard->callouts != NULL && shard->callouts->receive(shard, from->account, event) > 0)
-        return 1;
-    return system_service_receive(shard, from, event) +
-           (source_rule_of(from)->calls_services ? forward_request(shard, from, event) : 0);
+    return source_rule_of(from)->calls_services ? forward_request(shard, from, event) : 0;
 }

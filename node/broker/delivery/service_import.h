@@ -18,7 +18,7 @@
  * Threads   the shard's.
  * Costs     a comparison for each service that the account imports, and a copy of the payload. Other messages
  *           cost nothing: the plan says whether a subject matches (plan->crosses_accounts).
- * Limits    those of struct import_walk (node/auth/imports.h) and of service_reply.h. LEFT_ACCOUNTS_MAX: messages
+ * Limits    those of struct import_walk (node/config/imports.h) and of service_reply.h. LEFT_ACCOUNTS_MAX: messages
  *           may return to accounts whose names do not fit. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_SERVICE_IMPORT_H
 #define NATTER_NODE_BROKER_DELIVERY_SERVICE_IMPORT_H

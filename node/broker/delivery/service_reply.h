@@ -15,7 +15,7 @@
 #define NATTER_NODE_BROKER_DELIVERY_SERVICE_REPLY_H
 
 #include "lib/base/bytes.h"
-#include "node/auth/imports.h"
+#include "node/config/imports.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,46 +2,52 @@
 
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
-#include "node/auth/callout.h"
-#include "node/auth/permissions.h"
-#include "node/broker/account/presence.h"
-#include "node/broker/client/replay.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/link/link.h"
 #include "node/broker/shard/broker.h"
+#include "node/config/authority.h"
+#include "node/config/permissions.h"
 
+#include <assert.h>
 #include <stdlib.h>
+
+#define ANSWER_MARK "_sys_."
+#define RETAIN_MARK "_sys_.*"
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
-static bool is_inbox(struct bytes subject)
+bool storable_is_inbox(struct bytes subject)
 {
-    return bytes_start_with(subject, bytes_of_str("_INBOX.")) || callout_uses(subject) ||
+    return bytes_start_with(subject, bytes_of_str("_INBOX.")) || authority_uses(subject) ||
            bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX));
 }
 
-struct bytes storable_mark_for(struct bytes subject)
+uint8_t storable_answer_flags(struct bytes subject)
 {
-    return bytes_of_str(is_inbox(subject) ? "" : ANSWER_MARK);
+    return storable_is_inbox(subject) ? 0 : MESSAGE_ANSWER;
 }
 
-bool storable_is_answer(struct bytes left_accounts)
+struct bytes storable_mark_of(unsigned flags)
 {
-    return storable_take_mark(&left_accounts).len == sizeof ANSWER_MARK - 1;
+    if ((flags & MESSAGE_ANSWER) != 0)
+        return bytes_of_str(ANSWER_MARK);
+    return bytes_of_str((flags & MESSAGE_RETAINED) != 0 ? RETAIN_MARK : "");
 }
 
-struct bytes storable_take_mark(struct bytes *queues)
+uint8_t storable_take_mark(struct bytes *queues)
 {
     struct bytes rest = *queues;
     struct bytes word;
 
     if (!bytes_take_word(&rest, &word) ||
-        !(bytes_equal_str(word, ANSWER_MARK) || storable_is_retained(word)))
-        return bytes_of("", 0);
+        !(bytes_equal_str(word, ANSWER_MARK) || bytes_equal_str(word, RETAIN_MARK)))
+        return 0;
+    bytes_skip(&rest, " ");
     *queues = rest;
-    return word;
+    return bytes_equal_str(word, ANSWER_MARK) ? MESSAGE_ANSWER : MESSAGE_RETAINED;
 }
 
 bool storable_allows_reply(struct shard *shard, const struct account *account,
@@ -50,9 +56,9 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
     const struct mappings *mappings = atomic_load(&account->mappings);
     char out[TRANSFORM_RESULT_MAX];
 
-    if (p->is_personal && is_inbox(reply))
+    if (p->is_personal && storable_is_inbox(reply))
         return permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED;
-    if (reply.len == 0 || is_inbox(reply) || jetstream_is_ack(reply) ||
+    if (reply.len == 0 || storable_is_inbox(reply) || jetstream_is_ack(reply) ||
         (p->publish_allow.count == 0 && p->publish_deny.count == 0 && !p->answers_only))
         return true;
     if (mappings != NULL) {
@@ -62,7 +68,7 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
             return false;
     }
     return permissions_may_publish(p, reply) ||
-           (!p->is_personal && !last_values_overlap(account, reply));
+           (!p->is_personal && !store_callbacks->overlaps(account, reply));
 }
 
 /* --- headers ---------------------------------------------------------------------------------- */
@@ -83,7 +89,8 @@ static const struct headers_field deletion_mark[] = {
 static bool is_deletion(const struct delivery *d, const struct message *m)
 {
     return m->size == m->header_len && m->reply_len == 0 &&
-           !storable_is_answer(d->source.left_accounts) && !is_inbox(plan_subject(d->current.plan));
+           (d->source.flags & MESSAGE_ANSWER) == 0 &&
+           !storable_is_inbox(plan_subject(d->current.plan));
 }
 
 /* Returns the room for the new tail of <m>; 0: it stays as it is. */
@@ -122,7 +129,7 @@ static bool clean_message(struct shard *shard, struct message *m, char *out)
     return true;
 }
 
-void storable_clean_batch(struct shard *shard)
+static void clean_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
     uint32_t count = d->batch.count;
@@ -148,167 +155,117 @@ void storable_clean_batch(struct shard *shard)
     }
 }
 
-/* Does once, and without the store's lock, what each reader of the value would have to do otherwise. */
-bool storable_clean_value(struct shard *shard, struct last_value *value)
-{
-    static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER,
-                                          LAST_VALUE_DELETED_HEADER, NULL};
-    struct bytes headers = bytes_of(value->payload.data, value->header_len);
-    struct bytes body = bytes_after(value->payload, value->header_len);
-    char *text = headers.len == 0
-                     ? NULL
-                     : writer_reserve(&shard->writer, headers_clean_room(headers) + body.len);
-    size_t len = text == NULL ? 0 : headers_clean(headers, dropped, text);
+/* --- storing ---------------------------------------------------------------------------------- */
 
-    value->header_len = (uint32_t)len;
-    if (len == 0) {
-        value->payload = body;
-    } else if (!bytes_equal(bytes_of(text, len), headers)) {
-        memcpy(text + len, body.data, body.len);
-        value->payload = bytes_of(text, len + body.len);
-    }
-    return !is_inbox(value->subject);
-}
-
-/* --- versions --------------------------------------------------------------------------------- */
-
-/* Returns the version that has come with the first message of the batch. Its time is 0 if there is none. */
-static struct value_version sent_version(const struct delivery *d, const struct link_values *values)
-{
-    struct value_version version = {0};
-
-    if (values != NULL && values->run_taken < values->run_count &&
-        values->run_version.time_ns != 0 &&
-        values->run_subject == value_subject_digest(plan_subject(d->current.plan))) {
-        version = values->run_version;
-        version.time_ns += values->run_taken;
-    }
-    return version;
-}
-
-/* Returns the version of the first message of the batch. Sets *is_given if it has come with the message, and must stay
- * as it is. A message from a leaf node enters the cluster only here, so this node can be its author. */
-static struct value_version first_version(struct shard *shard, uint64_t wall_ns, bool *is_given)
+struct event delivery_message(const struct shard *shard, uint32_t index)
 {
     const struct delivery *d = shard->delivery;
-    struct link *link = d->source.peer == NULL ? NULL : link_of(d->source.peer);
-    struct link_values *values = link == NULL ? NULL : &link->values;
-    struct value_version version = sent_version(d, values);
 
-    *is_given = version.time_ns != 0 && !value_version_is_guessed(version);
-    if (values != NULL && version.time_ns != 0) {
-        values->run_taken += d->batch.count;
-        return version;
-    }
-    version.time_ns = wall_ns + 1;
-    version.author = values != NULL && values->is_upstream ? values->author | VALUE_AUTHOR_GUESSED
-                                                           : value_author(shard->broker->server_id);
-    return version;
+    return delivery_event_of(plan_subject(d->current.plan), &d->batch.messages[index]);
 }
 
-/* Whether the batch comes over the route of its author. A fence keeps values from overtaking such messages. A value
- * with a later time only shows that the author's clock has gone back. */
-static bool comes_from_author(const struct source *from, struct value_version version)
-{
-    return from->peer != NULL && from->peer->type == PEER_ROUTE &&
-           link_of(from->peer)->values.author == version.author;
-}
-
-bool storable_batch_is_late(struct shard *shard)
-{
-    const struct delivery *d = shard->delivery;
-    struct last_value value = {.subject = plan_subject(d->current.plan),
-                               .version = sent_version(d, &link_of(d->source.peer)->values)};
-
-    return value.version.time_ns != 0 && !comes_from_author(&d->source, value.version) &&
-           last_values_have_overtaken(d->source.account, &value, shard->now_ns,
-                                      broker_wall_ns(shard));
-}
-
-/* Adds the only message of the batch to the history. That precedes its last value: see history_replaces_value(). */
-static void keep_message(struct shard *shard, const struct last_value *value,
-                         const struct last_value_change *change)
+void storable_store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
-    struct account *account = d->source.account;
-    struct link *link = d->source.peer == NULL ? NULL : link_of(d->source.peer);
-    struct history_entry entry = {0};
-    bool is_withheld = change->may_be_late &&
-                       last_values_have_overtaken(account, value, change->now_ns, change->wall_ns);
+    struct source *from = &d->source;
+    struct client *c = from->peer == NULL ? NULL : client_of(from->peer);
+    struct arrival arrival = {.account = from->account,
+                              .subject = plan_subject(d->current.plan),
+                              .count = d->batch.count,
+                              .client = c,
+                              .link = from->peer == NULL ? NULL : link_of(from->peer),
+                              .is_retained = (from->flags & MESSAGE_RETAINED) != 0,
+                              .enters_cluster = (d->current.rule.plain & TO_NODES) != 0,
+                              .is_awaited =
+                                  c != NULL && client_protocols[c->port_kind].takes_requests,
+                              .stamp = from->stamp};
 
-    if (link != NULL && link->values.run_subject == value_subject_digest(value->subject)) {
-        entry = link->values.run_kept;
-        link->values.run_kept.position.time_ns = 0;
-    }
-    if (entry.position.time_ns == 0) {
-        entry.position.source = history_source(account, shard->broker->server_id) |
-                                shard->index << HISTORY_SHARD_SHIFT |
-                                ((d->current.rule.plain & TO_NODES) == 0 ? HISTORY_LOCAL : 0);
-    }
-    if (history_add(account, value->subject, is_withheld ? NULL : value, &entry, change))
-        d->source.kept = entry;
-    step_count(shard, STEP_VISITS_AN_OPERATION);
+    if (!d->current.plan->is_only_retained)
+        clean_batch(shard);
+    if (d->batch.messages[0].reply_len == 0 && (from->flags & MESSAGE_ANSWER) == 0 &&
+        !storable_is_inbox(arrival.subject) && !tracing_is_only(shard))
+        store_callbacks->put(shard, &arrival);
+    if (shard->trace != NULL)
+        tracing_note_store(shard, arrival.refusal);
+    from->stamp = arrival.stamp;
+    from->flags |= arrival.is_kept ? MESSAGE_KEPT : 0;
+    d->current.number = arrival.number;
+    d->store_work |= (arrival.has_lost ? STORE_REPEAT : 0) |
+                     (arrival.is_kept && shard->index == SHARD_HOME ? STORE_FLUSH : 0);
 }
 
-bool storable_store_batch(struct shard *shard)
+/* --- messages from the store ------------------------------------------------------------------ */
+
+/* Delivers as many of the messages as fit into one batch, and returns their number. */
+static uint32_t publish_stored_batch(struct shard *shard, const struct event *messages,
+                                     uint32_t count)
 {
     struct delivery *d = shard->delivery;
-    struct last_value_change change = {.now_ns = shard->now_ns, .wall_ns = broker_wall_ns(shard)};
-    bool is_given;
-    struct last_value value = {.subject = plan_subject(d->current.plan),
-                               .version = first_version(shard, change.wall_ns, &is_given),
-                               .is_retained = storable_is_retained(d->source.left_accounts)};
-    struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
-    uint32_t end = d->batch.count;
+    struct block *held;
+    size_t room = 0;
+    size_t len = 0;
+    char *text;
 
-    while (end > 0 && d->batch.messages[end - 1].reply_len > 0)
-        end--;
-    if (end == 0 || storable_is_answer(d->source.left_accounts))
-        return true;
-    value.payload = payload_of(&d->batch.messages[end - 1]);
-    value.header_len = d->batch.messages[end - 1].header_len;
-    value.version.time_ns += end - 1;
-    if (!storable_clean_value(shard, &value))
-        return true;
-    change.raise = is_given ? 0 : end;
-    change.may_be_late = is_given && !comes_from_author(&d->source, value.version);
-    change.cid = c == NULL ? 0 : c->peer.cid;
-    if (d->current.plan->is_kept)
-        keep_message(shard, &value, &change);
-    last_values_put(d->source.account, &value, &change);
-    if (c != NULL && change.ends_with_client)
-        c->holds_values = true;
-    if (presence_next_due(d->source.account->all_last_values) <= shard->now_ns)
-        shard->has_new_interest = true; /* turn_end() wakes the home shard */
-    d->current.number = change.number;
-    d->source.version = change.version;
-    d->source.version.time_ns -= end - 1;
-    if (!change.was_overtaken || end < d->batch.count) /* requests must arrive */
-        return true;
-    if (d->current.plan->is_only_retained)
-        d->current.number |= STORABLE_OVERTAKEN;
-    return d->current.plan->is_only_retained;
+    if (d->current.plan->group_count == 0 && d->current.plan->plain_shards == 0)
+        return count;
+    count = count < d->current.limit ? count : d->current.limit;
+    for (uint32_t i = 0; i < count; i++)
+        room += batch_tail_room(&messages[i]);
+    text = writer_reserve(&shard->writer, room);
+    if (text == NULL) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, count, NULL);
+        return count;
+    }
+    for (const struct event *e = messages; e < messages + count; e++) {
+        struct message m = {.tail = text + len,
+                            .tail_len = (uint32_t)batch_write_tail(e, text + len),
+                            .size = (uint32_t)e->payload.len,
+                            .header_len = e->header_len,
+                            .reply_len = (uint16_t)e->reply.len};
+
+        batch_add(&d->batch, &m);
+        len += m.tail_len;
+    }
+    d->batch.holder = held = shard->writer.block;
+    block_ref(held);
+    writer_commit(&shard->writer, len);
+    delivery_flush(shard);
+    block_unref(held);
+    return count;
 }
 
-/* --- notices ---------------------------------------------------------------------------------- */
-
-static bool ignore_value(void *arg, const struct last_value *value)
+/* It may run at the end of another batch, whose publisher still needs the results. */
+void delivery_publish_stored(struct shard *shard, struct account *account, unsigned flags,
+                             uint64_t number, const struct event *messages, uint32_t count)
 {
-    (void)arg, (void)value;
-    return true;
-}
+    bool is_for_readers = (flags & STORED_FOR_READERS) != 0;
+    struct delivery *d = shard->delivery;
+    struct delivery_results results = d->results;
+    struct current_batch current = d->current;
+    struct source source = d->source;
+    struct message_trace *trace = shard->trace;
+    enum loss last_loss = shard->last_loss;
+    struct source from = {.account = account,
+                          .kind =
+                              (flags & STORED_ON_THIS_SHARD) != 0 ? SOURCE_SHARD : SOURCE_STORED};
 
-bool storable_is_value(const struct source *from)
-{
-    return from->version.time_ns == 0 && from->version.author == STORABLE_VALUE;
-}
-
-bool storable_is_outdated(struct shard *shard, const struct source *from, struct bytes subject,
-                          uint64_t number)
-{
-    if (from->version.time_ns != 0)
-        return false; /* a live message */
-    if (from->version.author == STORABLE_NOTICE)
-        return last_values_get(from->account, subject, shard->now_ns, ignore_value, NULL);
-    return last_values_have_later(from->account, subject, number & ~LAST_VALUE_BEFORE_RELOAD);
+    assert(current.plan == NULL);
+    from.flags = is_for_readers                 ? MESSAGE_FOR_READERS
+                 : (flags & STORED_NOTICE) != 0 ? MESSAGE_NOTICE
+                                                : MESSAGE_STORED;
+    from.flags |= ((flags & STORED_KEPT) != 0 ? MESSAGE_KEPT : 0) |
+                  ((flags & STORED_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
+    shard->trace = NULL;
+    for (uint32_t done = 0; done < count;
+         done += publish_stored_batch(shard, messages + done, count - done)) {
+        from.stamp.version_ns = is_for_readers ? number + done : 0;
+        if (!delivery_begin_batch(shard, &from, messages->subject, NULL))
+            break;
+        d->current.number = is_for_readers ? 0 : number;
+    }
+    d->results = results;
+    d->current = current;
+    d->source = source;
+    shard->trace = trace;
+    shard->last_loss = last_loss;
 }

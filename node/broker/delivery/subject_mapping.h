@@ -1,6 +1,6 @@
 /* subject_mapping: applies an account's subject mappings to each message.
  *
- * A published subject is mapped once, before anything else happens to the message (node/auth/mappings.h). A
+ * A published subject is mapped once, before anything else happens to the message (node/config/mappings.h). A
  * busy publisher uses few subjects. So a shard caches the last results, except those of weighted mappings,
  * which differ each time.
  *
@@ -11,7 +11,7 @@
 #ifndef NATTER_NODE_BROKER_DELIVERY_SUBJECT_MAPPING_H
 #define NATTER_NODE_BROKER_DELIVERY_SUBJECT_MAPPING_H
 
-#include "node/auth/mappings.h"
+#include "node/config/mappings.h"
 
 #define SUBJECT_MAPPING_CACHED 8
 #define SUBJECT_MAPPING_SUBJECT_MAX 256

@@ -4,8 +4,6 @@
 #include "lib/base/log.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
-#include "node/auth/imports.h"
-#include "node/auth/permissions.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -15,6 +13,8 @@
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
+#include "node/config/imports.h"
+#include "node/config/permissions.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -218,6 +218,11 @@ void tracing_end(struct shard *shard)
         trace->loss = shard->last_loss;
     shard->trace = NULL;
     d->tracing.copied_bytes = d->tracing.copied_header_bytes = 0;
+    tracing_release(shard, trace);
+}
+
+void tracing_release(struct shard *shard, struct message_trace *trace)
+{
     if (!message_trace_unref(trace))
         return;
     publish_event(shard, trace);
@@ -251,10 +256,19 @@ bool tracing_note_node(struct shard *shard)
 {
     if (shard->trace == NULL)
         return true;
-    add_entry(shard, &(struct trace_entry){.step = TRACE_EGRESS,
-                                           .kind = TRACE_SYSTEM,
-                                           .name = bytes_of_str(shard->broker->server_name)});
+    tracing_note_store(shard, NULL);
     return !shard->trace->is_only;
+}
+
+void tracing_note_store(struct shard *shard, const char *refusal)
+{
+    struct trace_entry entry = {.step = TRACE_EGRESS,
+                                .kind = TRACE_SYSTEM,
+                                .name = bytes_of_str(shard->broker->server_name)};
+
+    if (refusal != NULL)
+        set_error(&entry, "Not Stored", refusal);
+    add_entry(shard, &entry);
 }
 
 /* --- subscribers ------------------------------------------------------------------------------ */
@@ -314,7 +328,7 @@ void tracing_note_subscriber(struct shard *shard, const struct subscription *sub
     if (!take_loss(shard, &entry) && sub->peer->is_closing)
         set_error(&entry, ERROR_CLOSED, TRACE_CLOSED);
     entry.pending = sub->peer->outbox.pending;
-    if (account == shard->delivery->source.account ||
+    if (!delivery_is_pending(shard->delivery) || account == shard->delivery->source.account ||
         note_stream_import(shard, account, subject, false))
         add_entry(shard, &entry);
 }

@@ -33,13 +33,6 @@
 #define TRACING_OTHERS_MAX 500
 #define TRACING_LISTED_BYTES_MAX ((size_t)128 << 10)
 
-struct account;
-struct block;
-struct client;
-struct peer;
-struct source;
-struct subscription;
-
 /* A shard's state while it traces a message. */
 struct tracing {
     size_t copied_bytes; /* for other servers */
@@ -72,10 +65,13 @@ void tracing_note_denial(struct client *c, const char *what, struct bytes name);
 /* The node itself receives the message. False if it must not, since the message is only a trace. */
 bool tracing_note_node(struct shard *shard);
 
+/* The same for the store, and only with a trace. <refusal> is the limit that has kept the message out, or NULL. */
+void tracing_note_store(struct shard *shard, const char *refusal);
+
 /* Lists the subscriptions to <subject> that may not receive the message, and the members of queue groups. */
 void tracing_note_others(struct shard *shard, const struct source *from, struct bytes subject);
 
-/* The current batch was delivered to <sub> as <subject>, or would have been. Needs shard->trace. */
+/* The current batch, or a note, was delivered to <sub> as <subject>, or would have been. Needs shard->trace. */
 void tracing_note_subscriber(struct shard *shard, const struct subscription *sub,
                              struct bytes subject);
 

@@ -32,15 +32,22 @@ static bool write_payload(struct shard *shard, const struct event *e, const char
     return true;
 }
 
-void unrouted_publish_copy(struct shard *shard, const struct source *source, const struct event *e,
-                           const struct unrouted_copy *how)
+struct unrouted_copy {
+    struct bytes subject;
+    const char *reason;
+    size_t payload_max; /* a larger copy has only its own headers */
+};
+
+static void publish_copy(struct shard *shard, const struct source *source, const struct event *e,
+                         const struct unrouted_copy *how)
 {
     struct source from = *source;
     struct event copy = {.kind = EVENT_PUBLISH, .subject = how->subject, .has_headers = true};
     size_t max = how->payload_max;
     struct block *held;
 
-    from.left_accounts = storable_mark_for(how->subject);
+    from.left_accounts.len = 0;
+    from.flags = storable_answer_flags(how->subject);
     delivery_flush(shard);
     if (!write_payload(shard, e, how->reason, true, &copy) ||
         (copy.payload.len > max && !write_payload(shard, e, how->reason, false, &copy)) ||
@@ -70,7 +77,7 @@ bool unrouted_publish(struct client *c, const struct event *e)
     if (mapped.outcome == MAPPING_CHANGED && shard->trace != NULL)
         message_trace_note_unrouted(shard->trace, mapped.subject);
     if (mapped.outcome == MAPPING_CHANGED && !tracing_is_only(shard)) {
-        unrouted_publish_copy(
+        publish_copy(
             shard, &(struct source){.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT},
             e,
             &(struct unrouted_copy){.subject = mapped.subject,
@@ -80,4 +87,16 @@ bool unrouted_publish(struct client *c, const struct event *e)
                                     .payload_max = c->peer.limits.payload_max});
     }
     return !step_is_over(shard, STEP_VISITS_AN_OPERATION);
+}
+
+void unrouted_publish_dead_letter(struct shard *shard, const struct lost *lost,
+                                  const struct event *message, struct bytes subject)
+{
+    static const char mark[] = "\n" UNROUTED_HEADER_PREFIX "Reason:";
+    struct unrouted_copy how = {subject, loss_name(lost->reason),
+                                account_payload_max(lost->account, shard->options->max_payload)};
+
+    if (memmem(message->payload.data, message->header_len, mark, sizeof mark - 1) == NULL)
+        publish_copy(shard, &(struct source){.account = lost->account, .kind = SOURCE_RESPONSE},
+                     message, &how);
 }

@@ -20,9 +20,6 @@
 #include "node/broker/account/account.h"
 #include "node/broker/client/client.h"
 
-struct event;
-struct source;
-
 #define UNROUTED_HEADER_PREFIX "Nats-Unrouted-"
 
 static inline bool unrouted_is_configured(const struct client *c)
@@ -33,15 +30,5 @@ static inline bool unrouted_is_configured(const struct client *c)
 /* Publishes the copy of a message that nobody has received, if the account wants one and it is not only a trace. That
  * delivers the current batch. False if the step is over. */
 bool unrouted_publish(struct client *c, const struct event *e);
-
-struct unrouted_copy {
-    struct bytes subject;
-    const char *reason;
-    size_t payload_max; /* a larger copy has only its own headers */
-};
-
-/* Publishes such a copy of <e>, after the current batch. The dead letters of work queues are the same. */
-void unrouted_publish_copy(struct shard *shard, const struct source *source, const struct event *e,
-                           const struct unrouted_copy *how);
 
 #endif

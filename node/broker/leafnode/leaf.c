@@ -3,17 +3,14 @@
 #include "lib/base/buffer.h"
 #include "lib/nats/route_url.h"
 #include "lib/nats/trace_headers.h"
-#include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/leafnode/leaf_handover.h"
-#include "node/broker/leafnode/leaf_shards.h"
-#include "node/broker/link/link_interest.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/auth.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -105,19 +102,15 @@ static bool is_own_subject(const struct leaf *leaf, struct bytes subject)
     return own.count > 0;
 }
 
-/* Removes the prefix of a ring subject or a hub subject. False if it is neither. */
-static bool skip_ring_prefix(struct bytes *subject)
-{
-    return bytes_skip(subject, INTEREST_RING_PREFIX) || bytes_skip(subject, INTEREST_HUB_PREFIX);
-}
-
 static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes subject)
 {
     const struct broker *broker = leaf->peer.shard->broker;
     char digits[RING_DIGITS + 1] = "";
     uint64_t number;
 
-    if (!skip_ring_prefix(&subject) || subject.len != RING_DIGITS)
+    if (!(bytes_skip(&subject, INTEREST_RING_PREFIX) ||
+          bytes_skip(&subject, INTEREST_HUB_PREFIX)) ||
+        subject.len != RING_DIGITS)
         return false;
     memcpy(digits, subject.data, subject.len);
     number = strtoull(digits, NULL, 16);
@@ -162,12 +155,13 @@ bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)
             has_come_from_another_leaf(leaf, subject));
 }
 
-/* The routes belong to the home shard. And two shards that get the same loop subject at once would both miss it. */
-bool leaf_ring_check_needs_home(const struct leaf *leaf, struct bytes subject)
+struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster)
 {
-    return interest_is_for_loops(subject) &&
-           (!leaf->is_hub || leaf->told.is_restricted ||
-            (leaf->peer.shard->broker->cluster != NULL && skip_ring_prefix(&subject)));
+    for (struct leaf *l = hub->leafnodes->first; l != NULL; l = l->next) {
+        if (l->account == hub->account && !l->is_hub && strcmp(l->cluster, cluster) == 0)
+            return l;
+    }
+    return NULL;
 }
 
 /* --- what the other side learns --------------------------------------------------------------- */
@@ -208,7 +202,7 @@ static void send_text(struct leaf *leaf, struct buffer *text)
 static bool concerns_other_side(const struct leaf *leaf, struct bytes pattern)
 {
     if (interest_is_for_retained(pattern)) /* a nats-server would close for lack of permission */
-        return leaf->knows_retain_mark;
+        return leaf->is_natter;
     return !is_own_subject(leaf, pattern) && (leaf->rules.listed_bytes[LEAF_INWARD] == 0 ||
                                               leaf_rules_concern(&leaf->rules, pattern));
 }
@@ -229,14 +223,12 @@ static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t 
 
         if (what->weight > 0 && !concerns_other_side(leaf, what->pattern))
             what->weight = 0;
-        if (what->weight != what->told && !leaf->peer.is_closing)
+        if (!leaf_interest_note_told(&account->leaf_interest, &leaf->told, &changes[i]))
+            leaf->told.has_failed = true;
+        else if (what->weight != what->told && !leaf->peer.is_closing)
             write_change(&text, what);
     }
     account_write(account);
-    for (uint32_t i = 0; i < count; i++) {
-        if (!leaf_interest_note_told(&account->leaf_interest, &leaf->told, &changes[i]))
-            leaf->told.has_failed = true;
-    }
     leaf_interest_release(&account->leaf_interest, changes, count);
     account_write_end(account);
     step_count(leaf->peer.shard,
@@ -289,43 +281,24 @@ void leaf_catch_up(struct leaf *leaf)
         peer_mark_ready(&leaf->peer);
 }
 
-static void sync_shard(struct leaf_wakeups *wakeups, struct shard *shard)
+void leafnodes_sync(struct leafnodes *leafnodes)
 {
-    uint64_t own = UINT64_C(1) << shard->index;
     bool is_any_behind = false;
 
-    atomic_fetch_and(&wakeups->untold, ~own);
-    atomic_fetch_and(&wakeups->due, ~own);
-    for (struct leaf *leaf = shard->leafs; leaf != NULL; leaf = leaf->next) {
-        if (atomic_load(&leaf->needs_probe) && atomic_exchange(&leaf->needs_probe, false) &&
-            !leaf->told.is_withdrawn)
-            keepalive_probe(&leaf->peer);
+    if (!leafnodes_have_changes(leafnodes) || !atomic_exchange(&leafnodes->has_changes, false))
+        return;
+    for (struct leaf *leaf = leafnodes->first; leaf != NULL; leaf = leaf->next) {
         if (!leaf_is_behind(leaf))
             continue;
         /* One that has begun already takes turns with the other peers of its account. */
-        if (leaf->backlog_count > 0 || step_is_over(shard, 1))
+        if (leaf->backlog_count > 0 || step_is_over(leafnodes->home, 1))
             peer_mark_ready(&leaf->peer);
         else
             leaf_catch_up(leaf);
         is_any_behind |= leaf_is_behind(leaf);
     }
     if (is_any_behind)
-        atomic_fetch_or(&wakeups->due, own);
-}
-
-void leafnodes_sync(struct leafnodes *leafnodes, struct shard *shard)
-{
-    struct leaf_wakeups *wakeups = &leafnodes->wakeups;
-    uint64_t own = UINT64_C(1) << shard->index;
-
-    if (leafnodes_have_changes(leafnodes, shard->index))
-        sync_shard(wakeups, shard);
-    if ((atomic_load_explicit(&wakeups->untold, memory_order_relaxed) & ~own) == 0)
-        return;
-    /* Its own bit stays: another shard may have just set it, and then wakes this one. */
-    for (uint64_t left = atomic_fetch_and(&wakeups->untold, own) & ~own; left != 0;
-         left &= left - 1)
-        shard_messages_send_interest_changed(shard, (unsigned)__builtin_ctzll(left));
+        atomic_store(&leafnodes->has_changes, true);
 }
 
 bool leaf_send_changes(struct leaf *leaf)
@@ -425,8 +398,7 @@ static void init_view(struct leaf *leaf, struct bytes cluster)
                                                            bytes_of_str(SERVICE_REPLY_PREFIX ">"));
     view->is_in_system_account = leaf->account == &shard->broker->system;
     view->shares_jetstream = shares_jetstream(leaf);
-    view->wakeups = &leaf->leafnodes->wakeups;
-    view->shard_bit = UINT64_C(1) << shard->index;
+    view->has_changes = &leaf->leafnodes->has_changes;
     leaf->has_ring_subject =
         leaf->is_natter && (leaf->account->has_cluster || shard->options->leaf_remote_count > 1);
     leaf->has_hub_subject = leaf_view_is_guarded(view);
@@ -442,7 +414,6 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
                                             .is_hub = leaf->is_hub,
                                             .hub_cid = leaf->is_hub ? leaf->peer.cid : 0});
     atomic_fetch_add(&account->leafnodes, 1);
-    atomic_fetch_add(&leaf->leafnodes->count, 1);
     leaf->peer.shard->has_system_changes = true;
     init_view(leaf, cluster);
     account_write(account);
@@ -456,9 +427,9 @@ static void end_interest(struct leaf *leaf)
 {
     if (leaf->told.is_withdrawn)
         return;
+    leaf->told.is_withdrawn = true;
     leaf->has_learned = true;
     account_write(leaf->account);
-    leaf->told.is_withdrawn = true;
     if (leaf->has_view)
         leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->told);
     account_write_end(leaf->account);
@@ -478,7 +449,7 @@ void leaf_withdraw(struct leaf *leaf)
         write_own_subjects(leaf, &text, 0);
     end_interest(leaf);
     send_text(leaf, &text);
-    leafnodes_sync(leaf->leafnodes, leaf->peer.shard);
+    leafnodes_sync(leaf->leafnodes);
 }
 
 void leaf_unregister(struct leaf *leaf)
@@ -490,7 +461,6 @@ void leaf_unregister(struct leaf *leaf)
         return;
     traffic = peer_traffic(&leaf->peer);
     usage_gather(&account->past, &traffic);
-    atomic_fetch_sub(&leaf->leafnodes->count, 1);
     atomic_fetch_sub(&account->leafnodes, 1);
     leaf->peer.shard->has_system_changes = true;
     end_interest(leaf);
@@ -587,7 +557,11 @@ struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const 
 
 uint32_t leafnodes_count(const struct leafnodes *leafnodes)
 {
-    return leafnodes == NULL ? 0 : atomic_load(&leafnodes->count);
+    uint32_t count = 0;
+
+    for (const struct leaf *l = leafnodes == NULL ? NULL : leafnodes->first; l != NULL; l = l->next)
+        count += l->account != NULL;
+    return count;
 }
 
 static bool leads_to(const struct leaf_remote *remote, const struct seed_url *url)
@@ -600,33 +574,17 @@ static bool leads_to(const struct leaf_remote *remote, const struct seed_url *ur
     return false;
 }
 
-struct hub_search {
-    const struct leaf_remote *remote;
-    uint64_t *rtt_ns;
-};
-
-/* <url> may be one that the hub has named. The <remote> of a closed connection may be freed. */
-static bool is_hub_of(struct leaf *leaf, void *arg)
+const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
+                                      const struct leaf_remote *remote)
 {
-    const struct hub_search *search = arg;
+    const struct leaf *l = leafnodes == NULL ? NULL : leafnodes->first;
 
-    if (leaf->told.is_withdrawn || leaf->remote == NULL ||
-        (leaf->remote != search->remote && !leads_to(search->remote, leaf->url)))
-        return false;
-    if (search->rtt_ns != NULL)
-        *search->rtt_ns = atomic_load(&leaf->shown_rtt_ns);
-    return true;
-}
-
-bool leafnodes_find_hub(const struct leafnodes *leafnodes, const struct leaf_remote *remote,
-                        uint64_t *rtt_ns)
-{
-    struct account *account = leafnodes == NULL ? NULL
-                                                : accounts_find(&leafnodes->home->broker->accounts,
-                                                                bytes_of_str(remote->account));
-
-    return account != NULL &&
-           leaf_shards_find(account, is_hub_of, &(struct hub_search){remote, rtt_ns}) != 0;
+    while (l != NULL &&
+           !(l->account != NULL && l->remote != NULL &&
+             (l->remote == remote || /* <url> may be one that the hub has named */
+              (strcmp(l->remote->account, remote->account) == 0 && leads_to(remote, l->url)))))
+        l = l->next;
+    return l;
 }
 
 void leaf_check(const struct peer *p)
@@ -634,8 +592,6 @@ void leaf_check(const struct peer *p)
     const struct leaf *leaf = (const struct leaf *)p;
 
     link_interest_check(p);
-    assert(!leaf_is_away(leaf) ||
-           (leaf->move == NULL && (leaf->handover == HANDOVER_NONE || leaf->awaits_home) &&
-            leaf->fence == FENCE_NONE));
+    assert(p->shard == leaf->leafnodes->home);
     assert(leaf->has_view || leaf->told.told_count == 0);
 }

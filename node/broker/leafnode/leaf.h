@@ -27,13 +27,12 @@
  * session/leaf_session.h handles the operations.
  *
  * Ownership  A leaf owns the other side's subscriptions.
- * Threads    Its shard's: see leaf_shards.h. All shards move <told.position>, with the account locked for writing.
+ * Threads    The home shard's. All shards move <told.position>, with the account locked for writing.
  * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond
  *            LINK_PROTOCOL_PENDING_MAX of changes the connection closes. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_H
 #define NATTER_NODE_BROKER_LEAFNODE_LEAF_H
 
-#include "lib/base/table.h"
 #include "lib/nats/leaf_connect.h"
 #include "lib/nats/server_info.h"
 #include "node/broker/account/accounts.h"
@@ -42,10 +41,7 @@
 #include "node/broker/login/login.h"
 #include "node/broker/shard/source.h"
 
-struct broker;
-struct interest_change;
 struct leaf_move;
-struct leaf_remote;
 struct leafnodes;
 struct user_key;
 
@@ -64,16 +60,13 @@ enum handover_stage {
     HANDOVER_WITHDRAWN
 };
 
-/* See leaf_handover_fence(). */
-enum fence_stage { FENCE_NONE, FENCE_ASKED, FENCE_ON_ROUTES };
-
 struct leaf {
     union { /* first */
         struct link link;
         struct peer peer; /* short for link.peer */
     };
     struct leafnodes *leafnodes;
-    struct leaf *next; /* in the list of its shard */
+    struct leaf *next; /* in <leafnodes> */
     struct leaf **back;
     struct account *account; /* link.account, but NULL again when it closes */
     struct leaf_view told;   /* what the other side knows of the account's interest */
@@ -84,16 +77,14 @@ struct leaf {
     uint32_t first_count;   /* entries of its first list that it has yet to look at */
     uint64_t backlog_count; /* entries that it has looked at since it was last up to date */
     enum handover_stage handover;
-    enum fence_stage fence;
-    uint16_t fence_count;   /* that the leaf node has asked for */
-    bool has_fences;        /* the hub answers them */
-    bool awaits_fence;      /* this node has asked its hub for one */
-    bool moves;             /* as in CONNECT */
-    bool has_given_notice;  /* the leaf node has said that it stops or moves */
-    uint64_t move_due_ns;   /* for HANDOVER_ASKED */
-    struct leaf_move *move; /* see session/leaf_move.h; NULL: this node does not move */
-    uint64_t first_cid;     /* its own cid, or that of the first connection that it has replaced */
-    uint64_t twin_cid;      /* the other connection of its last move; 0: none */
+    struct fence_waiter fence; /* see leaf_handover_fence() */
+    uint16_t fence_count;      /* that the leaf node has asked for */
+    bool awaits_fence;         /* this node has asked its hub for one */
+    bool has_given_notice;     /* the leaf node has said that it stops or moves */
+    uint64_t move_due_ns;      /* for HANDOVER_ASKED */
+    struct leaf_move *move;    /* see session/leaf_move.h; NULL: this node does not move */
+    uint64_t first_cid; /* its own cid, or that of the first connection that it has replaced */
+    uint64_t twin_cid;  /* the other connection of its last move; 0: none */
     /* if this node has connected to a hub; otherwise NULL */
     const struct leaf_remote *remote;
     const struct seed_url *url;
@@ -104,8 +95,7 @@ struct leaf {
     bool is_hub_leaving;        /* so another node of the hub expects this one at once */
     bool is_replaced;           /* for that, leaf_callbacks.closed() has been called early */
     bool is_hub;                /* the other side is the hub */
-    bool is_natter;             /* the other side is natter, by its version */
-    bool knows_retain_mark;     /* see delivery/storable.h */
+    bool is_natter;             /* the other side is natter with the same NATTER_PROTOCOL */
     int64_t proto;              /* of the other side: see TRACE_PROTOCOL */
     char name[SERVER_INFO_NAME_MAX + 1];
     char cluster[SERVER_INFO_NAME_MAX + 1];    /* of the other side, as other nodes know it */
@@ -114,15 +104,8 @@ struct leaf {
     struct leaf_rules rules;                   /* replace them with leaf_set_rules() */
     struct tls_offer tls;
     bool by_websocket;
-    bool has_begun_events; /* see system_account/leaf_events.h */
+    bool has_begun_events; /* see system_account/client_events.h */
     struct login login;
-    /* see leaf_shards.h */
-    bool awaits_home;
-    bool is_placed;                /* the runtime has chosen <placed_shard> */
-    unsigned placed_shard;         /* where it belongs while it need not be on the home shard */
-    uint64_t stays_until_ns;       /* on the home shard */
-    _Atomic bool needs_probe;      /* see leaf_handover_note_interest() */
-    _Atomic uint64_t shown_rtt_ns; /* peer.rtt_ns, for other shards */
     /* for a leaf node that has connected: see session/leaf_login.h */
     bool is_counted;              /* towards the limits of connections */
     struct leaf_connect *connect; /* until it has logged in */
@@ -134,15 +117,12 @@ struct leaf_end {
     uint64_t pause_ns;   /* at least, before the next attempt */
     bool is_handed_over; /* the next attempt needs no pause */
     const char *reason;  /* why the hub could not be used; NULL: it was connected */
-    bool is_away;        /* on another shard than the home shard; it has only <pause_ns> then */
 };
 
-typedef void leaf_visit_fn(struct leaf *leaf, void *arg);
-
-/* Functions that the runtime provides. They run on the home shard, unless they say otherwise. */
+/* Functions that the runtime provides. */
 struct leaf_callbacks {
     void *arg;
-    /* The connection that leaf->dial has opened is closed, or about to be. Called once for each, on its shard. */
+    /* The connection that leaf->dial has opened is closed, or about to be. Called once for each. */
     void (*closed)(void *arg, void *dial, const struct leaf_end *end);
     /* The hub names addresses where this node can also connect to it. They replace those that it has named before. */
     void (*learned)(void *arg, void *dial, const struct server_urls *urls);
@@ -151,27 +131,19 @@ struct leaf_callbacks {
     /* <peer> is a WebSocket client that has asked for the path of leaf nodes: takes its socket, which becomes a leaf.
      * Any thread. */
     void (*adopt)(void *arg, struct peer *peer);
-    /* Calls act() for each leaf of another shard, on its thread, and waits for that. */
-    void (*visit)(void *arg, unsigned shard, leaf_visit_fn *act, void *act_arg);
-    /* Soon moves the leafs with <awaits_home> to the home shard. Any thread. */
-    void (*fetch)(void *arg);
 };
 
-/* The state that a node's leaf connections share. It is the home shard's, except for <callbacks> and the atomics. */
+/* All leaf connections of a node. */
 struct leafnodes {
     struct shard *home;
-    uint64_t away_shards; /* the other shards that have had connections, one bit each */
-    uint32_t moves;       /* of connections between shards, so far */
-    bool is_leaving;      /* the node drains or stops, so connections stay on the home shard */
+    struct leaf *first;
     struct unauthenticated_links unauthenticated;
     struct leaf_callbacks callbacks;
     struct deadline handover; /* see leaf_handover.h */
-    struct deadline fences;   /* the same */
     uint16_t port;            /* that leaf nodes connect to; 0: none */
     uint64_t urls_digest;     /* of the addresses that leaf nodes were told last */
     uint32_t cluster_reviews; /* cluster->review_count when they were compared */
-    _Atomic uint32_t count;   /* registered connections */
-    struct leaf_wakeups wakeups;
+    _Atomic bool has_changes; /* see leafnodes_have_changes() */
 };
 
 /* Addresses of this cluster that a leaf node learns. Each change costs a line for every leaf node, so large clusters
@@ -197,9 +169,11 @@ static inline struct bytes leaf_cluster_name(const struct leaf *leaf)
 
 /* Whether the other side's interest in <subject> shows that the connections form a ring: it is a loop subject of this
  * node or its cluster, or one that has come from another cluster of leaf nodes, too. Looks at each node of the
- * cluster. If leaf_ring_check_needs_home(), only the home shard may call it. */
+ * cluster. */
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
-bool leaf_ring_check_needs_home(const struct leaf *leaf, struct bytes subject);
+
+/* Returns a server of <cluster> that is a leaf node of this one, in the account of <hub>. NULL: there is none. */
+struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster);
 
 /* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf
  * node's cluster, or else names this connection. Set <rules> before, and from the handshake told.is_isolated,
@@ -233,13 +207,12 @@ bool leaf_has_outdated_rules(const struct leaf *leaf);
 /* Returns the account whose messages the peer sends. NULL: a route, or it has not logged in. */
 struct account *leaf_or_client_account(struct peer *p);
 
-/* Returns how many leaf nodes and hubs are connected. <leafnodes> may be NULL. Any thread. */
+/* Returns how many leaf nodes and hubs are connected. <leafnodes> may be NULL. */
 uint32_t leafnodes_count(const struct leafnodes *leafnodes);
 
-/* Home shard: whether the node is connected to one of the addresses of <remote>. If so, sets *rtt_ns, which is 0 until
- * it is measured. <leafnodes> and <rtt_ns> may be NULL. */
-bool leafnodes_find_hub(const struct leafnodes *leafnodes, const struct leaf_remote *remote,
-                        uint64_t *rtt_ns);
+/* Returns the connection to one of the addresses of <remote>, or NULL: it is down. */
+const struct leaf *leafnodes_find_hub(const struct leafnodes *leafnodes,
+                                      const struct leaf_remote *remote);
 
 /* Lists where a leaf node at <ip> can connect to this cluster: this node, and those that it has known longest.
  * Nodes that drain are left out, unless this is the last one. The strings are valid until a route changes. */
@@ -257,14 +230,13 @@ static inline bool leaf_is_behind(const struct leaf *leaf)
 /* Does that for one step, and asks for another turn if that is not enough. Call it only if leaf_is_behind(). */
 void leaf_catch_up(struct leaf *leaf);
 
-/* Lets the leafs of <shard> catch up, or ask for a turn once the step is over. Wakes the other shards whose leafs have
- * fallen behind. Call it at the end of each turn. */
-void leafnodes_sync(struct leafnodes *leafnodes, struct shard *shard);
+/* Lets all leafs catch up, or ask for a turn once the step is over. Call it at the end of a turn. */
+void leafnodes_sync(struct leafnodes *leafnodes);
 
-/* Whether a leaf of that shard may be behind. */
-static inline bool leafnodes_have_changes(const struct leafnodes *leafnodes, unsigned shard)
+/* Whether a leaf may be behind. */
+static inline bool leafnodes_have_changes(const struct leafnodes *leafnodes)
 {
-    return (atomic_load_explicit(&leafnodes->wakeups.due, memory_order_acquire) >> shard & 1) != 0;
+    return atomic_load_explicit(&leafnodes->has_changes, memory_order_acquire);
 }
 
 /* Sends the changes of interest that must precede a message, since an answer may come at once. Returns false if they

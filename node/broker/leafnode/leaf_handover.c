@@ -1,10 +1,7 @@
 #include "node/broker/leafnode/leaf_handover.h"
 
-#include "lib/base/clock.h"
 #include "node/broker/cluster/cluster.h"
-#include "node/broker/cluster/interest_sync.h"
-#include "node/broker/cluster/lanes.h"
-#include "node/broker/leafnode/leaf_shards.h"
+#include "node/broker/cluster/fence.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
@@ -27,7 +24,7 @@ static bool has_other_node(const struct broker *broker)
 
 static struct leaf *find_in_stage(const struct leafnodes *leafnodes, enum handover_stage stage)
 {
-    struct leaf *leaf = leafnodes->home->leafs;
+    struct leaf *leaf = leafnodes->first;
 
     while (leaf != NULL && (leaf->handover != stage || leaf->peer.is_closing))
         leaf = leaf->next;
@@ -46,7 +43,7 @@ static void advance_waiting(struct leafnodes *leafnodes, uint64_t now_ns)
     bool is_flushed = cluster_is_flushed(cluster);
     bool must_flush = false;
 
-    for (struct leaf *l = leafnodes->home->leafs; l != NULL; l = l->next) {
+    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
         if ((l->handover == HANDOVER_ASKED && now_ns >= l->move_due_ns) ||
             (l->handover == HANDOVER_FLUSHING && is_flushed)) {
             l->handover = HANDOVER_TO_WITHDRAW;
@@ -65,8 +62,6 @@ static void withdraw(struct leaf *leaf)
     if (leaf_is_behind(leaf))
         return;
     leaf->handover = HANDOVER_WITHDRAWN;
-    if (leaf->is_natter && !leaf->moves)
-        send_lame_duck(leaf);
     keepalive_flush(&leaf->peer);
 }
 
@@ -90,28 +85,23 @@ static void hand_over_next(struct deadline *deadline, uint64_t now_ns)
     timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_A_MS);
 }
 
-static void begin_for(struct leaf *l, void *arg)
-{
-    (void)arg;
-    if (l->handover != HANDOVER_NONE || !l->link.is_registered || l->link.is_dialled || l->is_hub)
-        return;
-    l->handover = l->moves ? HANDOVER_TO_ASK : HANDOVER_TO_WITHDRAW;
-    if (leaf_is_away(l))
-        leaf_shards_come_home(l); /* its arrival sets the timer again */
-}
-
 void leaf_handover_begin(struct leafnodes *leafnodes)
 {
-    if (leafnodes_count(leafnodes) == 0 || !has_other_node(leafnodes->home->broker))
+    if (leafnodes == NULL || leafnodes->first == NULL || !has_other_node(leafnodes->home->broker))
         return;
     leafnodes->handover.act = hand_over_next;
-    if (timers_set(&leafnodes->home->timers, &leafnodes->handover.timer, leafnodes->home->now_ns))
-        leaf_shards_visit(leafnodes, LEAF_ALL_SHARDS, begin_for, NULL);
+    if (!timers_set(&leafnodes->home->timers, &leafnodes->handover.timer, leafnodes->home->now_ns))
+        return;
+    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+        if (l->handover == HANDOVER_NONE && l->link.is_registered && !l->link.is_dialled &&
+            !l->is_hub)
+            l->handover = l->is_natter ? HANDOVER_TO_ASK : HANDOVER_TO_WITHDRAW;
+    }
 }
 
 bool leaf_handover_is_done(const struct leafnodes *leafnodes)
 {
-    const struct leaf *l = leafnodes->home->leafs;
+    const struct leaf *l = leafnodes->first;
 
     while (l != NULL && (l->handover == HANDOVER_NONE || l->peer.is_closing))
         l = l->next;
@@ -151,84 +141,37 @@ void leaf_handover_pong(struct leaf *leaf)
 
 /* --- fences ----------------------------------------------------------------------------------- */
 
-static bool is_fence_on_routes(const struct cluster *cluster)
+static void return_fence(struct shard *home, struct fence_waiter *waiter)
 {
-    const struct route *r = cluster == NULL ? NULL : cluster->routes;
+    struct leaf *leaf = (struct leaf *)((char *)waiter - offsetof(struct leaf, fence));
 
-    while (r != NULL && link_has_answered(&r->link, r->handover_ping))
-        r = r->next;
-    return r != NULL;
-}
-
-static void send_fence_on_routes(struct cluster *cluster)
-{
-    interest_sync_changes(cluster);
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (!cluster_has_node(r))
-            continue;
-        lanes_ask_for_barrier(r);
-        r->handover_ping = link_ping(&r->link);
-    }
-}
-
-/* All leaf nodes that have asked share one PING on each route. */
-static void advance_fences(struct deadline *deadline, uint64_t now_ns)
-{
-    struct leafnodes *leafnodes =
-        (struct leafnodes *)((char *)deadline - offsetof(struct leafnodes, fences));
-    struct cluster *cluster = leafnodes->home->broker->cluster;
-    bool is_asked = false;
-
-    if (!is_fence_on_routes(cluster)) {
-        for (struct leaf *l = leafnodes->home->leafs; l != NULL; l = l->next) {
-            if (l->fence == FENCE_ON_ROUTES)
-                peer_send(&l->peer, bytes_of_str(LEAF_FENCE));
-            is_asked |= l->fence == FENCE_ASKED;
-            l->fence = l->fence == FENCE_ASKED ? FENCE_ON_ROUTES : FENCE_NONE;
-        }
-        if (!is_asked)
-            return;
-        if (cluster != NULL)
-            send_fence_on_routes(cluster);
-    }
-    timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_A_MS);
+    (void)home;
+    peer_send(&leaf->peer, bytes_of_str(LEAF_FENCE));
 }
 
 void leaf_handover_fence(struct leaf *leaf)
 {
-    struct leafnodes *leafnodes = leaf->leafnodes;
-
-    if (leaf->account == NULL || leaf->fence != FENCE_NONE || leaf->fence_count == LEAF_FENCES_MAX)
+    if (leaf->account == NULL || fence_is_waiting(&leaf->fence) ||
+        leaf->fence_count == LEAF_FENCES_MAX)
         return;
     leaf->fence_count++;
-    leaf->fence = FENCE_ASKED;
-    leafnodes->fences.act = advance_fences;
-    if (!timers_set(&leafnodes->home->timers, &leafnodes->fences.timer, leafnodes->home->now_ns))
-        peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
+    leaf->fence = (struct fence_waiter){.scope = FENCE_NODES, .done = return_fence};
+    fence_wait(leaf->peer.shard, &leaf->fence);
 }
 
 /* --- connections that may be dead ------------------------------------------------------------- */
 
-/* Probing may close a connection, so it must wait until the account is unlocked. */
-static bool ask_for_probe(struct leaf *leaf, void *announced)
-{
-    const struct leaf_view *from = announced;
-
-    if (leaf->told.origin != from->origin || leaf->told.cid == from->cid)
-        return false;
-    atomic_store(&leaf->needs_probe, true);
-    leaf_view_wake_shard(&leaf->told);
-    return true;
-}
-
-void leaf_handover_note_interest(const struct link *from, struct account *account,
+void leaf_handover_note_interest(const struct link *from, const struct account *account,
                                  const struct interest_change *change)
 {
+    const struct leafnodes *leafnodes = from->peer.shard->broker->leafnodes;
     uint64_t origin;
 
-    if (change->weight == 0 || !interest_is_for_loops(change->pattern))
+    if (leafnodes == NULL || change->weight == 0 || !interest_is_for_loops(change->pattern))
         return;
     origin = from->source.is_node ? interest_origin(change->origin) : from->source.origin;
-    leaf_shards_find(account, ask_for_probe,
-                     &(struct leaf_view){.origin = origin, .cid = from->peer.cid});
+    for (struct leaf_view *view = account->leaf_interest.views; view != NULL; view = view->next) {
+        if (view->origin == origin && view->cid != from->peer.cid && !view->is_withdrawn)
+            keepalive_probe(shard_find(leafnodes->home, view->cid));
+    }
 }

@@ -9,22 +9,19 @@
  *               <--------------------  PING
  *          PONG -------------------->  both sides have read all messages; the node closes the connection
  *
- * Only leaf nodes with "moves" in CONNECT take the first two steps, and they have LEAF_HANDOVER_MOVE_NS for them. With
+ * Only natter's leaf nodes take the first two steps, and they have LEAF_HANDOVER_MOVE_NS for them. With
  * others the old connection ends before the new one begins, or subscribers would receive messages twice. No message is
- * lost on the connection, and queue groups use their other members meanwhile. An earlier natter-node gets "ldm" before
- * the PING, so that it connects again without a pause.
+ * lost on the connection, and queue groups use their other members meanwhile.
  *
  * A leaf node that moves gets messages on both connections, and must know when all copies have arrived. So it sends
- * LEAF_FENCE. The hub node sends a PING on each route, and returns the line after the last PONG. Unlike a flush, a
- * fence closes no slow route, and lets no account's messages overtake those of others. A hub node also sends the line
- * after the login, to show that it knows fences.
+ * LEAF_FENCE. The hub node returns the line after a fence (cluster/fence.h).
  *
  * If the line fails silently instead, the old node still has the interest of the leaf node, and chooses it for queue
  * messages. But a leaf node announces its loop subject (leaf.h) on each new connection, and other nodes learn that with
  * the name of its cluster. They then probe their own connections to that cluster. A leaf node that is alive answers and
  * stays, so nobody can cut it off by using its name.
  *
- * Threads   The home shard's, for handover and fences: see leaf_shards.h. Otherwise the connection's. */
+ * Threads   the home shard's. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_HANDOVER_H
 #define NATTER_NODE_BROKER_LEAFNODE_LEAF_HANDOVER_H
 
@@ -41,7 +38,7 @@
  * and leaf nodes that this node has dialled. <leafnodes> may be NULL. */
 void leaf_handover_begin(struct leafnodes *leafnodes);
 
-/* Whether all of them are closed, except those that have yet to come to the home shard. */
+/* Whether all of them are closed. */
 bool leaf_handover_is_done(const struct leafnodes *leafnodes);
 
 /* For a leaf node that stops, or no longer has this hub: sends INFO with "ldm", so that the hub does not report it as
@@ -60,8 +57,8 @@ void leaf_handover_info(struct leaf *leaf);
 void leaf_handover_pong(struct leaf *leaf);
 
 /* Call it when <from> has announced interest. If that shows a new connection from a cluster of leaf nodes, probes the
- * other connections of the account to that cluster, at the end of the turn: see keepalive_probe(). */
-void leaf_handover_note_interest(const struct link *from, struct account *account,
+ * other connections of the account to that cluster: see keepalive_probe(). */
+void leaf_handover_note_interest(const struct link *from, const struct account *account,
                                  const struct interest_change *change);
 
 #endif

@@ -1,6 +1,6 @@
 /* leaf_rules: which messages cross a leaf connection.
  *
- * The other side is treated like a client with permissions (node/auth/permissions.h): it publishes the messages that
+ * The other side is treated like a client with permissions (node/config/permissions.h): it publishes the messages that
  * come in, and subscribes to those that go out. The permissions are those of its user, or those that a hub names in
  * INFO, together with deny_imports and deny_exports. JetStream's subjects stay on their side, whatever the permissions.
  *
@@ -15,7 +15,7 @@
 #define NATTER_NODE_BROKER_LEAFNODE_LEAF_RULES_H
 
 #include "lib/nats/leaf_connect.h"
-#include "node/auth/permissions.h"
+#include "node/config/permissions.h"
 
 struct leaf;
 struct subscription;

@@ -2,6 +2,7 @@
 
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/nats/version.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/keepalive.h"
@@ -24,7 +25,7 @@ bool link_init(struct link *link, const struct peer_setup *setup, bool is_dialle
     return true;
 }
 
-static void leave_unauthenticated(struct link *link)
+static void leave_list(struct link *link)
 {
     if (link->back != NULL)
         LIST_REMOVE(link);
@@ -33,7 +34,7 @@ static void leave_unauthenticated(struct link *link)
 
 void link_fini(struct link *link)
 {
-    leave_unauthenticated(link);
+    leave_list(link);
     peer_fini(&link->peer);
     if (link->account != NULL)
         account_release(link->account);
@@ -48,7 +49,7 @@ void link_limit_unauthenticated(struct link *link, struct unauthenticated_links 
     if (link->is_dialled)
         return;
     for (struct link *l = others->first; l != NULL && count < max; l = l->next) {
-        bool awaits_check = l->peer.is_suspended && l->peer.resume_due_ns == 0;
+        bool awaits_check = (l->peer.waits & WAIT_LOGIN) != 0;
 
         if (!l->peer.is_closing && !awaits_check)
             peers[count++] = &l->peer;
@@ -60,7 +61,7 @@ void link_limit_unauthenticated(struct link *link, struct unauthenticated_links 
 
 void link_register(struct link *link, struct account *account, const struct interest_source *source)
 {
-    leave_unauthenticated(link);
+    leave_list(link);
     link->is_registered = true;
     link->account = account;
     link->source = *source;
@@ -68,6 +69,15 @@ void link_register(struct link *link, struct account *account, const struct inte
         account_make_local(account);
         account_hold(account);
     }
+}
+
+bool link_check_protocol(struct link *link, int64_t natter_proto)
+{
+    link->has_other_protocol = version_is_mismatch(natter_proto);
+    if (link->has_other_protocol)
+        log_ratelimited(LOG_WARN, "link.protocol_mismatch", "ip=%s port=%u protocol=%d own=%d",
+                        link->peer.ip, link->peer.port, (int)natter_proto, NATTER_PROTOCOL);
+    return natter_proto == NATTER_PROTOCOL;
 }
 
 uint64_t link_ping(struct link *link)
@@ -135,6 +145,37 @@ bool link_has_room(struct link *link, size_t bytes)
 }
 
 /* --- operations that are too large ------------------------------------------------------------ */
+
+void link_tell_store(struct link *link, enum link_event event)
+{
+    if (store_callbacks == NULL ||
+        (event == LINK_OPENED ? link->store.is_open || link->peer.is_closing
+                              : !link->store.is_open))
+        return;
+    link->store.is_open = event != LINK_CLOSED;
+    store_callbacks->on_link(link, event);
+}
+
+size_t link_portion_bytes(const struct link *link)
+{
+    size_t quarter = link_messages_max(link) / 4 + 1;
+
+    return quarter < LINK_READY_BYTES / 2 ? quarter : LINK_READY_BYTES / 2;
+}
+
+void link_offer_room(struct link *link, bool others_wait)
+{
+    struct link_store *store = &link->store;
+    size_t pending = link->peer.outbox.pending;
+
+    if (!store->wants_room || pending >= LINK_READY_BYTES)
+        return;
+    store->has_had_room =
+        pending < link_portion_bytes(link) || (others_wait && !store->has_had_room);
+    store->wants_room = !store->has_had_room;
+    if (store->has_had_room)
+        link_tell_store(link, LINK_HAS_ROOM);
+}
 
 void link_count_oversized(struct link *link, enum status why, bool is_message,
                           struct account *account)

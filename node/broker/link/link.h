@@ -7,14 +7,15 @@
  * message is too large for one side, that message is dropped and counted. Protocol lines are never dropped.
  *
  * Ownership  Owns the other side's interest: see link_interest.h.
- * Threads    Those of the shard that owns it, <peer.shard>. Any shard may read <account>, <id> and <source> while the
- *            link has interest in a locked account. Other fields that plans read change only under link_lock(). */
+ * Threads    Those of the shard that owns it, <peer.shard>, which never changes. Any shard may read <account>, <id> and
+ *            <source> while the link has interest in a locked account. Other fields that plans read change only under
+ *            link_lock(). */
 #ifndef NATTER_NODE_BROKER_LINK_LINK_H
 #define NATTER_NODE_BROKER_LINK_LINK_H
 
 #include "node/broker/account/account.h"
-#include "node/broker/account/history.h"
-#include "node/broker/account/value_version.h"
+#include "node/broker/api/store.h"
+#include "node/broker/shard/fences.h"
 #include "node/broker/shard/peer.h"
 
 /* Maximum length of a line that we read: INFO with many URLs, messages with many queue groups. */
@@ -52,31 +53,23 @@ struct unauthenticated_links {
     struct link *first;
 };
 
-/* The last values on a link: see session/value_exchange.h. */
-struct link_values {
-    struct link *link;        /* NULL: it is not registered, or leads to a lookup daemon */
-    struct link_values *next; /* in struct value_exchanges */
-    struct link_values **back;
-    bool has_versions; /* the other side knows LVER, LVSYNC and LVAL */
-    bool is_upstream;  /* it is a node or a hub, so other nodes may get the same messages from it */
-    bool is_trusted;   /* it is a node, or a hub that this node has dialled */
-    bool has_dropped;  /* messages that may have been values */
-    bool has_had_turn; /* values were sent after the last write */
-    bool is_awaited;   /* by the current fence */
-    uint64_t fence_ping; /* its last one: see link_ping() */
-    uint64_t author;     /* value_author() of the other side */
-    uint64_t opened_ns;
+/* See api/store.h. */
+struct link_store {
+    bool is_known;     /* the other side knows LVER, LVSYNC and LVAL */
+    bool is_open;      /* the store has had LINK_OPENED */
+    bool wants_room;   /* see link_wait_for_room() */
+    bool has_had_room; /* after the last write */
+    /* The last LVER is for the next <stamped> messages. <stamp> is that of the first one, which is number <first_msg>
+     * in peer.in_msgs. */
+    struct stamp stamp;
+    uint64_t first_msg;
+    uint64_t stamped;
+};
 
-    /* The last LVER: the versions of the next messages. */
-    struct value_version run_version; /* of the first one; its time is 0 if it is not credible */
-    uint64_t run_subject;             /* value_subject_digest() */
-    uint64_t run_count;
-    struct history_entry run_kept; /* of the only message; its time is 0 if none was sent */
-    uint64_t run_taken;            /* messages that were stored */
-
-    struct table exchanges; /* by the index of the account */
-    uint32_t sending;       /* exchanges that have values to send */
-    uint32_t turn;          /* for table_next(): they take turns */
+/* The last fence of one scope: see cluster/fence.h. */
+struct link_fence {
+    uint64_t ping;   /* see link_ping() */
+    bool is_awaited; /* that PING belongs to the running fence */
 };
 
 struct link {
@@ -88,6 +81,7 @@ struct link {
     bool is_dialled;         /* by this node, which therefore trusts the address */
     bool has_connected;      /* CONNECT was accepted; or sent, to a hub */
     bool is_registered;      /* the handshake is complete, and it is not closed */
+    bool has_other_protocol; /* see link_check_protocol() */
     size_t sent_payload_max; /* the other side's limit, as far as known; otherwise SIZE_MAX */
     uint64_t dropped;        /* messages, in either direction */
     uint64_t pongs;          /* PINGs that the other side has answered */
@@ -95,7 +89,9 @@ struct link {
     /* Lines of interest that were sent at once, and may exceed the limits of the outbox. 0 again once it was empty. */
     size_t interest_bytes;
 
-    struct link_values values;
+    struct link_store store;
+    struct link_fence fences[FENCE_SCOPES];
+    void *states[MODULES_MAX]; /* of the modules */
 
     /* the other side's interest: see link_interest.h */
     struct interest_source source; /* what all of it has in common */
@@ -108,8 +104,8 @@ struct link {
     struct account *shed_account;  /* where link_shed() continues; NULL: nothing is left */
     uint32_t shed_at;              /* in the table of that account */
 
-    struct link *next;  /* in struct unauthenticated_links */
-    struct link **back; /* see list.h; NULL: it is not in that list */
+    struct link *next;  /* in struct unauthenticated_links; once registered, in struct fences */
+    struct link **back; /* see list.h; NULL: it is in no list */
 };
 
 /* Returns NULL if the peer is none. */
@@ -142,6 +138,9 @@ void link_limit_unauthenticated(struct link *link, struct unauthenticated_links 
 void link_register(struct link *link, struct account *account,
                    const struct interest_source *source);
 
+/* Returns whether the other side has our NATTER_PROTOCOL. Logs and marks a natter server that has another one. */
+bool link_check_protocol(struct link *link, int64_t natter_proto);
+
 /* Sets the limits for input. <payload_max> applies once the link is registered. */
 void link_set_limits(struct link *link, uint32_t payload_max);
 
@@ -166,6 +165,23 @@ size_t link_messages_max(const struct link *link);
 /* Whether the outbox has room for <bytes> of messages. If not, the caller drops them. A single message may exceed the
  * limit if the link is not behind. */
 bool link_has_room(struct link *link, size_t bytes);
+
+/* Passes an event to the store. Does nothing before LINK_OPENED, for a second one, or if there is no store. */
+void link_tell_store(struct link *link, enum link_event event);
+
+/* Call it after each write. <others_wait>: messages wait for room in the outbox, too. */
+void link_offer_room(struct link *link, bool others_wait);
+
+/* Returns how much the store may send at once. It leaves room for messages. */
+size_t link_portion_bytes(const struct link *link);
+
+/* Returns how many messages the last LVER still covers, including the one that has just arrived. */
+static inline uint64_t link_stamps_left(const struct link *link)
+{
+    uint64_t index = link->peer.in_msgs - link->store.first_msg;
+
+    return index < link->store.stamped ? link->store.stamped - index : 0;
+}
 
 /* Whether a line of interest may be sent. <prefix_len>: of the words before the subject. */
 static inline bool link_interest_fits(const struct interest_change *change, size_t prefix_len)

@@ -4,26 +4,19 @@
 #include "node/broker/account/stream_import.h"
 
 #include "lib/nats/connect.h"
-#include "node/auth/callout.h"
-#include "node/auth/certificate.h"
-#include "node/auth/credentials.h"
-#include "node/auth/operator/operator.h"
-#include "node/auth/operator/user_claims.h"
+#include "node/broker/api/task.h"
 #include "node/broker/login/login_rate_limit.h"
-#include "node/broker/login/task.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/certificate.h"
+#include "node/config/credentials.h"
 
 #include <stdlib.h>
 
 static const struct auth *auth_of(struct peer *p)
 {
-    const struct options *options = p->shard->options;
-
-    if (options->mqtt_auth != NULL && connection_type_is_mqtt(login_of(p)->type))
-        return options->mqtt_auth;
-    return p->kind->login->auth_of(options);
+    return p->kind->login->auth_of(p);
 }
 
 static void free_certificate(struct login *login)
@@ -41,29 +34,9 @@ static const struct user *if_allowed(const struct login *login, const struct use
     return user != NULL && user_allows_connection(user, login->type) ? user : NULL;
 }
 
-static bool has_operator(const struct peer *p)
+static bool is_external(const struct peer *p)
 {
-    return p->shard->broker->loaded_accounts != NULL;
-}
-
-/* Judges a user by the claims that its account has now. *current gets a reference for the caller, or NULL. */
-static enum status judge_by_account(struct peer *p, const struct user *user,
-                                    const struct user **current)
-{
-    static const enum status statuses[] = {[USER_STAYS] = STATUS_OK,
-                                           [USER_REVOKED] = STATUS_AUTH_REVOKED,
-                                           [USER_ACCOUNT_EXPIRED] = STATUS_ACCOUNT_EXPIRED,
-                                           [USER_NOT_AUTHORIZED] = STATUS_NOT_AUTHORIZED,
-                                           [USER_MUST_RECONNECT] = STATUS_ACCOUNT_CHANGED};
-    const struct account *account =
-        accounts_find(&p->shard->broker->accounts, bytes_of_str(user->account));
-    const struct account_claims *claims = account == NULL ? NULL : account->claims;
-
-    *current = NULL;
-    if (claims == NULL)
-        return account != NULL && account->is_withdrawn ? STATUS_NOT_AUTHORIZED
-                                                        : STATUS_ACCOUNT_EXPIRED;
-    return statuses[user_claims_judge(user, auth_of(p), claims, broker_wall_ns(p->shard), current)];
+    return auth_is_external(p->shard->options->auth);
 }
 
 /* Returns <user> as the current configuration has it, with a reference for the caller; or NULL. */
@@ -73,10 +46,14 @@ static const struct user *find_current(struct peer *p, const struct user *user)
 
     if (user == NULL || auth == NULL)
         return NULL;
-    if (has_operator(p))
-        return judge_by_account(p, user, &user) == STATUS_OK ? user : NULL;
-    user =
-        user->kind == AUTH_JWT ? tokens_renew(auth, user) : user_ref(auth_find_again(auth, user));
+    if (is_external(p))
+        return auth->authority->renew(p->shard, user, &user) == STATUS_OK ? user : NULL;
+    if (user->kind == AUTH_JWT)
+        user = tokens_renew(auth, user);
+    else if (user->is_issued && auth->authority != NULL)
+        auth->authority->renew(p->shard, user, &user);
+    else
+        user = user_ref(auth_find_again(auth, user));
     if (if_allowed(login_of(p), user) != NULL)
         return user;
     user_unref(user);
@@ -94,9 +71,9 @@ bool login_begin(struct peer *p, enum connection_type type, bool needs_nonce)
 {
     struct login *login = login_of(p);
 
-    login->type = (uint8_t)type;
-    needs_nonce |= has_operator(p) || (login_is_required(p) &&
-                                       (auth_has_nkeys(auth_of(p)) || auth_of(p)->callout != NULL));
+    login->type = (uint16_t)type;
+    needs_nonce |=
+        login_is_required(p) && (auth_has_nkeys(auth_of(p)) || auth_of(p)->authority != NULL);
     return !needs_nonce || nonce_make(login->nonce);
 }
 
@@ -126,10 +103,10 @@ void login_show_certificate(struct peer *p, struct bytes der)
 
     if (!login_is_required(p) || login->certificate != NULL)
         return;
-    /* A client of the WebSocket port may turn out to be an MQTT client. */
-    if ((auth->maps_certificates || auth->maps_mqtt_certificates) && p->type == PEER_CLIENT)
+    /* A client of the WebSocket port may turn out to have another protocol. */
+    if (auth_maps_any_certificate(auth) && p->type == PEER_CLIENT)
         login->certificate = certificate_read(der);
-    if (auth->callout != NULL || auth->trust != NULL)
+    if (auth->authority != NULL)
         certificate_add_pem(&login->certificate, der);
 }
 
@@ -142,7 +119,7 @@ bool login_find_default_user(struct peer *p, const struct user **user)
         return true;
     }
     *user = if_allowed(login_of(p), auth_no_auth_user(auth, login_of(p)->type));
-    if (callout_decides(auth->callout, *user, NULL, login_of(p)->type))
+    if (authority_decides(auth, *user, NULL, login_of(p)->type))
         *user = NULL;
     return *user != NULL;
 }
@@ -185,9 +162,10 @@ static enum status leave_unjudged(struct peer *p, const char *reason)
 static enum status refuse_login(struct peer *p, const char *reason)
 {
     struct shard *shard = p->shard;
-    const struct login *login = login_of(p);
+    struct login *login = login_of(p);
 
-    if (login->has_password || (login->has_other_secret && reason != jwt_result_text(JWT_EXPIRED)))
+    login->has_expired = reason == jwt_result_text(JWT_EXPIRED);
+    if (login->has_password || (login->has_other_secret && !login->has_expired))
         address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
                                     shard->now_ns);
     return log_refusal(p, reason);
@@ -260,18 +238,28 @@ static enum status start_verification(struct peer *p, const struct credentials_r
         login->verification = callbacks->begin(callbacks->arg, p->shard, p->cid, claim);
     if (login->verification == NULL)
         return leave_unjudged(p, NULL);
-    peer_suspend(p);
+    peer_wait(p, WAIT_LOGIN);
     keepalive_expect(p, 0);
     return STATUS_OK;
 }
 
-void login_wait(struct peer *p, struct task *task)
+void login_wait(struct peer *p, struct slow_task *task)
 {
     login_of(p)->task = task;
     login_of(p)->has_task = true;
     task->network = p->network;
-    peer_suspend(p);
+    peer_wait(p, WAIT_LOGIN);
     keepalive_expect(p, 0);
+}
+
+static enum status ask_authority(struct peer *p, const struct user *by_default)
+{
+    const char *reason = NULL;
+    enum status st = auth_of(p)->authority->begin(p, by_default, &reason);
+
+    login_of(p)->has_credentials |=
+        st == STATUS_OK; /* the authority vouches for it, also after a reload */
+    return st == STATUS_NOT_AUTHORIZED ? refuse_login(p, reason) : st;
 }
 
 static enum status check_token(struct peer *p, struct token_issuer *issuer, const char *text)
@@ -305,7 +293,7 @@ static bool keeps_user(struct peer *p, const struct connect_options *connect)
 
     if (user == NULL || connect->sig != NULL)
         return false;
-    if (user->kind == AUTH_OPERATOR)
+    if (user->kind == AUTH_EXTERNAL)
         return connect->jwt == NULL && connect->pass == NULL && connect->auth_token == NULL;
     if (user->is_mapped && user->nkey[0] == '\0' &&
         auth_maps_certificates(auth_of(p), login_of(p)->type))
@@ -352,15 +340,12 @@ enum status login_check(struct peer *p)
         return rules->accept(p, result.user);
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
-    if (has_operator(p)) {
-        return connect->jwt != NULL || auth_of(p)->trust->default_sentinel != NULL
-                   ? p->shard->broker->begin_operator_login(p)
-                   : refuse_login(p, "CONNECT has no jwt");
-    }
+    if (is_external(p))
+        return ask_authority(p, NULL);
     verdict = credentials_check(auth_of(p), &credentials, &result);
     asks_service =
-        callout_decides(auth_of(p)->callout, result.user,
-                        connect->nkey != NULL ? connect->nkey : connect->user, login->type);
+        authority_decides(auth_of(p), result.user,
+                          connect->nkey != NULL ? connect->nkey : connect->user, login->type);
     if (verdict == CREDENTIALS_RIGHT && !asks_service)
         return rules->accept(p, result.user);
     if (verdict == CREDENTIALS_WRONG || is_token(result.given, credentials.token))
@@ -368,8 +353,7 @@ enum status login_check(struct peer *p)
     if (issuer != NULL)
         return check_token(p, issuer, credentials.token);
     if (asks_service)
-        return p->kind->ask_service(p, auth_of(p)->callout->account,
-                                    login->has_credentials ? NULL : result.user);
+        return ask_authority(p, login->has_credentials ? NULL : result.user);
     if (!login->has_credentials)
         reason = "no credentials";
     return verdict == CREDENTIALS_HASHED ? start_verification(p, &result) : refuse_login(p, reason);
@@ -401,7 +385,7 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
         return;
     login->verification = NULL;
     login->has_task = false;
-    peer_resume(p);
+    peer_continue(p, WAIT_LOGIN);
     if (!p->is_closing) /* its own PING is not read yet, and it expects the PONG first */
         keepalive_begin_pings(p, shard->now_ns);
     st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
@@ -484,20 +468,20 @@ bool login_enter_account(struct peer *p, struct account *account)
 {
     bool is_listed;
 
-    if (!has_operator(p))
-        return true;
+    if (account->load == NULL)
+        return !is_external(p);
     account_write(account);
-    is_listed = table_add(&account->peers, peer_cid_hash(p->cid), p);
+    is_listed = table_add(&account->load->peers, peer_cid_hash(p->cid), p);
     account_write_end(account);
     return is_listed;
 }
 
 void login_leave_account(struct peer *p, struct account *account)
 {
-    if (!has_operator(p) || account == NULL)
+    if (account == NULL || account->load == NULL)
         return;
     account_write(account);
-    table_remove(&account->peers, peer_cid_hash(p->cid), p);
+    table_remove(&account->load->peers, peer_cid_hash(p->cid), p);
     account_write_end(account);
 }
 
@@ -531,8 +515,8 @@ bool login_is_at_subscription_limit(const struct peer *p, uint32_t count)
 
 enum status login_check_subscription_limit(const struct peer *p)
 {
-    return has_operator(p) && login_is_at_subscription_limit(p, 0) ? STATUS_NO_SUBSCRIPTIONS_LEFT
-                                                                   : STATUS_OK;
+    return is_external(p) && login_is_at_subscription_limit(p, 0) ? STATUS_NO_SUBSCRIPTIONS_LEFT
+                                                                  : STATUS_OK;
 }
 
 /* --- reload and end --------------------------------------------------------------------------- */
@@ -543,8 +527,8 @@ enum status login_find_again(struct peer *p, const struct user **user)
     bool is_token_user = login->user != NULL && login->user->kind == AUTH_JWT;
     bool is_found;
 
-    if (has_operator(p) && login->user != NULL)
-        return judge_by_account(p, login->user, user);
+    if (is_external(p) && login->user != NULL)
+        return auth_of(p)->authority->renew(p->shard, login->user, user);
     if (login_is_required(p) && login->has_credentials && login->verification == NULL) {
         *user = find_current(p, login->user);
         is_found = *user != NULL;
@@ -576,8 +560,6 @@ void login_end(struct peer *p)
 
 struct user_labels login_user_labels(const struct login *login)
 {
-    const struct user_token_facts *facts = user_claims_facts(login->user);
-
-    return facts == NULL ? (struct user_labels){0}
-                         : (struct user_labels){facts->name, facts->issuer, facts->tags};
+    return login->user == NULL || login->user->labels == NULL ? (struct user_labels){0}
+                                                              : *login->user->labels;
 }

@@ -9,12 +9,12 @@
  *          +-- timeout       +--wrong--> login_refuse()
  *
  * A check that takes long, such as that of a bcrypt hash or of a token's public key, runs elsewhere (struct
- * verify_callbacks). Its answer is a user. Meanwhile the peer is suspended.
+ * verify_callbacks). Its answer is a user. Meanwhile the peer is waiting.
  *
  * A hub that this node has dialled does not log in. Its login stays without a user, and serves the account's rate
  * limit.
  *
- * Ownership  Has a reference to its user (node/auth/user.h), so a reload never frees the user of a connection.
+ * Ownership  Has a reference to its user (node/config/user.h), so a reload never frees the user of a connection.
  * Threads    The peer's shard. Any shard may read <user> and <permissions> of a peer with subscriptions, while it has
  *            locked an account with one of them. */
 #ifndef NATTER_NODE_BROKER_LOGIN_LOGIN_H
@@ -22,14 +22,12 @@
 
 #include "lib/base/log.h"
 #include "lib/nats/request_info.h"
-#include "node/auth/user.h"
+#include "node/broker/api/login.h"
 #include "node/broker/shard/peer.h"
+#include "node/config/user.h"
 
-struct auth;
 struct certificate;
-struct connect_options;
 struct paid_message;
-struct task;
 struct verification;
 
 struct login {
@@ -38,24 +36,25 @@ struct login {
     struct paid_message *paid;             /* see login_rate_limit.h; NULL until a message waits */
     union {
         struct verification *verification; /* a check in progress; or NULL */
-        struct task *task;                 /* with <has_task> */
+        struct slow_task *task;            /* with <has_task> */
     };
     union {
         struct certificate
             *certificate; /* from the TLS handshake, until it has logged in; or NULL */
         char *refusal;    /* with <has_refusal> */
     };
-    char nonce[16];            /* sent in INFO, for nkeys to sign; or empty */
-    uint8_t type;              /* enum connection_type */
-    bool is_admitted;          /* login_set_user() was called */
-    bool has_dropping_limit;   /* see login_rate_limit.h */
-    bool has_credentials;      /* it has sent some, needed or not */
-    bool has_failed : 1;       /* it was refused */
-    bool may_retry : 1;        /* login_answer() does not close it for wrong credentials */
-    bool has_password : 1;     /* the current attempt has one, other than a token */
-    bool has_other_secret : 1; /* or other credentials */
-    bool is_from_proxy : 1;    /* one of websocket.trusted_proxies: each request names its client */
-    bool has_refusal : 1;      /* see login_keep_reason() */
+    char nonce[LOGIN_NONCE_SIZE]; /* sent in INFO, for nkeys to sign; or empty */
+    uint16_t type;                /* enum connection_type */
+    bool is_admitted;             /* login_set_user() was called */
+    bool has_dropping_limit;      /* see login_rate_limit.h */
+    bool has_credentials : 1;     /* it has sent some, needed or not */
+    bool has_failed : 1;          /* it was refused */
+    bool has_expired : 1;         /* its token was genuine, but too old */
+    bool may_retry : 1;           /* login_answer() does not close it for wrong credentials */
+    bool has_password : 1;        /* the current attempt has one, other than a token */
+    bool has_other_secret : 1;    /* or other credentials */
+    bool is_from_proxy : 1; /* one of websocket.trusted_proxies: each request names its client */
+    bool has_refusal : 1;   /* see login_keep_reason() */
     bool is_counted_by_address; /* see login_enter_node() */
     bool has_task;              /* see login_wait() */
     bool is_turned_away;        /* see client_session_turn_away() */
@@ -66,7 +65,7 @@ struct login_rules {
     size_t offset;         /* of struct login, from the peer */
     size_t imports_offset; /* of its table of imported subscriptions: see stream_import.h */
     /* Returns the users that it can log in as. NULL: anybody may connect. */
-    const struct auth *(*auth_of)(const struct options *options);
+    const struct auth *(*auth_of)(const struct peer *p);
     /* Returns the time for sending CONNECT; for a hub, the time for its next INFO. */
     int64_t (*timeout_ns)(const struct peer *p);
     /* Returns its CONNECT. NULL: there is none yet. */
@@ -104,7 +103,7 @@ static inline bool login_is_same_user(const struct login *a, const struct login 
            strcmp(login_user_origin(a), login_user_origin(b)) == 0;
 }
 
-/* For monitoring and events. All members are NULL unless the user has a token of operator mode. */
+/* For monitoring and events. All members are NULL unless an authority has made the user. */
 struct user_labels login_user_labels(const struct login *login);
 
 /* --- before CONNECT --- */
@@ -139,24 +138,7 @@ bool login_find_default_user(struct peer *p, const struct user **user);
  *   STATUS_NOT_JUDGED         too many checks are running */
 enum status login_check(struct peer *p);
 
-/* Suspends the peer and stops its timeout, until login_answer() on its shard. The peer stays on that shard, and keeps
- * the secrets of its CONNECT. If it leaves first, the <task> (task.h) gets <is_abandoned>; the caller must keep the
- * task until one of the two has happened. A second call replaces the task. */
-void login_wait(struct peer *p, struct task *task);
-
-/* Ends the check of the peer <cid>, and accepts or closes the peer. Ignored if the peer is gone.
- *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.
- *                         NULL counts as STATUS_NOT_AUTHORIZED: unknown names are checked against a decoy.
- *   STATUS_NOT_AUTHORIZED  the log shows the <reason>, which may be NULL
- *   STATUS_NOT_JUDGED     the check was not completed. The peer gets no error, because libraries give up after two, and
- *                         it counts as no failed login */
-void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
-                  const char *reason);
-
-/* Adds <reason> to the event in the system account that reports the refusal. Ignored unless the peer is closing. */
-void login_keep_reason(struct peer *p, const char *reason);
-
-/* Returns the reason for that event, and for the event of any other end. */
+/* Returns the reason for the event of login_keep_reason(), and for the event of any other end. */
 static inline const char *login_closing_reason(const struct login *login, const struct peer *p)
 {
     return login->has_refusal ? login->refusal : status_reason(p->status);
@@ -181,7 +163,7 @@ bool login_enter_address(struct peer *p, uint64_t network);
 /* Takes that back. It does nothing the second time. */
 void login_leave_node(struct peer *p);
 
-/* In operator mode, lists the peer in account->peers, so that a new token of the account finds it. False when out of
+/* With AUTH_EXTERNAL, lists the peer in account->load, so that accounts_renew() finds it. False when out of
  * memory. Call the second function when the peer changes its account, or is freed. It accepts an unlisted peer. */
 bool login_enter_account(struct peer *p, struct account *account);
 void login_leave_account(struct peer *p, struct account *account);

@@ -1,10 +1,10 @@
 #include "node/broker/login/login_rate_limit.h"
 
 #include "lib/base/log.h"
-#include "node/auth/rate_limit.h"
 #include "node/broker/account/account.h"
 #include "node/broker/login/login.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/rate_limit.h"
 
 #include <stdlib.h>
 
@@ -106,7 +106,7 @@ bool login_rate_limit_allows(struct peer *p, size_t bytes)
         return true;
     if (state == NULL)
         state = login_of(p)->paid = calloc(1, sizeof *state);
-    if (state == NULL || !peer_suspend_until(p, shard->now_ns + wait_ns)) {
+    if (state == NULL || !peer_wait_until(p, WAIT_RATE_LIMIT, shard->now_ns + wait_ns)) {
         peer_close(p, STATUS_OUT_OF_MEMORY);
         return false;
     }
@@ -125,8 +125,7 @@ void login_rate_limit_end(struct peer *p)
 
     if (login->paid != NULL && login->paid->is_paid) {
         return_tokens(login->paid);
-        if (p->resume_due_ns != 0)
-            peer_resume(p);
+        peer_continue(p, WAIT_RATE_LIMIT);
     }
     free(login->paid);
     login->paid = NULL;

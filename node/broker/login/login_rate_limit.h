@@ -1,6 +1,6 @@
 /* login_rate_limit: applies the rate limits of a user and an account to a client, a leaf node or a hub.
  *
- * Many connections share a rate limit (node/auth/rate_limit.h), which either delays or drops the messages above it.
+ * Many connections share a rate limit (node/config/rate_limit.h), which either delays or drops the messages above it.
  * While a peer is delayed, the node does not read from it, so TCP slows it down. Peers wait in the order of their
  * requests, so a busy one does not starve others. Waits shorter than LOGIN_RATE_LIMIT_WAIT_MIN_NS are not worth a
  * timer: the next message makes up for them.
@@ -31,7 +31,7 @@ void login_rate_limit_reset(struct peer *p);
 /* Ends the wait of a message, and returns its tokens. login_rate_limit_reset() does that, too. */
 void login_rate_limit_end(struct peer *p);
 
-/* Whether a message of <bytes> may be published now, by the limits that delay. If not, the peer is suspended or
+/* Whether a message of <bytes> may be published now, by the limits that delay. If not, the peer is waiting or
  * closing, and the caller presents the message again later. */
 bool login_rate_limit_allows(struct peer *p, size_t bytes);
 

@@ -1,8 +1,11 @@
 #include "node/broker/output/batch.h"
 
+#include "node/broker/api/history.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
+#define TEXT_BYTES_KEPT ((size_t)1 << 20) /* of a renderer */
 #define PIECES_MAX (2 * BATCH_MAX + 1)
 #define STRETCH_BYTES (BLOCK_BYTES / 2) /* rendered at a time */
 
@@ -58,10 +61,15 @@ struct selection batch_select_chain(const struct batch *batch, const struct form
     return chain;
 }
 
+static inline size_t write_frame_head(const struct form *form, size_t payload_len, char *out)
+{
+    return form->renderer->format->write_head(&form->renderer->message, form->prefix, payload_len,
+                                              out);
+}
+
 bool batch_fits(const struct form *form, const struct message *m)
 {
-    return !form->is_framed ||
-           form->frame->write_head(form->frame, form->prefix, m->size - m->header_len, NULL) > 0;
+    return form->shape != FORM_FRAMED || write_frame_head(form, m->size - m->header_len, NULL) > 0;
 }
 
 uint32_t batch_keep_fitting(const struct batch *batch, const struct form *form,
@@ -71,7 +79,7 @@ uint32_t batch_keep_fitting(const struct batch *batch, const struct form *form,
     uint16_t first = BATCH_END;
     uint16_t *link = &first;
 
-    if (form->frame->write_head(form->frame, form->prefix, selection->payload_bytes, NULL) > 0)
+    if (write_frame_head(form, selection->payload_bytes, NULL) > 0)
         return 0;
     for (uint32_t i = 0, at = selection->at; i < count; i++) {
         if (batch_fits(form, &batch->messages[at])) {
@@ -112,20 +120,24 @@ size_t batch_tail_room(const struct event *e)
     return e->reply.len + e->payload.len + 2 * BYTES_U64_MAX + sizeof "  \r\n\r\n";
 }
 
-size_t batch_write_tail(const struct event *e, char *out)
+char *batch_write_sizes(struct bytes reply, bool has_headers, size_t header_len, size_t size,
+                        char *out)
 {
-    char *at = out;
+    if (reply.len > 0) {
+        out = put_bytes(out, reply.data, reply.len);
+        *out++ = ' ';
+    }
+    if (has_headers) {
+        out += bytes_put_u64(out, header_len);
+        *out++ = ' ';
+    }
+    return put_bytes(out + bytes_put_u64(out, size), "\r\n", 2);
+}
 
-    if (e->reply.len > 0) {
-        at = put_bytes(at, e->reply.data, e->reply.len);
-        *at++ = ' ';
-    }
-    if (e->has_headers) {
-        at += bytes_put_u64(at, e->header_len);
-        *at++ = ' ';
-    }
-    at += bytes_put_u64(at, e->payload.len);
-    at = put_bytes(at, "\r\n", 2);
+__attribute__((flatten)) size_t batch_write_tail(const struct event *e, char *out)
+{
+    char *at = batch_write_sizes(e->reply, e->has_headers, e->header_len, e->payload.len, out);
+
     if (e->payload.len > 0)
         at = put_bytes(at, e->payload.data, e->payload.len);
     at = put_bytes(at, "\r\n", 2);
@@ -183,7 +195,7 @@ static inline char *put_prefix(char *at, const struct form *form, const struct m
 
 static inline bool has_queue_names(const struct form *form)
 {
-    return form->queues.len + form->left_accounts.len > 0;
+    return form->queues.len + form->marks.len > 0;
 }
 
 /* Length of the end of the tail that is copied unchanged. */
@@ -228,8 +240,8 @@ static char *put_routed_prefix(char *at, const struct form *form, const struct m
     } else {
         at = put_bytes(at, "| ", 2);
     }
-    if (form->left_accounts.len > 0) {
-        at = put_bytes(at, form->left_accounts.data, form->left_accounts.len);
+    if (form->marks.len > 0) {
+        at = put_bytes(at, form->marks.data, form->marks.len);
         *at++ = ' ';
     }
     return form->queues.len > 0 ? put_bytes(at, form->queues.data, form->queues.len) : at;
@@ -299,14 +311,14 @@ static inline char *put_framed(char *at, const struct form *form, const struct m
 {
     size_t len = m->size - m->header_len;
 
-    at += form->frame->write_head(form->frame, form->prefix, len, at);
+    at += write_frame_head(form, len, at);
     return is_shared ? at : put_short_bytes(at, m->tail + m->tail_len - 2 - len, len);
 }
 
 size_t batch_line_room(const struct form *form, const struct message *m)
 {
-    if (form->is_framed)
-        return form->prefix.len + FRAME_HEAD_EXTRA;
+    if (form->shape == FORM_FRAMED)
+        return form->prefix.len + FORMAT_HEAD_EXTRA;
     return form->prefix.len + m->tail_len - m->size - 2;
 }
 
@@ -314,7 +326,7 @@ size_t batch_write_line(const struct form *form, const struct message *m, char *
 {
     size_t len = unchanged_len(form, m);
 
-    if (form->is_framed)
+    if (form->shape == FORM_FRAMED)
         return (size_t)(put_framed(out, form, m, true) - out);
     if (m->header_len > 0 && !form->headers)
         return (size_t)(put_stripped_line(out, form, m) - out);
@@ -326,7 +338,7 @@ size_t batch_write_line(const struct form *form, const struct message *m, char *
 /* Maximum size of a rendered message without its tail. */
 static size_t head_bytes_max(const struct batch *batch, const struct form *form)
 {
-    return form->prefix.len + form->left_accounts.len + form->queues.len + sizeof "+  0 " - 1 +
+    return form->prefix.len + form->marks.len + form->queues.len + sizeof "+  0 " - 1 +
            batch->subject_max;
 }
 
@@ -425,7 +437,7 @@ __attribute__((always_inline)) static inline bool render(struct batch *batch, st
                                                          bool is_framed)
 {
     size_t head_bytes =
-        is_framed ? form->prefix.len + FRAME_HEAD_EXTRA : head_bytes_max(batch, form);
+        is_framed ? form->prefix.len + FORMAT_HEAD_EXTRA : head_bytes_max(batch, form);
     struct remaining remaining = {.at = selection->at,
                                   .count = selection->count,
                                   .head_bytes = head_bytes,
@@ -449,9 +461,80 @@ __attribute__((noinline)) static bool render_frames(struct batch *batch, struct 
     return render(batch, writer, form, selection, true);
 }
 
+static void write_whole(const struct form *form, const struct message *m)
+{
+    struct renderer *r = form->renderer;
+    struct outgoing parts = r->message;
+    struct bytes all = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size);
+
+    parts.subject = message_subject(m, parts.subject);
+    parts.reply =
+        bytes_of(m->tail, m->reply_len > form->reply_cut ? m->reply_len - form->reply_cut : 0);
+    if (bytes_skip(&parts.reply, CATCH_UP_PREFIX)) {
+        parts.id = parts.reply;
+        parts.reply.len = 0;
+    }
+    parts.headers = bytes_of(all.data, form->headers ? m->header_len : 0);
+    parts.payload = bytes_after(all, m->header_len);
+    r->text.max = UINT32_MAX;
+    r->format->write(r->sub, &parts, &r->text);
+}
+
+/* Empties <text>, after copying it to <out> unless that is NULL. */
+static void move_text(struct buffer *text, char *out)
+{
+    if (out != NULL)
+        memcpy(out, buffer_bytes(text).data, text->len);
+    if (text->has_failed || text->cap > TEXT_BYTES_KEPT)
+        buffer_fini(text);
+    text->len = 0;
+}
+
+struct block *batch_render_alone(const struct form *form, const struct message *m,
+                                 struct block_pool *pool)
+{
+    struct buffer *text = &form->renderer->text;
+    struct block *block;
+
+    write_whole(form, m);
+    block = text->has_failed ? NULL : block_take_sized(pool, text->len);
+    move_text(text, block == NULL ? NULL : block->data);
+    return block;
+}
+
+/* Each piece has whole messages. */
+__attribute__((noinline)) static bool render_whole(struct batch *batch, struct writer *writer,
+                                                   const struct form *form,
+                                                   const struct selection *selection)
+{
+    struct buffer *text = &form->renderer->text;
+
+    for (uint32_t left = selection->count, at = selection->at; left > 0;) {
+        size_t len;
+        char *room;
+
+        for (; left > 0 && text->len < STRETCH_BYTES / 4; left--) {
+            write_whole(form, &batch->messages[at]);
+            at = selection->next == NULL ? at + 1 : selection->next[at];
+        }
+        len = text->len;
+        room = text->has_failed ? NULL : writer_reserve(writer, len);
+        move_text(text, room);
+        if (room == NULL) {
+            batch_drop_pieces(batch);
+            return false;
+        }
+        add_piece(batch, writer->block, room, len);
+        writer_commit(writer, len);
+    }
+    return true;
+}
+
 bool batch_render(struct batch *batch, struct writer *writer, const struct form *form,
                   const struct selection *selection)
 {
-    return form->is_framed ? render_frames(batch, writer, form, selection)
-                           : render(batch, writer, form, selection, false);
+    if (form->shape == FORM_PREFIXED)
+        return render(batch, writer, form, selection, false);
+    return form->shape == FORM_FRAMED ? render_frames(batch, writer, form, selection)
+                                      : render_whole(batch, writer, form, selection);
 }

@@ -17,6 +17,7 @@
 
 #include "lib/base/bytes.h"
 #include "lib/nats/parser.h"
+#include "node/broker/api/format.h"
 #include "node/broker/output/block.h"
 #include "node/broker/output/outbox.h"
 
@@ -64,19 +65,18 @@ struct batch {
     uint32_t subject_max; /* at least every <subject_len>; set it before batch_add() */
 };
 
-/* Bytes that the head of a frame may have besides the prefix. */
-#define FRAME_HEAD_EXTRA 16
-
-/* How a binary protocol sends a message: a head that depends on the size, and the payload. Nothing follows. */
-struct frame {
-    /* Writes the head, and returns its length. Returns 0 if the receiver does not take a message of this size. With
-     * <out> NULL it only returns that length. */
-    size_t (*write_head)(const struct frame *frame, struct bytes prefix, size_t payload_len,
-                         char *out);
-    uint64_t variant; /* see struct message_format */
-    bool is_stored;   /* the message comes from the store of last values */
-    bool is_retained; /* its publisher has set the retain flag */
+/* The memory behind a shard's current form for clients. It begins as zeros. */
+struct renderer {
+    struct outgoing message; /* the parts that all messages of the batch share */
+    const struct message_format *format;
+    const struct subscription *sub;
+    char *prefix;
+    uint32_t prefix_cap;
+    struct buffer text; /* for format->write() */
 };
+
+/* The three shapes in api/format.h. NATS has the first. */
+enum __attribute__((packed)) form_shape { FORM_PREFIXED, FORM_FRAMED, FORM_WHOLE };
 
 /* How to render messages for one group of receivers.
  *
@@ -94,19 +94,19 @@ struct form {
     union {                        /* for messages with another subject than the one in <prefix> */
         size_t sid_len;            /* to clients */
         size_t subject_len;        /* to servers: of the one in <prefix> */
-        const struct frame *frame; /* with <is_framed>; then there is only one subject */
+        struct renderer *renderer; /* unless FORM_PREFIXED; FORM_FRAMED has only one subject */
     };
     /* Bytes at the end of each reply that clients do not receive: "@" and the stored subject (jetstream.h). Then
      * <prefix> has that subject. 0: none. BATCH_WHOLE_REPLY: they receive no reply. */
     size_t reply_cut;
     /* Queue groups that the other node must serve, each followed by a space. Empty: none. */
     struct bytes queues;
-    struct bytes left_accounts; /* see service_import.h; sent like queue groups, before <queues> */
+    struct bytes marks; /* see storable.h and service_import.h; sent before <queues> */
     /* The first letter of messages without headers to another server: 'R' for nodes, 'L' for leaf nodes. 0: clients. */
     char server_letter;
     bool has_origin; /* the prefix names a cluster of leaf nodes */
     bool headers;
-    bool is_framed; /* without headers and replies */
+    enum form_shape shape;
 };
 
 /* Some messages of a batch: all of them, or a linked chain. The totals apply to one struct form. */
@@ -138,6 +138,14 @@ struct bytes batch_write_prefix(struct bytes subject, struct bytes sid, char *ou
  * zeros. Returns its length. <out> needs batch_tail_room() bytes. */
 size_t batch_tail_room(const struct event *e);
 size_t batch_write_tail(const struct event *e, char *out);
+
+/* Writes the first line of a tail, and returns its end. */
+char *batch_write_sizes(struct bytes reply, bool has_headers, size_t header_len, size_t size,
+                        char *out);
+
+/* Renders one message of a FORM_WHOLE into a block of that size. NULL when out of memory. */
+struct block *batch_render_alone(const struct form *form, const struct message *m,
+                                 struct block_pool *pool);
 
 /* Renders the first line of a message for a client into <out>, which needs batch_line_room() bytes. Returns its length.
  * The message must have the subject of its batch. */

@@ -4,15 +4,12 @@
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
-#include "node/auth/permissions.h"
-#include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/client/catch_up.h"
-#include "node/broker/client/client.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
-#include "node/broker/client/silent_member.h"
+#include "node/broker/client/stored.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/service_import.h"
@@ -21,18 +18,14 @@
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/login/login_rate_limit.h"
-#include "node/broker/operator/callout.h"
 #include "node/broker/session/held_pongs.h"
 #include "node/broker/session/person.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/broker/shard/lost.h"
 #include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
-#include "node/broker/system_account/client_events.h"
-#include "node/broker/system_account/client_moves.h"
-#include "node/broker/work_queue/work_queues.h"
+#include "node/config/permissions.h"
 
 #define SYSTEM_QUEUE "_sys_" /* reserved for servers */
 
@@ -77,9 +70,13 @@ static enum status on_subscribe(struct client *c, const struct event *e, struct 
 
     (void)holder;
     c->peer.active_ns = c->peer.shard->now_ns;
-    if (catch_up_is_subject(e->subject)) { /* nobody can publish to it, so it needs no permission */
+    if (store_callbacks != NULL && catch_up_is_subject(e->subject)) { /* it needs no permission */
+        struct bytes id = e->subject;
+
         client_send_ok(c);
-        return catch_up_begin(c, e->subject, e->sid) ? STATUS_OK : STATUS_OUT_OF_MEMORY;
+        return stored_begin_reader(c, bytes_skip(&id, CATCH_UP_PREFIX) ? &id : NULL, e->sid)
+                   ? STATUS_OK
+                   : STATUS_OUT_OF_MEMORY;
     }
     if (!person_may_use(c->login.user, e->subject) || !person_may_use(c->login.user, e->sid)) {
         deny_subscription(c, e, PERSON_NAME_ADVICE);
@@ -119,8 +116,8 @@ static enum status on_unsubscribe(struct client *c, const struct event *e, struc
     bytes_to_u64(e->args, UINT64_MAX, &max); /* stays 0 if <args> is not a number */
     if (sub != NULL)
         client_limit_subscription(c, sub, max < UINT32_MAX ? (uint32_t)max : UINT32_MAX);
-    else if (max == 0)
-        catch_up_end(c, &e->sid);
+    else if (max == 0 && stored_knows(c))
+        store_callbacks->end_reader(c, e->sid);
     client_send_ok(c);
     return STATUS_OK;
 }
@@ -234,16 +231,25 @@ static bool check_token_user(struct client *c, struct event *e)
     return fault == NULL && st == STATUS_OK;
 }
 
+static const struct module *find_reply_taker(const struct client *c, struct bytes subject)
+{
+    MODULES_WITH (entry, on_reply) {
+        if (c->account->states[entry - modules] != NULL &&
+            bytes_start_with(subject, bytes_of_str(entry->module->reply_prefix)))
+            return entry->module;
+    }
+    return NULL;
+}
+
 /* Checks a publish against quotas, mappings, permissions and reserved subjects. False if it must not
  * be delivered; the client has been answered. Not inlined, to keep on_publish() small. */
 __attribute__((noinline)) static bool check_publish(struct client *c, struct event *e)
 {
     const struct mappings *mappings = atomic_load(&c->account->mappings);
     bool is_response;
-    bool ends_job;
+    const struct module *taker;
 
     if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {
-        c->has_rate_excess = true;
         drop_publish(c, e);
         lost_count_one(&c->peer, LOSS_RATE_LIMIT, c->account, e->subject);
         return false;
@@ -258,24 +264,36 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     if (mappings != NULL && !map_subject(c, mappings, e))
         return false;
     is_response = bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX));
-    ends_job = is_response && work_queues_is_response(c->account, e->subject) &&
-               !tracing_is_only(c->peer.shard);
+    taker = is_response && !tracing_is_only(c->peer.shard) ? find_reply_taker(c, e->subject) : NULL;
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
-        (c->permission_cache != NULL && !ends_job && !is_permitted(c, e->subject))) {
+        (c->permission_cache != NULL && taker == NULL && !is_permitted(c, e->subject))) {
         deny_publish(c, "Publish to", e->subject, NULL);
+        return false;
+    }
+    /* Other people see no reply subject, so they would take the request for a value that never ends. */
+    if (e->reply.len > 0 && c->account->has_last_values && c->login.user != NULL &&
+        c->login.user->is_person && store_callbacks->is_presence(c->account, e->subject)) {
+        deny_publish(c, "Publish to", e->subject,
+                     " with a reply; the subject has ends_with_client");
         return false;
     }
     if ((may_be_reserved(e->reply) && is_reserved_reply(e->reply)) ||
         (e->reply.len > 0 && c->login.permissions != NULL &&
-         (c->login.permissions->is_personal || last_values_are_kept(c->account)) &&
+         (c->login.permissions->is_personal || c->account->has_last_values) &&
          !storable_allows_reply(c->peer.shard, c->account, c->login.permissions, e->reply)) ||
         (is_response && !service_import_may_respond(c, e->reply))) {
         deny_publish(c, "Publish with Reply of", e->reply, NULL);
         return false;
     }
-    if (ends_job)
-        work_queues_respond(c, e);
-    return !ends_job;
+    if (taker != NULL) {
+        delivery_flush(c->peer.shard);
+        client_send_ok(c);
+        c->peer.shard->last_loss = LOSS_NONE; /* client_session_publish() reports it */
+        taker->on_reply(c, e);
+        c->peer.shard->has_new_interest |=
+            c->peer.shard->index == SHARD_HOME; /* so its turn_end() runs soon */
+    }
+    return taker == NULL;
 }
 
 /* Checks the permission for the first message to a subject, which holds for those that follow. If
@@ -289,8 +307,25 @@ static bool may_publish(struct client *c, struct bytes subject)
     return false;
 }
 
-/* Handles PUB and HPUB. Most clients take the short way: no checks, and the message joins the current
- * batch. False if the message is lost because memory ran out, or if the step may be over. */
+/* Checks a message, and prepares the batch for it. Most take the short way: no checks, and the current batch. False if
+ * it is refused or lost. */
+static inline __attribute__((always_inline)) bool
+admit_message(struct client *c, const struct delivery *d, struct event *e, struct block *holder,
+              bool *is_new_subject)
+{
+    if ((c->is_checked || may_be_reserved(e->subject) || may_be_reserved(e->reply)) &&
+        !check_publish(c, e))
+        return false;
+    *is_new_subject = !delivery_has_batch_for(d, e->subject);
+    if (*is_new_subject && !may_publish(c, e->subject))
+        return false;
+    if (c->verbose)
+        client_send_ok(c);
+    return !*is_new_subject || delivery_begin(c, e, holder);
+}
+
+/* The part of client_session_publish() that a plain PUB or HPUB needs. False if the step may be over, or the message is
+ * refused or lost. */
 static inline __attribute__((always_inline)) bool
 on_publish(struct client *c, const struct delivery *d, struct event *e, struct block *holder)
 {
@@ -298,95 +333,8 @@ on_publish(struct client *c, const struct delivery *d, struct event *e, struct b
 
     c->peer.in_msgs++;
     c->peer.in_bytes += e->payload.len;
-    if ((c->is_checked || may_be_reserved(e->subject) || may_be_reserved(e->reply)) &&
-        !check_publish(c, e))
-        return !d->shard->step.is_over;
-    is_new_subject = !delivery_has_batch_for(d, e->subject);
-    if (is_new_subject && !may_publish(c, e->subject))
-        return true;
-    if (c->verbose)
-        client_send_ok(c);
-    return (!is_new_subject || delivery_begin(c, e, holder)) && delivery_publish(c, e, holder) &&
+    return admit_message(c, d, e, holder, &is_new_subject) && delivery_publish(c, e, holder) &&
            (!is_new_subject || !d->shard->step.is_over);
-}
-
-/* Counts a message that has just been delivered. Clear had_no_subscribers before that. */
-static inline void count_sample(struct client *c, struct bytes subject, size_t size)
-{
-    traffic_count(&c->peer,
-                  &(struct traffic_sample){
-                      .account = c->account,
-                      .user = login_user_name(&c->login),
-                      .subject = subject,
-                      .size = size,
-                      .has_no_subscribers = c->peer.shard->delivery->results.had_no_subscribers});
-}
-
-/* on_publish() for a message that is counted: see traffic.h. */
-__attribute__((noinline)) static bool on_sampled_publish(struct client *c, struct delivery *d,
-                                                         struct event *e, struct block *holder)
-{
-    struct bytes subject = e->subject; /* before mappings */
-    bool goes_on;
-
-    d->results.had_no_subscribers = false;
-    goes_on = on_publish(c, d, e, holder);
-    count_sample(c, subject, e->payload.len);
-    return goes_on;
-}
-
-enum loss client_session_publish(struct client *c, struct event *e, struct block *holder,
-                                 uint32_t *receivers)
-{
-    struct delivery *d = c->peer.shard->delivery;
-    struct bytes subject = e->subject; /* before mappings */
-    enum loss loss = LOSS_NONE;
-
-    c->peer.in_msgs++;
-    c->peer.in_bytes += e->payload.len;
-    *receivers = 0;
-    d->shard->last_loss = LOSS_NONE;
-    d->results.had_no_subscribers = false;
-    if (((c->is_checked || may_be_reserved(subject)) && !check_publish(c, e)) ||
-        (!delivery_has_batch_for(d, e->subject) &&
-         !(may_publish(c, e->subject) && delivery_begin(c, e, holder)))) {
-        loss = d->shard->last_loss;
-    } else {
-        *receivers = plan_receiver_count(d->current.plan);
-        d->results.reached = d->results.asked_shards = 0;
-        delivery_publish(c, e, holder);
-        if (*receivers == 0) /* it may have gone to another subject: see unrouted.h */
-            *receivers = d->results.reached + d->results.asked_shards > 0;
-    }
-    if (traffic_is_sample(&c->peer))
-        count_sample(c, subject, e->payload.len);
-    return loss;
-}
-
-enum loss client_session_publish_retained(struct client *c, struct event *e, struct block *holder)
-{
-    struct shard *shard = c->peer.shard;
-    struct source from = {.peer = &c->peer,
-                          .account = c->account,
-                          .kind = SOURCE_CLIENT,
-                          .left_accounts = bytes_of_str(RETAIN_MARK)};
-    struct bytes subject = e->subject; /* before mappings */
-    enum loss loss = LOSS_NONE;
-
-    delivery_flush(shard);
-    c->peer.in_msgs++;
-    c->peer.in_bytes += e->payload.len;
-    shard->last_loss = LOSS_NONE;
-    shard->delivery->results.had_no_subscribers = false;
-    if (check_publish(c, e) && may_publish(c, e->subject)) {
-        shard->delivery->results.had_no_subscribers =
-            delivery_publish_at_once(shard, &from, e, holder) == 0;
-    } else {
-        loss = shard->last_loss;
-    }
-    if (traffic_is_sample(&c->peer))
-        count_sample(c, subject, e->payload.len);
-    return loss;
 }
 
 /* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server
@@ -404,27 +352,91 @@ static bool may_trace(struct client *c, const struct event *e)
     return false;
 }
 
-/* Handles an HPUB that asks for a trace. */
-static enum status on_traced(struct client *c, const struct event *e, struct block *holder)
+/* A message with a trace or with flags is a batch of its own. False if it is refused. */
+__attribute__((noinline)) static bool publish_alone(struct client *c, struct event *e,
+                                                    struct block *holder, unsigned flags)
 {
-    struct event event = *e;
+    delivery_flush(c->peer.shard);
+    if (!check_publish(c, e) || !may_publish(c, e->subject))
+        return false;
+    client_send_ok(c);
+    delivery_publish_alone(c, e, holder, (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
+    return true;
+}
 
-    (void)holder;
-    c->peer.in_msgs++;
-    c->peer.in_bytes += e->payload.len;
+/* False if it is refused. */
+__attribute__((noinline)) static bool publish_traced(struct client *c, struct event *e,
+                                                     unsigned flags)
+{
+    delivery_flush(c->peer.shard);
+    step_count_operation(c->peer.shard);
     if (!may_trace(c, e))
-        return STATUS_OK;
-    c->peer.shard->delivery->results.had_no_subscribers = false;
-    if (!tracing_begin(&c->peer, c->account, &event)) {
+        return false;
+    if (!tracing_begin(&c->peer, c->account, e)) {
         client_send_ok(c);
-    } else if (check_publish(c, &event)) {
-        client_send_ok(c);
-        delivery_publish_alone(c, &event, NULL);
+        return true;
     }
-    if (!tracing_is_only(c->peer.shard) && traffic_is_sample(&c->peer))
-        count_sample(c, e->subject, e->payload.len);
-    tracing_end(c->peer.shard);
-    return STATUS_OK;
+    return publish_alone(c, e, NULL, flags);
+}
+
+/* Returns the receivers of an admitted message: see struct published. */
+static inline uint32_t add_to_batch(struct client *c, struct delivery *d, const struct event *e,
+                                    struct block *holder)
+{
+    uint32_t receivers = plan_receiver_count(d->current.plan);
+
+    d->results.reached = d->results.asked_shards = 0;
+    delivery_publish(c, e, holder);
+    /* It may have gone to another subject: see unrouted.h. */
+    return receivers > 0 ? receivers : d->results.reached + d->results.asked_shards > 0;
+}
+
+/* Counts a message that has just been delivered: see traffic.h. */
+__attribute__((noinline)) static void count_sample(struct client *c, struct bytes subject,
+                                                   size_t size)
+{
+    traffic_count(&c->peer,
+                  &(struct traffic_sample){
+                      .account = c->account,
+                      .user = login_user_name(&c->login),
+                      .subject = subject,
+                      .size = size,
+                      .has_no_subscribers = c->peer.shard->delivery->results.had_no_subscribers});
+}
+
+struct published client_session_publish(struct client *c, struct event *e, struct block *holder,
+                                        unsigned flags)
+{
+    struct peer *p = &c->peer;
+    struct delivery *d = p->shard->delivery;
+    struct bytes subject = e->subject; /* before mappings */
+    size_t size = e->payload.len;
+    bool is_traced = e->kind == EVENT_TRACED;
+    struct published result = {.status = STATUS_OK, .loss = LOSS_NONE};
+    bool is_admitted, is_new_subject;
+
+    if (p->has_delaying_limit && !p->is_closing && !login_rate_limit_allows(p, size))
+        return (struct published){.status = STATUS_MORE, .loss = LOSS_NONE};
+    if ((flags & PUBLISH_LATER) != 0)
+        return result;
+    if (protocol_log_is_on())
+        protocol_log_event(p, e);
+    p->in_msgs++;
+    p->in_bytes += size;
+    d->results.had_no_subscribers = false;
+    if (is_traced)
+        is_admitted = publish_traced(c, e, flags);
+    else if ((flags & PUBLISH_RETAINED) != 0)
+        is_admitted = publish_alone(c, e, holder, flags);
+    else if ((is_admitted = admit_message(c, d, e, holder, &is_new_subject)))
+        result.receivers = add_to_batch(c, d, e, holder);
+    if (!is_admitted)
+        result.loss = d->shard->last_loss;
+    if (!(is_traced && tracing_is_only(d->shard)) && traffic_is_sample(p))
+        count_sample(c, subject, size);
+    if (is_traced)
+        tracing_end(d->shard);
+    return result;
 }
 
 /* --- the other operations --------------------------------------------------------------------- */
@@ -524,11 +536,13 @@ static enum status on_ignored(struct client *c, const struct event *e, struct bl
 
 typedef enum status handler(struct client *c, const struct event *e, struct block *holder);
 
-/* Handlers for all events except EVENT_PUBLISH. */
+/* Handlers for all events except messages. */
 static handler *const handlers[] = {
-    [EVENT_CONNECT] = on_connect,     [EVENT_TRACED] = on_traced,
-    [EVENT_SUBSCRIBE] = on_subscribe, [EVENT_UNSUBSCRIBE] = on_unsubscribe,
-    [EVENT_PING] = on_ping,           [EVENT_PONG] = on_pong,
+    [EVENT_CONNECT] = on_connect,
+    [EVENT_SUBSCRIBE] = on_subscribe,
+    [EVENT_UNSUBSCRIBE] = on_unsubscribe,
+    [EVENT_PING] = on_ping,
+    [EVENT_PONG] = on_pong,
     [EVENT_IGNORED] = on_ignored,
 };
 
@@ -541,7 +555,7 @@ static void process_before_login(struct client *c, struct bytes *in)
     struct peer *p = &c->peer;
     struct event event = {.kind = EVENT_IGNORED};
 
-    while (!p->is_closing && !p->is_suspended && !c->login.is_admitted && in->len > 0) {
+    while (!p->is_closing && !peer_is_waiting(p) && !c->login.is_admitted && in->len > 0) {
         bool is_connect = in->data[0] == 'C' || in->data[0] == 'c';
         enum status st = is_connect ? parser_next(&p->limits, in, &event) : login_refuse(p);
 
@@ -588,12 +602,13 @@ static void throttle(struct client *c, uint64_t wait_ns)
 
     if (wait_ns > 0)
         wait_ns -= random_below(&shard->random, (uint32_t)WORK_TOLERANCE_NS);
-    peer_suspend_until(&c->peer, shard->now_ns + wait_ns);
+    peer_wait_until(&c->peer, WAIT_TURN, shard->now_ns + wait_ns);
 }
 
 void client_session_yield(struct client *c)
 {
-    if (!c->peer.is_closing && !c->peer.is_suspended)
+    delivery_flush(c->peer.shard);
+    if (!c->peer.is_closing && !peer_is_waiting(&c->peer))
         throttle(c, input_wait_ns(c));
 }
 
@@ -601,9 +616,9 @@ bool client_session_begin_input(struct client *c)
 {
     struct peer *p = &c->peer;
 
-    if (c->login.is_admitted && !p->is_suspended && input_wait_ns(c) > 0)
+    if (c->login.is_admitted && !peer_is_waiting(p) && input_wait_ns(c) > 0)
         throttle(c, input_wait_ns(c));
-    if (!c->login.is_admitted || p->is_suspended)
+    if (!c->login.is_admitted || peer_is_waiting(p))
         return false;
     step_set_payer(p->shard, c->account);
     p->shard->step.person = person_of(c);
@@ -617,16 +632,14 @@ void client_session_end_input(struct client *c)
         client_refill(&c->peer, REFILL_SOME);
     }
     if (c->has_new_login)
-        client_events_login(c);
+        client_note_login(c);
 }
 
-/* Processes all complete operations and returns the rest of the input. If the client has to wait
- * because of its rate limit, the rest begins with the message that must wait. One call has constant
- * flags, so that rate limits and the trace log cost nothing while they are not used. Returns early when
- * <has_delaying_limit> changes. */
+/* Processes all complete operations and returns the rest of the input, which may begin with a message that waits for a
+ * rate limit. <is_plain> is a constant: there is neither such a limit nor a protocol log, so these cost nothing. It
+ * returns early if a login changes that. */
 static inline __attribute__((always_inline)) struct bytes
-process_operations(struct client *c, struct bytes in, struct block *holder, bool has_delaying_limit,
-                   bool is_logged)
+process_operations(struct client *c, struct bytes in, struct block *holder, bool is_plain)
 {
     struct peer *p = &c->peer;
     struct delivery *d = p->shard->delivery;
@@ -637,25 +650,25 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
     while (!p->is_closing && (st = parser_next(&p->limits, &in, &event)) != STATUS_MORE) {
         bool publishes = st == STATUS_OK && event.kind == EVENT_PUBLISH;
 
-        if (has_delaying_limit && (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) &&
-            !login_rate_limit_allows(p, event.payload.len))
-            return left;
-        left = in;
-        if (st == STATUS_OK && is_logged)
-            protocol_log_event(p, &event);
-        if (publishes && (traffic_is_sample(p) ? on_sampled_publish(c, d, &event, holder)
-                                               : on_publish(c, d, &event, holder)))
-            continue;
-        delivery_flush(p->shard);
-        if (!publishes) {
+        if (publishes && is_plain && traffic_skip(p)) {
+            if (on_publish(c, d, &event, holder))
+                continue;
+        } else if (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) {
+            if (client_session_publish(c, &event, holder, 0).status == STATUS_MORE && !is_plain)
+                return left;
+        } else {
+            if (st == STATUS_OK && protocol_log_is_on())
+                protocol_log_event(p, &event);
+            delivery_flush(p->shard);
             st = st == STATUS_OK ? handlers[event.kind](c, &event, holder) : st;
             step_count_operation(p->shard);
         }
+        left = in;
         if (st != STATUS_OK)
             reject_operation(p, st);
         if (p->shard->step.is_over)
             client_session_yield(c);
-        if (p->is_suspended || p->has_delaying_limit != has_delaying_limit || peer_is_ending(p))
+        if (peer_is_waiting(p) || (is_plain && p->has_delaying_limit) || peer_is_ending(p))
             break;
     }
     return in;
@@ -665,19 +678,17 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
 static struct bytes process_input(struct client *c, struct bytes in, struct block *holder)
 {
     struct peer *p = &c->peer;
-    bool had_delaying_limit;
 
     if (!c->login.is_admitted)
         process_before_login(c, &in);
     if (!client_session_begin_input(c))
         return in;
-    do {
-        had_delaying_limit = p->has_delaying_limit;
-        in = had_delaying_limit || protocol_log_is_on()
-                 ? process_operations(c, in, holder, had_delaying_limit, protocol_log_is_on())
-                 : process_operations(c, in, holder, false, false);
-    } while (p->has_delaying_limit != had_delaying_limit && !p->is_suspended);
-    return in;
+    if (!p->has_delaying_limit && !protocol_log_is_on()) {
+        in = process_operations(c, in, holder, true);
+        if (!p->has_delaying_limit || peer_is_waiting(p) || peer_is_ending(p))
+            return in;
+    }
+    return process_operations(c, in, holder, false);
 }
 
 static size_t client_session_input(struct peer *p, struct bytes in, struct block *holder)
@@ -690,14 +701,23 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
     return taken_len;
 }
 
-void client_session_free(struct peer *p)
+static bool is_turned_away_by_module(const struct client *c)
+{
+    MODULES_WITH (entry, turns_away) {
+        if (entry->module->turns_away(c))
+            return true;
+    }
+    return false;
+}
+
+static void client_session_free(struct peer *p)
 {
     held_pongs_drop(client_of(p));
-    client_events_end(client_of(p));
+    MODULES_CALL(peer_left, p);
     client_free(p);
 }
 
-void client_session_options_changed(struct peer *p)
+static void client_session_options_changed(struct peer *p)
 {
     client_options_changed(p);
     client_auth_options_changed(client_of(p));
@@ -710,29 +730,29 @@ static size_t client_session_need(const struct peer *p, struct bytes rest)
     return parser_need(&p->limits, rest);
 }
 
-const char *client_session_name(const struct peer *p)
+static const char *client_session_name(const struct peer *p)
 {
     const struct client *c = (const struct client *)p;
 
     return c->connect.name == NULL ? "" : c->connect.name;
 }
 
-struct account *client_session_account(const struct peer *p)
+static struct account *client_session_account(const struct peer *p)
 {
     return ((const struct client *)p)->account;
 }
 
-bool client_session_is_unauthenticated(const struct peer *p)
+static bool client_session_is_unauthenticated(const struct peer *p)
 {
     return !((const struct client *)p)->login.is_admitted;
 }
 
-size_t client_session_pending_max(const struct peer *p)
+static size_t client_session_pending_max(const struct peer *p)
 {
     return (size_t)p->shard->options->max_pending;
 }
 
-size_t client_session_queued_bytes(const struct peer *p, const struct account *account)
+static size_t client_session_queued_bytes(const struct peer *p, const struct account *account)
 {
     const struct client *c = (const struct client *)p;
 
@@ -740,7 +760,7 @@ size_t client_session_queued_bytes(const struct peer *p, const struct account *a
     return c->waiting == NULL ? 0 : c->waiting->held_bytes;
 }
 
-bool client_session_has_interest(const struct peer *p)
+static bool client_session_has_interest(const struct peer *p)
 {
     return client_subscription_count((const struct client *)p) > 0;
 }
@@ -750,20 +770,31 @@ static void client_session_info_changed(struct peer *p)
     client_update_info(client_of(p));
 }
 
-struct ping_rules client_session_ping_rules(const struct peer *p)
+static struct ping_rules client_session_ping_rules(const struct peer *p)
 {
     const struct options *options = p->shard->options;
-    const struct client_protocol *protocol =
-        &client_protocols[((const struct client *)p)->port_kind];
-    struct port_options port = protocol->options(options);
+    enum port_kind kind = ((const struct client *)p)->port_kind;
+    struct port_options port = client_protocol_options(kind, options);
 
     return (struct ping_rules){.interval_ns = (uint64_t)port.ping_interval_ns,
-                               .is_left_to_tcp = protocol->has_own_protocol,
+                               .is_left_to_tcp = client_protocol_is_module(kind),
                                .unanswered_max = options->ping_max};
 }
 
-static const struct peer_kind client_kind = {
-    CLIENT_SESSION_KIND,
+const struct peer_kind client_kind = {
+    .type = PEER_CLIENT,
+    .name = "client",
+    .name_of = client_session_name,
+    .account_of = client_session_account,
+    .is_unauthenticated = client_session_is_unauthenticated,
+    .pending_max = client_session_pending_max,
+    .has_interest = client_session_has_interest,
+    .regroup = client_regroup,
+    .refill = client_refill,
+    .queued_bytes = client_session_queued_bytes,
+    .set_silent = silent_member_set,
+    .shed = client_shed,
+    .check = client_check,
     .login = &client_login_rules,
     .input = client_session_input,
     .need = client_session_need,
@@ -792,12 +823,13 @@ struct client *client_session_begin(const struct peer_setup *setup)
         client_free(&c->peer);
         return NULL;
     }
-    if (client_moves_is_returning(c))
+    if (is_turned_away_by_module(c))
         st = STATUS_KICKED;
-    else if (client_protocols[c->port_kind].has_own_protocol &&
+    else if (client_protocol_is_module(c->port_kind) &&
+             !client_protocols[c->port_kind].takes_requests &&
              atomic_load(&setup->shard->broker->is_joining))
         st = STATUS_NOT_JOINED;
-    else if (c->peer.kind->info_changed != NULL)
+    else if (!client_protocol_is_module(c->port_kind))
         client_send_info(c);
     log_event(LOG_DEBUG, "client.connected", "cid=%llu ip=%s port=%u shard=%u",
               (unsigned long long)setup->cid, setup->ip, setup->port, setup->shard->index);
@@ -816,7 +848,8 @@ void client_session_turn_away(struct client *c, enum status why)
 
     if (c->login.is_turned_away)
         return;
-    if (c->port_kind != PORT_WEBSOCKET || !shard->options->websocket_http) {
+    if (c->port_kind == PORT_WEBSOCKET ? !client_protocol_takes_requests(shard->options)
+                                       : !client_protocols[c->port_kind].takes_requests) {
         peer_close(&c->peer, why);
         return;
     }

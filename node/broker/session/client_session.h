@@ -10,11 +10,10 @@
 
 #include "node/broker/client/client.h"
 #include "node/broker/client/silent_member.h"
-#include "node/broker/operator/callout.h"
 #include "node/broker/shard/lost.h"
 
 /* Creates a client on setup->shard, with INFO in its outbox and its timers set. setup->kind is NULL for the
- * protocol of NATS. A kind without info_changed() gets no INFO. NULL when out of memory. */
+ * protocol of NATS. Other protocols get no INFO. NULL when out of memory. */
 struct client *client_session_begin(const struct peer_setup *setup);
 
 #define CLIENTS_TURNED_AWAY_MAX 256 /* in the whole node */
@@ -33,43 +32,20 @@ bool client_session_begin_input(struct client *c);
 void client_session_end_input(struct client *c);
 
 /* Lets the client wait, since its step is over: until its account is no longer throttled, at least until others have
- * had their turn. Does nothing if it is closing or suspended. */
+ * had their turn. Does nothing if it is closing or waiting. */
 void client_session_yield(struct client *c);
 
-/* Checks and publishes a message without a reply subject, in the current batch if it can. The caller applies the limits
- * that delay. Sets *receivers: see plan_receiver_count(). Returns why the message was refused, such as
- * LOSS_PUBLISH_DENIED or LOSS_RATE_LIMIT, or LOSS_NONE. The loss is counted. */
-enum loss client_session_publish(struct client *c, struct event *e, struct block *holder,
-                                 uint32_t *receivers);
-
-/* The same for a message with the retain flag of MQTT (delivery/storable.h), which is delivered at once. Its tail may
- * be empty. */
-enum loss client_session_publish_retained(struct client *c, struct event *e, struct block *holder);
+/* Applies all rules to a message whose size is allowed, and publishes it: see client_publish(). <holder> is the block
+ * that contains its tail, or NULL. */
+struct published client_session_publish(struct client *c, struct event *e, struct block *holder,
+                                        unsigned flags);
 
 /* Whether a client with <count> subscriptions may add this one. <queue> may be empty. The first error counts:
  *   STATUS_DENIED, STATUS_LINE_TOO_LONG (above max_sub_tokens), STATUS_TOO_MANY_SUBSCRIPTIONS */
 enum status client_session_check_subscription(const struct client *c, struct bytes pattern,
                                               struct bytes queue, uint32_t count);
 
-/* See struct peer_kind. */
-void client_session_free(struct peer *p);
-void client_session_options_changed(struct peer *p);
-const char *client_session_name(const struct peer *p);
-struct account *client_session_account(const struct peer *p);
-bool client_session_is_unauthenticated(const struct peer *p);
-size_t client_session_pending_max(const struct peer *p);
-size_t client_session_queued_bytes(const struct peer *p, const struct account *account);
-bool client_session_has_interest(const struct peer *p);
-struct ping_rules client_session_ping_rules(const struct peer *p);
-
-/* The members of struct peer_kind that are the same for all clients. */
-#define CLIENT_SESSION_KIND                                                                        \
-    .type = PEER_CLIENT, .name = "client", .ask_service = callout_begin,                           \
-    .name_of = client_session_name, .account_of = client_session_account,                          \
-    .is_unauthenticated = client_session_is_unauthenticated,                                       \
-    .pending_max = client_session_pending_max, .has_interest = client_session_has_interest,        \
-    .regroup = client_regroup, .refill = client_refill,                                            \
-    .queued_bytes = client_session_queued_bytes, .set_silent = silent_member_set,                  \
-    .shed = client_shed, .check = client_check
+/* The functions of a NATS client. Other protocols replace some of them in a copy. */
+extern const struct peer_kind client_kind;
 
 #endif

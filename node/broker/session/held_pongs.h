@@ -4,26 +4,22 @@
  *     SUB, PING  --->  RS+, PING  ------->
  *                <---  PONG       <-------  PONG
  *
- * A *fence* is one PING on each route, behind the interest. All clients of all shards share it. Clients that ask while
- * a fence runs share the next one. A node that has not answered its last fence is *silent*, and is not asked. Neither
- * are leaf nodes, hubs and lookup daemons. If a slow route holds back much interest of an account, only the clients
- * that need this account wait for further fences.
+ * The PONG waits for a fence: see cluster/fence.h. If a slow route holds back much interest of an account, only the
+ * clients that need this account wait for further fences.
  *
  * The client is read and gets its messages meanwhile. Its later PONGs wait behind the held one.
  *
  * A protocol that confirms each subscription has no such PING. Its output waits instead, from the confirmation on.
  *
  * Ownership  The client's shard owns the held PONGs.
- * Threads    The client's shard. The home shard runs the fences.
- * Limits     A PONG waits for HELD_PONG_NS at most, and not at all if memory runs out. A client with more than
+ * Threads    The client's shard.
+ * Limits     A PONG waits for FENCE_TIMEOUT_NS at most, and not at all if memory runs out. A client with more than
  *            HELD_PONGS_MAX is read slowly. */
 #ifndef NATTER_NODE_BROKER_SESSION_HELD_PONGS_H
 #define NATTER_NODE_BROKER_SESSION_HELD_PONGS_H
 
-#include "lib/base/clock.h"
 #include "node/broker/client/client.h"
 
-#define HELD_PONG_NS CLOCK_NS_A_SECOND
 #define HELD_PONGS_MAX 4096
 
 /* Whether confirm_subscriptions applies to the client. */
@@ -34,14 +30,12 @@ void held_pongs_answer(struct client *c);
 
 /* Call it after a subscription was added, and before its confirmation is sent. The client's output from here on waits
  * for a fence, whatever confirm_subscriptions says. Earlier output is written meanwhile. Does nothing on a node without
- * routes. Never mix it with held_pongs_answer(). */
+ * routes. 
+ * For such a client, held_pongs_answer() sends no PONG, and only starts its reader. */
 void held_pongs_hold_output(struct client *c);
 
 /* The writable() of the peer_kind of such a client. */
 size_t held_pongs_writable(struct peer *p, size_t written);
-
-/* Call it at the end of each turn of each shard. */
-void held_pongs_turn_end(struct shard *shard);
 
 /* Call these when a client has moved to another shard, and before it is freed. */
 void held_pongs_moved(struct peer *p, struct shard *from);

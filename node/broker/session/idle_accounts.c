@@ -5,10 +5,8 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/link/link_interest.h"
-#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/traffic.h"
-#include "node/broker/work_queue/work_queues.h"
 
 static struct route *first_route(const struct broker *broker)
 {
@@ -29,25 +27,29 @@ static bool has_interest(const struct broker *broker, struct account *account)
     return count > 0;
 }
 
-/* Whether a line for the log, an answer or an event is still to come. */
-static bool has_news(struct broker *broker, const struct account *a)
+static bool is_used_by_module(const struct account *a, enum account_use use)
 {
-    return a->work_budget.unlogged.count + a->requests.count > 0 ||
-           ((a->reported_connections | a->reported_leafnodes) != 0 &&
-            has_interest(broker, &broker->system));
+    MODULES_WITH (entry, account_use) {
+        const void *state = a->states[entry - modules];
+
+        if (state != NULL && entry->module->account_use(state) == use)
+            return true;
+    }
+    return false;
 }
 
 static bool has_rules(const struct account *a)
 {
-    return last_values_option_digest(a) != 0 || a->work_queues != NULL;
+    return is_used_by_module(a, ACCOUNT_HAS_RULES);
 }
 
 static bool is_unused(struct broker *broker, struct account *a)
 {
     return account_is_in(a, ACCOUNTS_ALL) && a->is_owned && !a->is_configured && a->holds == 0 &&
            a->connections + a->leaf_logins + a->remote_connections == 0 && a->client_bytes == 0 &&
-           last_values_are_empty(a) && work_queues_are_empty(a) &&
-           (has_rules(a) ? a->is_loaded : !has_interest(broker, a)) && !has_news(broker, a);
+           !is_used_by_module(a, ACCOUNT_IN_USE) &&
+           (has_rules(a) ? a->load != NULL : !has_interest(broker, a)) &&
+           a->work_budget.unlogged.count == 0;
 }
 
 bool idle_accounts_look(struct idle_accounts *idle, struct shard *home)
@@ -83,23 +85,23 @@ static void forget_freed(struct shard *shard)
 void idle_accounts_free(struct idle_accounts *idle, struct shard *const *shards, unsigned count)
 {
     struct broker *broker = shards[SHARD_HOME]->broker;
+    const struct auth *auth = shards[SHARD_HOME]->options->auth;
     bool is_any_local = false;
 
     for (uint32_t i = 0; i < idle->count; i++)
         is_any_local |= account_is_in(idle->found[i], ACCOUNTS_LOCAL);
-    if (is_any_local && broker->accounts.on_sweep != NULL)
-        broker->accounts.on_sweep(broker->accounts.on_free_arg);
+    if (is_any_local && auth_is_external(auth))
+        auth->authority->sweep(shards[SHARD_HOME]);
     while (idle->count > 0) {
         struct account *a = idle->found[--idle->count];
 
-        if (broker->accounts.readers > 0 || !a->is_idle || a->is_needed || !is_unused(broker, a))
+        if (broker->accounts.readers > 0 || !a->is_idle ||
+            (a->load != NULL && a->load->is_needed) || !is_unused(broker, a))
             continue;
         if (has_rules(a)) {
-            broker->accounts.on_idle_rules(broker->accounts.on_free_arg, a);
+            auth->authority->unload(a);
             continue;
         }
-        if (!value_exchange_forget(&broker->value_exchanges, a))
-            continue;
         log_event(LOG_DEBUG, "account.freed", "account=\"%s\"", a->name);
         for (struct route *r = first_route(broker); r != NULL; r = r->next)
             link_forget_account(&r->link, a);

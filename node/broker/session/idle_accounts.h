@@ -10,7 +10,7 @@
  *     account_hold(): requests that wait for responses, output that waits for a route or a closed connection,
  *     readers of its kept messages and last values
  *
- * Rules of last_value and work_queues are interest, so the nodes of a cluster would keep each other's accounts. An
+ * Rules of last_value and of modules are interest, so the nodes of a cluster would keep each other's accounts. An
  * operator's account therefore first loses its rules, if only interest uses it. Two later looks can then free it.
  *
  * Accounts are freed while all shards are stopped, and no message is between them. The shards then forget what they

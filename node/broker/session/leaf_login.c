@@ -1,10 +1,10 @@
 #include "node/broker/session/leaf_login.h"
 
-#include "node/auth/auth.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/auth.h"
 
 #include <stdlib.h>
 
@@ -40,11 +40,11 @@ bool leaf_login_lacks_account(const struct leaf *leaf)
     struct broker *broker = leaf->peer.shard->broker;
     const struct account *account = leaf->account;
 
-    if (broker->loaded_accounts == NULL)
+    if (!auth_is_external(leaf->peer.shard->options->auth))
         return false;
     if (account == NULL)
         account = accounts_find(&broker->accounts, bytes_of_str(leaf->remote->account));
-    return account == NULL || account->claims == NULL;
+    return account == NULL || account_label(account) == NULL;
 }
 
 void leaf_login_leave(struct leaf *leaf)
@@ -103,7 +103,7 @@ enum status leaf_login_options_changed(struct leaf *leaf)
     if (st == STATUS_OK && leaf->account != NULL) {
         if (leaf_login_lacks_account(leaf))
             st = STATUS_ACCOUNT_EXPIRED;
-        else if (leaf->is_counted && leaf->account->claims != NULL &&
+        else if (leaf->is_counted && account_label(leaf->account) != NULL &&
                  account_has_too_many_leafs(leaf->account))
             st = STATUS_ACCOUNT_FULL; /* closing it lowers the count, so the others may stay */
     }

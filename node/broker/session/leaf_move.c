@@ -14,7 +14,7 @@
 
 #define CHECK_NS (100 * CLOCK_NS_A_MS)
 #define SWITCH_NS_MAX (3 * CLOCK_NS_A_SECOND) /* the hub may wait PROBE_NS for a silent node */
-#define ENDING_NS CLOCK_NS_A_SECOND           /* for late copies, if the hub knows no fences */
+#define ENDING_NS CLOCK_NS_A_SECOND           /* for late copies, if the hub is a nats-server */
 #define COMPARING_NS_MAX CLOCK_NS_A_SECOND
 #define ROUND_PAUSE_NS (5 * CLOCK_NS_A_MS)
 
@@ -32,7 +32,7 @@ enum move_stage {
     MOVE_COMPARING,         /* in rounds; each is a fence on both connections */
     MOVE_SWITCHING,
     MOVE_ENDING,
-    MOVE_AWAITING_COPIES /* if the hub knows no fences, the next PONG ends the move */
+    MOVE_AWAITING_COPIES /* if the hub is a nats-server, the next PONG ends the move */
 };
 
 struct copies {
@@ -129,17 +129,6 @@ static bool is_mapped(const struct leaf *hub, struct bytes subject)
     return mappings != NULL && (mapped == NULL || mapped->outcome != MAPPING_UNCHANGED);
 }
 
-/* The next messages keep the versions that LVER has given them. */
-static void skip_version(struct leaf *hub, struct bytes subject)
-{
-    struct link_values *values = &hub->link.values;
-
-    delivery_flush(hub->peer.shard);
-    if (values->run_taken < values->run_count &&
-        values->run_subject == value_subject_digest(subject))
-        values->run_taken++;
-}
-
 bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source_kind *kind)
 {
     struct leaf_move *move = hub->move;
@@ -164,7 +153,7 @@ bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source
     count_copy(move, copies, hub == move->from);
     if (hub == move->from)
         return true;
-    skip_version(hub, e->message.subject);
+    delivery_flush(hub->peer.shard);               /* the next message keeps its own stamp */
     if (move->from == NULL && copies->is_in_doubt) /* perhaps it is no copy */
         lost_count_one(&hub->peer, LOSS_ROUTE_CLOSED, hub->account, e->message.subject);
     *kind = SOURCE_LEAF_REROUTED;
@@ -224,7 +213,7 @@ static void begin_switch(struct leaf_move *move)
 
     link_replace_interest(&from->link, &move->to->link);
     move->to->peer.is_held = true;
-    peer_suspend(&move->to->peer);
+    peer_wait(&move->to->peer, WAIT_LEAF_MOVE);
     continue_after(move, MOVE_SWITCHING, SWITCH_NS_MAX);
     if (from->move != NULL)
         peer_send(&from->peer, bytes_of_str("INFO {\"ldm\":true}\r\n"));
@@ -244,7 +233,7 @@ static void compare(struct leaf_move *move, uint64_t now_ns)
     struct leaf *to = move->to;
     bool is_waiting = from->awaits_fence || to->awaits_fence;
 
-    if (now_ns >= move->switch_due_ns || !from->has_fences || !to->has_fences ||
+    if (now_ns >= move->switch_due_ns || !from->is_natter || !to->is_natter ||
         (!is_waiting && move->rounds_done >= EARLY_ROUNDS && !move->has_doubt)) {
         begin_switch(move);
         return;
@@ -262,7 +251,7 @@ static void compare(struct leaf_move *move, uint64_t now_ns)
 
 static void send_last_fence(struct leaf *to)
 {
-    if (to->move == NULL || !to->has_fences || to->awaits_fence)
+    if (to->move == NULL || !to->is_natter || to->awaits_fence)
         return;
     to->move->has_last_fence = true;
     send_fence(to);
@@ -280,7 +269,6 @@ void leaf_move_fenced(struct leaf *hub)
     struct leaf_move *move = hub->move;
     bool was_asked = hub->awaits_fence;
 
-    hub->has_fences = true;
     hub->awaits_fence = false;
     if (move == NULL || !was_asked)
         return;
@@ -334,7 +322,7 @@ void leaf_move_ask(struct leaf *hub)
 
 void leaf_move_begin(struct leaf *hub)
 {
-    struct leaf *from = hub->peer.shard->leafs;
+    struct leaf *from = hub->leafnodes->first;
     struct leaf_move *move;
 
     while (from != NULL && (from->dial != hub->dial || !from->is_replaced || from->peer.is_closing))
@@ -386,7 +374,7 @@ void leaf_move_closed(struct leaf *leaf)
         end_move(move);
     } else {
         if (was_switching)
-            peer_resume(&to->peer);
+            peer_continue(&to->peer, WAIT_LEAF_MOVE);
         else
             link_replace_interest(&from->link, &to->link);
         from->move = NULL;

@@ -23,7 +23,7 @@
  * If the new connection fails, the old one goes on. If the old one fails, the new one takes over at once.
  *
  * Ownership  A move belongs to its two connections, and ends with them or soon after the switch.
- * Threads    The home shard's: see leafnode/leaf_shards.h.
+ * Threads    The home shard's.
  * Limits     A move takes up to 4 MiB. If about 50,000 different messages have come on only one connection, the node
  *            closes the new one, and tries again. */
 #ifndef NATTER_NODE_BROKER_SESSION_LEAF_MOVE_H

@@ -8,30 +8,24 @@
 #include "lib/nats/trace_headers.h"
 #include "lib/nats/user_key.h"
 #include "lib/nats/version.h"
-#include "node/broker/account/last_values.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
-#include "node/broker/cluster/route.h"
+#include "node/broker/cluster/fence.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/leafnode/leaf_handover.h"
-#include "node/broker/leafnode/leaf_shards.h"
 #include "node/broker/login/login_rate_limit.h"
-#include "node/broker/operator/callout.h"
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/session/leaf_move.h"
 #include "node/broker/session/link_session.h"
 #include "node/broker/session/service_checks.h"
-#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
-#include "node/broker/system_account/leaf_events.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -81,8 +75,8 @@ static void send_info(struct leaf *leaf, bool is_accepted)
                                .client_id = leaf->peer.cid,
                                .nonce = leaf->login.nonce,
                                .info_on_connect = true,
-                               .value_versions = true,
-                               .retain_mark = true,
+                               .value_versions = store_callbacks != NULL,
+                               .natter_proto = NATTER_PROTOCOL,
                                .leafnode_urls = {.items = urls}};
     char cluster[SERVER_INFO_NAME_MAX + 1];
     char line[SERVER_INFO_LINE_MAX];
@@ -111,13 +105,6 @@ static void send_info(struct leaf *leaf, bool is_accepted)
     free(export);
 }
 
-static void send_urls(struct leaf *leaf, void *arg)
-{
-    (void)arg;
-    if (leaf->account != NULL && leaf->dial == NULL)
-        send_info(leaf, false);
-}
-
 void leaf_session_update_urls(struct leafnodes *leafnodes)
 {
     const char *items[LEAF_URLS_MAX];
@@ -129,7 +116,10 @@ void leaf_session_update_urls(struct leafnodes *leafnodes)
     if (digest == leafnodes->urls_digest)
         return;
     leafnodes->urls_digest = digest;
-    leaf_shards_visit(leafnodes, LEAF_ALL_SHARDS, send_urls, NULL);
+    for (struct leaf *l = leafnodes->first; l != NULL; l = l->next) {
+        if (l->account != NULL && l->dial == NULL)
+            send_info(l, false);
+    }
 }
 
 /* Writes the name of the other side's cluster as other nodes learn it: without blanks, and never empty. */
@@ -181,20 +171,15 @@ static bool may_replace(const struct leaf *leaf, const struct leaf *earlier)
 
 /* A leaf node that connects again replaces its earlier connection, which may be dead. Old nats-servers do not name
  * their account: they may have several connections that look alike. */
-static bool is_duplicate(struct leaf *l, void *newer)
+static void close_duplicates(const struct leaf *leaf)
 {
-    const struct leaf *leaf = newer;
-
-    return l != leaf && l->link.account == leaf->account && l->dial == NULL &&
-           (l->told.origin == leaf->told.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
-           strcmp(l->name, leaf->name) == 0 &&
-           strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l);
-}
-
-static void close_if_duplicate(struct leaf *l, void *newer)
-{
-    if (l->account != NULL && is_duplicate(l, newer))
-        peer_close(&l->peer, STATUS_DUPLICATE_LEAF);
+    for (struct leaf *l = leaf->leafnodes->first; l != NULL; l = l->next) {
+        if (l != leaf && l->account != NULL && l->account == leaf->account && l->dial == NULL &&
+            (l->told.origin == leaf->told.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
+            strcmp(l->name, leaf->name) == 0 &&
+            strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l))
+            peer_close(&l->peer, STATUS_DUPLICATE_LEAF);
+    }
 }
 
 static const char *text_or_empty(const char *text)
@@ -208,7 +193,7 @@ static bool delay_login(struct leaf *leaf, const struct account *account)
     struct shard *shard = leaf->peer.shard;
     uint64_t wait_ns = work_budget_throttled_ns(&account->work_budget, shard->now_ns);
 
-    return wait_ns > 0 && peer_suspend_until(&leaf->peer, shard->now_ns + wait_ns);
+    return wait_ns > 0 && peer_wait_until(&leaf->peer, WAIT_OPERATION, shard->now_ns + wait_ns);
 }
 
 /* Leaf nodes recognize these words, and wait longer before they try again. */
@@ -248,27 +233,22 @@ static enum status accept_leaf(struct leaf *leaf)
         return STATUS_OUT_OF_MEMORY;
     leaf->peer.headers = connect->common.headers && !shard->options->no_header_support;
     leaf->link.has_connected = true;
-    leaf->is_natter = strstr(text_or_empty(connect->common.version), "natter") != NULL;
+    leaf->is_natter = link_check_protocol(&leaf->link, connect->natter_proto);
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
-    leaf->moves = connect->moves;
-    leaf->link.values.has_versions = connect->value_versions;
-    leaf->knows_retain_mark = connect->retain_mark;
+    leaf->link.store.is_known = leaf->is_natter && connect->value_versions;
     leaf->told.is_isolated = connect->isolate;
     leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
     st = enter_account(leaf, account, cluster);
     if (st != STATUS_OK)
         return st;
-    leaf_shards_visit(leaf->leafnodes, leaf_shards_find(account, is_duplicate, leaf),
-                      close_if_duplicate, leaf);
+    close_duplicates(leaf);
     st = leaf_login_enter(leaf);
     if (st != STATUS_OK)
         return st;
     send_info(leaf, true); /* before LS+ */
-    if (leaf->moves)
-        peer_send(&leaf->peer, bytes_of_str(LEAF_FENCE));
-    leaf_events_begin(leaf);
-    value_exchange_open(&leaf->link, leaf->cluster);
+    MODULES_CALL(peer_joined, &leaf->peer);
+    link_tell_store(&leaf->link, LINK_OPENED);
     leaf_login_forget_connect(leaf);
     return STATUS_OK;
 }
@@ -299,10 +279,15 @@ static const struct connect_options *connect_of_leaf(const struct peer *p)
 
 static struct log_window refused_leafs;
 
+static const struct auth *auth_of_leaf(const struct peer *p)
+{
+    return options_leaf_auth(p->shard->options);
+}
+
 static const struct login_rules leaf_login_rules = {.offset = offsetof(struct leaf, login),
                                                     .imports_offset =
                                                         offsetof(struct leaf, link.stream_imports),
-                                                    .auth_of = options_leaf_auth,
+                                                    .auth_of = auth_of_leaf,
                                                     .timeout_ns = timeout_of_leafs,
                                                     .connect_of = connect_of_leaf,
                                                     .accept = accept_leaf_user,
@@ -352,19 +337,19 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     struct broker *broker = leaf->peer.shard->broker;
     char cluster[SERVER_INFO_NAME_MAX + 1];
     char line[CONNECT_BYTES_MAX];
-    struct leaf_connect_fields fields = {.version = NATTER_VERSION,
-                                         .server_id = broker->server_id,
-                                         .name = broker->server_name,
-                                         .cluster = cluster,
-                                         .account = leaf->remote->account,
-                                         .user = leaf->url->user,
-                                         .pass = leaf->url->password,
-                                         .is_hub = leaf->remote->is_leaf,
-                                         .isolate = leaf->remote->requests_isolation,
-                                         .value_versions = info->value_versions,
-                                         .retain_mark = info->retain_mark,
-                                         .moves = info->value_versions, /* only natter reads it */
-                                         .denied = leaf->remote->denied_imports};
+    struct leaf_connect_fields fields = {
+        .version = NATTER_VERSION,
+        .server_id = broker->server_id,
+        .name = broker->server_name,
+        .cluster = cluster,
+        .account = leaf->remote->account,
+        .user = leaf->url->user,
+        .pass = leaf->url->password,
+        .is_hub = leaf->remote->is_leaf,
+        .isolate = leaf->remote->requests_isolation,
+        .value_versions = info->value_versions && store_callbacks != NULL,
+        .natter_proto = info->natter_proto == 0 ? 0 : NATTER_PROTOCOL,
+        .denied = leaf->remote->denied_imports};
     char signature[USER_KEY_SIGNATURE_SIZE];
     size_t len;
 
@@ -388,10 +373,9 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     peer_send(&leaf->peer, bytes_of(line, len));
     explicit_bzero(line, sizeof line);
     snprintf(leaf->name, sizeof leaf->name, "%s", text_or_empty(info->server_name));
-    leaf->is_natter = strstr(text_or_empty(info->version), "natter") != NULL;
+    leaf->is_natter = link_check_protocol(&leaf->link, info->natter_proto);
     leaf->proto = info->proto;
-    leaf->link.values.has_versions = info->value_versions;
-    leaf->knows_retain_mark = info->retain_mark;
+    leaf->link.store.is_known = info->value_versions && store_callbacks != NULL;
     leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->link.has_connected = true;
@@ -424,7 +408,7 @@ static enum status set_permissions(struct leaf *leaf, const struct server_info *
         st = STATUS_OUT_OF_MEMORY;
     if (st == STATUS_OK) {
         leaf_set_rules(leaf, &rules);
-        value_exchange_options_changed(&leaf->link, true);
+        link_tell_store(&leaf->link, LINK_HAS_PERMISSIONS);
     }
     leaf_rules_fini(&rules);
     leaf_permissions_fini(&accepts);
@@ -450,41 +434,15 @@ static enum status refuse_loop(struct leaf *leaf)
     return STATUS_LEAF_LOOP;
 }
 
-struct ring_search {
-    const struct leaf *hub;
-    const char *cluster;
-    bool is_found;
-};
-
-static bool is_below(struct leaf *leaf, void *arg)
-{
-    const struct ring_search *search = arg;
-
-    return leaf->link.account == search->hub->link.account && !leaf->is_hub &&
-           strcmp(leaf->cluster, search->cluster) == 0;
-}
-
-static void check_below(struct leaf *leaf, void *arg)
-{
-    struct ring_search *search = arg;
-
-    if (search->is_found || leaf->account == NULL || !is_below(leaf, search))
-        return;
-    if (leaf->told.is_restricted)
-        peer_close(&leaf->peer, refuse_loop(leaf));
-    else
-        search->is_found = true;
-}
-
 /* The cluster of a hub must not also be a leaf node of this one. A restricted leaf node gives way: otherwise it could
  * keep out the hub by using its name. */
 static enum status break_ring(struct leaf *hub, const char *cluster)
 {
-    struct ring_search search = {.hub = hub, .cluster = cluster};
+    struct leaf *below;
 
-    leaf_shards_visit(hub->leafnodes, leaf_shards_find(hub->account, is_below, &search),
-                      check_below, &search);
-    return search.is_found ? refuse_loop(hub) : STATUS_OK;
+    while ((below = leaf_find_below(hub, cluster)) != NULL && below->told.is_restricted)
+        peer_close(&below->peer, refuse_loop(below));
+    return below == NULL ? STATUS_OK : refuse_loop(hub);
 }
 
 static enum status enter_remote_account(struct leaf *leaf, const struct server_info *info)
@@ -555,8 +513,8 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
     st = handle_info(leaf, &info);
     server_info_fini(&info);
     if (st == STATUS_OK && leaf->account != NULL && !is_known) {
-        leaf_events_begin(leaf);
-        value_exchange_open(&leaf->link, leaf->cluster);
+        MODULES_CALL(peer_joined, &leaf->peer);
+        link_tell_store(&leaf->link, LINK_OPENED);
     }
     return st;
 }
@@ -581,7 +539,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
         .pattern = e->message.subject, .queue = e->message.queue, .weight = weight};
     const struct cluster *cluster = leaf->peer.shard->broker->cluster;
 
-    if (cluster != NULL && !leaf_is_away(leaf) && interest_is_for_loops(e->message.subject))
+    if (cluster != NULL && interest_is_for_loops(e->message.subject))
         step_count(leaf->peer.shard, cluster->route_count);
     if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
         return refuse_loop(leaf);
@@ -632,7 +590,7 @@ static enum status on_message(struct link *link, const struct route_event *e, st
     if (leaf->move != NULL && !leaf_move_admits(leaf, e, &kind))
         return STATUS_OK;
     if (leaf->rules.listed_bytes[LEAF_INWARD] > 0 && crossing == LEAF_CROSSES &&
-        last_values_are_kept(leaf->account) &&
+        leaf->account->has_last_values &&
         !storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
                                e->message.reply))
         crossing = LEAF_DENIED;
@@ -650,7 +608,8 @@ static enum status on_message(struct link *link, const struct route_event *e, st
     } else if (leaf->login.has_dropping_limit &&
                !login_rate_limit_spend(&leaf->peer, e->message.payload.len)) {
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_RATE_LIMIT, &e->message);
-        value_exchange_missed(link, leaf->account, e->message.subject);
+        if (link_stamps_left(link) > 0)
+            link_tell_store(link, LINK_WAS_LIMITED);
     } else if (e->message.reply.len == 0 || !leaf->is_hub ||
                !service_checks_refuse(leaf, &e->message)) {
         delivery_publish_routed(&leaf->peer, leaf->account, kind, e, holder);
@@ -694,25 +653,11 @@ static enum status on_other(struct link *link, const struct route_event *e)
     case ROUTE_ERROR:
         return on_error(leaf, e);
     case ROUTE_PONG:
-        atomic_store(&leaf->shown_rtt_ns, leaf->peer.rtt_ns);
         leaf_handover_pong(leaf);
         return STATUS_OK;
     default:
         return STATUS_OK;
     }
-}
-
-static bool postpone(struct link *link, const struct route_event *e)
-{
-    struct leaf *leaf = (struct leaf *)link;
-    bool needs_home =
-        leaf_is_away(leaf) &&
-        (e->kind == ROUTE_INFO ||
-         (e->kind == ROUTE_INTEREST && leaf_ring_check_needs_home(leaf, e->message.subject)));
-
-    if (needs_home)
-        leaf_shards_come_home(leaf);
-    return needs_home;
 }
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
@@ -751,16 +696,12 @@ static void leaf_session_options_changed(struct peer *p)
         peer_close(p, st);
     else if (!leaf->link.is_dialled && p->limits.payload_max != payload_max)
         send_info(leaf, false); /* the leaf node drops larger messages itself */
-    if (!leaf_is_away(leaf))
-        value_exchange_options_changed(&leaf->link, false);
-    else if (!p->is_closing && last_values_option_digest(leaf->account) != 0)
-        leaf_shards_come_home(leaf);
 }
 
 static void leaf_session_refill(struct peer *p, enum refill how)
 {
     if (how == REFILL_SOME)
-        value_exchange_written(link_of(p));
+        link_offer_room(link_of(p), false);
 }
 
 static const char *leaf_session_name(const struct peer *p)
@@ -774,16 +715,14 @@ static struct ping_rules leaf_session_ping_rules(const struct peer *p)
     enum port_kind port = ((const struct leaf *)p)->by_websocket ? PORT_WEBSOCKET : PORT_NATS;
 
     return (struct ping_rules){
-        .interval_ns = (uint64_t)client_protocols[port].options(options).ping_interval_ns,
+        .interval_ns = (uint64_t)client_protocol_options(port, options).ping_interval_ns,
         .unanswered_max = options->ping_max};
 }
 
 static void report_end(struct leaf *leaf)
 {
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
-    struct leaf_end end = {.pause_ns = leaf->pause_ns,
-                           .is_handed_over = leaf->is_hub_leaving,
-                           .is_away = leaf_is_away(leaf)};
+    struct leaf_end end = {.pause_ns = leaf->pause_ns, .is_handed_over = leaf->is_hub_leaving};
 
     if (leaf->account != NULL) {
         end.reason = NULL;
@@ -816,7 +755,7 @@ static void leaf_session_closed(struct peer *p)
     }
     if (leaf->dial != NULL && !leaf->is_replaced)
         report_end(leaf);
-    value_exchange_close(&leaf->link);
+    link_tell_store(&leaf->link, LINK_CLOSED);
     leaf_login_leave(leaf);
     leaf_unregister(leaf);
 }
@@ -828,31 +767,29 @@ static void leaf_session_free(struct peer *p)
     peer_close(p, STATUS_SHUTDOWN); /* no effect if it is already closing */
     while (!leaf_shed(p))
         continue;
-    leaf_events_end(leaf);
+    MODULES_CALL(peer_left, p);
     LIST_REMOVE(leaf);
     leaf_login_forget_connect(leaf);
     login_leave_account(p, leaf->link.account);
     login_end(p);
     leaf_rules_fini(&leaf->rules);
-    value_exchange_fini(&leaf->link);
+    fence_cancel(p->shard, &leaf->fence);
     link_fini(&leaf->link);
     free(leaf);
 }
 
 static const struct link_kind leaf_kind = {
     .peer = {LINK_PEER_KIND, .input = link_session_input, .type = PEER_LEAF, .name = "leafnode",
-             .login = &leaf_login_rules, .ask_service = callout_begin, .need = leaf_session_need,
+             .login = &leaf_login_rules, .need = leaf_session_need,
              .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
              .name_of = leaf_session_name, .refill = leaf_session_refill,
              .resumed = leaf_session_resumed, .closed = leaf_session_closed, .shed = leaf_shed,
-             .free = leaf_session_free, .regroup = leaf_shards_regroup,
-             .moved = value_exchange_moved, .check = leaf_check},
+             .free = leaf_session_free, .check = leaf_check},
     .needs_connect_first = true,
     .parse = leaf_parser_next,
     .on_message = on_message,
     .on_interest = set_interest,
     .on_other = on_other,
-    .postpone = postpone,
 };
 
 struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_setup *setup,
@@ -880,7 +817,7 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
         leaf->needs_tls = dialled->remote->needs_tls || dialled->has_used_tls;
         leaf->is_hub = !dialled->remote->is_leaf;
     }
-    LIST_ADD(&leafnodes->home->leafs, leaf);
+    LIST_ADD(&leafnodes->first, leaf);
     leaf->tls = setup->tls;
     leaf->by_websocket = setup->transport == TRANSPORT_WEBSOCKET;
     login_expect_connect(&leaf->peer);

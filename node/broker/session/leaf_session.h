@@ -10,7 +10,7 @@
  *
  * leafnode/leaf.h explains who learns of what. LMSG continues in delivery/delivery.h.
  *
- * Threads   The home shard's until the login, then the connection's: see leafnode/leaf_shards.h. */
+ * Threads   the home shard's. */
 #ifndef NATTER_NODE_BROKER_SESSION_LEAF_SESSION_H
 #define NATTER_NODE_BROKER_SESSION_LEAF_SESSION_H
 

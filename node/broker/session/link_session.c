@@ -3,7 +3,6 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/login/login.h"
 #include "node/broker/login/login_rate_limit.h"
-#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/protocol_log.h"
@@ -46,6 +45,45 @@ static enum status check_order(struct link *link, enum route_event_kind kind)
                : STATUS_PROTOCOL_ORDER;
 }
 
+/* Reads "count version [run previous time person]". Only nodes have runs. The stamp of the last message
+ * must be valid too, since it may go on to other servers. */
+static enum status on_stamp(struct link *link, struct bytes words)
+{
+    enum { COUNT, VERSION, RUN, PREVIOUS, TIME, PERSON, NUMBERS };
+    uint64_t n[NUMBERS] = {0};
+
+    for (int i = 0; i < (link->account == NULL ? NUMBERS : RUN); i++) {
+        if (!bytes_take_u64(&words, STAMP_NS_MAX - n[COUNT], &n[i]))
+            return STATUS_BAD_ARGUMENTS;
+    }
+    link->store.stamp = (struct stamp){.version_ns = n[VERSION],
+                                       .time_ns = n[TIME],
+                                       .previous_ns = n[PREVIOUS],
+                                       .run = (uint32_t)n[RUN],
+                                       .person = n[PERSON]};
+    link->store.first_msg = link->peer.in_msgs + 1;
+    link->store.stamped = n[COUNT];
+    return STATUS_OK;
+}
+
+static enum status on_store_line(struct link *link, const struct route_event *e)
+{
+    step_count(link->peer.shard, 4 + e->message.payload.len / 1024);
+    if (link->store.is_known && e->kind == ROUTE_VERSION)
+        return on_stamp(link, e->message.args);
+    if (!link->store.is_known || !link->store.is_open)
+        return STATUS_OK;
+    return e->kind == ROUTE_VALUE ? store_callbacks->on_entry(link, e->account, &e->message)
+                                  : store_callbacks->on_line(link, e->account, e->message.args);
+}
+
+/* A message that is not even counted has had a stamp, too. The next one must not continue the batch before it. */
+static void skip_stamp(struct link *link)
+{
+    delivery_flush(link->peer.shard);
+    link->store.first_msg--;
+}
+
 /* Handles anything but a message. */
 static enum status handle_control(struct link *link, const struct route_event *e)
 {
@@ -64,14 +102,10 @@ static enum status handle_control(struct link *link, const struct route_event *e
         p->active_ns = p->shard->now_ns;
         return kind->on_interest(link, e, e->kind == ROUTE_INTEREST ? weight : 0);
     }
-    if (e->kind == ROUTE_VERSION || e->kind == ROUTE_VALUE || e->kind == ROUTE_VALUE_SYNC) {
-        step_count(p->shard, 4 + e->message.payload.len / 1024);
-        return value_exchange_handle(link, e);
-    }
-    if (e->kind == ROUTE_PONG) {
+    if (e->kind == ROUTE_VERSION || e->kind == ROUTE_VALUE || e->kind == ROUTE_VALUE_SYNC)
+        return on_store_line(link, e);
+    if (e->kind == ROUTE_PONG)
         link->pongs += p->pongs_due > 0;
-        value_exchange_pong(link);
-    }
     if (e->kind == ROUTE_PING && (kind->delay_pong == NULL || !kind->delay_pong(link)))
         peer_send(p, bytes_of_str("PONG\r\n"));
     else if (e->kind == ROUTE_PONG)
@@ -86,8 +120,10 @@ static enum status handle_event(struct link *link, const struct route_event *e,
 
     if (st != STATUS_OK)
         return st;
-    if (has_long_word(&e->message))
+    if (has_long_word(&e->message)) {
+        skip_stamp(link);
         return ignore_long_word(link, e);
+    }
     if (e->kind != ROUTE_MESSAGE)
         return handle_control(link, e);
     link->peer.in_msgs++;
@@ -105,6 +141,7 @@ static enum status handle_error(struct link *link, enum status why, struct bytes
     if ((why != STATUS_PAYLOAD_TOO_LARGE && why != STATUS_LINE_TOO_LONG) || !link->is_registered ||
         !link_begin_skipping(link, *in))
         return why;
+    skip_stamp(link);
     link_count_oversized(link, why, link->skipped.has_payload, link->account);
     return link_skip(link, in) ? STATUS_OK : why;
 }
@@ -112,17 +149,17 @@ static enum status handle_error(struct link *link, enum status why, struct bytes
 /* --- input ------------------------------------------------------------------------------------ */
 
 /* Lets the rest of the input wait until others have had their turn: see step.h. A link of one account also
- * waits while that is throttled. Returns whether the link is suspended. */
-static bool suspend_if_step_is_over(struct link *link)
+ * waits while that is throttled. Returns whether the link is waiting. */
+static bool wait_if_step_is_over(struct link *link)
 {
     struct shard *shard = link->peer.shard;
     uint64_t wait_ns = 0;
 
     if (link->account != NULL)
         wait_ns = work_budget_wait_ns(&link->account->work_budget, shard->now_ns);
-    if (!link->peer.is_suspended && (wait_ns > 0 || shard->step.is_over))
-        peer_suspend_until(&link->peer, shard->now_ns + wait_ns);
-    return link->peer.is_suspended;
+    if (!peer_is_waiting(&link->peer) && (wait_ns > 0 || shard->step.is_over))
+        peer_wait_until(&link->peer, WAIT_TURN, shard->now_ns + wait_ns);
+    return peer_is_waiting(&link->peer);
 }
 
 /* Whether the rest of the input has to wait. */
@@ -131,19 +168,14 @@ static bool must_stop(struct link *link)
     struct shard *shard = link->peer.shard;
 
     if (!shard->step.is_over)
-        return link->peer.is_suspended;
+        return peer_is_waiting(&link->peer);
     delivery_flush(shard);
-    return suspend_if_step_is_over(link);
+    return wait_if_step_is_over(link);
 }
 
-/* False if the operation has to wait, such as for a rate limit. It is then parsed again. */
+/* False if the operation has to wait for a rate limit. It is then parsed again. */
 static bool begin_event(struct peer *p, const struct route_event *e)
 {
-    struct link *link = (struct link *)p;
-
-    if (e->kind != ROUTE_MESSAGE && kind_of(link)->postpone != NULL &&
-        kind_of(link)->postpone(link, e))
-        return false;
     if (p->has_delaying_limit && (e->kind == ROUTE_MESSAGE || e->kind == ROUTE_VALUE) &&
         !login_rate_limit_allows(p, e->message.payload.len))
         return false;
@@ -162,7 +194,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
     struct route_event event = {.kind = ROUTE_IGNORED};
     enum status st;
 
-    if (suspend_if_step_is_over(link))
+    if (wait_if_step_is_over(link))
         return 0;
     if (link_is_skipping(link) && !link_skip(link, &in))
         peer_refuse(p, STATUS_BAD_ARGUMENTS);

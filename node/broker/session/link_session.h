@@ -10,7 +10,7 @@
 #include "lib/nats/route_parser.h"
 #include "node/broker/link/link.h"
 
-/* A handler returns why the operation is refused, or STATUS_OK. It may suspend or close the link. Only CONNECT, INFO,
+/* A handler returns why the operation is refused, or STATUS_OK. The link may then wait or close. Only CONNECT, INFO,
  * LANE, PING, PONG and -ERR arrive before the link is registered. */
 struct link_kind {
     struct peer_kind peer;    /* first; begin it with LINK_PEER_KIND */
@@ -24,8 +24,6 @@ struct link_kind {
     enum status (*on_other)(struct link *link, const struct route_event *e);
     /* Answers a PING later, behind messages that wait, and returns true. NULL: nothing ever waits. */
     bool (*delay_pong)(struct link *link);
-    /* Suspends a link with a login if it cannot handle this operation yet, and returns true. Not for messages. */
-    bool (*postpone)(struct link *link, const struct route_event *e);
 };
 
 size_t link_session_input(struct peer *p, struct bytes in, struct block *holder);

@@ -4,7 +4,6 @@
 #include "lib/base/utf8.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
-#include "node/broker/client/replay.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/unrouted.h"
 
@@ -19,7 +18,8 @@ static const char *check_headers(struct bytes block)
 {
     static const char *const names[] = {
         SENDER_HEADER,          REQUEST_INFO_HEADER, LAST_VALUE_SUBJECT_HEADER,
-        UNROUTED_HEADER_PREFIX, "Nats-Last-Value-",  "Nats-Trace-"};
+        UNROUTED_HEADER_PREFIX, "Nats-Last-Value-",  "Nats-Trace-",
+        ROLLUP_HEADER};
     bool is_valid = bytes_skip(&block, HEADERS_VERSION "\r\n");
 
     while (is_valid && !bytes_equal_str(block, "\r\n")) {
@@ -44,6 +44,8 @@ const char *person_check_message(const struct user *user, const struct event *e)
         return PERSON_NAME_ADVICE;
     if (!person_may_use(user, e->reply))
         return " with this reply" PERSON_NAME_ADVICE;
+    if (user->is_person && subject_check_publish(e->subject) != STATUS_OK)
+        return ", which has a wildcard or an empty token";
     if (user->is_person && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
         return " with a reply that has a wildcard or an empty token";
     if ((user->is_person || user->names_sender) && e->header_len > 0)

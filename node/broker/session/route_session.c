@@ -5,6 +5,7 @@
 #include "lib/nats/connect.h"
 #include "lib/nats/route_parser.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/cluster/fence.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/key_sharing.h"
@@ -13,22 +14,14 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/delivery/queue_reroute.h"
-#include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf_handover.h"
-#include "node/broker/session/client_ids.h"
 #include "node/broker/session/link_session.h"
 #include "node/broker/session/service_checks.h"
-#include "node/broker/session/subscriber_count.h"
-#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
-#include "node/broker/system_account/account_connections.h"
-#include "node/broker/work_queue/work_queues.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 static const struct link_kind lane_kind;
@@ -60,14 +53,15 @@ static enum status on_route_connect(struct route *route, const struct route_even
     return st;
 }
 
-/* The other node must know the interest first. Otherwise it would not forward the messages that follow its values. */
-static void open_value_exchange(struct route *route)
+static void open_store(struct route *route)
 {
-    if (!cluster_has_node(route) || route->synced_account != NULL ||
-        route->link.values.link != NULL)
+    if (!cluster_has_node(route))
         return;
-    route->link.values.has_versions = route->info.value_versions;
-    value_exchange_open(&route->link, route->info.server_id);
+    fence_add_link(&route->link);
+    route->link.store.is_known = route->info.value_versions && store_callbacks != NULL;
+    if (route->synced_account ==
+        NULL) /* otherwise the messages that follow a fetch would not be forwarded yet */
+        link_tell_store(&route->link, LINK_OPENED);
 }
 
 static enum status on_route_info(struct route *route, const struct route_event *e)
@@ -84,16 +78,17 @@ static enum status on_route_info(struct route *route, const struct route_event *
         membership_info_received(route->cluster, route, &info);
         server_info_fini(&info);
         if (route->info.ldm)
-            account_connections_forget(route);
+            route_forget_connections(route);
         return STATUS_OK;
     }
     server_info_fini(&route->info);
     route->info = info;
     st = membership_register(route->cluster, route);
     set_limits(route);
-    open_value_exchange(route);
-    work_queues_route_changed(route);
+    open_store(route);
     lanes_route_opened(route);
+    if (cluster_has_node(route))
+        MODULES_CALL(link_opened, &route->link);
     return st;
 }
 
@@ -175,37 +170,6 @@ static enum status on_route_interest(struct link *link, const struct route_event
     return STATUS_OK;
 }
 
-/* Lookup daemons have no connections to each other: see lookupd/registry/members/daemons.h. One that is behind gets
- * nothing. */
-static void pass_to_other_lookupds(const struct route *from, const struct route_event *e)
-{
-    struct bytes payload = e->message.payload;
-    char line[ACCOUNT_NAME_MAX + 64];
-    int len = snprintf(line, sizeof line, "RMSG %.*s " SERVER_INFO_LOOKUPD_SUBJECT " %zu\r\n",
-                       BYTES_ARG(e->account), payload.len);
-
-    if (payload.len > SERVER_INFO_LOOKUPD_PAYLOAD_MAX || (size_t)len >= sizeof line)
-        return;
-    for (struct route *r = from->cluster->routes; r != NULL; r = r->next) {
-        if (r == from || !r->is_lookupd || !r->link.is_registered ||
-            r->peer.outbox.pending > SERVER_INFO_LOOKUPD_PAYLOAD_MAX)
-            continue;
-        peer_send(&r->peer, bytes_of(line, (size_t)len));
-        peer_send(&r->peer, payload);
-        peer_send(&r->peer, bytes_of_str("\r\n"));
-    }
-}
-
-/* Does the node's own part for a message from a lookup daemon. False if the message ends here. */
-__attribute__((noinline)) static bool
-on_lookupd_message(struct route *route, struct account *account, const struct route_event *e)
-{
-    if (!bytes_equal_str(e->message.subject, SERVER_INFO_LOOKUPD_SUBJECT))
-        return service_checks_introduce(route, account, &e->message);
-    pass_to_other_lookupds(route, e);
-    return false;
-}
-
 static enum status on_route_message(struct link *link, const struct route_event *e,
                                     struct block *holder)
 {
@@ -217,7 +181,7 @@ static enum status on_route_message(struct link *link, const struct route_event 
         membership_close_duplicates(route->cluster, route);
     if (account == NULL)
         return STATUS_OK;
-    if (route->is_lookupd && !on_lookupd_message(route, account, e))
+    if (route->is_lookupd && !service_checks_introduce(route, account, &e->message))
         return STATUS_OK;
     if (route->is_restricted &&
         !route_permissions_import(route->peer.shard, account, e->message.subject)) {
@@ -282,16 +246,28 @@ static enum status on_route_throttle(struct route *route, const struct route_eve
     return STATUS_OK;
 }
 
-static enum status on_route_work(struct route *route, const struct route_event *e)
+static enum status on_module_line(struct route *route, const struct route_event *e)
 {
-    struct account *account = route->is_lookupd ? NULL : route_account(route, e->account);
+    const struct module *module = &module_absent;
+    struct event message = e->message;
+    struct account *account;
+    struct bytes name;
 
+    if (route->is_lookupd || !bytes_take_word(&message.args, &name))
+        return STATUS_OK;
     if (route->is_duplicate)
         membership_close_duplicates(route->cluster, route);
-    if (account == NULL)
-        return STATUS_OK;
-    return e->kind == ROUTE_JOB ? work_queues_on_job(route, account, &e->message)
-                                : work_queues_on_line(route, account, e->message.args);
+    MODULES_WITH (entry, on_line) {
+        if (bytes_equal_str(name, entry->name))
+            module = entry->module;
+    }
+    bytes_skip(&message.args, " ");
+    if (e->kind == ROUTE_MODULE)
+        return module->on_line == NULL ? STATUS_OK : module->on_line(&route->link, message.args);
+    route->peer.in_msgs++;
+    route->peer.in_bytes += message.payload.len;
+    account = module->on_link_message == NULL ? NULL : route_account(route, e->account);
+    return account == NULL ? STATUS_OK : module->on_link_message(&route->link, account, &message);
 }
 
 static enum status on_route_other(struct link *link, const struct route_event *e)
@@ -308,18 +284,13 @@ static enum status on_route_other(struct link *link, const struct route_event *e
     case ROUTE_PONG:
         route->cluster->has_changed |= !route->cluster->admission.is_ready;
         return STATUS_OK;
-    case ROUTE_JOB:
-    case ROUTE_WORK_QUEUE:
-        return on_route_work(route, e);
     case ROUTE_THROTTLE:
         return on_route_throttle(route, e);
-    case ROUTE_COUNT:
-    case ROUTE_TALLY:
-        return subscriber_count_on_line(route, e);
     case ROUTE_TOKEN_KEYS:
         return key_sharing_on_line(route, e->message.args);
-    case ROUTE_CLAIM:
-        return client_ids_on_line(route, e->message.args);
+    case ROUTE_MODULE:
+    case ROUTE_MODULE_MESSAGE:
+        return on_module_line(route, e);
     case ROUTE_LANE:
         return link->is_registered ? lanes_on_line(route, e->message.args) : on_lane_join(route, e);
     default:
@@ -329,7 +300,7 @@ static enum status on_route_other(struct link *link, const struct route_event *e
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
 
-static size_t read_input(struct peer *p, struct bytes in, struct block *holder)
+static size_t route_session_input(struct peer *p, struct bytes in, struct block *holder)
 {
     struct route *route = (struct route *)p;
 
@@ -338,14 +309,6 @@ static size_t read_input(struct peer *p, struct bytes in, struct block *holder)
         route->last_account = NULL;
     }
     return link_session_input(p, in, holder);
-}
-
-static size_t route_session_input(struct peer *p, struct bytes in, struct block *holder)
-{
-    if (!route_of(p)->is_held)
-        return read_input(p, in, holder);
-    peer_suspend(p);
-    return 0;
 }
 
 static size_t route_session_need(const struct peer *p, struct bytes rest)
@@ -357,7 +320,8 @@ static void route_session_options_changed(struct peer *p)
 {
     route_of(p)->is_restricted = route_permissions_restrict(p->shard);
     set_limits(route_of(p));
-    value_exchange_options_changed(link_of(p), route_of(p)->cluster->has_new_permissions);
+    if (route_of(p)->cluster->has_new_permissions)
+        link_tell_store(link_of(p), LINK_HAS_PERMISSIONS);
 }
 
 static const char *route_session_name(const struct peer *p)
@@ -371,7 +335,7 @@ static void route_session_refill(struct peer *p, enum refill how)
     size_t messages = p->outbox.pending + route->queue.pending;
 
     if (how == REFILL_SOME)
-        value_exchange_written(&route->link);
+        link_offer_room(&route->link, route->queue.pending > 0);
     route_queue_refill(&route->queue, p, how);
     if (how == REFILL_ALL && p->outbox.pending > messages)
         route->link.interest_bytes = p->outbox.pending - messages;
@@ -393,7 +357,7 @@ static void route_session_resumed(struct peer *p)
     struct route *route = route_of(p);
 
     interest_sync_continue(route->cluster, route);
-    open_value_exchange(route);
+    open_store(route);
 }
 
 static void route_session_closed(struct peer *p)
@@ -401,13 +365,12 @@ static void route_session_closed(struct peer *p)
     struct route *route = route_of(p);
 
     interest_sync_stop(route);
-    account_connections_forget(route);
+    route_forget_connections(route);
     link_end_interest(&route->link);
-    value_exchange_close(&route->link);
+    link_tell_store(&route->link, LINK_CLOSED);
     membership_route_closed(route->cluster, route);
     lanes_route_closed(route);
-    subscriber_count_route_closed(route);
-    work_queues_route_changed(route);
+    MODULES_CALL(link_closed, &route->link);
 }
 
 static void route_session_free(struct peer *p)
@@ -422,7 +385,6 @@ static void route_session_free(struct peer *p)
     usage_sum(&route->cluster->past, &traffic);
     LIST_REMOVE(route);
     route->cluster->route_count--;
-    value_exchange_fini(&route->link);
     server_info_fini(&route->info);
     free(route->connections);
     for (size_t i = 0; i < sizeof route->tls_names / sizeof route->tls_names[0]; i++)
@@ -513,7 +475,7 @@ static size_t lane_session_input(struct peer *p, struct bytes in, struct block *
 {
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
-    size_t taken = read_input(p, in, holder);
+    size_t taken = route_session_input(p, in, holder);
 
     p->shard->stats.lane_in_msgs += p->in_msgs - msgs_before;
     p->shard->stats.lane_in_bytes += p->in_bytes - bytes_before;

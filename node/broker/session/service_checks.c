@@ -2,13 +2,12 @@
 
 #include "lib/nats/route_parser.h"
 #include "lib/nats/subject.h"
-#include "node/auth/permissions.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/route.h"
-#include "node/broker/cluster/route_permissions.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/config/permissions.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,15 +32,13 @@ bool service_checks_allow(const struct route *route, const struct route_event *e
 {
     struct bytes subject = e->message.subject;
     struct bytes inbox = e->kind == ROUTE_MESSAGE ? e->message.reply : subject;
-    struct bytes rest = inbox;
 
-    if (!skip_inbox(route, &rest))
+    if (!skip_inbox(route, &inbox))
         return false;
     if (e->kind == ROUTE_MESSAGE)
         return skip_operation(&subject) && e->message.payload.len == 0 && e->queues.len == 0;
-    if (bytes_equal_str(rest, SERVER_INFO_LOOKUPD_INBOX "*"))
-        inbox.len -= strlen(".*");
-    return !subject_has_wildcard(inbox) && e->message.queue.len == 0;
+    return bytes_equal_str(inbox, SERVER_INFO_LOOKUPD_INBOX "*") &&
+           !subject_has_wildcard(bytes_of_str(route->info.server_id)) && e->message.queue.len == 0;
 }
 
 /* Whether a message looks like the request of a daemon that understands what this node says about the instance. */

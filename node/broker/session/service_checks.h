@@ -5,7 +5,7 @@
  *
  * Before it delivers such a request, the node tells the daemon which client runs the instance, and whether permissions
  * keep it from answering. In that case the node drops the request, so the client gets no errors. See
- * docs/internals/lookupd-protocol.md. Older daemons subscribe to "_INBOX.<daemon's id>.<token>" for each request.
+ * docs/internals/lookupd-protocol.md.
  *
  * Threads    The link's shard. It locks the account to read a client of another shard.
  * Cost       One table lookup for each request, and one comparison for each entry in the client's permissions. */

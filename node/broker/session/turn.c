@@ -1,23 +1,18 @@
 #include "node/broker/session/turn.h"
 
 #include "lib/base/clock.h"
-#include "node/broker/account/presence.h"
-#include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/cluster/fence.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/lane.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/leafnode/leaf.h"
-#include "node/broker/session/held_pongs.h"
 #include "node/broker/session/leaf_session.h"
-#include "node/broker/session/value_exchange.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
-#include "node/broker/system_account/system_account.h"
-#include "node/broker/work_queue/work_queues.h"
 
 #include <stdlib.h>
 
@@ -39,7 +34,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
     taken = p->kind->input(p, in, holder);
     delivery_flush(shard);
     /* If each message takes a whole step, its receivers would otherwise be written before the next one. */
-    p->is_in_burst = shard->step.is_over && p->is_suspended && taken < in.len;
+    p->is_in_burst = shard->step.is_over && peer_is_waiting(p) && taken < in.len;
     step_end(shard);
     shard->is_bulk = false;
     delivery_note_receivers(shard, p);
@@ -82,7 +77,8 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
     uint64_t published_ns = now_ns;
     struct peer *p;
 
-    while (now_ns < end_ns && (p = next_peer(shard)) != NULL) {
+    shard->must_end_turn = false;
+    while (now_ns < end_ns && !shard->must_end_turn && (p = next_peer(shard)) != NULL) {
         uint64_t before_ns = now_ns;
         bool is_dirty = p->is_dirty;
 
@@ -157,43 +153,31 @@ bool turn_goes_on(struct shard *shard)
 
 /* --- the rest of a turn ------------------------------------------------------------------------ */
 
-static uint64_t last_values_due(const struct shard *shard)
+static uint64_t modules_due(const struct shard *shard)
 {
-    return shard->index == SHARD_HOME ? last_values_next_due(&shard->broker->accounts.last_values)
-                                      : UINT64_MAX;
-}
+    uint64_t first_ns = UINT64_MAX;
 
-static bool is_expiry_over(void *shard)
-{
-    return step_is_over(shard, STEP_VISITS_AN_OPERATION);
-}
+    MODULES_WITH (entry, due_ns) {
+        uint64_t due_ns = entry->module->due_ns(shard, shard->index == SHARD_HOME);
 
-static uint64_t presence_due(const struct shard *shard)
-{
-    return shard->index == SHARD_HOME ? presence_next_due(&shard->broker->accounts.last_values)
-                                      : UINT64_MAX;
-}
-
-static void tick_presence(struct shard *home)
-{
-    struct last_values *all = &home->broker->accounts.last_values;
-    struct value_notice *notice;
-
-    presence_tick(all, home->now_ns, is_expiry_over, value_exchange_holds_changed, home);
-    step_end(home);
-    while ((notice = presence_take_notice(all)) != NULL) {
-        struct last_value value = {.subject = bytes_of(notice->subject, notice->subject_len),
-                                   .payload = bytes_of("", 0)};
-
-        delivery_publish_stored(home, notice->account, &value, notice->number,
-                                value_end_names[notice->why]);
-        free(notice);
-        if (is_expiry_over(home))
-            break;
+        first_ns = due_ns < first_ns ? due_ns : first_ns;
     }
-    home->delivery->results.receiver_shards = 0; /* they slow down no publisher */
+    return first_ns;
+}
+
+static void run_modules(struct shard *home)
+{
+    struct accounts *accounts = &home->broker->accounts;
+
+    for (struct account *a = accounts->has_new_options ? accounts->first : NULL; a != NULL;
+         a = accounts_next_local(a)) {
+        if (a->configured != NULL)
+            MODULES_CALL(account_configured, home, a, a->configured);
+    }
+    accounts->has_new_options = false;
+    MODULES_CALL(turn_end, home);
+    home->delivery->results.receiver_shards = 0; /* their messages slow down no publisher */
     home->delivery->results.least_pending = SIZE_MAX;
-    step_end(home);
 }
 
 void turn_tick(struct shard *shard, uint64_t now_ns)
@@ -209,29 +193,22 @@ void turn_tick(struct shard *shard, uint64_t now_ns)
         deadline->act(deadline, now_ns);
     }
     step_end(shard);
-    if (last_values_due(shard) <= now_ns)
-        last_values_tick(&shard->broker->accounts.last_values, now_ns, is_expiry_over, shard);
-    step_end(shard);
-    if (presence_due(shard) <= now_ns)
-        tick_presence(shard);
-    if (work_queues_next_due(shard) <= now_ns)
-        work_queues_turn_end(shard);
+    if (shard->index == SHARD_HOME && modules_due(shard) <= now_ns)
+        run_modules(shard);
 }
 
 uint64_t turn_next_due(const struct shard *shard)
 {
     uint64_t timers_ns = timers_next_due(&shard->timers);
-    uint64_t values_ns = last_values_due(shard);
+    uint64_t due_ns = shard->index == SHARD_HOME ? modules_due(shard) : UINT64_MAX;
 
-    if (presence_due(shard) < values_ns)
-        values_ns = presence_due(shard);
-    if (work_queues_next_due(shard) < values_ns)
-        values_ns = work_queues_next_due(shard);
-    if (shard->gathering.oldest != NULL && shard->gathered_ns < values_ns)
-        values_ns = shard->gathered_ns;
-    if (values_ns < shard->now_ns)
-        values_ns = shard->now_ns;
-    return timers_ns < values_ns ? timers_ns : values_ns;
+    if (shard->broker->fences.are_used && fence_next_due(shard) < due_ns)
+        due_ns = fence_next_due(shard);
+    if (shard->gathering.oldest != NULL && shard->gathered_ns < due_ns)
+        due_ns = shard->gathered_ns;
+    if (due_ns < shard->now_ns)
+        due_ns = shard->now_ns;
+    return timers_ns < due_ns ? timers_ns : due_ns;
 }
 
 void turn_end(struct shard *shard)
@@ -241,13 +218,13 @@ void turn_end(struct shard *shard)
     bool has_new_interest =
         shard->has_new_interest &&
         ((cluster != NULL && accounts_have_changed(&shard->broker->accounts)) ||
-         atomic_load(&shard->broker->work.has_work) ||
-         presence_next_due(&shard->broker->accounts.last_values) <= shard->now_ns);
-    bool has_system_changes = system_account_turn_end(shard);
+         (leafnodes != NULL && leafnodes_have_changes(leafnodes)) || modules_due(shard) == 0);
+    bool has_system_changes =
+        shard->has_system_changes && !atomic_exchange(&shard->broker->has_system_changes, true);
 
-    shard->has_new_interest = false;
-    if (cluster != NULL)
-        held_pongs_turn_end(shard);
+    shard->has_new_interest = shard->has_system_changes = false;
+    if (shard->broker->fences.are_used)
+        fence_turn_end(shard);
     pace_turn_end(shard);
     if (shard->waiting_lanes != NULL)
         lane_resume_waiting(shard);
@@ -255,12 +232,9 @@ void turn_end(struct shard *shard)
     if (shard->index != SHARD_HOME) {
         if (has_new_interest || has_system_changes)
             shard_messages_send_interest_changed(shard, SHARD_HOME);
-        if (leafnodes != NULL)
-            leafnodes_sync(leafnodes, shard);
-        step_end(shard);
         return;
     }
-    work_queues_turn_end(shard);
+    run_modules(shard);
     if (cluster != NULL) {
         interest_sync_changes(cluster);
         membership_turn_end(cluster);
@@ -270,7 +244,7 @@ void turn_end(struct shard *shard)
         }
     }
     if (leafnodes != NULL)
-        leafnodes_sync(leafnodes, shard);
+        leafnodes_sync(leafnodes);
     step_end(shard);
 }
 
@@ -288,12 +262,10 @@ void turn_set_options(struct shard *shard, const struct options *options)
     subject_mapping_clear(shard);
     if (cluster != NULL && cluster->home == shard)
         membership_options_changed(cluster, shard->now_ns);
-    system_account_options_changed(shard);
-    for (struct account *a = shard->index == SHARD_HOME ? shard->broker->accounts.first : NULL;
-         a != NULL; a = accounts_next_local(a))
-        last_values_note_reload(a, shard->now_ns);
+    if (shard->index == SHARD_HOME)
+        MODULES_CALL(reloaded, shard);
     for (struct peer *p = shard->peers; p != NULL; p = p->next)
         p->kind->options_changed(p);
     if (shard->index == SHARD_HOME)
-        work_queues_turn_end(shard);
+        run_modules(shard);
 }

@@ -1,16 +1,30 @@
 #include "node/broker/shard/broker.h"
 
 #include "lib/base/random.h"
-#include "lib/nats_jwt/xkey.h"
-#include "node/auth/auth.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/auth.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Owns the subscriptions for last values. Nothing is ever sent to it. */
-static struct peer last_values_peer = {.type = PEER_INTERNAL};
+struct peer accounts_store_peer = {.type = PEER_INTERNAL};
+
+static bool init_modules(struct broker *broker, const struct lock_callbacks *locks)
+{
+    MODULES_WITH (entry, state_bytes) {
+        void *state = broker->states[entry - modules] = calloc(1, entry->module->state_bytes);
+
+        if (state == NULL)
+            return false;
+        if (entry->module->init != NULL)
+            entry->module->init(state, locks);
+        if (entry->module->authority != NULL &&
+            !entry->module->authority->make_id(state, broker->server_id))
+            return false;
+    }
+    return true;
+}
 
 bool broker_init(struct broker *broker, const struct options *options,
                  const struct lock_callbacks *locks)
@@ -22,19 +36,17 @@ bool broker_init(struct broker *broker, const struct options *options,
     bool is_complete;
 
     *broker = (struct broker){.move_share = BROKER_MOVE_ALL};
-    if (!random_secure(key, sizeof key) ||
-        !random_secure(broker->xkey_secret, sizeof broker->xkey_secret))
+    if (!random_secure(key, sizeof key))
         return false;
-    nkey_pair_init(&broker->key, NKEY_SERVER, key);
-    memcpy(broker->server_id, broker->key.public_key, sizeof broker->server_id);
-    xkey_public(broker->xkey_secret, broker->xkey);
+    nkey_encode(NKEY_SERVER, key, broker->server_id);
+    is_complete = init_modules(broker, locks);
     broker->server_name =
         bytes_dup(bytes_of_str(has_name ? options->server_name : broker->server_id));
     broker->lock.callbacks = locks;
-    broker->client_ids.lock.callbacks = locks;
     broker->has_system = system != NULL;
     is_complete =
-        broker->server_name != NULL && account_init(&broker->global, bytes_of_str("$G"), locks) &&
+        is_complete && broker->server_name != NULL &&
+        account_init(&broker->global, bytes_of_str("$G"), locks) &&
         account_init(&broker->system, bytes_of_str(system == NULL ? AUTH_SYSTEM_ACCOUNT : system),
                      locks) &&
         interest_split(&broker->global.interest) && interest_split(&broker->system.interest);
@@ -44,7 +56,7 @@ bool broker_init(struct broker *broker, const struct options *options,
     }
     address_limits_init(&broker->address_limits, locks);
     accounts_init(&broker->accounts, locks);
-    broker->accounts.last_values.peer = &last_values_peer;
+    broker->accounts.store_state = broker->states[store_slot];
     broker->accounts.has_leafnodes = options->leafnode_port != 0 || options->leaf_remote_count > 0;
     accounts_adopt(&broker->accounts, &broker->global);
     accounts_adopt(&broker->accounts, &broker->system);
@@ -57,13 +69,28 @@ void broker_fini(struct broker *broker)
         broker_set_urls(&broker->own_urls[kind], NULL, 0);
         broker_set_urls(&broker->cluster_urls[kind], NULL, 0);
     }
-    table_fini(&broker->client_ids.claims);
     address_limits_fini(&broker->address_limits);
     accounts_fini(&broker->accounts);
     account_fini(&broker->system);
     account_fini(&broker->global);
+    MODULES_WITH (entry, state_bytes) {
+        void *state = broker->states[entry - modules];
+
+        if (state != NULL && entry->module->fini != NULL)
+            entry->module->fini(state);
+        free(state);
+    }
     free(broker->server_name);
     *broker = (struct broker){0};
+}
+
+bool broker_open_modules(struct shard *home)
+{
+    MODULES_WITH (entry, open) {
+        if (!entry->module->open(home))
+            return false;
+    }
+    return true;
 }
 
 struct account *broker_account(struct broker *broker, struct bytes name)
@@ -129,8 +156,7 @@ uint64_t broker_wall_ns(const struct shard *shard)
 {
     const struct broker *broker = shard->broker;
 
-    return broker->system_hooks.wall_ns != NULL ? broker->system_hooks.wall_ns()
-                                                : shard->now_ns + broker->wall_offset_ns;
+    return broker->wall_ns != NULL ? broker->wall_ns() : shard->now_ns + broker->wall_offset_ns;
 }
 
 struct event_source broker_event_source(const struct shard *shard,
@@ -150,4 +176,24 @@ struct event_source broker_event_source(const struct shard *shard,
                                  .tags = shard->options->server_tags,
                                  .seq = atomic_fetch_add(&broker->event_seq, 1) + 1,
                                  .wall_ns = broker_wall_ns(shard)};
+}
+
+const char *broker_find_unready_module(const struct shard *home)
+{
+    MODULES_WITH (entry, unready) {
+        const char *why = entry->module->unready(home);
+
+        if (why != NULL)
+            return why;
+    }
+    return NULL;
+}
+
+bool broker_drain_modules(struct shard *home, enum drain_stage stage)
+{
+    bool is_done = true;
+
+    MODULES_WITH (entry, drain)
+        is_done &= entry->module->drain(home, stage);
+    return is_done;
 }

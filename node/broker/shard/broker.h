@@ -10,15 +10,12 @@
 #define NATTER_NODE_BROKER_SHARD_BROKER_H
 
 #include "lib/nats/nkey.h"
-#include "lib/nats/server_event.h"
 #include "lib/nats/server_info.h"
 #include "lib/nats/version.h"
-#include "lib/nats_jwt/nats_jwt.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/address_limits.h"
-#include "node/broker/options.h"
-#include "node/broker/shard/subscription_fences.h"
-#include "node/broker/shard/value_exchanges.h"
+#include "node/broker/shard/fences.h"
+#include "node/config/options.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -27,27 +24,8 @@
 /* URLs in INFO. More would exceed the line length that clients accept. */
 #define CLIENT_URLS_MAX 512
 
-struct account_resolver;
-struct client;
 struct cluster;
-struct event;
 struct leafnodes;
-struct loaded_accounts;
-struct peer;
-struct shard;
-
-/* The node's part in the system account, for the folders below session. Set before the shards run. */
-struct system_hooks {
-    void *arg;                 /* NULL: the node takes no part */
-    uint64_t (*wall_ns)(void); /* the time since 1970; NULL in tests */
-    /* Home shard: takes a message to the node. False: there is no such request. */
-    bool (*receive)(void *arg, const struct event *message);
-    /* Any shard: returns the answer to $SYS.REQ.USER.INFO on the heap. NULL when out of memory. */
-    char *(*describe_client)(const struct client *client);
-    struct account_resolver *resolver; /* NULL outside operator mode */
-    /* Any shard: takes a message to the resolver. False: it has no such subject. */
-    bool (*receive_claims)(struct shard *shard, const struct event *message);
-};
 
 /* URLs for clients, as "host:port". */
 struct client_urls {
@@ -57,43 +35,19 @@ struct client_urls {
     bool are_gates; /* of lookup daemons: clients use them instead of the nodes' addresses */
 };
 
-/* The work queues of all accounts: see work_queue/work_queues.h. The home shard's, except for <has_work>. */
-struct work_state {
-    struct work_account *first; /* the accounts that have had a rule */
-    _Atomic bool has_work;      /* for the end of the home shard's turn */
-    uint64_t due_ns;
-    unsigned rank; /* of this node, at the end of the last turn */
-    bool is_finishing;
-    bool is_stopping;
-    void (*_Atomic client_finished)(struct client *c); /* see work_queues_finish_client() */
-};
-
-/* The client ids of all accounts: see session/client_ids.h. Any shard, under <lock>. */
-struct client_ids {
-    struct account_lock lock;
-    struct table claims; /* by their keys */
-    uint64_t last_stamp; /* the highest that the node has made or seen */
-};
-
 #define BROKER_MOVE_ALL 1000
-#define BROKER_MOVED_SLOTS 256
 
 struct broker {
     char server_id[NKEY_TEXT_LEN + 1];
-    struct nkey_pair key; /* its public half is the id; signs the requests of an auth callout */
-    uint8_t xkey_secret[NKEY_BYTES]; /* encrypts them */
-    char xkey[NKEY_TEXT_LEN + 1];
     char *server_name;
+    void *states[MODULES_MAX];  /* of the modules: see module_state() */
     uint64_t wall_offset_ns;    /* wall clock minus the shards' clock; 0 in tests */
     uint16_t ports[PORT_KINDS]; /* the ports clients connect to; 0: none, or not known yet */
     struct account global;      /* "$G" */
-    struct account system; /* for messages between servers (system_account.h); usually "$SYS" */
-    bool has_system;       /* false: there is none, and <system> is an ordinary account */
-    struct system_hooks system_hooks;
-    struct loaded_accounts
-        *loaded_accounts; /* these two: see operator/; NULL without an operator */
-    enum status (*begin_operator_login)(struct peer *p);
-    struct accounts accounts; /* all accounts, including these two */
+    struct account system;     /* for messages between servers (system_account.h); usually "$SYS" */
+    bool has_system;           /* false: there is none, and <system> is an ordinary account */
+    uint64_t (*wall_ns)(void); /* the time since 1970; NULL: use <wall_offset_ns> */
+    struct accounts accounts;  /* all accounts, including these two */
 
     struct account_lock lock;                /* for the next fields */
     const char *cluster_name;                /* NULL: no cluster, and no name configured */
@@ -105,12 +59,9 @@ struct broker {
     struct leafnodes *leafnodes; /* leafnode/leaf.h; NULL: none are configured */
     const char *leafnode_url; /* "host:port" that leaf nodes learn; NULL: none. Set at the start */
 
-    struct value_exchanges value_exchanges; /* used by the home shard only */
-    struct subscription_fences subscription_fences;
+    struct fences fences;
     bool
         has_moved_peers; /* by peer_move(); only used while all shards are stopped: see cluster/lanes.h */
-    struct work_state work;
-    struct client_ids client_ids;
     struct address_limits address_limits;
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */
@@ -136,7 +87,6 @@ struct broker {
     /* In lame duck mode: how many of each BROKER_MOVE_ALL clients are asked to use another node. */
     _Atomic uint32_t move_share;
     _Atomic bool is_drained; /* clients are asked to use other nodes, until this is reset */
-    _Atomic uint64_t moved_clients[BROKER_MOVED_SLOTS]; /* see system_account/client_moves.h */
 };
 
 /* Returns false if there is no memory or no random numbers. broker_fini() is then not needed, but
@@ -144,6 +94,9 @@ struct broker {
 bool broker_init(struct broker *broker, const struct options *options,
                  const struct lock_callbacks *locks);
 void broker_fini(struct broker *broker);
+
+/* Calls open() of all modules, until one fails. */
+bool broker_open_modules(struct shard *home);
 
 /* Returns the account, and creates it if needed. See account_hold() for how long it lives. Returns NULL if
  * there is no room or the name is invalid: see accounts_take(). Any thread. */
@@ -219,9 +172,8 @@ struct server_urls broker_urls_for(const struct client_urls *urls, const char *i
 /* Any shard: the time since 1970. */
 uint64_t broker_wall_ns(const struct shard *shard);
 
-/* Any shard: describes this node, with the next number and the current time. The name of the cluster is copied to
- * <cluster>, because it can change. */
-struct event_source broker_event_source(const struct shard *shard,
-                                        char cluster[SERVER_INFO_NAME_MAX + 1]);
+/* These ask all modules: see unready() and drain() in api/module.h. */
+const char *broker_find_unready_module(const struct shard *home);
+bool broker_drain_modules(struct shard *home, enum drain_stage stage);
 
 #endif

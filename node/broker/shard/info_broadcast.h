@@ -8,7 +8,7 @@
 #ifndef NATTER_NODE_BROKER_SHARD_INFO_BROADCAST_H
 #define NATTER_NODE_BROKER_SHARD_INFO_BROADCAST_H
 
-#include "node/broker/shard/deadline.h"
+#include "node/broker/api/deadline.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -5,8 +5,6 @@
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
-#include <stddef.h>
-
 #define FIRST_PING_DELAY_NS (2 * CLOCK_NS_A_SECOND)
 #define LATE_TIMER_NS CLOCK_NS_A_SECOND
 #define LAST_READ_DELAY_NS (80 * CLOCK_NS_A_MS)
@@ -60,8 +58,8 @@ void keepalive_set_timer(struct peer *p)
         due = probe_end_ns(p);
     if (p->resume_due_ns != 0 && p->resume_due_ns < due)
         due = p->resume_due_ns;
-    if (!timers_set(&p->shard->timers, &p->deadline.timer, due) && p->resume_due_ns != 0)
-        peer_resume(p);
+    if (!timers_set(&p->shard->timers, &p->deadline.timer, due))
+        peer_continue(p, WAIT_TIMED);
 }
 
 /* Notes whether the peer has accepted data since the last call. */
@@ -91,7 +89,7 @@ static bool needs_confirmation(const struct peer *p)
 static bool may_answer_late(const struct peer *p, uint64_t now_ns)
 {
     return p->type != PEER_CLIENT && p->admit_due_ns == 0 && !p->is_in_handshake &&
-           ((p->type == PEER_ROUTE && p->is_suspended) ||
+           ((p->type == PEER_ROUTE && peer_is_waiting(p)) ||
             (p->in_msgs > 0 && now_ns < p->heard_ns + ping_interval_ns(p) / 2));
 }
 
@@ -101,7 +99,7 @@ static bool needs_ping(const struct peer *p, uint64_t now_ns)
     return now_ns >= p->ping_due_ns &&
            (now_ns - p->heard_ns >= ping_interval_ns(p) || p->needs_rtt ||
             now_ns - p->ping_sent_ns >= RTT_REFRESH_NS) &&
-           p->admit_due_ns == 0 && !p->is_suspended && !p->is_in_handshake;
+           p->admit_due_ns == 0 && !peer_is_waiting(p) && !p->is_in_handshake;
 }
 
 void keepalive_ping(struct peer *p)
@@ -131,6 +129,12 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
     p->ping_due_ns = now_ns + ping_interval_ns(p);
     p->needs_rtt = false;
     p->ping_sent_ns = now_ns;
+    if (p->kind->ping != NULL) {
+        if (p->outbox.pending == 0)
+            p->confirmed_msgs = p->pinged_msgs = p->out_msgs;
+        p->kind->ping(p);
+        return;
+    }
     if (p->kind->ping_rules(p).is_left_to_tcp) {
         if (p->kind->ping_rules(p).must_speak)
             p->ping_due_ns = p->heard_ns + ping_interval_ns(p);
@@ -264,7 +268,7 @@ static unsigned final_reads_max(const struct peer *p, enum status why)
 static void end_wait(struct peer *p, uint64_t now_ns)
 {
     p->heard_ns = now_ns; /* its socket was not read */
-    peer_resume(p);
+    peer_continue(p, WAIT_TIMED);
     keepalive_set_timer(p);
     if (p->kind->resumed != NULL)
         p->kind->resumed(p);
@@ -290,7 +294,7 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
         restart_deadlines(p, now_ns);
         return;
     }
-    if (p->is_paused || p->is_suspended)
+    if (p->is_paused || peer_is_waiting(p))
         p->heard_ns = now_ns; /* we are not reading its socket, so silence means nothing */
     st = check_deadlines(p, now_ns);
     if (st != STATUS_OK && p->final_reads > final_reads_max(p, st)) {

@@ -41,7 +41,7 @@ void keepalive_end_handshake(struct peer *p, uint64_t now_ns);
  * can arrive seconds after the connection has started. */
 void keepalive_begin_pings(struct peer *p, uint64_t now_ns);
 
-/* Sets the peer's one timer to the earliest of its deadlines, which include that of peer_suspend_until(). If memory
+/* Sets the peer's one timer to the earliest of its deadlines, which include that of peer_wait_until(). If memory
  * runs out, the connection goes on without deadlines. */
 void keepalive_set_timer(struct peer *p);
 

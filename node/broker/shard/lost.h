@@ -13,24 +13,8 @@
 #define NATTER_NODE_BROKER_SHARD_LOST_H
 
 #include "lib/nats/loss.h"
+#include "node/broker/api/feature.h"
 #include "node/broker/shard/peer.h"
-
-struct account;
-struct shard;
-
-struct lost {
-    enum loss reason;
-    uint64_t count;
-    struct account *account; /* NULL: unknown */
-    /* for the log */
-    struct bytes subject;    /* empty: unknown, or several */
-    const struct peer *peer; /* the connection that the reason is about; NULL: none */
-    uint64_t cid;            /* instead of <peer>, if that has been freed */
-};
-
-/* Counts messages for the node and their account, logs "message.lost", and sets shard->last_loss. Does nothing if
- * <count> is 0. A message that is only traced was not to be delivered, so it only sets shard->last_loss. */
-void lost_count(struct shard *shard, const struct lost *lost);
 
 /* The same for one message that <from> has sent. */
 static inline void lost_count_one(const struct peer *from, enum loss reason,

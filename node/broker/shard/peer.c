@@ -78,26 +78,30 @@ void peer_mark_unwritten(struct peer *p)
     }
 }
 
-void peer_suspend(struct peer *p)
+void peer_wait(struct peer *p, enum wait_reason reason)
 {
-    p->is_suspended = true;
-    p->resume_due_ns = 0;
+    p->waits |= (uint8_t)reason;
     peer_mark_dirty(p); /* so that the runtime stops reading from its socket */
 }
 
-void peer_resume(struct peer *p)
+void peer_continue(struct peer *p, enum wait_reason reason)
 {
-    p->is_suspended = false;
-    p->resume_due_ns = 0;
+    if ((p->waits & reason) == 0)
+        return;
+    p->waits &= (uint8_t)~reason;
+    if ((p->waits & WAIT_TIMED) == 0)
+        p->resume_due_ns = 0;
     peer_mark_dirty(p);
 }
 
-bool peer_suspend_until(struct peer *p, uint64_t due_ns)
+bool peer_wait_until(struct peer *p, enum wait_reason reason, uint64_t due_ns)
 {
-    peer_suspend(p);
-    p->resume_due_ns = due_ns == 0 ? 1 : due_ns;
+    assert((reason & WAIT_TIMED) == reason);
+    peer_wait(p, reason);
+    if ((p->waits & WAIT_TIMED) == reason || due_ns > p->resume_due_ns)
+        p->resume_due_ns = due_ns == 0 ? 1 : due_ns;
     keepalive_set_timer(p);
-    return p->is_suspended;
+    return (p->waits & reason) != 0;
 }
 
 void peer_pause(struct peer *p)
@@ -174,7 +178,7 @@ static const char *limit_of_person(enum status st)
                                                  : NULL;
 }
 
-static void send_status(struct peer *p, enum status st)
+void peer_explain(struct peer *p, enum status st)
 {
     const char *limit = p->is_person ? limit_of_person(st) : NULL;
     const char *text = status_text(st);
@@ -187,10 +191,17 @@ static void send_status(struct peer *p, enum status st)
         log_ratelimited(LOG_INFO, "person.limited", "cid=%llu ip=%s reason=\"%s\"",
                         (unsigned long long)p->cid, p->ip, text);
     }
+    if (p->kind->explain != NULL)
+        p->kind->explain(p, text != NULL ? text : status_reason(st));
+    else if (p->kind->send_error == NULL && text != NULL)
+        peer_send_error(p, bytes_of_str(text));
+}
+
+static void send_status(struct peer *p, enum status st)
+{
+    peer_explain(p, st);
     if (p->kind->send_error != NULL)
         p->kind->send_error(p, st);
-    else if (text != NULL)
-        peer_send_error(p, bytes_of_str(text));
 }
 
 void peer_error(struct peer *p, enum status st)
@@ -256,15 +267,38 @@ bool peer_may_read_on(enum status why)
            !status_discards_output(why);
 }
 
+#define FRONT_BYTES ((size_t)64 << 10) /* TLS may have taken so many already */
+
+/* Drops a slow consumer's output, except for its first slices, which end with a whole message. The status follows. */
+static void send_status_after_front(struct peer *p, enum status why)
+{
+    struct outbox front = {0};
+
+    while (p->outbox.first != NULL && front.pending < FRONT_BYTES) {
+        p->outbox.first->is_end = true;
+        p->outbox.first->is_marked = false; /* its messages count as perhaps lost */
+        outbox_move(&front, &p->outbox, 1);
+    }
+    lost_drop_output(p);
+    p->is_closing = false;
+    send_status(p, why);
+    outbox_move_all(&front, &p->outbox);
+    p->outbox = front;
+    p->is_closing = true;
+}
+
 void peer_close(struct peer *p, enum status why)
 {
+    bool keeps_front = p->kind->explain != NULL && status_fate(why) == CLOSES_SLOW;
+
     if (p->is_closing)
         return;
     if (!p->kind->is_lane)
         count_close(p, why);
     log_close(p, why);
     peer_refill(p, REFILL_LAST);
-    send_status(p, why);
+    if (!keeps_front)
+        send_status(p, why);
     if (p->is_closing)
         return; /* its outbox was full */
     p->is_closing = true;
@@ -272,7 +306,9 @@ void peer_close(struct peer *p, enum status why)
     peer_mark_dirty(p);
     if (p->kind->closed != NULL)
         p->kind->closed(p);
-    if (status_discards_output(why))
+    if (keeps_front)
+        send_status_after_front(p, why);
+    else if (status_discards_output(why))
         lost_drop_output(p);
 }
 

@@ -6,8 +6,8 @@
  *
  * For two reasons, the runtime does not read from a peer for now:
  *
- *   suspended  Its next operation must not be processed yet: its password is being checked, or it has used up a rate
- *              limit or its account's time. Input that was read already is kept, and processed after peer_resume().
+ *   waiting    Its next operation must not be processed yet: see enum wait_reason. Input that was read already is kept,
+ *              and processed when no reason is left.
  *   paused     It publishes faster than others receive, or memory is short. Input that was read already is processed.
  *              The runtime ends the pause: see pace.h. /varz counts them as "stalled_clients", like nats-server.
  *
@@ -20,10 +20,10 @@
 #include "lib/nats/parser.h"
 #include "lib/nats/status.h"
 #include "node/broker/account/usage.h"
-#include "node/broker/options.h"
+#include "node/broker/api/deadline.h"
 #include "node/broker/output/outbox.h"
-#include "node/broker/shard/deadline.h"
 #include "node/broker/shard/flows.h"
+#include "node/config/options.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -31,14 +31,10 @@
 struct account;
 struct login_rules;
 struct message_format;
-struct options;
 struct shard;
 struct unsent;
-struct user;
 
 #define PEER_IP_MAX 62 /* an IPv6 address of 45 characters, '%', and an interface of 15 */
-
-struct peer;
 
 /* How much peer_refill() moves to the outbox. */
 enum refill {
@@ -56,6 +52,18 @@ struct ping_rules {
 
 enum __attribute__((packed)) peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };
 
+/* Why the input of a peer waits. Each reason ends only its own wait. */
+enum wait_reason {
+    WAIT_LOGIN = 1,     /* its credentials are being checked */
+    WAIT_LANES = 2,     /* for lanes_while_stopped() */
+    WAIT_INTEREST = 4,  /* a lane is ahead of the interest on its route */
+    WAIT_LEAF_MOVE = 8, /* for the end of the old connection: see session/leaf_move.h */
+    WAIT_TURN = 16,     /* it has used up its step, or its account's time */
+    WAIT_RATE_LIMIT = 32,
+    WAIT_OPERATION = 64, /* its last operation is unfinished: see peer_kind.resumed() */
+    WAIT_TIMED = WAIT_TURN | WAIT_RATE_LIMIT | WAIT_OPERATION /* those of peer_wait_until() */
+};
+
 /* The stages of keepalive_watch(). */
 enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_RESTING, WATCH_NEVER };
 
@@ -67,8 +75,6 @@ struct peer_kind {
     size_t extra_bytes;              /* that follow its struct client */
     const struct login_rules *login; /* see login/login.h; NULL: it has no user */
     const struct message_format *format; /* see client/client.h; NULL: that of NATS */
-    /* With <login>: callout_begin() in operator/callout.h. */
-    enum status (*ask_service)(struct peer *p, const char *account, const struct user *shown);
     /* Handles all complete operations in <in>, and returns how many bytes they had. The caller
      * passes the rest again, together with the bytes that follow. <holder> is the block that
      * contains <in>, or NULL. Its bytes must not change while it has other references. */
@@ -80,6 +86,10 @@ struct peer_kind {
     void (*info_changed)(struct peer *p);
     /* For a protocol other than NATS: replaces each -ERR, also that of peer_close(). It may send nothing. */
     void (*send_error)(struct peer *p, enum status st);
+    /* See struct protocol. May be NULL. */
+    void (*explain)(struct peer *p, const char *reason);
+    /* Sends something that gets no answer, in place of a PING. May be NULL. */
+    void (*ping)(struct peer *p);
     struct ping_rules (*ping_rules)(const struct peer *p);
     /* Name for the log, or "". */
     const char *(*name_of)(const struct peer *p);
@@ -107,7 +117,7 @@ struct peer_kind {
     unsigned (*parallel_count)(const struct peer *p);
     /* Whether it must be read on although its consumers are behind: see pace.h. NULL: never. */
     bool (*is_hurried)(const struct peer *p);
-    /* Called when the time of peer_suspend_until() has come, after peer_resume(). May be NULL. */
+    /* Called when the time of peer_wait_until() has come, and that wait has ended. May be NULL. */
     void (*resumed)(struct peer *p);
     /* Called when keepalive_watch() finds it silent, and when it answers again. Only for clients. */
     void (*set_silent)(struct peer *p, bool is_silent);
@@ -157,20 +167,21 @@ struct peer {
 
     /* used for every published message */
     struct parser_limits limits;
-    bool is_suspended : 1;    /* see peer_suspend() */
-    bool is_in_burst : 1;     /* the end of a step has interrupted its last input */
-    unsigned pause_ticks : 6; /* the length of its next pause */
-    bool has_delaying_limit;  /* any message may have to wait: see login_rate_limit.h */
-    bool is_in_handshake : 1; /* TLS or WebSocket: no NATS operations yet */
-    bool has_ponged : 1;      /* was sent its first PONG */
-    bool has_slow_rule : 1;   /* may be slow, by a rule: see waiting.h */
-    bool needs_rtt : 1;       /* the next PING is sent even if there is traffic */
-    bool is_timing_rtt : 1;   /* the PING of <ping_sent_ns> is unanswered */
-    bool hides_replies : 1;   /* by permissions_hide_replies() or its format */
-    bool is_held : 1;         /* some of its output waits: see peer_writable() */
-    bool owes_watch_pong : 1; /* its next PONG answers the PING of keepalive_watch() */
-    bool is_person : 1;       /* as its user: see node/auth/user.h */
-    uint8_t watch : 7;        /* enum watch */
+    uint8_t waits;               /* enum wait_reason */
+    bool is_in_burst : 1;        /* the end of a step has interrupted its last input */
+    unsigned pause_ticks : 6;    /* the length of its next pause */
+    bool has_delaying_limit : 1; /* any message may have to wait: see login_rate_limit.h */
+    uint8_t : 0;                 /* writing the bits above does not touch those below */
+    bool is_in_handshake : 1;    /* TLS or WebSocket: no NATS operations yet */
+    bool has_ponged : 1;         /* was sent its first PONG */
+    bool has_slow_rule : 1;      /* may be slow, by a rule: see waiting.h */
+    bool needs_rtt : 1;          /* the next PING is sent even if there is traffic */
+    bool is_timing_rtt : 1;      /* the PING of <ping_sent_ns> is unanswered */
+    bool hides_replies : 1;      /* by permissions_hide_replies() or its format */
+    bool is_held : 1;            /* some of its output waits: see peer_writable() */
+    bool owes_watch_pong : 1;    /* its next PONG answers the PING of keepalive_watch() */
+    bool is_person : 1;          /* as its user: see node/config/user.h */
+    uint8_t watch : 7;           /* enum watch */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;
@@ -204,7 +215,7 @@ struct peer {
     uint64_t blocked_ns;        /* since when its socket accepts nothing; 0: it does */
     uint64_t write_checked_ns;  /* when it was last checked whether its socket accepts data */
     uint64_t write_progress_ns; /* when that was last the case */
-    uint64_t resume_due_ns;     /* see peer_suspend_until(); 0: it does not wait for a time */
+    uint64_t resume_due_ns;     /* see peer_wait_until(); 0: it does not wait for a time */
     uint64_t probed_ns;  /* when keepalive_probe() or the stage <watch> began; 0: neither runs */
     uint32_t pongs_due;  /* all PINGs that are still unanswered */
     uint32_t flushed_in; /* PONGs until keepalive_is_flushed() */
@@ -237,11 +248,6 @@ struct peer_setup {
     enum port_kind port_kind; /* clients only */
 };
 
-/* mbedTLS says "TLSv1.3" and "TLS1-3-AES-..." or "TLS-RSA-WITH-...". NATS tools expect "1.3" and "TLS_AES_...". */
-struct tls_names {
-    const char *version;
-    char suite[128];
-};
 struct tls_names peer_tls_names(const char *version, const char *suite);
 
 /* Returns the traffic of the peer, and whether it was a slow consumer. */
@@ -340,6 +346,9 @@ void peer_send_error(struct peer *p, struct bytes text);
 /* Queues -ERR for an error that does not close the connection. */
 void peer_error(struct peer *p, enum status st);
 
+/* Passes the text of the status to explain(), or sends it as -ERR if the peer speaks NATS. */
+void peer_explain(struct peer *p, enum status st);
+
 /* Logs that an operation was rejected. */
 void peer_log_refusal(const struct peer *p, enum status st);
 
@@ -370,14 +379,19 @@ void peer_end_gathering(struct shard *shard);
 /* Takes all this back. */
 void peer_unmark(struct peer *p);
 
-/* Processes no operations of the peer until peer_resume(). The runtime keeps the bytes that have arrived, and passes
- * them afterwards. */
-void peer_suspend(struct peer *p);
-void peer_resume(struct peer *p);
+/* Processes no operations of the peer until peer_continue() with the same reason. The runtime keeps the bytes that have
+ * arrived, and passes them when no reason is left. */
+void peer_wait(struct peer *p, enum wait_reason reason);
+void peer_continue(struct peer *p, enum wait_reason reason);
 
-/* Suspends the peer, and resumes it at <due_ns>. If that is now, it goes on in the next turn. The latest of these three
- * calls counts. Returns false, and the peer is not suspended, if memory runs out. */
-bool peer_suspend_until(struct peer *p, uint64_t due_ns);
+/* The same for one of WAIT_TIMED, which also ends at <due_ns>. If that is now, it ends in the next turn. A reason may
+ * change its own time. Several reasons end together, at the latest time. False, without a wait, if memory runs out. */
+bool peer_wait_until(struct peer *p, enum wait_reason reason, uint64_t due_ns);
+
+static inline bool peer_is_waiting(const struct peer *p)
+{
+    return p->waits != 0;
+}
 
 /* Asks the runtime not to read from the peer for now. It reads again when memory, the rings to other shards and the
  * peer's consumers (pace.h) allow it. */

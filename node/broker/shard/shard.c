@@ -39,6 +39,8 @@ void shard_fini(struct shard *shard)
     table_fini(&shard->by_cid);
     table_fini(&shard->held_by_cid);
     timers_fini(&shard->timers);
+    free(shard->renderer.prefix);
+    buffer_fini(&shard->renderer.text);
     writer_fini(&shard->writer);
     slice_pool_fini(&shard->slices);
     block_pool_fini(&shard->blocks);

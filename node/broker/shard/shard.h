@@ -18,32 +18,25 @@
 #include "lib/nats/loss.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/usage.h"
-#include "node/broker/options.h"
+#include "node/broker/output/batch.h"
 #include "node/broker/output/block.h"
 #include "node/broker/output/outbox.h"
+#include "node/broker/shard/fences.h"
 #include "node/broker/shard/flows.h"
 #include "node/broker/shard/info_broadcast.h"
 #include "node/broker/shard/pace.h"
 #include "node/broker/shard/shard_messages.h"
 #include "node/broker/shard/step.h"
-
-#define SHARDS_MAX 64 /* plans store sets of shards in 64 bits */
-
-/* The shard that owns the routes, and answers requests in the system account. */
-#define SHARD_HOME 0
+#include "node/config/options.h"
 
 struct broker;
 struct closed_clients;
 struct delivery;
-struct held_pongs;
-struct leaf;
-struct message_trace;
-struct peer;
 struct route;
 struct traffic;
 struct waiting_entry;
 
-/* How a shard sends records to other shards. Provided by the runtime or by tests. Unused with one shard. */
+/* How a shard reaches other threads. Provided by the runtime or by tests. */
 struct shard_callbacks {
     void *arg;
     /* Reserves <len> bytes, aligned to eight, on the ring to shard <to>. Returns NULL if the ring
@@ -51,10 +44,15 @@ struct shard_callbacks {
      * the latest when this shard's turn ends. */
     char *(*reserve)(void *arg, unsigned to, size_t len);
     void (*commit)(void *arg, unsigned to, size_t len);
+    /* task_send() and task_work() of api/task.h */
+    void (*post)(struct shard *from, struct task *task, unsigned to);
+    void (*work)(struct shard *from, struct slow_task *slow);
+    /* Calls visit() on the thread of each shard, between two of its turns, and waits meanwhile. */
+    void (*visit_all)(struct shard *home, void (*visit)(void *context, struct shard *shard),
+                      void *context);
 };
 
 struct credentials_result;
-struct task;
 struct verification; /* a check of credentials in progress; belongs to the runtime */
 
 /* Runs the checks that take much too long for a shard, such as those of password hashes. Provided by the runtime, which
@@ -67,16 +65,6 @@ struct verify_callbacks {
                                   const struct credentials_result *claim);
     /* Cancels a check. There will be no result. */
     void (*abandon)(struct verification *verification);
-    /* See task_send() in login/task.h. */
-    void (*send)(void *arg, struct shard *from, struct task *task, unsigned to);
-};
-
-/* The logins that wait for an auth callout, and how lower folders reach them: see operator/callout.h. */
-struct callouts {
-    struct table services;
-    /* Returns 1 if the message in <account> is an answer to this shard. */
-    uint32_t (*receive)(struct shard *shard, struct account *account, const struct event *message);
-    void (*free)(struct callouts *callouts);
 };
 
 struct shard {
@@ -86,16 +74,19 @@ struct shard {
     bool (*has_write_progress)(struct peer *p);
     /* Replaces a PING: lets TCP watch the peer by its ping_rules. True if it has acknowledged all that was written. */
     bool (*probe_socket)(struct peer *p);
+    /* Frees a closing peer at once, and no other. Provided by the runtime, like the loop. NULL in tests. */
+    void (*free_peer)(struct peer *p);
+    struct ev_loop *loop;
     unsigned index;
     struct broker *broker;
     const struct options *options; /* replaced on reload, by turn_set_options() */
     struct shard_callbacks callbacks;
     struct verify_callbacks password_verifier;
-    struct callouts *callouts; /* NULL until the first */
 
     struct shard_step step; /* the runtime sets its clock */
     struct block_pool blocks;
     struct slice_pool slices;
+    struct renderer renderer;
     struct writer writer;
     struct shard_messages shard_messages;
     struct pace pace;
@@ -104,7 +95,6 @@ struct shard {
 
     struct peer *peers;  /* all peers, linked by <next>; the newest comes first */
     struct table by_cid; /* the same peers */
-    struct leaf *leafs;  /* the leaf connections among them, in the same order */
     uint32_t peer_count;
     _Atomic uint32_t client_count; /* the clients among them; any thread may read it */
     uint64_t peers_added;
@@ -114,6 +104,7 @@ struct shard {
     uint64_t written_ns;         /* when some of these were last written */
     struct peer_queue gathering; /* peers that join <unwritten> at <gathered_ns> */
     uint64_t gathered_ns;
+    bool must_end_turn;      /* the runtime needs the end of the turn, where it frees memory */
     bool is_bulk;            /* the current input comes from a publisher that sends very much */
     bool confirms;           /* its answers confirm messages: see peer_await_deliveries() */
     struct outbox discarded; /* see shard_discard() */
@@ -139,10 +130,8 @@ struct shard {
     struct route *waiting_lanes; /* that wait for interest */
 
     /* see session/held_pongs.h */
-    struct held_pongs *held_pongs;
-    struct table held_by_cid; /* the same */
-    uint64_t seen_fence;      /* the last one whose end they have seen */
-    bool needs_fence;         /* ask for another one at the end of the turn */
+    struct table held_by_cid; /* see session/held_pongs.h */
+    struct fence_waiters fence_waiters[FENCE_SCOPES];
 };
 
 bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsigned shard_count,
@@ -205,9 +194,6 @@ static inline void step_end(struct shard *shard)
  * shard_free_discarded() is called in each turn. True if nothing is left. */
 void shard_discard(struct shard *shard, struct outbox *outbox);
 bool shard_free_discarded(struct shard *shard);
-
-/* Returns the peer, or NULL if it is not (or no longer) on this shard. */
-struct peer *shard_find(const struct shard *shard, uint64_t cid);
 
 /* Asserts the invariants of the shard and its peers. */
 void shard_check(const struct shard *shard);

@@ -1,6 +1,7 @@
 #include "node/broker/shard/shard_messages.h"
 
 #include "lib/nats/message_trace.h"
+#include "node/broker/api/intake.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
@@ -16,8 +17,7 @@ struct record_head {
     struct client_ref client_ref;
     uint64_t number;
     uint64_t stamp;
-    struct value_version version;
-    struct history_entry kept;
+    struct stamp stamp_of_first;
     uint16_t count; /* messages */
     uint16_t subject_max;
     uint32_t link_count;
@@ -29,6 +29,7 @@ struct record_head {
     uint16_t pace_mark;
     uint8_t kind;
     uint8_t source_kind;
+    uint8_t flags;
     uint8_t reroutes;
     bool is_bulk;
 };
@@ -100,9 +101,9 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
                                   .origin = origin,
                                   .left_accounts = left_accounts,
                                   .stored_subject = take_part(&at, head.stored_len),
-                                  .version = head.version,
-                                  .kept = head.kept,
+                                  .stamp = head.stamp_of_first,
                                   .kind = head.source_kind,
+                                  .flags = head.flags,
                                   .reroutes = head.reroutes,
                                   .hops = 0,
                                   .is_shared = false};
@@ -265,8 +266,7 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .trace = shard->trace,
                                .client_ref = source->client_ref,
                                .number = batch->number,
-                               .version = source->version,
-                               .kept = source->kept,
+                               .stamp_of_first = stamp_of_message(source->stamp, first),
                                .stamp = batch->stamp,
                                .count = (uint16_t)count,
                                .subject_max = (uint16_t)batch->subject_max,
@@ -279,12 +279,11 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .pace_mark = pace_mark(source->peer, batch->to),
                                .kind = SHARD_MESSAGES_MESSAGES,
                                .source_kind = source->kind,
+                               .flags = source->flags,
                                .reroutes = source->reroutes,
                                .is_bulk = shard->is_bulk};
     char *end;
 
-    if (head.version.time_ns != 0)
-        head.version.time_ns += first;
     memcpy(at, &head, sizeof head);
     at = put_name(at + sizeof head,
                   bytes_of((const char *)batch->links, batch->link_count * sizeof *batch->links));
@@ -338,6 +337,54 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
             STEP_ORDINARY_NS_A_DELIVERY + step_ordinary_ns(0, len + block_bytes);
         left -= count;
     }
+}
+
+void shard_messages_send_note(struct shard *shard, unsigned to, const struct note *note)
+{
+    const struct event *e = &note->message;
+    size_t contents_len =
+        sizeof *note + note->sid.len + note->group.len + e->subject.len + e->reply.len;
+    struct record_head head = {.account = note->account,
+                               .trace = note->trace,
+                               .count = 1,
+                               .subject_len = (uint32_t)contents_len,
+                               .kind = SHARD_MESSAGES_NOTE,
+                               .is_bulk = shard->is_bulk};
+    struct message m = {.tail = e->payload.len > 0 ? e->payload.data : "",
+                        .tail_len = (uint32_t)e->payload.len};
+    size_t len = sizeof head + padded(contents_len) + message_room(&m);
+    bool waits;
+    char *room = reserve_record(shard, to, note->account, len,
+                                travels_in_block(&m) ? m.tail_len : 0, &waits);
+    char *at;
+
+    if (room == NULL) {
+        lost_count(shard, &(struct lost){
+                              .reason = LOSS_OUT_OF_MEMORY, .count = 1, .account = note->account});
+        return;
+    }
+    if (note->trace != NULL)
+        message_trace_ref(note->trace);
+    at = mempcpy(mempcpy(room, &head, sizeof head), note, sizeof *note);
+    at = put_name(put_name(at, note->sid), note->group);
+    put_name(put_name(at, e->subject), e->reply);
+    at = room + len - message_room(&m);
+    put_message(shard, (void *)at, at + sizeof(struct record_message), &m);
+    commit_record(shard, to, len, waits);
+    shard->stats.forwarded++;
+    shard->step.ordinary_ns += STEP_ORDINARY_NS_A_DELIVERY + step_ordinary_ns(0, m.tail_len);
+}
+
+void shard_messages_read_note(struct bytes contents, struct note *out)
+{
+    const char *at = contents.data + sizeof *out;
+
+    memcpy(out, contents.data, sizeof *out);
+    out->sid = take_part(&at, out->sid.len);
+    out->group = take_part(&at, out->group.len);
+    out->message.subject = take_part(&at, out->message.subject.len);
+    out->message.reply = take_part(&at, out->message.reply.len);
+    out->message.tail = bytes_of("", 0);
 }
 
 bool shard_messages_retry(struct shard *shard)

@@ -25,11 +25,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct account;
-struct message_trace;
-struct peer;
-struct shard;
-
 /* Messages of this size or more travel in blocks of their own. */
 #define SHARD_MESSAGES_BLOCK_BYTES ((size_t)16 << 10)
 
@@ -63,7 +58,7 @@ struct shard_batch {
     uint64_t stamp;        /* of the plan for <subject>, which fitted the other subjects */
     const uint64_t *links; /* SOURCE_SHARD_LINKS: their cids */
     uint32_t link_count;
-    uint64_t number; /* see last_values_put(); 0: they were not stored */
+    uint64_t number; /* see struct arrival; 0: they were not stored */
     const struct message *messages;
     const uint16_t *next;
     uint32_t at;
@@ -72,6 +67,9 @@ struct shard_batch {
 
 /* Sends messages, and pauses the publisher if the ring is full. If memory runs out, the messages are lost. */
 void shard_messages_send(struct shard *shard, const struct shard_batch *batch);
+
+/* Sends a module's note (api/intake.h). If memory runs out, it counts as a lost message. */
+void shard_messages_send_note(struct shard *shard, unsigned to, const struct note *note);
 
 /* Sends <contents> for pace_receive(). */
 void shard_messages_send_pace(struct shard *shard, unsigned to, struct bytes contents);
@@ -93,6 +91,7 @@ void shard_messages_send_interest_changed(struct shard *shard, unsigned to);
 enum shard_messages_kind {
     SHARD_MESSAGES_MESSAGES,
     SHARD_MESSAGES_PACE, /* <subject> has the contents */
+    SHARD_MESSAGES_NOTE, /* the same; the tail of its only message is the payload */
     SHARD_MESSAGES_NO_RESPONDERS,
     SHARD_MESSAGES_INTEREST_CHANGED,
     SHARD_MESSAGES_FENCE, /* asks for SHARD_MESSAGES_FENCED */
@@ -117,6 +116,9 @@ struct shard_messages_record {
 
 /* Reads a complete record from the ring. */
 void shard_messages_read(struct bytes bytes, struct shard_messages_record *out);
+
+/* Reads the contents of SHARD_MESSAGES_NOTE. The caller adds the data of the payload. */
+void shard_messages_read_note(struct bytes contents, struct note *out);
 
 /* Takes the next message. If the result is not NULL, it is the block that contains the message, and
  * the caller owns it. A message without a tail was lost because memory ran out. */

@@ -23,13 +23,11 @@ const struct source_rule source_rules[SOURCE_KINDS] = {
     [SOURCE_ROUTE_REROUTED]  = {0,              GROUPS_NAMED, BELOW,                    true,    false, false},
     [SOURCE_LEAF_REROUTED]   = {0,              GROUPS_NAMED, NO_NODES,                 true,    false, false},
     [SOURCE_REFUSED]         = {0,              GROUPS_NAMED, 0,                        true,    false, false},
-    [SOURCE_REFUSED_RENAMED] = {0,              GROUPS_NAMED, 0,                        true,    false, false},
     [SOURCE_STORED]          = {THIS_NODE,      GROUPS_NONE,  0,                        false,   false, false},
     [SOURCE_SHARD]           = {TO_HERE,        GROUPS_NONE,  0,                        false,   false, false},
     [SOURCE_SHARD_QUEUE]     = {0,              GROUPS_NAMED, TO_HERE | TO_NEXT_SHARD,  true,    false, false},
     [SOURCE_SHARD_REROUTED]  = {0,              GROUPS_NAMED, TO_HERE | TO_LATER_SHARD, true,    false, false},
     [SOURCE_SHARD_LINKS]     = {TO_NAMED_LINKS, GROUPS_NONE,  0,                        false,   false, false},
-    [SOURCE_SHARD_JOB]       = {0,              GROUPS_NAMED, TO_HERE,                  true,    false, false},
-    [SOURCE_WORK_NOTE]       = {0,              GROUPS_NONE,  0,                        false,   false, false},
+    [SOURCE_SHARD_INTAKE]    = {0,              GROUPS_NAMED, TO_HERE,                  true,    false, false},
 };
 /* clang-format on */

@@ -2,7 +2,7 @@
  *
  * A plan lists everybody who has interest in a subject. The kind of the message's source selects a row of
  * source_rules, and that row says which of them get the message. The rows are chosen so that a message reaches each
- * subscription once, however servers are connected. docs/architecture.md prints the table.
+ * subscription once, however servers are connected. docs/internals/delivery.md prints the table.
  *
  * One more rule holds in every row: a message does not return to the link that it came from, nor to its origin. See
  * delivery_would_return().
@@ -13,14 +13,11 @@
 #define NATTER_NODE_BROKER_SHARD_SOURCE_H
 
 #include "lib/base/bytes.h"
-#include "node/broker/account/history.h"
-#include "node/broker/account/value_version.h"
+
+#include "node/broker/api/store.h"
 
 #include <stdbool.h>
 #include <stdint.h>
-
-struct account;
-struct peer;
 
 enum source_kind {
     SOURCE_CLIENT,   /* also a request that has just entered the account of its service */
@@ -33,17 +30,15 @@ enum source_kind {
     SOURCE_HUB_RENAMED,
     /* The message is only for a queue group, and has already been to other servers: see queue_reroute.h. */
     SOURCE_ROUTE_REROUTED,
-    SOURCE_LEAF_REROUTED,   /* also from a hub */
-    SOURCE_REFUSED,         /* this node cannot or may not deliver it to its queue groups */
-    SOURCE_REFUSED_RENAMED, /* the same for SOURCE_LEAF_RENAMED, from another shard */
-    SOURCE_STORED, /* a last value that has come from another server: see session/value_exchange.h */
+    SOURCE_LEAF_REROUTED, /* also from a hub */
+    SOURCE_REFUSED,       /* this node cannot or may not deliver it to its queue groups */
+    SOURCE_STORED,        /* see delivery_publish_stored() */
     /* Another shard has chosen this one. */
     SOURCE_SHARD,
     SOURCE_SHARD_QUEUE,
     SOURCE_SHARD_REROUTED, /* the shard that was chosen first has no member any more */
     SOURCE_SHARD_LINKS,
-    SOURCE_SHARD_JOB, /* the home shard has the work queue */
-    SOURCE_WORK_NOTE, /* no message to deliver: see work_queue/workers.c */
+    SOURCE_SHARD_INTAKE, /* for a feature on the home shard: see api/intake.h */
     SOURCE_KINDS
 };
 
@@ -72,6 +67,17 @@ struct source_rule {
 
 extern const struct source_rule source_rules[SOURCE_KINDS];
 
+/* The flags of a message. delivery/storable.h explains them. */
+enum message_flag {
+    MESSAGE_RETAINED = 1, /* its publisher has set the retain flag */
+    MESSAGE_ANSWER = 2,   /* nobody has checked a permission for its subject */
+    MESSAGE_STORED = 4,   /* a value from the store, and no live message */
+    MESSAGE_NOTICE = 8,   /* a value has ended */
+    MESSAGE_KEPT = 16,    /* readers get it from the store, with the next flag */
+    MESSAGE_FOR_READERS = 32,
+    MESSAGE_MARKS = MESSAGE_RETAINED | MESSAGE_ANSWER /* these cross links */
+};
+
 /* The publisher of messages, so that other shards can report back. */
 struct client_ref {
     uint64_t cid; /* 0: none */
@@ -89,11 +95,10 @@ struct source {
     struct bytes left_accounts; /* that it has left by service imports: see service_import.h */
     /* the subject that clients see, in messages of a JetStream consumer (jetstream.h); empty: none */
     struct bytes stored_subject;
-    /* of the first message, once the batch is stored; each further one has a nanosecond more */
-    struct value_version version;
-    /* of a kept message, which is alone in its batch. Source 0: it is none. Time 0: readers must not get it */
-    struct history_entry kept;
-    uint8_t kind; /* enum source_kind */
+    struct stamp
+        stamp;     /* of the first message; for MESSAGE_FOR_READERS, its version is its number */
+    uint8_t kind;  /* enum source_kind */
+    uint8_t flags; /* enum message_flag */
     uint8_t
         reroutes; /* 0; 1 once a server has rerouted it; one more for each leaf connection since */
     uint8_t hops; /* accounts that it has come through on this shard */

@@ -2,10 +2,10 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
-#include "node/auth/user.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/user.h"
 
 #define SAMPLE_NS CLOCK_NS_A_MS
 #define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_A_SECOND)

@@ -17,7 +17,7 @@
  * readings of the clock is *heavy* if it is much longer than its messages and operations ordinarily take. The payer is
  * charged for heavy time (account/work_budget.h), except for the part in which the thread did not run. An account that
  * is alone on the node is not charged. Work without a payer, such as the interest of a link, only has to wait for its
- * next step. For the input of a person (node/auth/tokens.h), that person waits in place of its account.
+ * next step. For the input of a person (node/config/tokens.h), that person waits in place of its account.
  *
  * Threads   The shard's.
  * Cost      A step with a payer reads the monotonic clock twice, and the thread's clock at most once a millisecond or
@@ -25,7 +25,7 @@
 #ifndef NATTER_NODE_BROKER_SHARD_STEP_H
 #define NATTER_NODE_BROKER_SHARD_STEP_H
 
-#include "node/broker/shard/deadline.h"
+#include "node/broker/api/deadline.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -38,7 +38,6 @@ struct shard;
 
 #define STEP_NS UINT64_C(500000) /* the deadline */
 #define STEP_VISITS_A_READING 256
-#define STEP_VISITS_AN_OPERATION 16
 
 /* Work is ordinary if it takes no longer than this. Each limit is many times the usual duration. */
 #define STEP_ORDINARY_NS_AN_OPERATION UINT64_C(20000) /* or a message */

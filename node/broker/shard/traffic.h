@@ -23,8 +23,6 @@
 #define TRAFFIC_WEIGHT_MAX 256
 #define TRAFFIC_SUBJECT_MAX 99 /* bytes; subjects as long or longer end with "..." */
 
-struct account;
-
 /* --- counting --------------------------------------------------------------------------------- */
 
 /* Call it before each input of the peer. */
@@ -40,6 +38,15 @@ static inline void traffic_begin_input(struct peer *p, uint64_t now_ns)
 static inline bool traffic_is_sample(struct peer *p)
 {
     return __builtin_expect(--p->sampler.skip < 0, 0);
+}
+
+/* The same for a message that is no sample. Otherwise it returns false, and changes nothing. */
+static inline bool traffic_skip(struct peer *p)
+{
+    if (!traffic_is_sample(p))
+        return true;
+    p->sampler.skip++;
+    return false;
 }
 
 struct traffic_sample {

@@ -2,7 +2,6 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
-#include "lib/http_nats/http_stream.h"
 #include "lib/net/tls/stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
@@ -64,10 +63,10 @@ static bool is_password_checked(const struct connection *conn)
 /* While a peer's password is being checked, its input is kept. Read a little of it, to notice when the peer leaves. */
 static bool accepts_input(const struct connection *conn)
 {
-    if (conn->peer->is_paused || peer_is_ending(conn->peer) || stream_is_busy(&conn->stream))
+    if (conn->peer->is_paused || peer_is_ending(conn->peer))
         return false;
-    return !conn->was_suspended || (is_password_checked(conn) && !conn->is_input_over &&
-                                    conn->cut_len < INPUT_UNAUTHENTICATED_BYTES);
+    return !conn->was_waiting || (is_password_checked(conn) && !conn->is_input_over &&
+                                  conn->cut_len < INPUT_UNAUTHENTICATED_BYTES);
 }
 
 static int wanted_events(const struct connection *conn)
@@ -105,12 +104,14 @@ static void remove_from_worker(struct connection *conn)
 
 static struct peer *make_peer(struct worker *worker, const struct connection_setup *setup)
 {
-    struct peer_setup of_peer = {.shard = &worker->shard,
-                                 .cid = atomic_fetch_add(&worker->shard.broker->last_cid, 1) + 1,
-                                 .ip = setup->address->ip,
-                                 .port = setup->address->port,
-                                 .network = address_network(setup->address->ip),
-                                 .now_ns = clock_now_ns()};
+    struct peer_setup of_peer = {
+        .shard = &worker->shard,
+        .cid =
+            setup->cid != 0 ? setup->cid : atomic_fetch_add(&worker->shard.broker->last_cid, 1) + 1,
+        .ip = setup->address->ip,
+        .port = setup->address->port,
+        .network = address_network(setup->address->ip),
+        .now_ns = clock_now_ns()};
 
     if (setup->terms != NULL) {
         of_peer.has_handshake = handshake_is_needed(setup->terms);
@@ -206,8 +207,8 @@ void connection_abort(struct connection *conn)
 
 bool connection_move(struct connection *conn, struct worker *to)
 {
-    /* A suspended client stays: the verdict on its password is posted to this worker. */
-    if ((conn->peer->is_suspended && conn->peer->type != PEER_LEAF) || !input_move(conn, to))
+    /* A waiting peer stays: the verdict on its password is posted to this worker. */
+    if (peer_is_waiting(conn->peer) || !input_move(conn, to))
         return false;
     if (!peer_move(conn->peer, &to->shard)) {
         bool is_back = input_move(conn, conn->worker);
@@ -231,18 +232,11 @@ void connection_drop_unsent(struct worker *worker)
 {
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         next = conn->next;
-        if (conn->ending != NULL &&
-            conn->ending->unsent.outbox.pending + connection_http_bytes(conn) >=
-                UNSENT_BYTES_KEPT) {
+        if (conn->ending != NULL && conn->ending->unsent.outbox.pending >= UNSENT_BYTES_KEPT) {
             conn->ending->unsent.reason = LOSS_OUT_OF_MEMORY;
             connection_abort(conn);
         }
     }
-}
-
-size_t connection_http_bytes(const struct connection *conn)
-{
-    return http_stream_is(&conn->stream) ? stream_memory_bytes(&conn->stream) : 0;
 }
 
 size_t connection_memory_bytes(const struct connection *conn)
@@ -344,7 +338,7 @@ static void on_readable(struct connection *conn)
         }
     } while (reads_on && conn->handshake == NULL && (wanted_events(conn) & EV_READ) &&
              conn->read_bytes_max == 0);
-    if (conn->read_bytes_max != 0 || conn->was_suspended)
+    if (conn->read_bytes_max != 0 || conn->was_waiting)
         update_watch(conn);
 }
 
@@ -382,7 +376,7 @@ static bool may_have_backlog(const struct peer *p)
 
 /* Writes until the outbox is empty or the socket is full. After CONNECTION_WRITE_NS, the rest waits for the account's
  * next turn. */
-static void write_messages(struct connection *conn)
+static void write_outbox(struct connection *conn)
 {
     struct peer *p = conn->peer;
     uint64_t begun_ns = conn->worker->shard.now_ns;
@@ -415,22 +409,13 @@ static void write_messages(struct connection *conn)
     }
 }
 
-static void write_outbox(struct connection *conn)
-{
-    size_t http_bytes = conn->stream.transport == NULL ? 0 : connection_http_bytes(conn);
-
-    write_messages(conn);
-    if (http_bytes != 0)
-        pressure_count_http(&conn->worker->pressure, conn, http_bytes);
-}
-
 /* --- events ------------------------------------------------------------------------------------ */
 
 bool connection_flush(struct connection *conn)
 {
     struct peer *p = conn->peer;
 
-    if (conn->was_suspended && !p->is_suspended && !peer_is_closing(p) && p->awaited_shards == 0)
+    if (conn->was_waiting && !peer_is_waiting(p) && !peer_is_closing(p) && p->awaited_shards == 0)
         input_resume(conn);
     if (conn->handshake != NULL)
         handshake_flush(conn);

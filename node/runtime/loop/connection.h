@@ -32,7 +32,7 @@ struct connection {
     uint32_t cut_need;          /* size of the whole operation if <cut> has room for it, else 0 */
     uint32_t read_bytes_max;    /* limit for the next read, if one caused too much work; or 0 */
     uint8_t events;             /* EV_READ and EV_WRITE: of the socket, for connection_serve() */
-    bool was_suspended;         /* by the last input: process the rest of it first */
+    bool was_waiting;           /* by the last input: process the rest of it first */
     bool is_in_paused_list : 1; /* in worker->paused */
     bool limits_unsent : 1;     /* see tcp_socket_limit_unsent() */
     bool limits_unread : 1;     /* see tcp_socket_limit_unread_if_full() */
@@ -51,7 +51,8 @@ struct connection {
 typedef struct peer *connection_peer_fn(void *arg, const struct peer_setup *setup);
 
 struct connection_setup {
-    int fd; /* a connected, non-blocking socket; the connection takes ownership */
+    uint64_t cid; /* 0: the next one */
+    int fd;       /* a connected, non-blocking socket; the connection takes ownership */
     const struct stream *stream;      /* instead of <fd>, if it has transports already; or NULL */
     const struct address_ip *address; /* of the other side */
     connection_peer_fn *make;         /* creates the peer */
@@ -73,7 +74,7 @@ void connection_secured(struct connection *connection);
  * turn. May free <connection>. */
 void connection_serve(struct connection *connection, bool is_dirty);
 
-/* Processes input that is left over if its peer is no longer suspended, then writes the outbox. If the peer is closing,
+/* Processes input that is left over if its peer is no longer waiting, then writes the outbox. If the peer is closing,
  * ends the session; the rest of the output has write_deadline to go out. False if the peer was freed, and perhaps
  * <connection>. */
 bool connection_flush(struct connection *connection);
@@ -84,9 +85,6 @@ void connection_abort(struct connection *connection);
 /* Estimated memory for the connection, without subscriptions: unfinished input, waiting output, buffers. */
 size_t connection_memory_bytes(const struct connection *connection);
 
-/* The part of this that HTTP holds outside of blocks: a body, or a converted message. 0 for other transports. */
-size_t connection_http_bytes(const struct connection *connection);
-
 /* Implements has_write_progress of struct shard. */
 bool connection_has_write_progress(struct peer *peer);
 
@@ -96,8 +94,8 @@ bool connection_probe_socket(struct peer *peer);
 /* Closes ended connections that still have much to write. Used when memory is short. */
 void connection_drop_unsent(struct worker *worker);
 
-/* Moves it to another worker while all workers are stopped. False if it stays: memory ran out, or it is a
- * suspended client. */
+/* Moves it to another worker while all workers are stopped. False if it stays: memory ran out, or its peer is
+ * waiting. */
 bool connection_move(struct connection *connection, struct worker *to);
 
 /* Starts watching the socket for input again. */

@@ -1,7 +1,6 @@
 #include "node/runtime/loop/ending.h"
 
 #include "lib/base/clock.h"
-#include "lib/http_nats/http_stream.h"
 #include "lib/net/tls/stream.h"
 #include "lib/websocket/websocket.h"
 #include "lib/websocket/websocket_stream.h"
@@ -80,8 +79,8 @@ static void write_unsent(struct connection *conn)
         }
         outbox_consume(&ending->unsent.outbox, &conn->worker->shard.slices, (size_t)n);
     }
-    if (ending->unsent.outbox.pending == 0 && http_stream_is(&conn->stream))
-        said_close = http_stream_say_close(&conn->stream, ending->why);
+    if (ending->unsent.outbox.pending == 0 && ending->has_reason)
+        said_close = 0;
     else if (ending->unsent.outbox.pending == 0)
         said_close = websocket_stream_say_close(&conn->stream, websocket_close_code(ending->why),
                                                 bytes_of_str(status_reason(ending->why)));
@@ -111,23 +110,23 @@ static struct ending *make_ending(struct connection *conn)
 void ending_begin(struct connection *conn)
 {
     bool is_refused = conn->handshake != NULL && conn->peer->status == STATUS_TLS_HANDSHAKE;
-    bool is_http = http_stream_is(&conn->stream);
+    bool has_reason = conn->peer->kind->explain != NULL;
     struct ending *ending;
 
     if (conn->peer->status == STATUS_PEER_CLOSED && http_port_reopen(conn))
         return;
-    if (is_http)
-        http_stream_end_session(&conn->stream);
+
     ending = conn->handshake == NULL || is_refused ? make_ending(conn) : NULL;
-    /* A slow reader of HTTP can still learn why it was closed. */
-    if (is_http ? conn->peer->status == STATUS_OUT_OF_MEMORY
-                : status_discards_output(conn->peer->status))
+    /* Some protocols tell even a slow consumer why it was closed. */
+    if (has_reason ? conn->peer->status == STATUS_OUT_OF_MEMORY
+                   : status_discards_output(conn->peer->status))
         tcp_socket_discard_on_close(conn->stream.fd);
     if (ending == NULL) {
         connection_abort(conn);
         return;
     }
-    conn->is_input_over = !is_http && !peer_may_read_on(ending->why); /* a body may follow */
+    ending->has_reason = has_reason;
+    conn->is_input_over = !has_reason && !peer_may_read_on(ending->why); /* a body may follow */
     conn->peer->unsent_to = is_refused ? NULL : &ending->unsent;
     handshake_end(conn);
     connection_end_session(conn);
@@ -154,7 +153,7 @@ static bool other_side_is_idle(const struct connection *conn)
 /* Shuts down the sending side. False if it is too early for that: see TLS_END_DELAY_MS. */
 static bool end_output(struct connection *conn)
 {
-    bool is_encrypted = websocket_stream_below(http_stream_below(&conn->stream))->transport != NULL;
+    bool is_encrypted = websocket_stream_below(&conn->stream)->transport != NULL;
 
     if (conn->ending->account != NULL && is_encrypted &&
         !tcp_socket_is_quiet(conn->stream.fd, TLS_END_DELAY_MS))

@@ -18,6 +18,7 @@ struct connection;
 
 struct ending {
     enum status why;         /* why the session ended */
+    bool has_reason;         /* the output ends with it: see explain() in api/protocol.h */
     bool is_written;         /* nothing is left to write: waits for the other side */
     bool is_output_over;     /* this side has shut down its half of the connection */
     bool is_limited;         /* counts towards LINGERING_MAX */

@@ -25,8 +25,8 @@
 #define NATTER_NODE_RUNTIME_LOOP_HANDSHAKE_H
 
 #include "lib/net/tls/context.h"
-#include "node/broker/options.h"
 #include "node/broker/shard/peer.h"
+#include "node/config/options.h"
 
 struct connection;
 struct worker;

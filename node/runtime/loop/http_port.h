@@ -1,15 +1,14 @@
-/* http_port: the first request on a connection to the WebSocket port, and what lib/http_nats needs from the node.
+/* http_port: the first request on a connection to the WebSocket port.
  *
- * The head of that request decides: with websocket.http, a request that asks for no WebSocket makes the client an HTTP
- * client. All others go to the WebSocket transport, which also refuses the invalid ones. An MQTT client is larger
- * than a NATS client, so a new client takes its socket, and reads the request again.
+ * If a protocol claims that request (api/protocol.h), a client of that protocol takes the socket, and reads the request
+ * again. All other requests go to the WebSocket transport, which also refuses the invalid ones.
  *
  * Threads  The connection's worker. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_HTTP_PORT_H
 #define NATTER_NODE_RUNTIME_LOOP_HTTP_PORT_H
 
-#include "lib/http_nats/http_login.h"
 #include "lib/net/http/parse.h"
+#include "node/config/options.h"
 
 #include <sys/types.h>
 
@@ -20,7 +19,8 @@ struct http_opening {
     struct http_parse *parse; /* NULL: none is expected */
     struct buffer received;
     size_t parsed_len;
-    bool is_for_mqtt; /* the peer closes, and leaves <received> to an MQTT client */
+    /* the peer closes, and leaves <received> to a client of this kind; PORT_NATS: it does not */
+    enum port_kind guest;
 };
 
 /* <received> was read from the socket already. False if memory runs out. Call http_opening_end() in any case. */

@@ -5,7 +5,6 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/membership.h"
-#include "node/broker/mqtt/mqtt_session.h"
 #include "node/broker/session/turn.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/worker.h"
@@ -69,7 +68,7 @@ bool input_move(struct connection *conn, struct worker *to)
 /* Returns the size of the operation that begins with <rest> if it is known and large, else 0. */
 static size_t gather_size(const struct peer *p, struct bytes rest)
 {
-    size_t need = p->is_suspended ? 0 : peer_need(p, rest);
+    size_t need = peer_is_waiting(p) ? 0 : peer_need(p, rest);
 
     return need >= GATHER_BYTES && need > rest.len + 1 ? need : 0;
 }
@@ -80,7 +79,7 @@ static void keep_incomplete(struct connection *conn, struct bytes rest, struct b
     struct peer *p = conn->peer;
     size_t need;
 
-    if (rest.len == 0 || peer_is_ending(p))
+    if (rest.len == 0 || (peer_is_ending(p) && (client_of(p) == NULL || !client_of(p)->hands_over)))
         return;
     need = gather_size(p, rest);
     if (holder != conn->worker->input && rest.data == holder->data && need <= holder->capacity) {
@@ -105,7 +104,7 @@ static void process_input(struct connection *conn, struct bytes in, struct block
     size_t used = turn_input(conn->peer, in, holder, now_ns);
 
     keep_incomplete(conn, bytes_after(in, used), holder);
-    conn->was_suspended = conn->peer->is_suspended;
+    conn->was_waiting = peer_is_waiting(conn->peer);
 }
 
 /* Processes a gathered operation that is now complete. */
@@ -121,9 +120,16 @@ static void process_gathered(struct connection *conn)
     block_unref(block);
 }
 
+void input_put_back(struct connection *conn, struct bytes received)
+{
+    keep_incomplete(conn, received, conn->worker->input); /* so it is copied */
+    conn->was_waiting = true;
+    peer_mark_dirty(conn->peer);
+}
+
 void input_resume(struct connection *conn)
 {
-    conn->was_suspended = false;
+    conn->was_waiting = false;
     if (conn->cut_len > 0)
         process_gathered(conn);
     connection_resume(conn);
@@ -135,7 +141,7 @@ void input_resume(struct connection *conn)
  * point stays in memory meanwhile, so read less and leave the rest in the kernel's buffer. */
 static size_t read_limit(const struct connection *conn, size_t room)
 {
-    bool is_unauthenticated = conn->peer->admit_due_ns != 0 || conn->was_suspended;
+    bool is_unauthenticated = conn->peer->admit_due_ns != 0 || conn->was_waiting;
     size_t max = is_unauthenticated               ? INPUT_UNAUTHENTICATED_BYTES
                  : conn->peer->has_delaying_limit ? METERED_READ_BYTES
                  : conn->read_bytes_max != 0      ? conn->read_bytes_max
@@ -197,7 +203,7 @@ static bool enlarge(struct connection *conn, size_t room)
     return true;
 }
 
-/* Appends input to an operation that the peer has not processed, because it is suspended. */
+/* Appends input to an operation that the peer has not processed, because it is waiting. */
 static void keep_more(struct connection *conn, struct bytes more)
 {
     if (!enlarge(conn, more.len))
@@ -227,7 +233,7 @@ static ssize_t read_growing(struct connection *conn)
 }
 
 /* Reads the rest of a gathered operation into its own block, and the bytes behind it into <input>. Reads no further
- * than the operation if its peer may be suspended after it. */
+ * than the operation if its peer may have to wait after it. */
 static ssize_t read_gathered(struct connection *conn, struct block *input)
 {
     size_t missing = conn->cut_need - conn->cut_len;
@@ -288,25 +294,27 @@ static void on_read_failure(struct connection *conn)
     peer_close(conn->peer, read_failure_status(&conn->stream));
 }
 
-static bool is_device(const struct connection *conn)
+/* Links speak NATS. */
+static const struct protocol *protocol_of(const struct connection *conn)
 {
-    return client_of(conn->peer) != NULL &&
-           client_protocol_is_mqtt(client_of(conn->peer)->port_kind);
+    const struct client *c = client_of(conn->peer);
+
+    return &client_protocols[c == NULL ? PORT_NATS : c->port_kind];
 }
 
-/* Whether the input that waits for the check of a password may have a message. That of a device begins with CONNECT. */
+/* Whether the input that waits for the check of a password may have a message. */
 static bool may_keep_message(const struct connection *conn)
 {
     return conn->cut_len >= MESSAGE_BYTES_MIN &&
-           (!is_device(conn) ||
-            mqtt_session_has_sent_more(bytes_of(conn->cut->data, conn->cut_len)));
+           (protocol_of(conn)->may_have_message == NULL ||
+            protocol_of(conn)->may_have_message(bytes_of(conn->cut->data, conn->cut_len)));
 }
 
 /* The other side has closed, or has finished sending. If it sent messages before, and its password is still being
  * checked, they are processed first. Clients that have only sent CONNECT and PING have given up. */
 static void on_input_end(struct connection *conn)
 {
-    if (conn->was_suspended && (!conn->peer->is_suspended || may_keep_message(conn)))
+    if (conn->was_waiting && (!peer_is_waiting(conn->peer) || may_keep_message(conn)))
         conn->is_input_over = true; /* read again after input_resume() */
     else
         peer_close_in_order(conn->peer, STATUS_PEER_CLOSED); /* the other side may still read */
@@ -351,6 +359,6 @@ bool input_read(struct connection *conn)
 
 void input_read_last(struct connection *conn)
 {
-    if (is_device(conn))
+    if (protocol_of(conn)->has_will)
         input_read(conn);
 }

@@ -8,6 +8,8 @@
 #ifndef NATTER_NODE_RUNTIME_LOOP_INPUT_H
 #define NATTER_NODE_RUNTIME_LOOP_INPUT_H
 
+#include "lib/base/bytes.h"
+
 #include <stdbool.h>
 
 struct connection;
@@ -20,7 +22,7 @@ struct worker;
  * there is probably more. */
 bool input_read(struct connection *connection);
 
-/* Processes the input that was left over while the peer was suspended, and continues to read. */
+/* Processes the input that was left over while the peer was waiting, and continues to read. */
 void input_resume(struct connection *connection);
 
 /* Forgets the part of an operation that has arrived so far. */
@@ -32,5 +34,8 @@ bool input_move(struct connection *connection, struct worker *to);
 /* Call it after a write has failed, if the peer accepts input. A device that closes its socket with unread messages
  * resets the connection. Its DISCONNECT is still there, and drops its will. */
 void input_read_last(struct connection *connection);
+
+/* Lets the peer process bytes that the handshake has read, before all others. */
+void input_put_back(struct connection *connection, struct bytes received);
 
 #endif

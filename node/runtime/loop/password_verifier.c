@@ -3,28 +3,24 @@
 #include "lib/base/clock.h"
 #include "lib/base/secret.h"
 #include "lib/net/address.h"
-#include "node/auth/credentials.h"
-#include "node/auth/token_keys.h"
+#include "node/broker/api/task.h"
 #include "node/broker/login/login.h"
-#include "node/broker/login/task.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
+#include "node/config/credentials.h"
+#include "node/config/token_keys.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/worker.h"
 
-#include <assert.h>
 #include <stddef.h>
 #include <stdlib.h>
 
 #define KEYS_LOOK_SECONDS 0.1
 
 struct verification {
-    struct command command; /* first: posts the result to the worker */
-    struct password_check check;
+    struct slow_task slow; /* first */
     struct password_thread *thread;
-    struct worker *worker;
     uint64_t cid;
-    bool is_abandoned;       /* the client has disconnected */
     const struct user *user; /* the answer, if the password is right */
     char *hash;
     char *given;
@@ -35,13 +31,23 @@ struct verification {
     ev_timer keys_timer; /* runs while the token waits for a fetch */
 };
 
-static struct verification *verification_of(struct password_check *check)
+static struct slow_task *slow_task_of(struct password_check *check)
 {
-    return (struct verification *)((char *)check - offsetof(struct verification, check));
+    return (struct slow_task *)((char *)check - offsetof(struct slow_task, check));
 }
 
-static void verification_free(struct verification *v)
+static void post_result(struct password_check *check)
 {
+    struct slow_task *slow = slow_task_of(check);
+
+    slow->is_refused = check->result == PASSWORD_REFUSED;
+    worker_post(worker_of(slow->shard), &slow->task);
+}
+
+static void verification_free(struct task *task)
+{
+    struct verification *v = (struct verification *)task;
+
     user_unref(v->user);
     free(v->hash);
     secret_free(v->given);
@@ -66,19 +72,12 @@ static enum status status_of(enum password_result result)
 /* Once an address has too many failed logins, its other passwords are not checked any more. */
 static void refuse_others_if_blocked(const struct verification *v)
 {
-    struct shard *shard = &v->worker->shard;
+    struct shard *shard = v->slow.shard;
 
-    if (v->check.result == PASSWORD_WRONG &&
+    if (v->slow.check.result == PASSWORD_WRONG &&
         !address_limits_allow_login(&shard->broker->address_limits, shard->options,
-                                    v->check.item.network, shard->now_ns))
-        password_thread_refuse_like(v->thread, &v->check);
-}
-
-static void post_verdict(struct password_check *check)
-{
-    struct verification *v = verification_of(check);
-
-    worker_post(v->worker, &v->command);
+                                    v->slow.check.item.network, shard->now_ns))
+        password_thread_refuse_like(v->thread, &v->slow.check);
 }
 
 static void check_again_if_fetched(struct ev_loop *loop, ev_timer *timer, int events)
@@ -91,50 +90,51 @@ static void check_again_if_fetched(struct ev_loop *loop, ev_timer *timer, int ev
         return;
     ev_timer_stop(loop, timer);
     v->fetched_ns = keys->fetched_ns;
-    v->token.wall_ns = broker_wall_ns(&v->worker->shard);
-    if (!keys->has_fetch_failed && password_thread_add(v->thread, &v->check, v->check.item.network))
+    v->token.wall_ns = broker_wall_ns(v->slow.shard);
+    if (!keys->has_fetch_failed &&
+        password_thread_add(v->thread, &v->slow.check, v->slow.check.item.network))
         return;
-    v->check.result = PASSWORD_REFUSED; /* the token may be right, so let the client try again */
-    post_verdict(&v->check);
+    v->slow.check.result =
+        PASSWORD_REFUSED; /* the token may be right, so let the client try again */
+    post_result(&v->slow.check);
 }
 
 /* A key is only unknown if a fetch that began after the login has not brought it. */
 static bool wait_for_keys(struct verification *v)
 {
-    if (v->check.result != PASSWORD_WRONG || v->reason != jwt_result_text(JWT_UNKNOWN_KEY) ||
+    if (v->slow.check.result != PASSWORD_WRONG || v->reason != jwt_result_text(JWT_UNKNOWN_KEY) ||
         v->token.issuer->keys->url == NULL)
         return false;
     if (v->fetched_ns >= v->token.now_ns) {
         if (v->token.issuer->keys->has_fetch_failed)
-            v->check.result = PASSWORD_REFUSED;
+            v->slow.check.result = PASSWORD_REFUSED;
         return false;
     }
     v->token.issuer->keys->is_wanted = true;
     ev_timer_init(&v->keys_timer, check_again_if_fetched, KEYS_LOOK_SECONDS, KEYS_LOOK_SECONDS);
     v->keys_timer.data = v;
-    ev_timer_start(v->worker->loop, &v->keys_timer);
+    ev_timer_start(worker_of(v->slow.shard)->loop, &v->keys_timer);
     return true;
 }
 
 /* On the worker's thread. */
-static void report_verdict(struct worker *worker, struct command *command)
+static void report_verdict(struct task *task, struct shard *shard)
 {
-    struct verification *v = (struct verification *)command;
+    struct verification *v = (struct verification *)task;
 
-    if (!v->is_abandoned && wait_for_keys(v))
+    if (!v->slow.is_abandoned && wait_for_keys(v))
         return;
-    if (!v->is_abandoned) {
-        worker->shard.now_ns = clock_now_ns();
-        login_answer(&worker->shard, v->cid, status_of(v->check.result), v->user, v->reason);
+    if (!v->slow.is_abandoned) {
+        login_answer(shard, v->cid, status_of(v->slow.check.result), v->user, v->reason);
         refuse_others_if_blocked(v);
     }
-    verification_free(v);
+    verification_free(&v->slow.task);
 }
 
 /* On the thread for tokens. */
 static bool verify_token(struct password_check *check)
 {
-    struct verification *v = verification_of(check);
+    struct verification *v = (struct verification *)slow_task_of(check);
     const struct user *user;
 
     v->token.token = v->given;
@@ -148,31 +148,31 @@ static bool verify_token(struct password_check *check)
 
 /* --- new passwords, on the worker's thread ---------------------------------------------------- */
 
-static struct verification *verification_new(struct password_thread *thread, struct worker *worker,
+static struct verification *verification_new(struct password_thread *thread, struct shard *shard,
                                              uint64_t cid, const struct credentials_result *claim)
 {
     struct verification *v = calloc(1, sizeof *v);
 
     if (v == NULL)
         return NULL;
-    v->command.run = report_verdict;
+    v->slow.task = (struct task){.done = report_verdict, .discard = verification_free};
     v->thread = thread;
-    v->worker = worker;
+    v->slow.shard = shard;
     v->cid = cid;
     v->user = user_ref(claim->user);
     v->hash = bytes_dup(bytes_of_str(claim->hash));
     v->given = bytes_dup(bytes_of_str(claim->given));
-    v->check.hash = v->hash;
-    v->check.given = v->given;
-    v->check.done = post_verdict;
+    v->slow.check.hash = v->hash;
+    v->slow.check.given = v->given;
+    v->slow.check.done = post_result;
     if (claim->token != NULL) {
         v->token = *claim->token;
         v->fetched_ns = v->token.issuer->keys->fetched_ns;
-        v->check.verify = verify_token;
+        v->slow.check.verify = verify_token;
     }
     if (v->hash != NULL && v->given != NULL)
         return v;
-    verification_free(v);
+    verification_free(&v->slow.task);
     return NULL;
 }
 
@@ -182,13 +182,12 @@ static struct verification *begin_verification(void *arg, struct shard *shard, u
     struct password_verifier *verifier = arg;
     struct password_thread *thread =
         claim->token != NULL ? &verifier->token_thread : &verifier->thread;
-    struct worker *worker = (struct worker *)shard; /* its first member */
-    struct verification *v = verification_new(thread, worker, cid, claim);
+    struct verification *v = verification_new(thread, shard, cid, claim);
 
     if (v == NULL ||
-        password_thread_add(thread, &v->check, address_network(shard_find(shard, cid)->ip)))
+        password_thread_add(thread, &v->slow.check, address_network(shard_find(shard, cid)->ip)))
         return v;
-    verification_free(v);
+    verification_free(&v->slow.task);
     return NULL;
 }
 
@@ -196,100 +195,48 @@ static void abandon_verification(struct verification *v)
 {
     bool waits_for_keys = ev_is_active(&v->keys_timer);
 
-    ev_timer_stop(v->worker->loop, &v->keys_timer);
-    if (waits_for_keys || password_thread_cancel(v->thread, &v->check))
-        verification_free(v);
+    ev_timer_stop(worker_of(v->slow.shard)->loop, &v->keys_timer);
+    if (waits_for_keys || password_thread_cancel(v->thread, &v->slow.check))
+        verification_free(&v->slow.task);
     else
-        v->is_abandoned = true; /* report_verdict() frees it */
+        v->slow.is_abandoned = true; /* report_verdict() frees it */
 }
 
 /* --- tasks ------------------------------------------------------------------------------------ */
 
-/* The runtime's part of a task. */
-struct carrier {
-    struct password_check check; /* first */
-    struct command command;
-    struct password_verifier *verifier;
-    struct worker *to;
-    struct task *task;
-};
-
-static_assert(sizeof(struct carrier) <= TASK_RUNTIME_WORDS * sizeof(uint64_t), "it fits a task");
-
-static struct carrier *carrier_of(struct command *command)
-{
-    return (struct carrier *)((char *)command - offsetof(struct carrier, command));
-}
-
-/* A peer may still point to the task, so it is only freed at the very end. */
-static void discard_later(struct carrier *c)
-{
-    c->command.next = atomic_exchange(&c->verifier->discarded, &c->command);
-}
-
-static void finish_task(struct worker *worker, struct command *command)
-{
-    struct carrier *c = carrier_of(command);
-
-    worker->shard.now_ns = clock_now_ns();
-    c->task->is_refused = c->check.result == PASSWORD_REFUSED;
-    if (c->verifier->is_stopped)
-        discard_later(c);
-    else
-        c->task->done(c->task, &worker->shard);
-}
-
 static bool work_on_task(struct password_check *check)
 {
-    struct task *task = ((struct carrier *)check)->task;
+    struct slow_task *slow = slow_task_of(check);
 
-    if (!task->is_abandoned)
-        task->work(task);
+    if (!slow->is_abandoned)
+        slow->work(&slow->task);
     return true;
 }
 
-static void post_task(struct password_check *check)
+static void begin_work(struct shard *from, struct slow_task *slow)
 {
-    struct carrier *c = (struct carrier *)check;
+    struct password_verifier *verifier = from->password_verifier.arg;
+    struct password_thread *thread =
+        slow->uses_disk ? &verifier->disk_thread : &verifier->token_thread;
 
-    if (c->verifier->is_stopped)
-        discard_later(c);
-    else
-        worker_post(c->to, &c->command);
+    slow->shard = from;
+    slow->check = (struct password_check){
+        .hash = "", .verify = work_on_task, .result = PASSWORD_REFUSED, .done = post_result};
+    if (!password_thread_add(thread, &slow->check, slow->network))
+        post_result(&slow->check);
 }
 
-static void send_task(void *arg, struct shard *from, struct task *task, unsigned to)
+void password_verifier_attach(struct password_verifier *password_verifier, struct shard *shard)
 {
-    struct carrier c = {.check = {.hash = "", .verify = work_on_task, .done = post_task},
-                        .command.run = finish_task,
-                        .verifier = arg,
-                        .to = (struct worker *)from - from->index + to,
-                        .task = task};
-    struct password_check *check = memcpy(task->of_runtime, &c, sizeof c);
-
-    if (task->work != NULL) {
-        if (password_thread_add(task->uses_disk ? &c.verifier->disk_thread
-                                                : &c.verifier->token_thread,
-                                check, task->network))
-            return;
-        check->result = PASSWORD_REFUSED;
-    }
-    post_task(check);
-}
-
-struct verify_callbacks password_verifier_callbacks(struct password_verifier *password_verifier)
-{
-    return (struct verify_callbacks){.arg = password_verifier,
-                                     .begin = begin_verification,
-                                     .abandon = abandon_verification,
-                                     .send = send_task};
+    shard->callbacks.work = begin_work;
+    shard->password_verifier = (struct verify_callbacks){
+        .arg = password_verifier, .begin = begin_verification, .abandon = abandon_verification};
 }
 
 /* --- start and stop -------------------------------------------------------------------------- */
 
 void password_verifier_init(struct password_verifier *password_verifier)
 {
-    *password_verifier = (struct password_verifier){.is_stopped = false};
     password_thread_init(&password_verifier->thread, PASSWORD_VERIFIER_QUEUE_MAX, 0);
     password_thread_init(&password_verifier->token_thread, PASSWORD_VERIFIER_TOKENS_MAX, 0);
     password_thread_init(&password_verifier->disk_thread, UINT32_MAX, 0);
@@ -302,7 +249,6 @@ void password_verifier_forget(struct password_verifier *password_verifier)
 
 void password_verifier_stop(struct password_verifier *password_verifier)
 {
-    password_verifier->is_stopped = true;
     password_thread_stop(&password_verifier->thread);
     password_thread_stop(&password_verifier->token_thread);
     password_thread_stop(&password_verifier->disk_thread);
@@ -314,19 +260,8 @@ void password_verifier_fini(struct password_verifier *password_verifier)
 
     while ((check = password_thread_take(&password_verifier->thread)) != NULL ||
            (check = password_thread_take(&password_verifier->disk_thread)) != NULL ||
-           (check = password_thread_take(&password_verifier->token_thread)) != NULL) {
-        if (check->verify == work_on_task)
-            discard_later((struct carrier *)check);
-        else
-            verification_free(verification_of(check));
-    }
-    for (struct command *command = password_verifier->discarded, *next; command != NULL;
-         command = next) {
-        struct task *task = carrier_of(command)->task;
-
-        next = command->next;
-        task->discard(task);
-    }
+           (check = password_thread_take(&password_verifier->token_thread)) != NULL)
+        slow_task_of(check)->task.discard(&slow_task_of(check)->task);
     password_thread_fini(&password_verifier->thread);
     password_thread_fini(&password_verifier->token_thread);
     password_thread_fini(&password_verifier->disk_thread);

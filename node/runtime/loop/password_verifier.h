@@ -4,9 +4,9 @@
  * the worker that asked. If the client disconnects while its check waits, the check is cancelled. A password that has
  * fitted its hash before is accepted without a new check.
  *
- * Tokens with public keys (node/auth/tokens.h) have a second thread and queue of the same kind. One bcrypt check takes
- * as long as a thousand signatures, so in one queue each would hold up the other. Tasks (login/task.h) use the
- * second thread, too.
+ * Tokens with public keys (node/config/tokens.h) have a second thread and queue of the same kind. One bcrypt check
+ * takes as long as a thousand signatures, so in one queue each would hold up the other. Slow tasks use the second
+ * thread, too.
  *
  * A token with an unknown key id waits for the next fetch of jwks_url (node/runtime/key_sources.h).
  *
@@ -24,14 +24,10 @@
 #define PASSWORD_VERIFIER_QUEUE_MAX 4096
 #define PASSWORD_VERIFIER_TOKENS_MAX 20000
 
-struct command;
-
 struct password_verifier {
     struct password_thread thread;
     struct password_thread token_thread;
     struct password_thread disk_thread; /* for the tasks that may wait for a disk */
-    _Atomic bool is_stopped;
-    _Atomic(struct command *) discarded; /* tasks that were sent or have arrived since then */
 };
 
 void password_verifier_init(struct password_verifier *password_verifier);
@@ -45,7 +41,7 @@ void password_verifier_stop(struct password_verifier *password_verifier);
 /* Frees the rest of the queue. Call it after all clients have been freed. */
 void password_verifier_fini(struct password_verifier *password_verifier);
 
-/* The functions that shards call. The shards must belong to workers. */
-struct verify_callbacks password_verifier_callbacks(struct password_verifier *password_verifier);
+/* Lets the shard of a worker use the threads. */
+void password_verifier_attach(struct password_verifier *password_verifier, struct shard *shard);
 
 #endif

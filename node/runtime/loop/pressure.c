@@ -4,8 +4,8 @@
 #include "lib/base/cgroup.h"
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
-#include "lib/http_nats/http_stream.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/leafnode/leaf.h"
@@ -170,6 +170,7 @@ void pressure_update(struct pressure_end *end, struct shard *shard)
 {
     if (end->budget.bytes != MEMORY_BUDGET_NONE)
         memory_budget_update(&end->budget, measure(end, shard));
+    shard->must_end_turn = end->budget.level == MEMORY_CRITICAL;
 }
 
 bool pressure_wants_trim(const struct pressure_end *end)
@@ -382,7 +383,7 @@ static uint64_t rank_of(const struct pressure_end *end, struct connection *conn,
 
     if (p == NULL || peer_is_closing(p))
         return 0;
-    held_bytes = p->outbox.pending + conn->cut_len + connection_http_bytes(conn) +
+    held_bytes = p->outbox.pending + conn->cut_len +
                  (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p)));
     if (held_bytes < HELD_BYTES_MIN && !(is_any_slow && p->blocked_ns != 0))
         return 0;
@@ -422,13 +423,14 @@ static void subtract(_Atomic uint64_t *sum, uint64_t bytes)
         continue;
 }
 
-/* Closing also frees what the kernel and HTTP hold. The next sample measures it; until then, subtract it. */
+/* Closing also frees what the kernel and a protocol hold. The next sample measures it; until then, subtract it. */
 static void close_connection(struct pressure *pressure, struct connection *conn)
 {
+    struct client *c = client_of(conn->peer);
+
     subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
-    subtract(&pressure->besides_bytes, connection_http_bytes(conn));
-    if (http_stream_is(&conn->stream))
-        http_stream_drop_output(&conn->stream);
+    if (c != NULL && client_protocols[c->port_kind].held_bytes != NULL)
+        subtract(&pressure->besides_bytes, client_protocols[c->port_kind].held_bytes(c));
     if (conn->cut_len > conn->peer->outbox.pending) {
         log_ratelimited(LOG_WARN, "memory.unfinished", "cid=%llu ip=%s account=\"%s\" bytes=%u",
                         (unsigned long long)conn->peer->cid, conn->peer->ip,
@@ -438,8 +440,8 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     } else {
         peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
     }
-    if (client_of(conn->peer) != NULL)
-        client_drop_waiting(client_of(conn->peer));
+    if (c != NULL)
+        client_drop_waiting(c);
     waiting_free_discarded(&conn->worker->shard, false);
     input_drop(conn);
 }
@@ -465,23 +467,6 @@ static void close_stalled_people(struct pressure_end *end, struct shard *shard)
     }
 }
 
-void pressure_count_http(struct pressure_end *end, struct connection *conn, size_t before)
-{
-    size_t bytes = connection_http_bytes(conn);
-
-    if (end->budget.bytes == MEMORY_BUDGET_NONE)
-        return;
-    if (before >= bytes + HELD_BYTES_MIN)
-        subtract(&end->pressure->besides_bytes, before - bytes);
-    if (bytes < before + HELD_BYTES_MIN)
-        return;
-    atomic_fetch_add(&end->pressure->besides_bytes, bytes - before);
-    pressure_update(end, &conn->worker->shard);
-    if (end->budget.level == MEMORY_CRITICAL && !peer_is_closing(conn->peer) &&
-        pressure_must_pause(end, conn->peer))
-        close_connection(end->pressure, conn);
-}
-
 static void log_level(struct pressure_end *end, uint64_t used, const struct shard *shard)
 {
     static const char *const actions[] = {
@@ -505,9 +490,13 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     end->budget.bytes = atomic_load(&end->pressure->budget_bytes);
     report_transit(end->pressure, shard); /* also without a budget: a reload can set one */
     share_sockets(end, shard);
-    if (shard->index == SHARD_HOME)
-        last_values_set_memory(&shard->broker->accounts.last_values, end->budget.bytes,
-                               end->budget.level >= MEMORY_SHORT);
+    if (shard->index == SHARD_HOME) {
+        struct store_settings *settings = &shard->broker->accounts.store_settings;
+
+        atomic_store_explicit(&settings->memory_bytes, end->budget.bytes, memory_order_relaxed);
+        atomic_store_explicit(&settings->is_memory_short, end->budget.level >= MEMORY_SHORT,
+                              memory_order_relaxed);
+    }
     if (end->budget.bytes == MEMORY_BUDGET_NONE && end->logged == MEMORY_NORMAL)
         return;
     if (end->budget.level == MEMORY_CRITICAL) /* rather than close another client */

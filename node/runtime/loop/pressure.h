@@ -90,10 +90,6 @@ void pressure_add_socket(const struct pressure_end *end, const struct peer *p, i
 /* Call this after reading messages, before pressure_must_pause(): one turn can read from very many publishers. */
 void pressure_update(struct pressure_end *end, struct shard *shard);
 
-/* Call this after writing to a connection, with the connection_http_bytes() from before. One turn can convert a large
- * message for thousands of readers, so this counts the copy at once, and closes the peer if it does not fit. */
-void pressure_count_http(struct pressure_end *end, struct connection *conn, size_t before);
-
 /* True if much memory is free but still resident, and memory is short with it. */
 bool pressure_wants_trim(const struct pressure_end *end);
 

@@ -116,8 +116,9 @@ struct shard_rings_end *shard_rings_attach(struct shard_rings *shard_rings, stru
     end->loop = loop;
     if (shard_rings->count == 1)
         return end;
-    shard->callbacks =
-        (struct shard_callbacks){.arg = end, .reserve = reserve_record, .commit = commit_record};
+    shard->callbacks.arg = end;
+    shard->callbacks.reserve = reserve_record;
+    shard->callbacks.commit = commit_record;
     ev_async_init(&end->rung, ignore_wake_up);
     ev_async_start(loop, &end->rung);
     ev_timer_init(&end->trimmer, trim_rings, 0, TRIM_SECONDS);

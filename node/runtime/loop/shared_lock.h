@@ -11,7 +11,7 @@
 #ifndef NATTER_NODE_RUNTIME_LOOP_SHARED_LOCK_H
 #define NATTER_NODE_RUNTIME_LOOP_SHARED_LOCK_H
 
-#include "node/broker/account/account_lock.h"
+#include "node/broker/api/account_lock.h"
 #include "node/broker/shard/shard.h"
 #include "node/runtime/loop/ring.h"
 

@@ -37,7 +37,7 @@ static void close_oldest(struct worker *worker, uint64_t bytes_max)
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
         size_t bytes = unfinished_logins_bytes(conn);
 
-        if (bytes == 0 || (sums[conn->peer->is_suspended] += bytes) <= bytes_max)
+        if (bytes == 0 || (sums[peer_is_waiting(conn->peer)] += bytes) <= bytes_max)
             continue;
         peer_close(conn->peer, STATUS_UNFINISHED_LOGIN);
         input_drop(conn);

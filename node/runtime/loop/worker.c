@@ -14,60 +14,94 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* --- commands from other threads ------------------------------------------------------------- */
+/* --- tasks from other threads ---------------------------------------------------------------- */
 
-void worker_post(struct worker *worker, struct command *command)
+/* A peer may still point to the task, so it is only freed at the very end. */
+static bool is_discarded(struct worker *worker, struct task *task)
 {
-    pthread_mutex_lock(&worker->commands_lock);
-    command->next = worker->commands;
-    worker->commands = command;
-    pthread_mutex_unlock(&worker->commands_lock);
+    if (task->discard == NULL || !worker->is_stopping)
+        return false;
+    task->next = atomic_exchange(&worker->discarded, task);
+    return true;
+}
+
+void worker_discard_tasks(struct worker *worker)
+{
+    for (struct task *task = worker->discarded, *next; task != NULL; task = next) {
+        next = task->next;
+        task->discard(task);
+    }
+}
+
+void worker_post(struct worker *worker, struct task *task)
+{
+    if (is_discarded(worker, task))
+        return;
+    pthread_mutex_lock(&worker->tasks_lock);
+    task->next = worker->tasks;
+    worker->tasks = task;
+    pthread_mutex_unlock(&worker->tasks_lock);
     ev_async_send(worker->loop, &worker->woken);
 }
 
-/* A command for which worker 0 waits. */
+static void post_task(struct shard *from, struct task *task, unsigned to)
+{
+    worker_post(worker_of(from) - from->index + to, task);
+}
+
+/* A task for which worker 0 waits. */
 struct call {
-    struct command command; /* first */
-    struct command *wanted;
+    struct task task; /* first */
+    void (*act)(void *context, struct shard *shard);
+    void *context;
     sem_t done;
 };
 
-static void run_call(struct worker *worker, struct command *command)
+static void run_call(struct task *task, struct shard *shard)
 {
-    struct call *call = (struct call *)command;
+    struct call *call = (struct call *)task;
 
-    call->wanted->run(worker, call->wanted);
+    call->act(call->context, shard);
     sem_post(&call->done);
 }
 
-void worker_call(struct worker *worker, struct command *command)
+void worker_call(struct worker *worker, void (*act)(void *context, struct shard *shard),
+                 void *context)
 {
-    struct call call = {.command = {.run = run_call, .is_urgent = true}, .wanted = command};
+    struct call call = {
+        .task = {.done = run_call, .is_urgent = true}, .act = act, .context = context};
 
     if (!worker->has_thread) {
-        command->run(worker, command);
+        act(context, &worker->shard);
         return;
     }
     sem_init(&call.done, 0, 0);
-    worker_post(worker, &call.command);
+    worker_post(worker, &call.task);
     while (sem_wait(&call.done) != 0)
         continue; /* interrupted by a signal */
     sem_destroy(&call.done);
 }
 
-/* Moves the posted commands to <ready>, the oldest first. */
+void worker_call_all(struct shard *home, void (*act)(void *context, struct shard *shard),
+                     void *context)
+{
+    for (unsigned i = 0; i < worker_of(home)->count; i++)
+        worker_call(worker_of(home) + i, act, context);
+}
+
+/* Moves the posted tasks to <ready>, the oldest first. */
 static void take_posted(struct worker *worker)
 {
-    struct command **end = &worker->ready;
-    struct command *newest;
-    struct command *oldest = NULL;
+    struct task **end = &worker->ready;
+    struct task *newest;
+    struct task *oldest = NULL;
 
-    pthread_mutex_lock(&worker->commands_lock);
-    newest = worker->commands;
-    worker->commands = NULL;
-    pthread_mutex_unlock(&worker->commands_lock);
+    pthread_mutex_lock(&worker->tasks_lock);
+    newest = worker->tasks;
+    worker->tasks = NULL;
+    pthread_mutex_unlock(&worker->tasks_lock);
     while (newest != NULL) {
-        struct command *next = newest->next;
+        struct task *next = newest->next;
 
         worker->urgent += newest->is_urgent;
         newest->next = oldest;
@@ -79,33 +113,36 @@ static void take_posted(struct worker *worker)
     *end = oldest;
 }
 
-/* Runs commands for <max_ns>, at least one, and all if one of them is urgent. False if there may be more. */
-static bool run_commands(struct worker *worker, uint64_t max_ns)
+/* Runs tasks for <max_ns>, at least one, and all if one of them is urgent. False if there may be more. */
+static bool run_tasks(struct worker *worker, uint64_t max_ns)
 {
     uint64_t begun_ns = clock_now_ns();
 
+    worker->shard.now_ns = begun_ns;
     take_posted(worker);
     while (worker->ready != NULL) {
-        struct command *command = worker->ready;
+        struct task *task = worker->ready;
 
-        worker->ready = command->next;
-        worker->urgent -= command->is_urgent;
-        command->run(worker, command);
-        if (worker->urgent == 0 && clock_now_ns() - begun_ns >= max_ns)
+        worker->ready = task->next;
+        worker->urgent -= task->is_urgent;
+        if (!is_discarded(worker, task))
+            task->done(task, &worker->shard);
+        worker->shard.now_ns = clock_now_ns();
+        if (worker->urgent == 0 && worker->shard.now_ns - begun_ns >= max_ns)
             return false;
     }
     return true;
 }
 
 /* Thousands of new clients may arrive at once. */
-#define COMMANDS_NS (CLOCK_NS_A_MS / 4)
+#define TASKS_NS (CLOCK_NS_A_MS / 4)
 
-static void run_posted_commands(struct ev_loop *loop, ev_async *watcher, int events)
+static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events)
 {
     struct worker *worker = watcher->data;
 
     (void)events;
-    if (!run_commands(worker, COMMANDS_NS))
+    if (!run_tasks(worker, TASKS_NS))
         ev_async_send(loop, watcher); /* goes on in the next turn */
 }
 
@@ -250,7 +287,7 @@ static void worker_receive(struct worker *worker)
 
 static void trim_after_last_values(struct worker *worker)
 {
-    _Atomic bool *is_wanted = &worker->shard.broker->accounts.last_values.wants_trim;
+    _Atomic bool *is_wanted = &worker->shard.broker->accounts.store_settings.wants_trim;
 
     if (atomic_load_explicit(is_wanted, memory_order_relaxed) && atomic_exchange(is_wanted, false))
         worker_trim_soon(worker);
@@ -262,7 +299,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     struct shard *shard = &worker->shard;
 
     (void)events;
-    step_end(shard); /* of commands from other threads */
+    step_end(shard); /* of tasks from other threads */
     worker_receive(worker);
     turn_serve(shard, &turn_callbacks, has_handshakes(worker));
     handshake_turn(worker);
@@ -366,11 +403,14 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
 {
     uint64_t seed;
 
-    *worker = (struct worker){.node = setup->node, .ticker_due_ns = TIMERS_NEVER};
+    *worker =
+        (struct worker){.node = setup->node, .count = setup->count, .ticker_due_ns = TIMERS_NEVER};
     worker->paused_end = &worker->paused;
     if (!random_secure(&seed, sizeof seed) ||
         !delivery_init(&worker->shard, setup->broker, setup->index, setup->count, seed))
         return false;
+    worker->shard.callbacks.post = post_task;
+    worker->shard.callbacks.visit_all = worker_call_all;
     worker->shard.has_write_progress = connection_has_write_progress;
     worker->shard.probe_socket = connection_probe_socket;
     worker->shard.step.clock = (struct step_clock){.now_ns = now_ns, .thread_ns = thread_ns};
@@ -386,8 +426,10 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
         delivery_fini(&worker->shard);
         return false;
     }
+    worker->shard.loop = worker->loop;
+    worker->shard.free_peer = worker_free_peer;
     worker->shard_rings = shard_rings_attach(setup->shard_rings, &worker->shard, worker->loop);
-    pthread_mutex_init(&worker->commands_lock, NULL);
+    pthread_mutex_init(&worker->tasks_lock, NULL);
 
     ev_prepare_init(&worker->turn_end, on_turn_end);
     worker->turn_end.data = worker;
@@ -397,7 +439,7 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
     ev_check_start(worker->loop, &worker->turn_begin);
     ev_idle_init(&worker->sleepless, do_nothing_idle);
     tls_queue_init(&worker->handshakes, worker->loop);
-    ev_async_init(&worker->woken, run_posted_commands);
+    ev_async_init(&worker->woken, run_posted_tasks);
     worker->woken.data = worker;
     ev_async_start(worker->loop, &worker->woken);
     ev_init(&worker->ticker, run_due_timers);
@@ -412,8 +454,8 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
 void worker_fini(struct worker *worker)
 {
     if (worker->loop == NULL)
-        return;                       /* worker_init() failed before anything was created */
-    run_commands(worker, UINT64_MAX); /* late commands still own memory and sockets */
+        return;                    /* worker_init() failed before anything was created */
+    run_tasks(worker, UINT64_MAX); /* late tasks still own memory and sockets */
     while (worker->connections != NULL)
         connection_abort(worker->connections);
     tls_queue_fini(&worker->handshakes);
@@ -421,10 +463,8 @@ void worker_fini(struct worker *worker)
     if (worker->input != NULL)
         block_unref(worker->input);
     free(worker->scratch);
-    buffer_fini(&worker->http_scratch.text);
-    buffer_fini(&worker->http_scratch.events);
     ev_loop_destroy(worker->loop);
-    pthread_mutex_destroy(&worker->commands_lock);
+    pthread_mutex_destroy(&worker->tasks_lock);
     delivery_fini(&worker->shard);
 }
 

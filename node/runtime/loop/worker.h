@@ -9,8 +9,8 @@
 #ifndef NATTER_NODE_RUNTIME_LOOP_WORKER_H
 #define NATTER_NODE_RUNTIME_LOOP_WORKER_H
 
-#include "lib/http_nats/http_stream.h"
 #include "lib/net/tls/queue.h"
+#include "node/broker/api/task.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/runtime/loop/pressure.h"
 #include "node/runtime/loop/shard_rings.h"
@@ -25,13 +25,6 @@ struct node;
 struct worker;
 struct connection;
 
-/* Work that another thread hands to a worker. It runs between two turns of the loop. */
-struct command {
-    struct command *next;
-    void (*run)(struct worker *worker, struct command *command); /* frees <command> if needed */
-    bool is_urgent;                                              /* another thread waits for it */
-};
-
 #define WORKER_SCRATCH_BYTES ((size_t)64 << 10)
 
 struct worker {
@@ -45,7 +38,6 @@ struct worker {
 
     struct block *input; /* sockets are read into it; replaced while a message still refers to it */
     char *scratch;       /* WORKER_SCRATCH_BYTES, for small pieces of output */
-    struct http_scratch http_scratch;
     struct connection *connections;
     uint32_t lingering; /* unauthenticated peers that are being closed: see LINGERING_MAX */
     _Atomic uint32_t connection_count; /* written by this worker, read by any thread */
@@ -69,12 +61,20 @@ struct worker {
 
     struct shard_rings_end *shard_rings;
 
-    ev_async woken; /* signals new commands */
-    pthread_mutex_t commands_lock;
-    struct command *commands; /* newest first */
-    struct command *ready;    /* taken from there, oldest first */
+    ev_async woken; /* signals new tasks */
+    pthread_mutex_t tasks_lock;
+    struct task *tasks;       /* newest first */
+    struct task *ready;       /* taken from there, oldest first */
     uint32_t urgent;          /* urgent ones among these */
+    unsigned count;           /* of all workers */
+    _Atomic bool is_stopping; /* tasks with discard() no longer run */
+    _Atomic(struct task *) discarded;
 };
+
+static inline struct worker *worker_of(struct shard *shard)
+{
+    return (struct worker *)shard;
+}
 
 /* Everything here outlives the worker, except the options: a reload replaces them. */
 struct worker_setup {
@@ -95,12 +95,20 @@ void worker_run(struct worker *worker);
 bool worker_start(struct worker *worker);
 void worker_join(struct worker *worker);
 
-/* Any thread: runs <command> on the worker's thread soon. */
-void worker_post(struct worker *worker, struct command *command);
+/* Any thread: runs <task> on the worker's thread soon. */
+void worker_post(struct worker *worker, struct task *task);
 
-/* Runs <command> on the worker's thread and returns when it has run. Only worker 0 may call it, also for itself: two
+/* Runs act() on the worker's thread and returns when it has run. Only worker 0 may call it, also for itself: two
  * workers that wait for each other would stop forever. */
-void worker_call(struct worker *worker, struct command *command);
+void worker_call(struct worker *worker, void (*act)(void *context, struct shard *shard),
+                 void *context);
+
+/* Does the same for one worker after another. */
+void worker_call_all(struct shard *home, void (*act)(void *context, struct shard *shard),
+                     void *context);
+
+/* Calls discard() of the tasks that have not run because of <is_stopping>. Call it after the last worker_fini(). */
+void worker_discard_tasks(struct worker *worker);
 
 /* Leaves the loop after this turn. */
 void worker_stop(struct worker *worker);

@@ -1,7 +1,7 @@
 #include "node/runtime/settings/leaf_key.h"
 
 #include "lib/base/system_file.h"
-#include "node/broker/options.h"
+#include "node/config/options.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -8,8 +8,9 @@
 #include "lib/settings/settings.h"
 #include "lib/settings/settings_url.h"
 #include "lib/settings/settings_value.h"
-#include "node/auth/auth.h"
-#include "node/broker/options.h"
+#include "node/config/auth.h"
+#include "node/config/auth_read.h"
+#include "node/config/options.h"
 #include "node/runtime/settings/leaf_key.h"
 
 #include <stdlib.h>
@@ -21,18 +22,6 @@
 static void report(struct reading *r, const struct conf_value *value, const char *problem)
 {
     reading_report(r, true, value->place, "leafnodes.remotes: %s", problem);
-}
-
-/* <names> are separated by blanks. */
-static bool is_key(const struct conf_value *value, const char *names)
-{
-    struct bytes name;
-
-    while (next_word(&names, &name)) {
-        if (bytes_equal_nocase(name, value->key))
-            return true;
-    }
-    return false;
 }
 
 static void read_flag(struct reading *r, const struct conf_value *value, bool *flag)
@@ -134,24 +123,16 @@ static const char *add_url(struct bytes text, struct leaf_remote *remote)
     return "out of memory, or too many URLs";
 }
 
-static void read_url(struct reading *r, const struct conf_value *value, struct leaf_remote *remote)
-{
-    const char *problem = conf_is_text(value)
-                              ? add_url(bytes_of(value->text, value->text_len), remote)
-                              : "expected a URL";
-
-    if (problem != NULL)
-        report(r, value, problem);
-}
-
 static void read_urls(struct reading *r, const struct conf_value *value, struct leaf_remote *remote)
 {
-    if (value->kind != CONF_ARRAY) {
-        read_url(r, value, remote);
-        return;
+    CONF_EACH (item, value) {
+        const char *problem = conf_is_text(item)
+                                  ? add_url(bytes_of(item->text, item->text_len), remote)
+                                  : "expected a URL";
+
+        if (problem != NULL)
+            report(r, item, problem);
     }
-    for (const struct conf_value *item = value->first; item != NULL; item = item->next)
-        read_url(r, item, remote);
 }
 
 /* --- the proxy -------------------------------------------------------------------------------- */
@@ -191,13 +172,13 @@ static void read_proxy(struct reading *r, const struct conf_value *value,
     const char *problem = value->kind == CONF_MAP ? NULL : usage;
 
     for (const struct conf_value *m = value->first; problem == NULL && m != NULL; m = m->next) {
-        if (is_key(m, "timeout"))
+        if (auth_is_key(m, "timeout"))
             read_timeout(r, m, &remote->proxy_timeout_ns);
-        else if (is_key(m, "url") && conf_is_text(m))
+        else if (auth_is_key(m, "url") && conf_is_text(m))
             url = bytes_of(m->text, m->text_len);
-        else if (is_key(m, "username") && conf_is_text(m))
+        else if (auth_is_key(m, "username") && conf_is_text(m))
             user = bytes_of(m->text, m->text_len);
-        else if (is_key(m, "password") && conf_is_text(m))
+        else if (auth_is_key(m, "password") && conf_is_text(m))
             password = bytes_of(m->text, m->text_len);
         else if (!m->used_as_variable)
             problem = usage;
@@ -216,7 +197,7 @@ bool leaf_remotes_have_account(const struct options *options, const char *name)
     const struct auth *auth = options->auth;
 
     if (auth == NULL || strcmp(name, GLOBAL_ACCOUNT) == 0 ||
-        (auth->trust != NULL && nkey_is_valid(NKEY_ACCOUNT, name)))
+        (auth_is_external(auth) && nkey_is_valid(NKEY_ACCOUNT, name)))
         return true;
     for (size_t i = 0; i < auth->account_count; i++) {
         if (strcmp(auth->accounts[i].name, name) == 0)
@@ -245,9 +226,7 @@ static bool is_pattern(const struct conf_value *value)
 /* Adds a subject or a list of subjects. */
 static void read_subjects(struct reading *r, const struct conf_value *value, char **subjects)
 {
-    const struct conf_value *item = value->kind == CONF_ARRAY ? value->first : value;
-
-    for (; item != NULL; item = value->kind == CONF_ARRAY ? item->next : NULL) {
+    CONF_EACH (item, value) {
         struct bytes subject = bytes_of(item->text, item->text_len);
         size_t len = *subjects == NULL ? 0 : strlen(*subjects);
         char *longer;
@@ -326,7 +305,7 @@ static void report_unread(struct reading *r, const struct conf_value *value)
         {"jetstream_cluster_migrate js_cluster_migrate", "natter-node keeps no streams"}};
 
     for (size_t i = 0; i < sizeof ignored / sizeof ignored[0]; i++) {
-        if (is_key(value, ignored[i].names)) {
+        if (auth_is_key(value, ignored[i].names)) {
             reading_report(r, false, value->key_place, "leafnodes.remotes: %s is ignored: %s",
                            value->key, ignored[i].reason);
             return;
@@ -343,37 +322,37 @@ static void report_unread(struct reading *r, const struct conf_value *value)
 static void read_member(struct reading *r, const struct options *options,
                         const struct conf_value *value, struct leaf_remote *remote)
 {
-    if (is_key(value, "url urls"))
+    if (auth_is_key(value, "url urls"))
         read_urls(r, value, remote);
-    else if (is_key(value, "account local"))
+    else if (auth_is_key(value, "account local"))
         read_account(r, options, value, remote);
-    else if (is_key(value, "deny_imports deny_import"))
+    else if (auth_is_key(value, "deny_imports deny_import"))
         read_subjects(r, value, &remote->denied_imports);
-    else if (is_key(value, "deny_exports deny_export"))
+    else if (auth_is_key(value, "deny_exports deny_export"))
         read_subjects(r, value, &remote->denied_exports);
-    else if (is_key(value, "hub"))
+    else if (auth_is_key(value, "hub"))
         read_flag(r, value, &remote->is_leaf);
-    else if (is_key(value, "ignore_discovered_servers"))
+    else if (auth_is_key(value, "ignore_discovered_servers"))
         read_flag(r, value, &remote->ignores_learned);
-    else if (is_key(value, "isolate_leafnode_interest isolate"))
+    else if (auth_is_key(value, "isolate_leafnode_interest isolate"))
         read_flag(r, value, &remote->is_isolated);
-    else if (is_key(value, "request_isolation"))
+    else if (auth_is_key(value, "request_isolation"))
         read_flag(r, value, &remote->requests_isolation);
-    else if (is_key(value, "no_randomize dont_randomize"))
+    else if (auth_is_key(value, "no_randomize dont_randomize"))
         read_flag(r, value, &remote->keeps_order);
-    else if (is_key(value, "disabled"))
+    else if (auth_is_key(value, "disabled"))
         read_flag(r, value, &remote->is_disabled);
-    else if (is_key(value, "dial_timeout"))
+    else if (auth_is_key(value, "dial_timeout"))
         read_timeout(r, value, &remote->dial_timeout_ns);
-    else if (is_key(value, "first_info_timeout"))
+    else if (auth_is_key(value, "first_info_timeout"))
         read_timeout(r, value, &remote->first_info_timeout_ns);
-    else if (is_key(value, "proxy"))
+    else if (auth_is_key(value, "proxy"))
         read_proxy(r, value, remote);
-    else if (is_key(value, "tls"))
+    else if (auth_is_key(value, "tls"))
         read_tls(r, value, remote);
-    else if (is_key(value, "credentials creds"))
+    else if (auth_is_key(value, "credentials creds"))
         read_key(r, value, remote, &remote->credentials);
-    else if (is_key(value, "nkey seed"))
+    else if (auth_is_key(value, "nkey seed"))
         read_key(r, value, remote, &remote->nkey);
     else
         report_unread(r, value);
@@ -432,7 +411,7 @@ static void free_remote(struct leaf_remote *remote)
 static bool names_url(const struct conf_value *remote)
 {
     for (const struct conf_value *m = remote->first; m != NULL; m = m->next) {
-        if (is_key(m, "url urls") && (m->kind != CONF_ARRAY || m->first != NULL))
+        if (auth_is_key(m, "url urls") && (m->kind != CONF_ARRAY || m->first != NULL))
             return true;
     }
     return false;

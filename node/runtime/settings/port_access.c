@@ -1,19 +1,20 @@
 #include "node/runtime/settings/port_access.h"
 
 #include "lib/settings/settings.h"
-#include "node/auth/callout.h"
-#include "node/auth/operator/operator.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/config/authority.h"
 
 #define LABEL "  %-16s"
 
-/* HTTP and MQTT over WebSocket have the options of the WebSocket port. */
+static bool is_guest(const struct options *o, enum port_kind kind)
+{
+    return client_protocols[kind].is_served != NULL && client_protocols[kind].is_served(o);
+}
+
+/* The guests of the WebSocket port have its options. */
 static struct port_options port_of(const struct options *o, enum port_kind kind)
 {
-    bool is_guest = (kind == PORT_HTTP && o->websocket_http) ||
-                    (kind == PORT_MQTT_WEBSOCKET && o->websocket_mqtt);
-
-    return client_protocols[is_guest ? PORT_WEBSOCKET : kind].options(o);
+    return client_protocol_options(is_guest(o, kind) ? PORT_WEBSOCKET : kind, o);
 }
 
 static bool needs_certificate(const struct options *o, enum port_kind kind)
@@ -28,15 +29,15 @@ unsigned port_access_unmapped_types(const struct options *o)
     unsigned mapped = CONNECTION_STANDARD;
 
     if (port_of(o, PORT_WEBSOCKET).tls == &o->tls)
-        mapped |= CONNECTION_WEBSOCKET | CONNECTION_HTTP;
-    if (o->redis_tls.verify)
-        mapped |= CONNECTION_REDIS;
+        mapped |= CONNECTION_WEBSOCKET;
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        if (client_protocols[kind].takes_requests
+                ? (mapped & CONNECTION_WEBSOCKET) != 0
+                : client_protocols[kind].follows_verify_and_map &&
+                      client_protocol_settings(kind, o)->tls.verify)
+            mapped |= client_protocols[kind].connection_type;
+    }
     return ~mapped;
-}
-
-static const struct auth *auth_of_port(const struct options *o, enum port_kind kind)
-{
-    return client_protocol_is_mqtt(kind) && o->mqtt_auth != NULL ? o->mqtt_auth : o->auth;
 }
 
 /* Returns the user of a connection without credentials, or NULL. */
@@ -45,40 +46,41 @@ static const struct user *find_default_user(const struct auth *auth, enum connec
     const struct user *user = auth_asks(auth) ? auth_no_auth_user(auth, type) : &auth->sole;
 
     return user != NULL && user_allows_connection(user, type) &&
-                   !callout_decides(auth->callout, user, NULL, type)
+                   !authority_decides(auth, user, NULL, type)
                ? user
                : NULL;
 }
 
 static const struct user *default_user_of_port(const struct options *o, enum port_kind kind)
 {
-    return port_of(o, kind).port == 0
-               ? NULL
-               : find_default_user(auth_of_port(o, kind), client_protocols[kind].connection_type);
+    return port_of(o, kind).port == 0 ? NULL
+                                      : find_default_user(client_protocol_auth(kind, o),
+                                                          client_protocols[kind].connection_type);
 }
 
-static void check_mqtt_path(struct reading *r, const struct options *o)
+static void check_guest(struct reading *r, const struct options *o, enum port_kind kind)
 {
-    struct conf_place place = reading_place(r, "websocket.mqtt", NULL);
+    const char *name = client_protocols[kind].name;
 
-    if (o->mqtt_port == 0) {
-        reading_report(r, true, place, "websocket.mqtt needs an mqtt block with a port");
-    } else if (!client_protocol_websocket_verifies_like(o, &o->mqtt_tls)) {
-        reading_report(r, true, place,
-                       "websocket.mqtt: clients could avoid the certificate that mqtt.tls demands; "
-                       "give websocket.tls the same verify, ca_file and pinned_certs");
+    if (!client_protocol_websocket_verifies_like(o, &client_protocol_settings(kind, o)->tls)) {
+        reading_report(r, true, reading_place(r, "websocket.port", NULL),
+                       "websocket.%s: clients could avoid the certificate that %s.tls demands; "
+                       "give websocket.tls the same verify, ca_file and pinned_certs",
+                       name, name);
     }
 }
 
 void port_access_check(struct reading *r, const struct options *o)
 {
-    if (o->websocket_mqtt)
-        check_mqtt_path(r, o);
-    for (enum port_kind strict = 0; strict < PORT_KINDS; strict++) {
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        if (is_guest(o, kind))
+            check_guest(r, o, kind);
+    }
+    for (enum port_kind strict = 0; strict < client_protocol_count; strict++) {
         const struct user *user =
             needs_certificate(o, strict) ? default_user_of_port(o, strict) : NULL;
 
-        for (enum port_kind other = 0; user != NULL && other < PORT_KINDS; other++) {
+        for (enum port_kind other = 0; user != NULL && other < client_protocol_count; other++) {
             if (needs_certificate(o, other) || default_user_of_port(o, other) != user)
                 continue;
             reading_report(r, false, READING_NOWHERE,
@@ -109,10 +111,8 @@ static void print_users(FILE *out, const char *label, const struct auth *auth,
             auth_accepts_name(auth, user, type))
             fprintf(out, "%s\"%s\", by name alone", count++ > 0 ? "; " : "", user->name);
     }
-    if (auth != NULL && auth->callout != NULL)
-        fprintf(out, "%sthe auth callout decides", count++ > 0 ? "; " : "");
-    if (auth != NULL && auth->trust != NULL && auth->trust->default_sentinel != NULL)
-        fprintf(out, "%sanybody, with default_sentinel", count++ > 0 ? "; " : "");
+    if (auth != NULL && auth->also_enters != NULL)
+        fprintf(out, "%s%s", count++ > 0 ? "; " : "", auth->also_enters);
     fputs(count > 0 ? "\n" : "nobody\n", out);
 }
 
@@ -123,10 +123,10 @@ void port_access_print(const struct options *o, FILE *out)
     bool guards_routes = o->cluster_password[0] != '\0' || options_require_route_tls(o);
 
     fputs("Who can enter without a password, token, key or certificate:\n", out);
-    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         if (port_of(o, kind).port != 0) {
             print_users(out, client_protocols[kind].label,
-                        needs_certificate(o, kind) ? NULL : auth_of_port(o, kind),
+                        needs_certificate(o, kind) ? NULL : client_protocol_auth(kind, o),
                         client_protocols[kind].connection_type);
         }
     }

@@ -9,7 +9,7 @@
 struct options;
 struct reading;
 
-/* Returns the connection types (node/auth/user.h) to which tls.verify_and_map does not apply. */
+/* Returns the connection types (node/config/user.h) to which tls.verify_and_map does not apply. */
 unsigned port_access_unmapped_types(const struct options *options);
 
 /* Reports ports that let a client avoid the certificate that another port demands. <options> must have its users. */

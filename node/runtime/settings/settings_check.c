@@ -10,9 +10,9 @@
 #include "lib/settings/checks.h"
 #include "lib/settings/settings.h"
 #include "lib/settings/settings_show.h"
-#include "node/auth/operator/operator.h"
+#include "node/broker/api/module.h"
 #include "node/broker/client/client_protocol.h"
-#include "node/broker/options.h"
+#include "node/config/options.h"
 #include "node/runtime/settings/leaf_remotes.h"
 #include "node/runtime/settings/port_access.h"
 
@@ -73,7 +73,11 @@ void settings_imply(struct options *options)
     options->process.trace |= options->trace_verbose;
     options->cluster_tls.verify |= tls_is_configured(&options->cluster_tls);
     options->tls.verify |= options->tls_names_users;
-    options->mqtt_tls.verify |= options->mqtt_tls_names_users;
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        struct port_settings *own = client_protocol_settings(kind, options);
+
+        own->tls.verify |= own->tls_names_users;
+    }
 }
 
 static void check_sizes(struct reading *r, const struct options *o)
@@ -139,7 +143,7 @@ static void check_monitoring(struct reading *r, const struct options *o)
 static bool websocket_lacks_tls(const struct options *o)
 {
     return o->websocket_port != 0 && !o->websocket_no_tls &&
-           !tls_is_configured(client_protocols[PORT_WEBSOCKET].options(o).tls);
+           !tls_is_configured(client_protocol_options(PORT_WEBSOCKET, o).tls);
 }
 
 static void check_websocket(struct reading *r, const struct options *o)
@@ -152,25 +156,34 @@ static void check_websocket(struct reading *r, const struct options *o)
     }
 }
 
-/* Checks the block of a port that has only its own TLS. <other> is the place of another option in the block. */
-static void check_own_port(struct reading *r, const struct options *o, enum port_kind kind,
-                           const struct tls_settings *tls, struct conf_place other)
+/* Returns where an option was set whose name begins with <block>, a dot and <start>. */
+static struct conf_place place_in_block(struct reading *r, const char *block, const char *start)
+{
+    const struct settings_program *program = reading_program(r);
+    struct conf_place place = READING_NOWHERE;
+    char prefix[64];
+
+    snprintf(prefix, sizeof prefix, "%s.%s", block, start);
+    for (size_t i = 0; i < program->option_count && place.file == NULL; i++) {
+        if (strncmp(program->options[i].name, prefix, strlen(prefix)) == 0)
+            place = reading_place(r, program->options[i].name, NULL);
+    }
+    return place;
+}
+
+/* Checks the block of a module's port, which has only its own TLS. */
+static void check_own_port(struct reading *r, const struct options *o, enum port_kind kind)
 {
     const char *block = client_protocols[kind].name;
-    bool is_open = client_protocols[kind].options(o).port != 0;
-    struct conf_place port;
+    const struct tls_settings *tls = &client_protocol_settings(kind, o)->tls;
+    bool is_open = client_protocol_settings(kind, o)->port != 0;
+    struct conf_place port = place_in_block(r, block, "port");
+    struct conf_place other = place_in_block(r, block, "");
     char name[32];
 
-    snprintf(name, sizeof name, "%s.port", block);
-    port = reading_place(r, name, NULL);
     snprintf(name, sizeof name, "%s.tls", block);
-    check_tls(r, o, name, tls, false);
-    snprintf(name, sizeof name, "%s.tls.cert_file", block);
-    if (other.file == NULL)
-        other = reading_place(r, name, NULL);
-    snprintf(name, sizeof name, "%s.no_auth_user", block);
-    if (other.file == NULL)
-        other = reading_place(r, name, NULL);
+    if (tls->cert_file != NULL)
+        check_tls(r, o, name, tls, false);
     if (!is_open && port.file == NULL && other.file != NULL)
         reading_report(r, false, other, "%s: the block has no port, so it has no effect", block);
     if (is_open && tls_is_configured(&o->tls) && !tls_is_configured(tls)) {
@@ -212,11 +225,10 @@ void settings_check(struct reading *r, const struct options *o)
     check_monitoring(r, o);
     check_websocket(r, o);
     check_tls(r, o, "tls", &o->tls, false);
-    check_own_port(r, o, PORT_REDIS, &o->redis_tls,
-                   reading_place(r, "redis.separator", "redis.host"));
-    check_own_port(r, o, PORT_MQTT, &o->mqtt_tls,
-                   reading_place(r, "mqtt.max_retained", "mqtt.host"));
-    check_authorization(r, "mqtt", o->mqtt_user, o->mqtt_password);
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        if (client_protocol_transport(kind) == TRANSPORT_TCP)
+            check_own_port(r, o, kind);
+    }
     check_tls(r, o, "cluster.tls", &o->cluster_tls, true);
     check_tls(r, o, "leafnodes.tls", &o->leafnode_tls, false);
     check_sizes(r, o);
@@ -227,6 +239,7 @@ void settings_check(struct reading *r, const struct options *o)
     check_authorization(r, "cluster", o->cluster_user, o->cluster_password);
     check_non_tls(r, non_tls_options_of(o), non_tls_options_of(reading_running(r)));
     check_routes_flag(r, o);
+    MODULES_CALL(check, r, o);
 }
 
 void settings_check_merged(struct reading *r, const struct options *merged)
@@ -269,7 +282,7 @@ static void check_leafnodes(struct reading *r, const struct options *o)
                        "leafnodes.authorization.account: expected the name of an account in "
                        "accounts");
     }
-    if (o->leafnode_port != 0 && o->leaf_auth == NULL && o->auth->trust == NULL &&
+    if (o->leafnode_port != 0 && o->leaf_auth == NULL && !auth_is_external(o->auth) &&
         o->auth->system_account != NULL &&
         strcmp(o->auth->system_account, o->leafnode_account) == 0) {
         reading_report(r, true, reading_place(r, "leafnodes.authorization.account", NULL),
@@ -287,38 +300,6 @@ static void check_leafnodes(struct reading *r, const struct options *o)
     }
 }
 
-static void check_operator(struct reading *r, const struct options *o)
-{
-    const struct auth *running = reading_running(r)->auth;
-    const char *changed = running == NULL ? NULL : operator_find_change(running, o->auth);
-
-    if (changed != NULL) {
-        reading_report(r, true, reading_place(r, changed, NULL),
-                       "%s: a reload cannot change this in operator mode; restart the node",
-                       changed);
-    }
-    if (o->auth->trust == NULL && o->websocket_jwt_cookie[0] != '\0') {
-        reading_report(r, true, reading_place(r, "websocket.jwt_cookie", NULL),
-                       "websocket.jwt_cookie needs an operator; for the tokens of an application, "
-                       "use authorization.tokens with websocket.token_cookie");
-    }
-    if (o->auth->trust == NULL)
-        return;
-    if (o->leaf_auth != NULL || strcmp(o->leafnode_account, AUTH_GLOBAL_ACCOUNT) != 0) {
-        reading_report(r, o->leaf_auth != NULL,
-                       reading_place(r, "leafnodes.authorization.user",
-                                     o->leafnode_users != NULL ? "leafnodes.authorization.users"
-                                                               : "leafnodes.authorization.account"),
-                       "leafnodes.authorization: with an operator, a leaf node logs in with a "
-                       "credentials file, which also names its account; remove users and account");
-    }
-    for (size_t i = 0; i < o->leaf_remote_count; i++) {
-        if (!nkey_is_valid(NKEY_ACCOUNT, o->leaf_remotes[i].account))
-            reading_report(r, true, o->leaf_remotes[i].source->place,
-                           "leafnodes.remotes: with an operator, set account to a public key");
-    }
-}
-
 static void report_auth_error(void *arg, struct conf_place place, const char *text)
 {
     reading_report(arg, true, place, "%s", text);
@@ -329,32 +310,26 @@ static void report_auth_warning(void *arg, struct conf_place place, const char *
     reading_report(arg, false, place, "%s", text);
 }
 
-/* As in nats-server, it cannot be combined with users, who have accounts and permissions. */
-static void build_mqtt_auth(struct reading *r, struct options *o)
+static void ask_for_spelling(const struct options *options, struct bytes rule, struct buffer *out)
 {
-    struct conf_place place =
-        reading_place(r, "mqtt.authorization.user", "mqtt.authorization.token");
-    struct auth_listener listener = {.complain = report_auth_error, .arg = r};
+    MODULES_CALL(respell, options, rule, out);
+}
 
-    if (o->mqtt_user[0] == '\0' && o->mqtt_token[0] == '\0')
-        return;
-    if (o->auth->kind == AUTH_USERS || o->auth->trust != NULL || o->auth->callout != NULL) {
-        reading_report(
-            r, true, place,
-            "mqtt.authorization: a user or token here cannot be combined with other users; "
-            "add a user with allowed_connection_types: [MQTT] to those");
-        return;
+_Static_assert(PORT_KINDS <= AUTH_PORTS_MAX, "each port may have a no_auth_user");
+
+static void add_port_users(struct reading *r, const struct options *o, struct auth_sources *sources)
+{
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        const struct protocol *protocol = &client_protocols[kind];
+        const struct port_settings *own = client_protocol_settings(kind, o);
+
+        sources->port_users[kind] =
+            (struct port_user){.type = protocol->connection_type,
+                               .name = own->no_auth_user,
+                               .place = place_in_block(r, protocol->name, "no_auth_user")};
+        if (own->tls_names_users)
+            sources->mapped_types |= protocol->connection_type;
     }
-    if (!auth_asks(o->auth)) {
-        reading_report(r, false, place,
-                       "mqtt.authorization: NATS clients reach the same topics without a login; "
-                       "add an authorization block outside mqtt");
-    }
-    o->mqtt_auth = auth_build(&(struct auth_sources){.slow_subscribers = o->slow_subscribers,
-                                                     .user = o->mqtt_user,
-                                                     .password = o->mqtt_password,
-                                                     .token = o->mqtt_token},
-                              &listener);
 }
 
 void settings_derive(struct reading *r, struct options *o)
@@ -364,59 +339,59 @@ void settings_derive(struct reading *r, struct options *o)
     /* as in nats-server: one second more than the TLS handshake */
     int64_t timeout_ns =
         tls_is_configured(&o->tls) ? o->tls.timeout_ns + (int64_t)CLOCK_NS_A_SECOND : 0;
-    struct auth_sources sources = {
-        .authorization = o->authorization,
-        .accounts = o->accounts,
-        .mappings = o->mappings,
-        .unrouted = o->unrouted,
-        .last_value = o->last_value,
-        .work_queues = o->work_queues,
-        .queue_groups = o->queue_groups,
-        .jetstream = o->jetstream,
-        .default_js_domain = o->default_js_domain,
-        .slow_subscribers = o->slow_subscribers,
-        .operators = o->operators,
-        .trusted_keys = o->trusted_keys,
-        .resolver = o->resolver,
-        .resolver_preload = o->resolver_preload,
-        .resolver_pinned_accounts = o->resolver_pinned_accounts,
-        .default_sentinel = o->default_sentinel,
-        .running = reading_running(r)->auth,
-        .is_in_cluster = options_have_cluster(o),
-        .of_nodes = options_route_permissions(o),
-        .no_auth_user = o->no_auth_user,
-        .no_auth_user_place = reading_place(r, "no_auth_user", NULL),
-        .redis_no_auth_user = o->redis_no_auth_user,
-        .redis_no_auth_user_place = reading_place(r, "redis.no_auth_user", NULL),
-        .mqtt_no_auth_user = o->mqtt_no_auth_user,
-        .mqtt_no_auth_user_place = reading_place(r, "mqtt.no_auth_user", NULL),
-        .maps_certificates = o->tls_names_users,
-        .maps_mqtt_certificates = o->mqtt_tls_names_users,
-        .unmapped_types = port_access_unmapped_types(o),
-        .has_mqtt = o->mqtt_port != 0,
-        .timeout_ns = timeout_ns,
-        .system_account = o->system_account,
-        .system_account_place = reading_place(r, "system_account", NULL),
-        .no_system_account = o->no_system_account,
-        .user = o->auth_user,
-        .password = o->auth_password,
-        .token = o->auth_token};
+    struct auth_sources sources = {.authorization = o->authorization,
+                                   .accounts = o->accounts,
+                                   .mappings = o->mappings,
+                                   .unrouted = o->unrouted,
+                                   .last_value = o->last_value,
+                                   .queue_groups = o->queue_groups,
+                                   .jetstream = o->jetstream,
+                                   .default_js_domain = o->default_js_domain,
+                                   .slow_subscribers = o->slow_subscribers,
+                                   .running = reading_running(r)->auth,
+                                   .is_in_cluster = options_have_cluster(o),
+                                   .of_nodes = options_route_permissions(o),
+                                   .no_auth_user = o->no_auth_user,
+                                   .no_auth_user_place = reading_place(r, "no_auth_user", NULL),
+                                   .maps_certificates = o->tls_names_users,
+                                   .unmapped_types = port_access_unmapped_types(o),
+                                   .respeller = {o, ask_for_spelling},
+                                   .timeout_ns = timeout_ns,
+                                   .system_account = o->system_account,
+                                   .system_account_place = reading_place(r, "system_account", NULL),
+                                   .no_system_account = o->no_system_account,
+                                   .user = o->auth_user,
+                                   .password = o->auth_password,
+                                   .token = o->auth_token};
 
+    add_port_users(r, o, &sources);
+    MODULES_WITH (entry, read_account) {
+        unsigned slot = (unsigned)(entry - modules);
+
+        sources.of_modules[slot] = *(const struct conf_value **)options_of_module(o, slot);
+    }
+    MODULES_WITH (entry, authority) {
+        sources.authority = entry->module->authority;
+        sources.authority_options = options_of_module(o, (unsigned)(entry - modules));
+    }
     o->auth = auth_build(&sources, &listener);
     leaf_remotes_build(r, o);
     if (o->auth == NULL)
         return;
-    build_mqtt_auth(r, o);
+    MODULES_CALL(derive, r, o);
     port_access_check(r, o);
     check_leafnodes(r, o);
-    check_operator(r, o);
+    if (!auth_is_external(o->auth) && o->websocket_login.jwt_cookie[0] != '\0') {
+        reading_report(r, true, reading_place(r, "websocket.jwt_cookie", NULL),
+                       "websocket.jwt_cookie needs an operator; for the tokens of an application, "
+                       "use authorization.tokens with websocket.token_cookie");
+    }
 }
 
 void settings_release(struct options *o)
 {
+    MODULES_CALL(release, o);
     auth_free(o->auth);
     o->auth = NULL;
-    auth_free(o->mqtt_auth);
-    o->mqtt_auth = NULL;
     leaf_remotes_free(o);
 }

@@ -5,9 +5,9 @@
 #include "lib/process/health_check.h"
 #include "lib/settings/shared_options.h"
 #include "node/broker/delivery/plan.h"
-#include "node/broker/options.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/options.h"
 #include "node/runtime/settings/port_access.h"
 
 #define KIB INT64_C(1024)
@@ -18,8 +18,6 @@ enum section {
     SECTION_SERVER,
     SECTION_TLS,
     SECTION_WEBSOCKET,
-    SECTION_REDIS,
-    SECTION_MQTT,
     SECTION_MONITORING,
     SECTION_RESOURCES,
     SECTION_LOG,
@@ -32,13 +30,17 @@ enum section {
 };
 
 static const char *const sections[SECTION_COUNT] = {
-    [SECTION_SERVER] = "Server",         [SECTION_TLS] = "Encryption",
-    [SECTION_WEBSOCKET] = "WebSocket",   [SECTION_REDIS] = "Redis clients",
-    [SECTION_MONITORING] = "Monitoring", [SECTION_RESOURCES] = "Threads and memory",
-    [SECTION_LOG] = "Logging",           [SECTION_ACCESS] = "Authentication and accounts",
-    [SECTION_LIMITS] = "Limits",         [SECTION_TIME] = "Timeouts and shutdown",
-    [SECTION_CLUSTER] = "Cluster",       [SECTION_LEAFNODES] = "Leaf nodes",
-    [SECTION_MQTT] = "MQTT clients",
+    [SECTION_SERVER] = "Server",
+    [SECTION_TLS] = "Encryption",
+    [SECTION_WEBSOCKET] = "WebSocket",
+    [SECTION_MONITORING] = "Monitoring",
+    [SECTION_RESOURCES] = "Threads and memory",
+    [SECTION_LOG] = "Logging",
+    [SECTION_ACCESS] = "Authentication and accounts",
+    [SECTION_LIMITS] = "Limits",
+    [SECTION_TIME] = "Timeouts and shutdown",
+    [SECTION_CLUSTER] = "Cluster",
+    [SECTION_LEAFNODES] = "Leaf nodes",
 };
 
 static const struct option_word handshake_words[] = {
@@ -115,27 +117,24 @@ static const struct option options_table[] = {
      FIELD(websocket_compression), .is_reloadable = true,
      .help = "Compress messages for WebSocket clients that offer permessage-deflate. A reload "
              "affects only new connections"},
-    WEBSOCKET_ORIGIN_OPTIONS(SECTION_WEBSOCKET),
-    {"websocket.http", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL, FIELD(websocket_http),
-     .help = "Also serve GET /subscribe, POST /publish and POST /request on this port"},
-    {"websocket.mqtt", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL, FIELD(websocket_mqtt),
-     .help = "Also serve MQTT at /mqtt on this port. Needs mqtt.port"},
+    WEBSOCKET_ORIGIN_OPTIONS(SECTION_WEBSOCKET, websocket_login.origins.is_same,
+                             websocket_login.origins.allowed),
     {"websocket.trusted_proxies", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_WORDS,
      FIELD(websocket_trusted_proxies), .default_label = "none", .check_word = ip_network_check,
      .is_reloadable = true,
      .help = "Take the address of a client from X-Forwarded-For, if the request comes from one of "
              "these addresses and networks"},
     {"websocket.token_cookie", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT,
-     FIELD(websocket_token_cookie), .is_reloadable = true,
+     FIELD(websocket_login.token_cookie), .is_reloadable = true,
      .help = "Name of the cookie with a browser's token"},
     {"websocket.jwt_cookie", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT,
-     FIELD(websocket_jwt_cookie), .is_reloadable = true,
+     FIELD(websocket_login.jwt_cookie), .is_reloadable = true,
      .help = "Name of the cookie with a browser's bearer user JWT, in operator mode"},
     {"websocket.user_cookie", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT,
-     FIELD(websocket_user_cookie), .is_reloadable = true,
+     FIELD(websocket_login.user_cookie), .is_reloadable = true,
      .help = "Name of the cookie with a browser's user name"},
     {"websocket.pass_cookie", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT,
-     FIELD(websocket_pass_cookie), .is_reloadable = true,
+     FIELD(websocket_login.pass_cookie), .is_reloadable = true,
      .help = "Name of the cookie with a browser's password"},
     {"websocket.handshake_timeout", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_DURATION,
      FIELD(websocket_timeout_ns), .default_number = 5 * SECONDS, .min = MILLISECONDS,
@@ -148,64 +147,6 @@ static const struct option options_table[] = {
              "proxies "
              "close silent connections after a minute"},
     TLS_OPTIONS("websocket.tls.", SECTION_WEBSOCKET, websocket_tls, TLS_NO_FLAG),
-
-    /* Redis clients */
-    {"redis.listen", NULL, NULL, NULL, SECTION_REDIS, OPTION_LISTEN, 0, .default_label = "disabled",
-     .help =
-         "Host and port for Redis clients, written as in listen. Sets redis.host and redis.port"},
-    {"redis.host", "net", NULL, NULL, SECTION_REDIS, OPTION_TEXT, FIELD(redis_host),
-     .default_text = "0.0.0.0", .help = "Listen for Redis clients on this address or host name"},
-    {"redis.port", NULL, "redis_port", "<port>", SECTION_REDIS, OPTION_INTEGER, FIELD(redis_port),
-     .min = -1, .max = 65535, .default_label = "disabled",
-     .help = "Let Redis clients publish and subscribe on this port; 6379 is usual, and -1 picks a "
-             "free one"},
-    {"redis.advertise", NULL, NULL, NULL, SECTION_REDIS, OPTION_ADDRESS, FIELD(redis_advertise),
-     .default_label = "the address it listens on", .is_reloadable = true,
-     .help = "Let lookup daemons send Redis clients to this address"},
-    {"redis.no_auth_user", NULL, NULL, NULL, SECTION_REDIS, OPTION_TEXT, FIELD(redis_no_auth_user),
-     .default_label = "the value of no_auth_user", .is_reloadable = true,
-     .help = "Treat Redis clients that do not log in as this user"},
-    {"redis.separator", NULL, NULL, NULL, SECTION_REDIS, OPTION_CHOICE, FIELD(redis_separator),
-     .choices = ". :",
-     .help = "The character of a channel that becomes the dot of its subject. All nodes need the "
-             "same one"},
-    TLS_OPTIONS("redis.tls.", SECTION_REDIS, redis_tls, TLS_NO_FLAG),
-
-    /* MQTT clients */
-    {"mqtt.listen", NULL, NULL, NULL, SECTION_MQTT, OPTION_LISTEN, 0, .default_label = "disabled",
-     .help = "Host and port for MQTT clients, written as in listen. Sets mqtt.host and mqtt.port"},
-    {"mqtt.host", "net", NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_host),
-     .default_text = "0.0.0.0", .help = "Listen for MQTT clients on this address or host name"},
-    {"mqtt.port", NULL, "mqtt_port", "<port>", SECTION_MQTT, OPTION_INTEGER, FIELD(mqtt_port),
-     .min = -1, .max = 65535, .default_label = "disabled",
-     .help = "Listen for MQTT clients on this port; 1883 is usual, or 8883 with TLS, and -1 picks "
-             "a free one"},
-    {"mqtt.no_auth_user", NULL, NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_no_auth_user),
-     .default_label = "the value of no_auth_user", .is_reloadable = true,
-     .help = "Treat MQTT clients without credentials as this user"},
-    {"mqtt.authorization.user", "username", NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_user),
-     .default_label = "none", .is_never_empty = true, .is_reloadable = true,
-     .help = "Require MQTT clients to log in as this user, in place of the global user or token"},
-    {"mqtt.authorization.password", "pass", NULL, NULL, SECTION_MQTT, OPTION_TEXT,
-     FIELD(mqtt_password), .is_secret = true, .default_label = "none", .is_reloadable = true,
-     .help = "Password of that user, in plain text or as a bcrypt hash"},
-    {"mqtt.authorization.token", NULL, NULL, NULL, SECTION_MQTT, OPTION_TEXT, FIELD(mqtt_token),
-     .is_secret = true, .default_label = "none", .is_never_empty = true, .is_reloadable = true,
-     .help = "Require MQTT clients to send this password, with any user name"},
-    {"mqtt.authorization.timeout", NULL, NULL, NULL, SECTION_MQTT, OPTION_DURATION,
-     FIELD(mqtt_auth_timeout_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_ACCEPTED,
-     .default_label = "the timeout in authorization", .is_reloadable = true,
-     .help = "Time limit for an MQTT client to send CONNECT"},
-    {"mqtt.max_retained", NULL, NULL, NULL, SECTION_MQTT, OPTION_INTEGER, FIELD(mqtt_max_retained),
-     .default_number = 10000, .min = 0, .max = INT32_MAX, .is_reloadable = true,
-     .help = "Keep at most this many retained messages for each account"},
-    {"mqtt.max_retained_bytes", NULL, NULL, NULL, SECTION_MQTT, OPTION_SIZE,
-     FIELD(mqtt_max_retained_bytes), .default_number = 64 * MIB, .min = 0, .max = 1024 * GIB,
-     .is_reloadable = true, .help = "Limit the size of the retained messages of each account"},
-    TLS_OPTIONS("mqtt.tls.", SECTION_MQTT, mqtt_tls, TLS_NO_FLAG),
-    {"mqtt.tls.verify_and_map", NULL, NULL, NULL, SECTION_MQTT, OPTION_BOOL,
-     FIELD(mqtt_tls_names_users),
-     .help = "Log in MQTT clients by their certificate. Implies verify"},
 
     /* monitoring */
     {"http", NULL, NULL, NULL, SECTION_MONITORING, OPTION_LISTEN, 0, .prefix = "http_",
@@ -276,13 +217,8 @@ static const struct option options_table[] = {
      .default_label = "none", .is_reloadable = true,
      .help = "Subjects of the account $G whose newest message the node keeps in memory for new "
              "subscribers: a list of subjects, or of blocks with subject, max_age, keep, "
-             "ends_with_client and grace. See [the "
+             "ends_with_client, grace, max_messages, max_bytes and max_bytes_per_person. See [the "
              "accounts guide](../guides/accounts.md#limit-last-values)"},
-    {"work_queues", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(work_queues),
-     .default_label = "none", .is_reloadable = true,
-     .help = "Queue groups of the account $G whose messages wait until a worker has room: a list "
-             "of blocks with subject, group, max_in_flight, max_work, max_wait, max_pending and "
-             "dead_letter. See [the guide](../guides/work-queues.md)"},
     {"queue_groups", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(queue_groups),
      .default_label = "members are chosen at random", .is_reloadable = true,
      .help = "Queue groups of the account $G that choose their member by a key: a list of blocks "
@@ -316,47 +252,6 @@ static const struct option options_table[] = {
      FIELD(no_system_account),
      .help = "Run without a system account, unless accounts contains $SYS. The node then does not "
              "report its load, and cannot be drained remotely"},
-    {"operator", "operators root roots root_operator root_operators", NULL, NULL, SECTION_ACCESS,
-     OPTION_TREE, FIELD(operators), .default_label = "none", .is_reloadable = true,
-     .help = "The operator whose keys sign the accounts: its token, a file with it, or a list of "
-             "these. Then users log in only with tokens, and last_value, work_queues and "
-             "queue_groups apply in each account. A reload refuses other keys. See [the "
-             "guide](../guides/operator-mode.md)"},
-    {"trusted_keys", "trusted", NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(trusted_keys),
-     .default_label = "none", .is_reloadable = true,
-     .help =
-         "Public keys that sign the accounts, in place of operator. A reload refuses other keys"},
-    {"resolver", "account_resolver accounts_resolver", NULL, NULL, SECTION_ACCESS, OPTION_TREE,
-     FIELD(resolver), .default_label = "the operator's account server", .is_reloadable = true,
-     .help = "Where the tokens of accounts come from: MEMORY, URL(https://...), or a block. With "
-             "type: full it has dir, limit, timeout, interval, allow_delete and hard_delete; with "
-             "type: cache it has dir, limit, timeout and ttl. A reload refuses changes"},
-    {"resolver_preload", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(resolver_preload),
-     .default_label = "none", .is_reloadable = true,
-     .help = "Tokens of accounts by their public keys, for each resolver without a URL"},
-    {"resolver_pinned_accounts", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE,
-     FIELD(resolver_pinned_accounts), .default_label = "all accounts", .is_reloadable = true,
-     .help = "Only users of the accounts with these public keys can log in, and those of the "
-             "system account"},
-    {"default_sentinel", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(default_sentinel),
-     .is_secret = true, .default_label = "none", .is_reloadable = true,
-     .help =
-         "With an operator, the user token of clients that send none. It must be a bearer token"},
-    {"resolver_tls.ca_file", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TEXT,
-     FIELD(resolver_tls.ca_file), .default_label = "the system's CAs",
-     .help = "CA certificates used to verify the server of a resolver with an https URL (PEM)"},
-    {"resolver_tls.cert_file", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TEXT,
-     FIELD(resolver_tls.cert_file), .default_label = "none",
-     .help = "Client certificate for that server (PEM)"},
-    {"resolver_tls.key_file", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TEXT,
-     FIELD(resolver_tls.key_file), .default_label = "none",
-     .help = "Private key of that certificate (PEM)"},
-    {"resolver_tls.insecure", NULL, NULL, NULL, SECTION_ACCESS, OPTION_BOOL,
-     FIELD(resolver_tls.insecure), .help = "Accept any certificate of that server"},
-    {"resolver_tls.timeout", NULL, NULL, NULL, SECTION_ACCESS, OPTION_DURATION,
-     FIELD(resolver_tls.timeout_ns), .default_number = 2 * SECONDS, .min = MILLISECONDS,
-     .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,
-     .help = "Time limit for the TLS handshake with that server"},
     {"authorization.user", NULL, "user", "<name>", SECTION_ACCESS, OPTION_TEXT, FIELD(auth_user),
      .default_label = "none", .is_never_empty = true, .is_reloadable = true,
      .help = "Require clients to log in as this user"},
@@ -638,16 +533,14 @@ static const struct option options_table[] = {
 static const struct block_alias block_aliases[] = {
     {"ws", "websocket"}, {"leaf", "leafnodes"}, {NULL, NULL}};
 
-#define IN_EACH_TLS(key)                                                                           \
-    "tls." key " websocket.tls." key " redis.tls." key " mqtt.tls." key " cluster.tls." key        \
-    " leafnodes.tls." key
+#define IN_EACH_TLS(key) "tls." key " websocket.tls." key " cluster.tls." key " leafnodes.tls." key
 #define OF_WINDOWS(tls)                                                                            \
     tls "cert_store " tls "cert_match_by " tls "cert_match " tls "cert_match_skip_invalid " tls    \
         "ca_certs_match "
 
 static const struct unsupported_option unsupported_table[] = {
     /* encryption */
-    {"tls.insecure websocket.tls.insecure redis.tls.insecure mqtt.tls.insecure",
+    {"tls.insecure websocket.tls.insecure",
      .ignored = "set tls.verify to choose whether clients need a certificate"},
     {"tls.verify_cert_and_check_known_urls websocket.tls.verify_cert_and_check_known_urls",
      .feature = "clients whose certificate names the host of a route",
@@ -655,13 +548,10 @@ static const struct unsupported_option unsupported_table[] = {
     {"websocket.tls.verify_and_map",
      .feature = "certificates that name users on the WebSocket port",
      .instead = "set verify, and give the users passwords"},
-    {"redis.tls.verify_and_map", .feature = "certificates that name users on the Redis port only",
-     .instead = "set verify here, and verify_and_map in tls"},
     {IN_EACH_TLS("ocsp_peer"), .feature = "OCSP checks of peer certificates",
      .instead = "list the accepted keys in pinned_certs"},
     {"ocsp", .feature = "OCSP stapling",
      .instead = "remove the option, and use a certificate without must-staple"},
-    {"resolver_tls.verify", .ignored = "the node verifies the server, unless insecure is set"},
     {"ocsp_cache", .ignored = "natter-node does not use OCSP"},
     {OF_WINDOWS("tls.") OF_WINDOWS("websocket.tls.") OF_WINDOWS("cluster.tls.")
          OF_WINDOWS("leafnodes.tls."),
@@ -669,7 +559,6 @@ static const struct unsupported_option unsupported_table[] = {
      .instead = "export the certificates as PEM files, and set cert_file, key_file and ca_file"},
     {IN_EACH_TLS("allow_insecure_cipher_suites"), .ignored = "there are no insecure cipher suites"},
     {"websocket.tls.handshake_first websocket.tls.first websocket.tls.immediate "
-     "mqtt.tls.handshake_first mqtt.tls.first mqtt.tls.immediate "
      "cluster.tls.handshake_first cluster.tls.first cluster.tls.immediate",
      .ignored = "these connections always begin with the TLS handshake"},
     {NULL, "help_tls", .feature = "this flag",
@@ -686,21 +575,6 @@ static const struct unsupported_option unsupported_table[] = {
     {"cluster.connect_backoff", .ignored = "the delay between attempts always grows"},
     {"connect_error_reports reconnect_error_reports",
      .ignored = "the node decides how often it logs failed connection attempts"},
-
-    /* Redis clients */
-    {"redis.authorization redis.password redis.requirepass",
-     .feature = "a login for the Redis port only",
-     .instead = "set a token or users in authorization, outside this block"},
-
-    /* MQTT clients */
-    {"mqtt.ack_wait mqtt.ackwait mqtt.max_ack_pending mqtt.max_pending mqtt.max_inflight "
-     "mqtt.js_api_timeout mqtt.api_timeout mqtt.js_domain mqtt.stream_replicas "
-     "mqtt.consumer_replicas mqtt.consumer_memory_storage mqtt.consumer_inactive_threshold "
-     "mqtt.consumer_auto_cleanup",
-     .ignored = "natter-node stores no sessions, so a device misses the messages that are "
-                "published while it is away"},
-    {"mqtt.reject_qos2_publish mqtt.downgrade_qos2_subscribe",
-     .ignored = "the node accepts every QoS, and delivers with QoS 0"},
 
     /* WebSocket */
     {"websocket.headers", .ignored = "responses have no additional headers"},
@@ -779,7 +653,7 @@ static void describe_health_check(const struct options *options, struct health_c
     check->base_path = options->http_base_path;
 }
 
-const struct settings_program node_program = {
+const struct settings_program broker_program = {
     .name = "natter-node",
     .version = NATTER_VERSION,
     .noun = "node",

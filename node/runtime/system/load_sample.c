@@ -10,15 +10,6 @@
 /* /proc/stat begins with one line for each processor, each under 256 bytes. The rest is not needed. */
 #define STAT_SIZE_MAX (64 * 1024)
 
-static uint64_t read_cpu_ns(clockid_t clock)
-{
-    struct timespec t;
-
-    if (clock_gettime(clock, &t) != 0)
-        return 0;
-    return (uint64_t)t.tv_sec * CLOCK_NS_A_SECOND + (uint64_t)t.tv_nsec;
-}
-
 /* The second number in schedstat is the time spent ready to run, in nanoseconds. */
 static uint64_t read_wait_ns(int schedstat_fd)
 {
@@ -47,7 +38,7 @@ bool load_thread_open(struct load_thread *watched, pthread_t thread, pid_t tid,
     *watched = (struct load_thread){
         .clock = clock,
         .schedstat_fd = open(path, O_RDONLY | O_CLOEXEC),
-        .cpu_ns = read_cpu_ns(clock),
+        .cpu_ns = clock_read_ns(clock),
     };
     watched->wait_ns = read_wait_ns(watched->schedstat_fd);
     return true;
@@ -66,7 +57,7 @@ static double share_of_interval(uint64_t after, uint64_t before, uint64_t interv
 
 struct load_of_thread load_thread_sample(struct load_thread *watched, uint64_t interval_ns)
 {
-    uint64_t cpu_ns = read_cpu_ns(watched->clock);
+    uint64_t cpu_ns = clock_read_ns(watched->clock);
     uint64_t wait_ns = read_wait_ns(watched->schedstat_fd);
     struct load_of_thread load = {
         .busy = share_of_interval(cpu_ns, watched->cpu_ns, interval_ns),

@@ -5,15 +5,6 @@
 
 #include <time.h>
 
-static uint64_t process_cpu_ns(void)
-{
-    struct timespec t;
-
-    if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &t) != 0)
-        return 0;
-    return (uint64_t)t.tv_sec * CLOCK_NS_A_SECOND + (uint64_t)t.tv_nsec;
-}
-
 void meter_init(struct meter *meter, const struct system_folders *folders)
 {
     uint64_t now_ns = clock_now_ns();
@@ -22,7 +13,7 @@ void meter_init(struct meter *meter, const struct system_folders *folders)
                             .started_wall_ns = clock_wall_ns(),
                             .started_ns = now_ns,
                             .at_ns = now_ns,
-                            .cpu_ns = process_cpu_ns()};
+                            .cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID)};
 }
 
 double meter_update(struct meter *meter, uint64_t cpu_ns, uint64_t now_ns)
@@ -45,7 +36,7 @@ void meter_read(struct meter *meter, struct usage *out)
     out->started_wall_ns = meter->started_wall_ns;
     out->uptime_ns = now_ns - meter->started_ns;
     out->cores = processors_usable(meter->folders);
-    out->cpu_percent = meter_update(meter, process_cpu_ns(), now_ns);
+    out->cpu_percent = meter_update(meter, clock_read_ns(CLOCK_PROCESS_CPUTIME_ID), now_ns);
     if (!memory_used_bytes(meter->folders, &out->mem_bytes))
         out->mem_bytes = 0;
 }

@@ -1,7 +1,7 @@
 'use strict';
 // crowd: 10,000 people read the news with EventSource, each with a token. Each message has a new subject.
 
-const { pause, until } = require('../../system/support.js');
+const { pause, until } = require('../../harness');
 const { openStream, post } = require('../clients.js');
 const { Feed } = require('../feed.js');
 

@@ -1,11 +1,10 @@
 'use strict';
 // instances: a service of `natter register` and nats.js, which a resolver finds by DNS. Ports tell the instances apart.
 
-const { spawn } = require('node:child_process');
 const { Resolver } = require('node:dns/promises');
 const { once } = require('node:events');
 const net = require('node:net');
-const { until } = require('../../system/support.js');
+const { spawnChild, until } = require('../../harness');
 const { PASSWORD, connectNats, several } = require('../clients.js');
 
 const NAME = 'web.service.shop.account.natter';
@@ -19,7 +18,7 @@ async function openPort() {
 }
 
 function register(site, port) {
-    return spawn('setpriv', ['--pdeathsig', 'KILL', 'natter', 'register', 'web', '--port', port, '--check-tcp',
+    return spawnChild('natter', ['register', 'web', '--port', port, '--check-tcp',
         '--server', `nats://web:${PASSWORD}@${site.nats}`], { stdio: 'ignore' });
 }
 

@@ -1,7 +1,7 @@
 'use strict';
 // jobs: two work queues with default rules. Short jobs take 20 ms, and long ones 10 to 20 s. All are requests.
 
-const { pause } = require('../../system/support.js');
+const { pause } = require('../../harness');
 const { REQUEST_TIMEOUT_MS, connectNats, inTime, several } = require('../clients.js');
 
 const QUEUES = {

@@ -2,7 +2,7 @@
 // mqtt: devices with mqtt.js. Each has a retained status, which its will sets to "offline". Other devices lose power.
 
 const mqtt = require('mqtt');
-const { until } = require('../../system/support.js');
+const { until } = require('../../harness');
 const { PASSWORD, REQUEST_TIMEOUT_MS, inTime, several } = require('../clients.js');
 const { Feed } = require('../feed.js');
 

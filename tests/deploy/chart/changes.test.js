@@ -1,14 +1,15 @@
+"use strict";
 // Changes of a running release. A small HTTP server stands for Kubernetes, so that the chart can look at its pods.
-import assert from "node:assert/strict";
-import { execFile, spawnSync } from "node:child_process";
-import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:http";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { after, describe, it } from "node:test";
-import { isDeepStrictEqual, promisify } from "node:util";
-import { chart, find, here, parse, pods } from "./render.js";
+const assert = require("node:assert/strict");
+const { execFile, spawnSync } = require("node:child_process");
+const { once } = require("node:events");
+const { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } = require("node:fs");
+const { createServer } = require("node:http");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
+const { after, describe, it } = require("node:test");
+const { isDeepStrictEqual, promisify } = require("node:util");
+const { chart, find, here, parse, pods } = require("./render.js");
 
 const work = mkdtempSync(join(tmpdir(), "natter-changes-"));
 const kinds = {
@@ -42,11 +43,12 @@ const server = createServer((request, response) => {
   response.writeHead(body ? 200 : 404, { "content-type": "application/json" });
   response.end(JSON.stringify(body ?? { apiVersion: "v1", kind: "Status", status: "Failure", reason: "NotFound", code: 404 }));
 }).listen(0, "127.0.0.1").unref();
-await once(server, "listening");
+const listening = once(server, "listening");
 after(() => rmSync(work, { recursive: true }));
 
 /** Returns the objects of an upgrade to these values, or the text of the refusal. Later values replace earlier ones. */
 async function upgrade(...values) {
+  await listening;
   const files = values.flatMap((value, i) => {
     writeFileSync(join(work, `${i}.json`), JSON.stringify(value));
     return ["--values", join(work, `${i}.json`)];

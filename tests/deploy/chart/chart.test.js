@@ -1,16 +1,17 @@
+"use strict";
 // The chart with the sets of values in values/. CMakeLists.txt sets NATTER_NODE and NATTER_LOOKUPD.
-import assert from "node:assert/strict";
-import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { connect } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { createInterface } from "node:readline";
-import { after, describe, it } from "node:test";
-import { stringify } from "yaml";
-import { freePort, until } from "../../system/support.js";
-import { chart, environment, find, here, manifests, mount, parse, pods, render, sets, template } from "./render.js";
+const assert = require("node:assert/strict");
+const { execFileSync, spawnSync } = require("node:child_process");
+const { once } = require("node:events");
+const { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } = require("node:fs");
+const { connect } = require("node:net");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
+const { createInterface } = require("node:readline");
+const { after, describe, it } = require("node:test");
+const { stringify } = require("yaml");
+const { freePort, spawnChild, startProcess, until } = require("../../harness");
+const { chart, environment, find, here, manifests, mount, parse, pods, render, sets, template } = require("./render.js");
 
 const work = mkdtempSync(join(tmpdir(), "natter-chart-"));
 after(() => rmSync(work, { recursive: true }));
@@ -187,12 +188,6 @@ describe("manifests", () => {
       const { initialDelaySeconds: delay, periodSeconds: period } = spec.containers[0].readinessProbe;
       assert.ok(Number(/advertise_after: "(\d+)s"/.exec(conf)?.[1]) > delay + period);
     }
-  });
-  it("keep the incidents of lookup daemons in a folder that they can write", () => {
-    const conf = find(rendered.default, "ConfigMap", "shop-natter-lookupd").data["lookupd.conf"];
-    const [{ spec }] = pods(rendered.default).filter(({ name }) => name.endsWith("-lookupd"));
-    const mount = spec.containers[0].volumeMounts.find(({ mountPath }) => conf.includes(`incidents_file: "${mountPath}/`));
-    assert.ok(!mount.readOnly && spec.volumes.find(({ name }) => name === mount.name).emptyDir);
   });
 
   it("have pods that satisfy the restricted Pod Security Standard", () => {
@@ -584,7 +579,7 @@ describe("configuration", () => {
    * are told. */
   async function advertised(set) {
     const { root, env } = prepare(rendered[set], pods(rendered[set]).find(({ name }) => name === "shop-natter"));
-    const node = spawn(process.env.NATTER_NODE, ["-c", `${root}/etc/natter/configuration/node.conf`, "--port", "-1", "-m", "-1",
+    const node = spawnChild(process.env.NATTER_NODE, ["-c", `${root}/etc/natter/configuration/node.conf`, "--port", "-1", "-m", "-1",
       "--cluster", "nats://127.0.0.1:-1"], { env, stdio: ["ignore", "ignore", "pipe"] });
     const ports = {};
     const open = (port) => {
@@ -621,23 +616,20 @@ describe("configuration", () => {
   it("connects a leaf node with its hub by TLS, and shows if the hub refuses its name", async (test) => {
     const port = await freePort();
     const tls = { leafnodes: { enabled: true, secretName: "certificate", verify: true } };
-    const start = async (values) => {
+    const nodeWith = async (values) => {
       const objects = render("default", ...withValues(stringify({ tls, ...values })));
       const { root, env } = prepare(objects, pods(objects).find(({ name }) => name === "shop-natter"));
       const file = `${root}/etc/natter/configuration/node.conf`;
       writeFileSync(file, readFileSync(file, "utf8").replace("port: 7422", `port: ${port}`));
-      const node = spawn(process.env.NATTER_NODE, ["-c", file, "--port", "-1", "-m", "-1", "--cluster", "nats://127.0.0.1:-1"],
-        { env, stdio: ["ignore", "ignore", "pipe"] });
-      test.after(() => node.kill("SIGKILL"));
-      let log = "";
-      node.stderr.on("data", (text) => { log += text; });
-      const logged = (pattern) => until(() => pattern.exec(log), String(pattern));
+      const node = startProcess(test, process.env.NATTER_NODE,
+        ["-c", file, "--port", "-1", "-m", "-1", "--cluster", "nats://127.0.0.1:-1"], { env });
+      const logged = (pattern) => node.logs(pattern);
       const [, monitoring] = await logged(/ listener\.open for=monitoring .*port=(\d+)\s/);
       return { logged, page: async (path) => (await fetch(`http://127.0.0.1:${monitoring}${path}`)).text() };
     };
     const leafnodes = { remotes: [{ url: `nats-leaf://localhost:${port}` }] };
-    await start({ leafnodes: { port: 7422 } });
-    const [leaf, namesake] = [await start({ leafnodes, clusterName: "workshop" }), await start({ leafnodes, clusterName: "shop" })];
+    await nodeWith({ leafnodes: { port: 7422 } });
+    const [leaf, namesake] = [await nodeWith({ leafnodes, clusterName: "workshop" }), await nodeWith({ leafnodes, clusterName: "shop" })];
     await until(async () => /^natter_leafnode_up\{.*\} 1$/m.test(await leaf.page("/metrics")), "the leaf node is connected");
     await namesake.logged(/leafnode\.failed .*same cluster name/);
     assert.match(await namesake.page("/metrics"), /^natter_leafnode_up\{.*\} 0$/m, "NatterLeafNodeDown fires");

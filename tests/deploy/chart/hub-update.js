@@ -1,15 +1,14 @@
+"use strict";
 // Cases of kubernetes.test.js with a hub. All its nodes are replaced, while requests cross its leaf connections.
 //
 // Hub and leaf node are releases of the same name in two namespaces. The leaf node comes in through the hub's published
 // port.
-import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { createRequire } from "node:module";
-import { promisify } from "node:util";
-import { pause, until } from "../../system/support.js";
-import { chart } from "./render.js";
-
-const { connect } = createRequire(import.meta.url)("nats"); // only require() looks into NODE_PATH
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const { promisify } = require("node:util");
+const { pause, until } = require("../../harness");
+const { chart } = require("./render.js");
+const { connect } = require("nats");
 
 const CLIENTS = 16; // on each side. A node that drains closes one after another, so some are always there.
 const PAUSE_MS_MAX = 15; // between two requests of a client. Together they send one in about each millisecond.
@@ -51,7 +50,7 @@ function sendRequests(clients, subject) {
 }
 
 /** `common` has the values that all releases need. */
-export async function updateHub(test, common) {
+async function updateHub(test, common) {
   const small = `${common},replicas=2,lookupd.replicas=1,drainSeconds=15,leafnodes.secretName=login`;
   const sides = {
     hub: "leafnodes.port=7422,leafnodes.authorization.user=site,leafnodes.authorization.password=<< $PASSWORD >>," +
@@ -84,9 +83,11 @@ export async function updateHub(test, common) {
 }
 
 /** The checks for which Helm has to ask Kubernetes. They need the hub of updateHub(), and do not change it. */
-export async function tryUpgrades() {
+async function tryUpgrades() {
   const attempt = (values) => upgrade("hub", values, "--dry-run=server");
   await run("kubectl", "hub", "create", "secret", "generic", "users", "--from-literal=access.conf=authorization { timeout: 2 }");
   await assert.rejects(attempt("accessSecret=users,external.publish={nats},external.nodePort=30423"), /accessSecret has no users/);
   assert.match(await attempt("checkConfig=upgrade,envFrom[0].configMapRef.name=later"), /nodes was not checked[^]*ConfigMap later/);
 }
+
+module.exports = { tryUpgrades, updateHub };

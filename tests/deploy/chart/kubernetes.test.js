@@ -1,19 +1,20 @@
+"use strict";
 // The chart on a real Kubernetes: ./kubernetes runs this script inside. `run` sets the variables NATTER_*.
-import assert from "node:assert/strict";
-import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { connect } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { createInterface } from "node:readline";
-import { after, before, describe, it } from "node:test";
-import { promisify } from "node:util";
-import mqtt from "../../system/mqtt.js";
-import resp from "../../system/resp.js";
-import { pause, until as waitUntil } from "../../system/support.js";
-import { tryUpgrades, updateHub } from "./hub-update.js";
-import { chart, here } from "./render.js";
+const assert = require("node:assert/strict");
+const { execFile, execFileSync, spawnSync } = require("node:child_process");
+const { once } = require("node:events");
+const { mkdtempSync, rmSync } = require("node:fs");
+const { connect } = require("node:net");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
+const { createInterface } = require("node:readline");
+const { after, before, describe, it } = require("node:test");
+const { promisify } = require("node:util");
+const mqtt = require("../../system/mqtt.js");
+const resp = require("../../system/resp.js");
+const { pause, spawnChild, until: waitUntil } = require("../../harness");
+const { tryUpgrades, updateHub } = require("./hub-update.js");
+const { chart, here } = require("./render.js");
 
 const [repository, tag] = process.env.NATTER_IMAGE.split(":");
 const small = "resources.requests.cpu=50m,resources.requests.memory=64Mi"; // for machines with two cores
@@ -130,7 +131,7 @@ it("brings the message of a device to a Redis client", { timeout: 200_000 }, asy
 });
 
 it("lets the operator drain a node, as its notes say", { timeout: 60_000 }, async (test) => {
-  const forward = spawn("kubectl", ["--namespace", "natter", "port-forward", "deployment/shop-natter-lookupd", "4161"]);
+  const forward = spawnChild("kubectl", ["--namespace", "natter", "port-forward", "deployment/shop-natter-lookupd", "4161"]);
   test.after(() => forward.kill());
   await once(createInterface(forward.stdout), "line");
   const password = JSON.parse(secret("shop-natter-passwords"))["operator-password"];
@@ -177,7 +178,7 @@ class Clients {
 
   async start() {
     this.programs = Clients.services.map((service, i) => {
-      const program = spawn("node", [join(here, "../rolling/clients.js"), `nats://${service}.natter:4222`, String(i * Clients.each),
+      const program = spawnChild("node", [join(here, "../rolling/clients.js"), `nats://${service}.natter:4222`, String(i * Clients.each),
         String(Clients.each / 2), String(Clients.each / 2)], { stdio: ["ignore", "pipe", "inherit"] });
       return { program, output: createInterface(program.stdout)[Symbol.asyncIterator]() };
     });
@@ -319,7 +320,7 @@ describe("while clients work", () => {
     const before = { nodes: nodes("shop"), passwords: secret("shop-natter-passwords") };
     const gate = askGate(test);
     const ends = {};
-    const watch = spawn("kubectl", ["--namespace", "natter", "get", "pods", "--watch", "--selector", "app.kubernetes.io/component=node", "--output",
+    const watch = spawnChild("kubectl", ["--namespace", "natter", "get", "pods", "--watch", "--selector", "app.kubernetes.io/component=node", "--output",
       'jsonpath={.metadata.name} {.status.containerStatuses[0].state.terminated.exitCode}{"\\n"}']);
     test.after(() => watch.kill());
     createInterface(watch.stdout).on("line", (line) => {

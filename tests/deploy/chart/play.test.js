@@ -1,19 +1,20 @@
+"use strict";
 // The pods of deploy/kubernetes/natter.yaml, started by `podman kube play`. `run` sets the variables NATTER_*.
 //
 // podman knows no Services, probes, Secrets in variables, or addresses of pods. So this script resolves variables and
 // volumes, as the other tests do, and gives each pod an address. See render.js.
-import assert from "node:assert/strict";
-import { execFile, execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { createInterface } from "node:readline";
-import { it } from "node:test";
-import { promisify } from "node:util";
-import { stringify } from "yaml";
-import { until } from "../../system/support.js";
-import { environment, here, manifests, mount, parse, pods } from "./render.js";
+const assert = require("node:assert/strict");
+const { execFile, execFileSync } = require("node:child_process");
+const { once } = require("node:events");
+const { mkdtempSync, readFileSync, rmSync, writeFileSync } = require("node:fs");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
+const { createInterface } = require("node:readline");
+const { it } = require("node:test");
+const { promisify } = require("node:util");
+const { stringify } = require("yaml");
+const { spawnChild, until } = require("../../harness");
+const { environment, here, manifests, mount, parse, pods } = require("./render.js");
 
 const podman = async (...args) => (await promisify(execFile)(join(here, "../support/podman"), args)).stdout.trim();
 const objects = parse(readFileSync(manifests, "utf8"));
@@ -55,7 +56,7 @@ it("the pods of the manifests serve clients", async () => {
     const isReady = async (address) => (await fetch(`http://${address}:8222/readyz`)).ok &&
       (await (await fetch(`http://${address}:8222/routez`)).json()).num_routes === nodes.length - 1;
     for (const address of nodes) await until(() => isReady(address), `the node at ${address} is ready`, 120_000);
-    subscriber = spawn(process.env.NATTER_CLI, ["reply", "greet", "good morning", "--server", nodes[0]], { stdio: ["ignore", "ignore", "pipe"] });
+    subscriber = spawnChild(process.env.NATTER_CLI, ["reply", "greet", "good morning", "--server", nodes[0]], { stdio: ["ignore", "ignore", "pipe"] });
     await once(createInterface(subscriber.stderr), "line"); // "listening on greet"
     const reply = execFileSync(process.env.NATTER_CLI, ["req", "greet", "", "--raw", "--server", `${lookupds[0]}:4162`], { encoding: "utf8" });
     assert.equal(reply, "good morning\n");

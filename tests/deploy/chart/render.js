@@ -1,18 +1,18 @@
+"use strict";
 // Renders the chart, and lays out the files and variables of its pods as Kubernetes would.
-import { execFileSync } from "node:child_process";
-import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { parseAllDocuments } from "yaml";
+const { execFileSync } = require("node:child_process");
+const { mkdirSync, readdirSync, writeFileSync } = require("node:fs");
+const { join } = require("node:path");
+const { parseAllDocuments } = require("yaml");
 
-export const here = dirname(fileURLToPath(import.meta.url));
-export const chart = join(here, "../../../deploy/helm/natter");
-export const manifests = join(here, "../../../deploy/kubernetes/natter.yaml");
+const here = __dirname;
+const chart = join(here, "../../../deploy/helm/natter");
+const manifests = join(here, "../../../deploy/kubernetes/natter.yaml");
 
 /** Names of the sets of values in values/. */
-export const sets = readdirSync(join(here, "values")).map((file) => file.replace(".yaml", ""));
+const sets = readdirSync(join(here, "values")).map((file) => file.replace(".yaml", ""));
 
-export function parse(text) {
+function parse(text) {
   return parseAllDocuments(text).map((document) => {
     if (document.errors.length > 0) throw document.errors[0];
     return document.toJS();
@@ -20,7 +20,7 @@ export function parse(text) {
 }
 
 /** Returns what `helm template` prints for the release "shop". Throws if helm refuses the values; `stderr` says why. */
-export function template(set, ...args) {
+function template(set, ...args) {
   return execFileSync("helm", ["template", "shop", chart, "--namespace", "trade",
     "--values", join(here, "values", `${set}.yaml`), ...args], { encoding: "utf8", stdio: "pipe" });
 }
@@ -28,19 +28,19 @@ export function template(set, ...args) {
 /** Returns the objects of the release, with the Jobs that check an upgrade. Its passwords exist already, since the
  * chart generates none
  *  without Kubernetes. */
-export function render(set, ...args) {
+function render(set, ...args) {
   return parse(template(set, "--set", "existingSecret=passwords,checkConfig=always", ...args));
 }
 
 /** `name` is without the digest that ends the names of objects with the configuration. */
-export function find(objects, kind, name) {
+function find(objects, kind, name) {
   const found = objects.find((object) => object.kind === kind && object.metadata.name.replace(/-[0-9a-f]{10}$/, "") === name);
   if (found === undefined) throw new Error(`there is no ${kind} ${name}`);
   return found;
 }
 
 /** All pod templates, each with the name of its object. */
-export function pods(objects) {
+function pods(objects) {
   return objects.filter((object) => ["Deployment", "Job", "Pod"].includes(object.kind))
     .map((object) => ({ name: object.metadata.name, ...(object.kind === "Pod" ? object : object.spec.template) }));
 }
@@ -56,7 +56,7 @@ const downwardApi = {
 /** The environment of a container. Keys of Secrets that the chart does not create have the value `secret`.
  * `missing(name)` returns the
  *  data of the objects in `envFrom`. */
-export function environment(container, secret, missing) {
+function environment(container, secret, missing) {
   const variables = {};
   for (const { configMapRef, secretRef } of container.envFrom ?? []) Object.assign(variables, missing((configMapRef ?? secretRef).name));
   for (const { name, value, valueFrom } of container.env) {
@@ -69,7 +69,7 @@ export function environment(container, secret, missing) {
 /** Writes the files that the volumes of a pod contain below `root`. `missing(name)` returns the data of a Secret or
  *  ConfigMap that the chart does not create. Absolute paths in the files then begin with `seen`, where the pod finds
  *  `root`. */
-export function mount(objects, pod, root, missing, seen = root) {
+function mount(objects, pod, root, missing, seen = root) {
   for (const { name, mountPath } of pod.spec.containers[0].volumeMounts) {
     const volume = pod.spec.volumes.find((volume) => volume.name === name);
     const [kind, wanted] = volume.configMap ? ["ConfigMap", volume.configMap.name] : ["Secret", volume.secret?.secretName];
@@ -81,3 +81,5 @@ export function mount(objects, pod, root, missing, seen = root) {
       writeFileSync(join(root, mountPath, file), text.replaceAll('"/etc/natter/', `"${seen}/etc/natter/`));
   }
 }
+
+module.exports = { chart, environment, find, here, manifests, mount, parse, pods, render, sets, template };

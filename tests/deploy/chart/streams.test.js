@@ -1,16 +1,17 @@
+"use strict";
 // Streams on a real Kubernetes: nodes of the chart, and the nats-servers of deploy/kubernetes/streams.yaml. `run` sets
 // the variables NATTER_*. The cluster cannot show whether network policies let the servers connect: chart.test.js
 // checks their rules. The last test installs another release, in operator mode.
-import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { after, it } from "node:test";
-import { stringify } from "yaml";
-import { Operator } from "../../system/js/operator.js";
-import { until as waitUntil } from "../../system/support.js";
-import { chart, here } from "./render.js";
+const assert = require("node:assert/strict");
+const { execFileSync, spawnSync } = require("node:child_process");
+const { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } = require("node:fs");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
+const { after, it } = require("node:test");
+const { stringify } = require("yaml");
+const { Operator } = require("../../system/js/operator.js");
+const { until: waitUntil } = require("../../harness");
+const { chart, here } = require("./render.js");
 
 const [repository, tag] = process.env.NATTER_IMAGE.split(":");
 const [cliRepository, cliTag] = process.env.NATTER_CLI_IMAGE.split(":");

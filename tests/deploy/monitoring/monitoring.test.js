@@ -4,12 +4,11 @@
 
 const { after, before, describe, it } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync, spawnSync } = require('node:child_process');
+const { spawnSync } = require('node:child_process');
 const fs = require('node:fs');
 const net = require('node:net');
 const path = require('node:path');
-const { Cluster, until } = require('../../system/lookupd/cluster.js');
-const { freePort } = require('../../system/support.js');
+const { Cluster, freePort, makeKeys, until } = require('../../harness');
 const { Prometheus, RATE_WINDOW, deploy } = require('./prometheus.js');
 
 const read = (file) => fs.readFileSync(file, 'utf8');
@@ -46,12 +45,9 @@ describe('monitoring', { timeout: 280_000 }, () => {
     let daemon, lonely, prometheus;
 
     // Starts a node with a monitoring port and a configuration file.
-    async function start(name, config, options) {
+    async function addNode(name, config, options) {
         const port = targets[name] = await freePort();
-        const file = path.join(cluster.daemons[0].folder, `${name}.conf`);
-        fs.writeFileSync(file, config);
-        nodes[name] = await cluster.node({ name, args: ['-m', String(port), '-c', file], ...options });
-        nodes[name].config = file;
+        nodes[name] = await cluster.node({ name, args: ['-m', port], config, ...options });
     }
 
     const page = async (name) => (await fetch(`http://127.0.0.1:${targets[name]}/metrics`)).text();
@@ -67,29 +63,29 @@ describe('monitoring', { timeout: 280_000 }, () => {
         targets.daemon = daemon.httpPort;
         targets.lonely = lonely.httpPort;
         const keys = path.join(daemon.folder, 'keys');
-        execFileSync(path.resolve(__dirname, '../../unit/support/make_keys'), [keys]);
+        makeKeys(keys);
 
-        await start('a', 'max_memory: 10gb', known);
-        await start('b', 'debug: false', known);
-        await start('killed', 'debug: false', known);
+        await addNode('a', 'max_memory: 10gb', known);
+        await addNode('b', 'debug: false', known);
+        await addNode('killed', 'debug: false', known);
         // these two know each other, but their passwords differ
-        await start('left', 'cluster { authorization { user: u, password: left } }', { ...known, cluster: 'split' });
-        await start('right', 'cluster { authorization { user: u, password: right } }', { ...known, cluster: 'split' });
-        await start('sender', 'cluster { max_pending: 1mb }', { ...known, cluster: 'slow' });
-        await start('stopped', 'debug: false', { ...known, cluster: 'slow' });
-        await start('small', 'max_memory: 64mb, max_pending: 1gb, write_deadline: 5m', { daemons: [] });
-        await start('impatient', 'max_pending: 1mb', { daemons: [] });
-        await start('shared', 'accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }\nno_auth_user: a', { daemons: [] });
+        await addNode('left', 'cluster { authorization { user: u, password: left } }', { ...known, cluster: 'split' });
+        await addNode('right', 'cluster { authorization { user: u, password: right } }', { ...known, cluster: 'split' });
+        await addNode('sender', 'cluster { max_pending: 1mb }', { ...known, cluster: 'slow' });
+        await addNode('stopped', 'debug: false', { ...known, cluster: 'slow' });
+        await addNode('small', 'max_memory: 64mb, max_pending: 1gb, write_deadline: 5m', { daemons: [] });
+        await addNode('impatient', 'max_pending: 1mb', { daemons: [] });
+        await addNode('shared', 'accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }\nno_auth_user: a', { daemons: [] });
         const full = await cluster.daemon({ lines: 'max_subjects: 100' });
         targets.full = full.httpPort;
-        await start('idle', 'work_queues: [ { subject: jobs, group: workers, max_wait: 10m } ]', { daemons: [] });
+        await addNode('idle', 'work_queues: [ { subject: jobs, group: workers, max_wait: 10m } ]', { daemons: [] });
         (await client(nodes.idle.port, message('jobs', 1))).destroy(); // it waits during the other tests
-        await start('crowded', 'debug: false', { daemons: [full], cluster: 'crowded' });
+        await addNode('crowded', 'debug: false', { daemons: [full], cluster: 'crowded' });
         const leafPort = await freePort();
-        await start('hub', `leafnodes { listen: "127.0.0.1:${leafPort}" }`, { daemons: [], cluster: 'hub' });
-        await start('leaf', `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${leafPort}" }, { url: "nats-leaf://127.0.0.1:1" } ] }`,
+        await addNode('hub', `leafnodes { listen: "127.0.0.1:${leafPort}" }`, { daemons: [], cluster: 'hub' });
+        await addNode('leaf', `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${leafPort}" }, { url: "nats-leaf://127.0.0.1:1" } ] }`,
             { daemons: [] });
-        await start('secure', `tls { cert_file: "${keys}/server.pem", key_file: "${keys}/server.key" }`, { daemons: [] });
+        await addNode('secure', `tls { cert_file: "${keys}/server.pem", key_file: "${keys}/server.key" }`, { daemons: [] });
         nodes.secure.keys = keys;
         prometheus = await Prometheus.start(cluster, targets);
         await until(async () => (await prometheus.query('up == 1')).length === Object.keys(targets).length, 'all targets are up');

@@ -3,8 +3,7 @@
 
 const fs = require('node:fs');
 const path = require('node:path');
-const { Process, until } = require('../../system/lookupd/cluster.js');
-const { freePort } = require('../../system/support.js');
+const { Process, freePort, until } = require('../../harness');
 
 const deploy = path.resolve(__dirname, '../../../deploy/monitoring');
 const SCRAPE_INTERVAL = '1s';
@@ -18,7 +17,7 @@ function shortened(rules) {
 class Prometheus extends Process {
     // Scrapes <targets>: { name: port }. The name becomes the label "pod", as with a PodMonitor.
     static async start(cluster, targets) {
-        const prometheus = new Prometheus(cluster, 'prometheus', [await freePort()]);
+        const prometheus = new Prometheus('prometheus', { ports: [await freePort()] });
         const file = (name) => path.join(prometheus.folder, name);
 
         cluster.nodes.unshift(prometheus);

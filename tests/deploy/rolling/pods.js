@@ -14,7 +14,7 @@
 const { execFile, execFileSync } = require('node:child_process');
 const http = require('node:http');
 const path = require('node:path');
-const { pause } = require('../../system/support.js');
+const { pause } = require('../../harness');
 
 const PODMAN = path.join(__dirname, '../support/podman');
 const SERVICE = `10.96.${process.pid >> 8 & 255}.${process.pid & 255}`; // other tests may run at the same time

@@ -6,10 +6,9 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const { spawn } = require('node:child_process');
 const path = require('node:path');
 const { connect, createInbox, StringCodec } = require('nats');
-const { pause, until } = require('../../system/support.js');
+const { Process, pause, until } = require('../../harness');
 const { Pods, get } = require('./pods.js');
 
 const CLIENTS = { c: 100, js: 100, raw: 800 };
@@ -17,20 +16,18 @@ const COUNT = CLIENTS.c + CLIENTS.js + CLIENTS.raw;
 const SETTLE_MS = 60_000; // longest time until all clients are connected and counted
 
 // A program with many clients. Prints its totals when it is stopped.
-class Load {
+class Load extends Process {
     constructor(program, ...args) {
-        this.output = '';
-        this.child = spawn(program, args.map(String), { stdio: ['ignore', 'pipe', 'inherit'] });
-        this.child.stdout.on('data', (data) => { this.output += data; });
-        this.ended = new Promise((resolve) => this.child.once('exit', resolve));
+        super(program, { stdio: ['ignore', 'pipe', 'inherit'] });
+        this.start(args);
     }
 
-    isReady() { return until(() => this.output.startsWith('ready\n'), 'all clients are connected', SETTLE_MS); }
+    isReady() { return until(() => this.log.startsWith('ready\n'), 'all clients are connected', SETTLE_MS); }
 
     async stop() {
-        this.child.kill('SIGTERM');
-        await this.ended;
-        return JSON.parse(this.output.split('\n')[1]);
+        this.signal('SIGTERM');
+        await this.closed;
+        return JSON.parse(this.log.split('\n')[1]);
     }
 }
 

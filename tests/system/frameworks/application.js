@@ -8,8 +8,7 @@
 
 const { EventEmitter, once } = require('node:events');
 const readline = require('node:readline');
-const { TIMEOUT_MS, until } = require('../support.js');
-const { spawnChild } = require('./backplane.js');
+const { TIMEOUT_MS, spawnChild, until } = require('../../harness');
 
 const node = [process.execPath, 'applications/node.js'];
 const python = ['/usr/bin/python3', 'applications/python.py'];
@@ -43,7 +42,8 @@ class Application extends EventEmitter {
     // The program ends with the test <t>.
     static async start(t, name, url) {
         const application = Object.assign(new Application(), APPLICATIONS[name], { name });
-        const child = application.process = spawnChild(...application.command, name, url);
+        const [program, script] = application.command;
+        const child = application.process = spawnChild(program, [script, name, url], { cwd: __dirname });
         t.after(() => child.kill('SIGKILL'));
         child.stdin.on('error', () => {});
         child.stderr.on('data', (data) => { application.errors = (application.errors + data).slice(-8000); });

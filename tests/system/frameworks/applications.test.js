@@ -3,7 +3,7 @@
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
-const { until } = require('../support.js');
+const { until } = require('../../harness');
 const { APPLICATIONS, Application } = require('./application.js');
 const { Backplane, isRedis } = require('./backplane.js');
 

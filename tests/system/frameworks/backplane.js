@@ -5,19 +5,12 @@
 //
 // With NATTER_NODE=redis-server, one real Redis stands behind the balancer.
 
-const { spawn } = require('node:child_process');
 const { once } = require('node:events');
-const fs = require('node:fs');
 const net = require('node:net');
 const path = require('node:path');
-const { freePort, tcpResponse, until } = require('../support.js');
-const { file } = require('../js/ports.js');
-const { Server, program } = require('../js/server.js');
+const { Process, freePort, programs, startServer, tcpResponse, until } = require('../../harness');
 
-const isRedis = path.basename(program) === 'redis-server';
-
-// The kernel kills the program when the test ends.
-const spawnChild = (...command) => spawn('setpriv', ['--pdeathsig', 'KILL', ...command], { cwd: __dirname });
+const isRedis = path.basename(programs.node) === 'redis-server';
 
 // Passes each connection on to the first port of <choosePorts>() that accepts it. <later> delays a function.
 async function startProxy(choosePorts, later = (action) => action()) {
@@ -41,8 +34,7 @@ async function startProxy(choosePorts, later = (action) => action()) {
 
 class Node {
     async start() {
-        fs.writeFileSync(file(`${this.port}.conf`), this.options);
-        this.server = await Server.startAt(this.port, ['-c', file(`${this.port}.conf`)]);
+        this.server = await startServer({ port: this.port, config: this.options });
     }
 
     async page(name) {
@@ -61,9 +53,8 @@ class Node {
 
 class RedisServer {
     async start() {
-        this.process = spawnChild(program, '--bind', '127.0.0.1', '--port', this.redisPort, '--save', '',
-            '--loglevel', 'warning', ...this.arguments);
-        this.ended = once(this.process, 'exit');
+        this.server = new Process(programs.node).start(['--bind', '127.0.0.1', '--port', this.redisPort, '--save', '',
+            '--loglevel', 'warning', ...this.arguments]);
         await until(() => tcpResponse(this.redisPort, 'QUIT\r\n'), 'redis-server answers');
     }
 
@@ -71,9 +62,8 @@ class RedisServer {
         return this.kill('SIGTERM');
     }
 
-    async kill(signal = 'SIGKILL') {
-        this.process.kill(signal);
-        await this.ended;
+    kill(signal) {
+        return this.server.kill(signal);
     }
 }
 
@@ -100,15 +90,15 @@ class Backplane {
     async #configure(options) {
         while (this.nodes.length < 2) {
             const node = new Node();
-            for (const name of ['port', 'redisPort', 'mqttPort', 'httpPort', 'clusterPort'])
+            for (const name of ['port', 'redisPort', 'mqttPort', 'httpPort', 'routePort'])
                 node[name] = await freePort();
-            node.delayedPort = await startProxy(() => [node.clusterPort], (action) => setTimeout(action, 1));
+            node.delayedPort = await startProxy(() => [node.routePort], (action) => setTimeout(action, 1));
             this.nodes.push(node);
         }
         this.nodes.forEach((node, index) => {
             const routes = this.nodes.slice(0, index).map((other) => `"nats://127.0.0.1:${other.delayedPort}"`);
             node.options = `server_name: n${index}, http: "127.0.0.1:${node.httpPort}"
-                cluster { name: east, listen: "127.0.0.1:${node.clusterPort}", advertise: "127.0.0.1:${node.delayedPort}"
+                cluster { name: east, listen: "127.0.0.1:${node.routePort}", advertise: "127.0.0.1:${node.delayedPort}"
                           routes: [ ${routes} ] }
                 redis { listen: "127.0.0.1:${node.redisPort}" }
                 lame_duck_duration: 1s, lame_duck_grace_period: 100ms
@@ -145,4 +135,4 @@ class Backplane {
     }
 }
 
-module.exports = { Backplane, isRedis, spawnChild };
+module.exports = { Backplane, isRedis };

@@ -9,8 +9,7 @@
 const assert = require('node:assert/strict');
 const readline = require('node:readline');
 const mqtt = require('mqtt');
-const { until } = require('../support.js');
-const { spawnChild } = require('./backplane.js');
+const { spawnChild, until } = require('../../harness');
 
 class Device {
     answers = [];
@@ -98,7 +97,7 @@ class MqttJs extends Device {
 
 class Paho extends Device {
     open(options) {
-        this.process = spawnChild('/usr/bin/python3', 'applications/device.py', JSON.stringify(options));
+        this.process = spawnChild('/usr/bin/python3', [`${__dirname}/applications/device.py`, JSON.stringify(options)]);
         this.process.stdin.on('error', () => {});
         this.process.stderr.on('data', (data) => { this.errors += data; });
         readline.createInterface(this.process.stdout).on('line', (line) => {

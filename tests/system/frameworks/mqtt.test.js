@@ -4,28 +4,24 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const { once } = require('node:events');
 const fs = require('node:fs');
 const path = require('node:path');
 const { connect } = require('nats');
-const { freePort, until } = require('../support.js');
-const { file } = require('../js/ports.js');
-const { program } = require('../js/server.js');
+const { file, freePort, programs, startProcess, until } = require('../../harness');
 const { Backplane } = require('./backplane.js');
 const { MqttJs, Paho } = require('./devices.js');
-const { start, untilItPrints } = require('./tools.js');
 
-const isMosquitto = path.basename(program) === 'mosquitto';
+const isMosquitto = path.basename(programs.node) === 'mosquitto';
 const onlyNatter = { skip: isMosquitto };
 const MAX_PAYLOAD = 20_000;
 
 // Returns the MQTT ports of two nodes, and a NATS client at the second one.
-async function startCluster(t) {
+async function mqttCluster(t) {
     if (isMosquitto) {
         const port = await freePort();
         // A process that changes its user does not end with the test.
         fs.writeFileSync(file('mosquitto.conf'), `listener ${port} 127.0.0.1\nallow_anonymous true\nuser root\n`);
-        await untilItPrints(start(t, program, '-c', file('mosquitto.conf')), ' running');
+        await startProcess(t, programs.node, ['-c', file('mosquitto.conf')]).logs(' running');
         return { here: port, there: port };
     }
     const { nodes } = await Backplane.start(t, { options: (node) => `
@@ -172,7 +168,7 @@ const conversations = {
 const VERSIONS = { 4: '3.1.1', 5: '5' };
 for (const [library, Device, version] of [['mqtt.js', MqttJs, 4], ['mqtt.js', MqttJs, 5], ['paho', Paho, 4], ['paho', Paho, 5]]) {
     it(`${library} with MQTT ${VERSIONS[version]}`, async (t) => {
-        const cluster = await startCluster(t);
+        const cluster = await mqttCluster(t);
         for (const [name, conversation] of Object.entries(conversations)) {
             await t.test(name, async (t) => {
                 const join = (port, options) => Device.connect(t, { port, version, ...options });
@@ -184,7 +180,7 @@ for (const [library, Device, version] of [['mqtt.js', MqttJs, 4], ['mqtt.js', Mq
 }
 
 it('a silent device is closed, and leaves its will', async (t) => {
-    const { here, there } = await startCluster(t);
+    const { here, there } = await mqttCluster(t);
     const watcher = await MqttJs.connect(t, { port: here, version: 4 });
     await watcher.subscribe('will');
     const device = await Paho.connect(t, { port: there, version: 4, keepalive: 1, will: { topic: 'will', payload: 'silent' } });
@@ -193,7 +189,7 @@ it('a silent device is closed, and leaves its will', async (t) => {
 });
 
 it('subscription identifiers tell overlapping filters apart, as Home Assistant needs', async (t) => {
-    const { here, there } = await startCluster(t);
+    const { here, there } = await mqttCluster(t);
     const [{ client }, far] = await Promise.all([here, there].map((port) => MqttJs.connect(t, { port, version: 5 })));
     const identifiers = [];
     client.on('message', (_, __, { properties }) => identifiers.push(...[properties.subscriptionIdentifier].flat()));
@@ -205,7 +201,7 @@ it('subscription identifiers tell overlapping filters apart, as Home Assistant n
 });
 
 it('mqtt.js subscribes again when it reconnects with a session', onlyNatter, async (t) => {
-    const { here, there } = await startCluster(t);
+    const { here, there } = await mqttCluster(t);
     const near = await MqttJs.connect(t, { port: here, version: 4, id: 'near', clean: false });
     const far = await MqttJs.connect(t, { port: there, version: 4 });
     near.client.options.reconnectPeriod = 10;
@@ -218,22 +214,20 @@ it('mqtt.js subscribes again when it reconnects with a session', onlyNatter, asy
 
 for (const version of ['mqttv31', 'mqttv311', 'mqttv5']) {
     it(`mosquitto_pub and mosquitto_sub with ${version}`, async (t) => {
-        const { here, there } = await startCluster(t);
-        function run(tool, port, ...more) {
-            const child = start(t, 'stdbuf', '-oL', tool, '-h', '127.0.0.1', '-p', port, '-V', version, ...more);
-            return Object.assign(child, { status: once(child, 'close').then(([status]) => status) });
-        }
+        const { here, there } = await mqttCluster(t);
+        const run = (tool, port, ...more) =>
+            startProcess(t, 'stdbuf', ['-oL', tool, '-h', '127.0.0.1', '-p', port, '-V', version, ...more]);
         async function subscribe(port, ...more) {
             const child = run('mosquitto_sub', port, '-d', '-F', '> %t %p %r', ...more);
-            await untilItPrints(child, `Subscribed (mid: 1): ${isMosquitto ? '' : 0}`);
+            await child.logs(`Subscribed (mid: 1): ${isMosquitto ? '' : 0}`);
             return child;
         }
-        const messagesOf = async (child) => [await child.status, ...child.output.match(/(?<=^> ).*/gm) ?? []];
+        const messagesOf = async (child) => [await child.closed, ...child.log.match(/(?<=^> ).*/gm) ?? []];
 
         const early = await subscribe(here, '-t', 'tool/#', '-q', 2, '-C', 3);
         for (const qos of [0, 1, 2]) {
-            assert.equal(await run('mosquitto_pub', there, '-t', 'tool', '-m', qos, '-q', qos, '-r').status, 0);
-            await untilItPrints(early, `> tool ${qos}`);
+            assert.equal(await run('mosquitto_pub', there, '-t', 'tool', '-m', qos, '-q', qos, '-r').closed, 0);
+            await early.logs(`> tool ${qos}`);
         }
         assert.deepEqual(await messagesOf(early), [0, 'tool 0 0', 'tool 1 0', 'tool 2 0']);
 
@@ -243,7 +237,7 @@ for (const version of ['mqttv31', 'mqttv311', 'mqttv5']) {
 
         if (isMosquitto) return;
         const refused = run('mosquitto_pub', here, '-t', 'tool', '-n', '-u', 'lamp', '-P', 'wrong');
-        assert.notEqual(await refused.status, 0);
-        assert.match(refused.output, /not authori[sz]ed/i);
+        assert.notEqual(await refused.closed, 0);
+        assert.match(refused.log, /not authori[sz]ed/i);
     });
 }

@@ -11,7 +11,7 @@ const { Redis } = require('ioredis');
 const { createClient } = require('redis');
 const { Server } = require('socket.io');
 const { io } = require('socket.io-client');
-const { TIMEOUT_MS, until } = require('../support.js');
+const { TIMEOUT_MS, until } = require('../../harness');
 const { Backplane } = require('./backplane.js');
 
 // The classic adapter never clears the timer of emitWithAck(), which would keep this process running.

@@ -3,34 +3,39 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const { until } = require('../support.js');
+const { startProcess, until } = require('../../harness');
 const { Application } = require('./application.js');
 const { Backplane, isRedis } = require('./backplane.js');
-const { outputOf, start, untilItPrints } = require('./tools.js');
+
+async function outputOf(t, program, ...args) {
+    const tool = startProcess(t, program, args);
+    await tool.closed;
+    return tool.log;
+}
 
 for (const protocol of ['-2', '-3']) {
     it(`redis-cli ${protocol} subscribes, counts and publishes`, async (t) => {
-        const cli = ['redis-cli', protocol, '-u', (await Backplane.start(t)).url];
-        const subscriber = start(t, ...cli, 'subscribe', 'a b');
-        await untilItPrints(subscriber, 'subscribe\na b\n1\n');
-        assert.equal(await outputOf(t, ...cli, 'publish', 'a b', 'hello'), '1\n');
-        await untilItPrints(subscriber, 'message\na b\nhello\n');
+        const cli = [protocol, '-u', (await Backplane.start(t)).url];
+        const subscriber = startProcess(t, 'redis-cli', [...cli, 'subscribe', 'a b']);
+        await subscriber.logs('subscribe\na b\n1\n');
+        assert.equal(await outputOf(t, 'redis-cli', ...cli, 'publish', 'a b', 'hello'), '1\n');
+        await subscriber.logs('message\na b\nhello\n');
         for (const _ of ['one node', 'the other'])
-            assert.equal(await outputOf(t, ...cli, 'pubsub', 'numsub', 'a b'), 'a b\n1\n');
+            assert.equal(await outputOf(t, 'redis-cli', ...cli, 'pubsub', 'numsub', 'a b'), 'a b\n1\n');
     });
 }
 
 it('phpredis receives through a pattern, and publishes alone and in a transaction', async (t) => {
     const { port } = await Backplane.start(t);
-    const php = (code) => ['php', '-r', `$redis = new Redis(); $redis->connect('127.0.0.1', ${port}); ${code}`];
-    const subscriber = start(t, ...php(
+    const php = (code) => ['-r', `$redis = new Redis(); $redis->connect('127.0.0.1', ${port}); ${code}`];
+    const subscriber = startProcess(t, 'php', php(
         '$redis->psubscribe(["news.*"], function ($redis, $pattern, $channel, $text) { echo "$channel $text\\n"; });'));
     // phpredis does not report the confirmation.
-    await until(async () => await outputOf(t, ...php('echo $redis->publish("news.a", "one");')) === '1');
-    await untilItPrints(subscriber, 'news.a one\n');
+    await until(async () => await outputOf(t, 'php', ...php('echo $redis->publish("news.a", "one");')) === '1');
+    await subscriber.logs('news.a one\n');
     const transaction = '$redis->multi()->publish("news.b", "two")->publish("sport", "x")->exec()';
-    assert.equal(await outputOf(t, ...php(`echo json_encode(${transaction});`)), '[1,0]');
-    await untilItPrints(subscriber, 'news.a one\nnews.b two\n');
+    assert.equal(await outputOf(t, 'php', ...php(`echo json_encode(${transaction});`)), '[1,0]');
+    await subscriber.logs('news.a one\nnews.b two\n');
 });
 
 const logins = {

@@ -3,21 +3,11 @@
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const os = require('node:os');
-const path = require('node:path');
-const { Server } = require('./server.js');
+const { startServer } = require('../../harness');
 
 const clients = {
     '@nats-io/transport-node': require('@nats-io/transport-node'),
     'nats': require('nats'),
-};
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-auth-'));
-after(() => fs.rmSync(folder, { recursive: true }));
-
-const startWith = (name, text) => {
-    fs.writeFileSync(path.join(folder, name), text);
-    return Server.start(undefined, ['-c', path.join(folder, name)]);
 };
 
 // Each user may publish to one subject only, which shows who the client was taken for. The hash is of "sesame".
@@ -35,8 +25,8 @@ describe('authentication', () => {
     let tokenServer, userServer;
 
     before(async () => {
-        tokenServer = await startWith('token.conf', 'authorization { token: sesame }');
-        userServer = await startWith('users.conf', users);
+        tokenServer = await startServer({ config: 'authorization { token: sesame }' });
+        userServer = await startServer({ config: users });
     });
     after(() => Promise.all([tokenServer.stop(), userServer.stop()]));
 

@@ -3,18 +3,15 @@
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
-const { spawn } = require('node:child_process');
 const { X509Certificate } = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
 const { createCurve } = require('@nats-io/nkeys');
 const { connect, credsAuthenticator } = require('@nats-io/transport-node');
 const WebSocket = require('ws');
-const { until } = require('../support.js');
+const { file, isReference, listen, startNode, startProcess, tlsBlock, until } = require('../../harness');
 const { admit, logIn, startService } = require('./callout.js');
 const { Key, Operator, scope } = require('./operator.js');
-const { file, listen, startNode, tlsBlock } = require('./ports.js');
-const { isReference } = require('./server.js');
 
 const issuer = new Key('A');
 const configuration = (more = '') => `accounts { AUTH { users: [ { user: auth, password: s3cr3t } ] }, APP {} }
@@ -30,9 +27,9 @@ describe('the example service', () => {
             const node = await startNode(configuration(xkey ? `, xkey: ${xkey.getPublicKey()}` : ''));
             const env = { ...process.env, NATS_URL: node.address, AUTH_PASSWORD: 's3cr3t', ISSUER_SEED: issuer.seed };
             if (xkey) env.XKEY_SEED = Buffer.from(xkey.getSeed()).toString();
-            const service = spawn(process.execPath, ['--input-type=module', '-e', source], { cwd: __dirname, env, stdio: ['ignore', 'pipe', 'inherit'] });
-            t.after(() => { service.kill('SIGKILL'); return node.stop(); });
-            await listen(service.stdout).hears(/ready/);
+            const service = startProcess(t, process.execPath, ['--input-type=module', '-e', source], { cwd: __dirname, env });
+            t.after(() => node.stop());
+            await service.logs(/ready/);
 
             const alice = await connect({ servers: node.address, user: 'alice', pass: 'wonderland', reconnect: false, timeout: 45_000 });
             const { data } = (await alice.request('$SYS.REQ.USER.INFO', '', { timeout: 45_000 })).json();

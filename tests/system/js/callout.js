@@ -3,7 +3,7 @@
 
 const { connect } = require('@nats-io/transport-node');
 const { payloadOf, signToken } = require('./operator.js');
-const { dial, listen } = require('./ports.js');
+const { dial, listen } = require('../../harness');
 
 // The members of an answer that admits the user of <request>. <outer> has "aud" without an operator.
 const admit = (request, signer, outer, nats = {}) => ({

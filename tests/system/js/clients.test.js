@@ -3,7 +3,7 @@
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
-const { Server } = require('./server.js');
+const { startServer } = require('../../harness');
 
 const TIMEOUT_MS = 45_000;
 const clients = {
@@ -42,7 +42,7 @@ for (const [name, client] of Object.entries(clients)) {
             return nc;
         };
 
-        before(async () => { server = await Server.start(); });
+        before(async () => { server = await startServer(); });
         after(async () => {
             await Promise.all(connections.map((nc) => nc.close()));
             await server.stop();
@@ -199,7 +199,7 @@ for (const [name, client] of Object.entries(clients)) {
         });
 
         it('reconnects to a restarted node and subscribes again', async () => {
-            let own = await Server.start();
+            let own = await startServer();
             const options = {
                 servers: own.address, maxReconnectAttempts: -1, reconnectTimeWait: 20,
                 reconnectJitter: 5, waitOnFirstConnect: true,
@@ -215,7 +215,7 @@ for (const [name, client] of Object.entries(clients)) {
                 }
             });
             await own.kill();
-            own = await Server.start(own.port);
+            own = await startServer({ port: own.port });
             await Promise.all(reconnected);
             await nc.flush();
             other.publish('news', encode('after'));

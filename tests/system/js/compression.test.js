@@ -6,8 +6,7 @@ const assert = require('node:assert/strict');
 const crypto = require('node:crypto');
 const fs = require('node:fs');
 const WebSocket = require('ws');
-const { until } = require('../support.js');
-const { file, listen, startNode, tlsBlock } = require('./ports.js');
+const { file, listen, startNode, tlsBlock, until } = require('../../harness');
 
 const CONNECT = 'CONNECT {"verbose":false,"auth_token":"secret"}\r\n';
 const OPTIONS = 'authorization { token: secret, timeout: 45 }';

@@ -7,8 +7,7 @@ process.env.NATTER_SHARDS = '4';
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
-const { until } = require('../support.js');
-const { dial, listen, startMember } = require('./ports.js');
+const { dial, listen, startMember, until } = require('../../harness');
 
 const COUNT = 3000;
 const POOL = 4;
@@ -68,7 +67,7 @@ for (const [kind, [rule, group]] of Object.entries(rules)) {
     it(`keeps it across nodes for a ${kind} subject, where lanes would be used`, async (t) => {
         const far = await startMember(t, rule, [], 'lanes: always');
         const subscriber = await open(t, far.port, `${QUIET}SUB price.* ${group} 1\r\n`);
-        const near = await startMember(t, rule, [far.clusterPort], 'lanes: always');
+        const near = await startMember(t, rule, [far.routePort], 'lanes: always');
         await publishAll(t, near, '204');
         await assertInOrder(subscriber);
     });
@@ -78,7 +77,7 @@ for (const [kind, [rule, group]] of Object.entries(rules)) {
 it('ends the lanes when a reload adds such a rule', async (t) => {
     const far = await startMember(t, '', [], 'lanes: always');
     await open(t, far.port, `${QUIET}SUB price.* 1\r\n`);
-    const near = await startMember(t, '', [far.clusterPort], 'lanes: always');
+    const near = await startMember(t, '', [far.routePort], 'lanes: always');
     const lanes = async () => (await near.page('routez')).routes[0].lanes;
     await publishAll(t, near, 'PONG');
     await until(lanes);

@@ -5,8 +5,7 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const mqtt = require('../mqtt.js');
 const resp = require('../resp.js');
-const { TIMEOUT_MS, until } = require('../support.js');
-const { dial, listen, startMember } = require('./ports.js');
+const { TIMEOUT_MS, dial, listen, startMember, until } = require('../../harness');
 
 const READERS = Number(process.env.NATTER_READERS ?? (process.env.NATTER_SANITIZED ? 2000 : 15_000));
 const BURST = Number(process.env.NATTER_BURST ?? 200);
@@ -63,7 +62,7 @@ async function logIn(t, node, user) {
 
 async function reachesAll(t, protocol, { hasOtherAccount }) {
     const near = await startMember(t, USERS);
-    const far = await startMember(t, USERS, [near.clusterPort]);
+    const far = await startMember(t, USERS, [near.routePort]);
     const readers = [];
     t.after(() => readers.forEach((reader) => reader.socket.destroy()));
     while (readers.length < READERS)
@@ -94,7 +93,7 @@ it('delivers to more queue groups than one line can name, and once to a plain su
     const sids = Array.from({ length: 3000 }, (_, i) => String(i));
     reader.write(`${sids.map((sid) => `SUB news.a ${sid.padStart(36, 'g')} ${sid}\r\n`).join('')}SUB news.* plain\r\nPING\r\n`);
     await reader.hears(/PONG[^]*PONG/);
-    const backend = await logIn(t, await startMember(t, USERS, [far.clusterPort]), 'backend');
+    const backend = await logIn(t, await startMember(t, USERS, [far.routePort]), 'backend');
     backend.write('PUB news.a 0\r\n\r\nPUB news.end 0\r\n\r\n');
     await reader.hears(/news\.end/);
     assert.deepEqual(reader.text.match(/(?<=MSG news\.a )\w+/g).sort(), [...sids, 'plain'].sort());
@@ -105,7 +104,7 @@ it('delivers the backlog of a route although the sending node has gone', async (
     const reader = await logIn(t, far, 'reader');
     reader.write(`${Array.from({ length: 20_000 }, (_, sid) => `SUB news.* group ${sid}\r\n`).join('')}PING\r\n`);
     await reader.hears(/PONG[^]*PONG/);
-    const near = await startMember(t, USERS, [far.clusterPort]);
+    const near = await startMember(t, USERS, [far.routePort]);
     const backend = await logIn(t, near, 'backend');
     backend.write(Array.from({ length: 500 }, (_, n) => `PUB news.${n} 0\r\n\r\n`).join(''));
     await until(async () => (await near.page('routez')).routes.some((route) => route.out_msgs >= 500 && route.pending_size === 0));

@@ -3,13 +3,9 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const fs = require('node:fs');
 const net = require('node:net');
-const os = require('node:os');
-const path = require('node:path');
 const { connect } = require('@nats-io/transport-node');
-const { TIMEOUT_MS, freePort, until } = require('../support.js');
-const { Server, isReference, onFreePorts } = require('./server.js');
+const { TIMEOUT_MS, isReference, startServer, until } = require('../../harness');
 
 // A TCP load balancer. It drops a node only after two connections to it have failed.
 async function startBalancer() {
@@ -88,7 +84,6 @@ async function startBeats(subject, sender, receiver) {
 }
 
 it('requests in both directions are answered once while the nodes of a hub are replaced', { skip: isReference }, async (t) => {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-hub-'));
     const balancer = await startBalancer();
     const servers = [], clients = [], loads = [];
     t.after(async () => {
@@ -96,23 +91,20 @@ it('requests in both directions are answered once while the nodes of a hub are r
         await Promise.all(loads.map((load) => load.stop()));
         await Promise.all(servers.map((server) => server.kill()));
         balancer.server.close();
-        fs.rmSync(folder, { recursive: true, force: true });
     });
-    const startNode = (cluster, others, leafnodes) => onFreePorts(async () => {
-        const [routePort, leafPort] = [await freePort(), await freePort()];
-        const file = path.join(folder, `${routePort}.conf`);
+    const addNode = async (cluster, others, leafnodes) => {
         const routes = others.map((other) => `"nats://127.0.0.1:${other.routePort}"`);
-        fs.writeFileSync(file, `server_name: ${cluster}-${servers.length}
+        const config = ({ routePort, leafPort }) => `server_name: ${cluster}-${servers.length}
             drain_timeout: "${servers.length === 1 ? 10 : 0}s" # one node drains first, which takes two seconds
             cluster { name: ${cluster}, listen: "127.0.0.1:${routePort}", routes: [${routes}] }
-            leafnodes { ${leafnodes(leafPort)} }`);
-        const server = Object.assign(await Server.start(undefined, ['-c', file]), { routePort, leafPort, failures: 0 });
+            leafnodes { ${leafnodes(leafPort)} }`;
+        const server = Object.assign(await startServer({ config }), { failures: 0 });
         servers.push(server);
         await until(() => (server.log.match(/cluster\.joined/g) ?? []).length >= others.length, 'it has joined');
         return server;
-    });
-    const startHub = (others) => startNode('hub', others, (port) => `listen: "127.0.0.1:${port}", no_advertise: true`);
-    const startLeaf = (others) => startNode('site', others, () =>
+    };
+    const addHub = (others) => addNode('hub', others, (port) => `listen: "127.0.0.1:${port}", no_advertise: true`);
+    const addLeaf = (others) => addNode('site', others, () =>
         `dial_timeout: 45, remotes: [ { url: "nats-leaf://127.0.0.1:${balancer.server.address().port}" } ]`);
     const join = async (server) => {
         clients.push(await connect({ servers: server.address, reconnect: false }));
@@ -120,11 +112,11 @@ it('requests in both directions are answered once while the nodes of a hub are r
     };
 
     // The hub's clients use a node of their own, so that they need not reconnect.
-    const hub = [await startHub([])];
-    while (hub.length < 4) hub.push(await startHub(hub));
+    const hub = [await addHub([])];
+    while (hub.length < 4) hub.push(await addHub(hub));
     balancer.nodes = hub.slice(1);
-    const site = [await startLeaf([])];
-    site.push(await startLeaf(site));
+    const site = [await addLeaf([])];
+    site.push(await addLeaf(site));
     await until(() => site.every((leaf) => leaf.log.includes('leafnode.connected')));
     const atHub = [await join(hub[0])], atSite = [await join(site[0]), await join(site[1])];
     loads.push(startRequests('up', atSite, atHub), startRequests('down', atHub, atSite));
@@ -133,7 +125,7 @@ it('requests in both directions are answered once while the nodes of a hub are r
     const stopDown = await startBeats('beats.down', atHub[0], atSite[0]);
 
     for (const old of hub.slice(1)) {
-        balancer.nodes.push(await startHub([hub[0], ...balancer.nodes.filter((node) => node.process.exitCode === null)]));
+        balancer.nodes.push(await addHub([hub[0], ...balancer.nodes.filter((node) => !node.hasExited)]));
         old.isStopping = true;
         await old.stop();
         balancer.nodes = balancer.nodes.filter((node) => node !== old);

@@ -3,11 +3,11 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const { until } = require('../support.js');
+const { until } = require('../../harness');
 const { Operator } = require('./operator.js');
-const { login, start } = require('./resolvers.js');
+const { login, operatorServer } = require('./resolvers.js');
 
-const countAccounts = async (node) => Number((await (await node.page('metrics')).text()).match(/^natter_accounts (\d+)/m)[1]);
+const countAccounts = async (node) => Number((await node.metrics()).match(/^natter_accounts (\d+)/m)[1]);
 
 it('accounts come and go, with their imports, and each client gets only its own messages', async (t) => {
     const operator = await Operator.create();
@@ -15,8 +15,8 @@ it('accounts come and go, with their imports, and each client gets only its own 
     const imports = [{ account: exporter.public, subject: 'ask', type: 'service' }];
     const accounts = await Promise.all([...Array(4).keys()].map((i) => operator.account(`tenant${i}`, { imports })));
     const options = { resolver: 'MEMORY', preload: [operator.system, exporter, ...accounts], text: 'account_idle_time: "5ms"', isEmpty: true };
-    const first = await start(t, operator, { ...options, routes: [] });
-    const second = await start(t, operator, { ...options, routes: [first] });
+    const first = await operatorServer(t, operator, { ...options, routes: [] });
+    const second = await operatorServer(t, operator, { ...options, routes: [first] });
 
     async function visit(account) {
         const user = await account.user('ann');
@@ -51,8 +51,8 @@ it('rules keep no empty account in a cluster, and a node that has freed one gets
     const user = await shop.user('ann');
     const text = 'account_idle_time: "5ms"\nlast_value: price\nwork_queues: { subject: job, group: w }';
     const options = { resolver: 'MEMORY', preload: [operator.system, shop], text, isEmpty: true };
-    const first = await start(t, operator, { ...options, routes: [] });
-    const second = await start(t, operator, { ...options, routes: [first] });
+    const first = await operatorServer(t, operator, { ...options, routes: [] });
+    const second = await operatorServer(t, operator, { ...options, routes: [first] });
     const hasAccounts = (node, count) => until(async () => await countAccounts(node) === count, `the node has ${count} accounts`);
 
     const [one, other] = [await login(t, first, user), await login(t, second, user)];

@@ -1,18 +1,8 @@
 'use strict';
 // jobs: a cluster whose nodes restart, with workers and a publisher, for the tests and the benchmark of work queues.
 
-const fs = require('node:fs');
 const { connect } = require('@nats-io/transport-node');
-const { TIMEOUT_MS, freePort, until } = require('../support.js');
-const { file } = require('./ports.js');
-const { Server, onFreePorts } = require('./server.js');
-
-// Starts a server with the configuration <text>.
-function startServer(text, program, port) {
-    const config = file(`${Math.random()}.conf`);
-    fs.writeFileSync(config, `${text}\n`);
-    return Server.start(port, ['-c', config], program);
-}
+const { TIMEOUT_MS, freePort, onFreePorts, startServer, until } = require('../../harness');
 
 class Cluster {
     nodes = [];
@@ -35,9 +25,9 @@ class Cluster {
     // Starts lame duck mode, and stops the node when its clients have left. So no timer closes a client.
     async stopWhenEmpty(index) {
         const node = this.nodes[index];
-        node.process.kill('SIGUSR2');
+        node.signal('SIGUSR2');
         await until(() => this.#clients.every((nc) => nc.isClosed() || nc.getServer() !== node.address), 'the clients have moved');
-        node.process.kill('SIGINT');
+        node.signal('SIGINT');
         await node.ended;
     }
 
@@ -45,7 +35,7 @@ class Cluster {
     async restart(index) {
         const old = this.nodes[index];
         await old.stop();
-        this.nodes[index] = await this.#start(this.options, old.file, old.port, old.routePort);
+        this.nodes[index] = await this.#start(this.options, old.program, old.port, old.routePort);
         await this.#waitForRoutes(this.nodes[index]);
     }
 
@@ -96,7 +86,7 @@ class Cluster {
     async #start(options, program, port, routePort) {
         const routes = this.nodes.filter((node) => node.port !== port).map((node) => `"nats://127.0.0.1:${node.routePort}"`);
         const text = `server_name: n${port}\ncluster { name: jobs, listen: "127.0.0.1:${routePort}", routes: [${routes}] }\n${options}`;
-        this.#started.push(Object.assign(await startServer(text, program, port), { routePort }));
+        this.#started.push(Object.assign(await startServer({ config: text, program, port }), { routePort }));
         return this.#started.at(-1);
     }
 
@@ -124,4 +114,4 @@ async function startWorker(nc, subject, work) {
     };
 }
 
-module.exports = { Cluster, startServer, startWorker };
+module.exports = { Cluster, startWorker };

@@ -6,8 +6,7 @@ const assert = require('node:assert/strict');
 const net = require('node:net');
 const mqtt = require('../mqtt.js');
 const resp = require('../resp.js');
-const { until } = require('../support.js');
-const { dial, listen, startMember } = require('./ports.js');
+const { dial, listen, startMember, until } = require('../../harness');
 
 const post = (node) => fetch(`http://127.0.0.1:${node.websocketPort}/publish/news`, { method: 'POST', body: 'hello' });
 
@@ -29,14 +28,14 @@ it('lets its first client wait until it has all interest of the other node', asy
     subscriber.write(`CONNECT {"verbose":false}\r\nSUB news first\r\n${others}PING\r\n`); // the oldest is sent last
     await subscriber.hears(/PONG/);
 
-    const node = await startMember(t, '', [(await slowWayTo(t, old.clusterPort)).address().port], patience);
+    const node = await startMember(t, '', [(await slowWayTo(t, old.routePort)).address().port], patience);
     assert.equal((await post(node)).status, 204);
     await subscriber.hears(/MSG news first 5/);
 });
 
 it('refuses HTTP, Redis and MQTT while the cluster refuses it, and serves them afterwards', async (t) => {
     const old = await startMember(t, '', [], 'authorization { user: a, password: right }');
-    const node = await startMember(t, '', [old.clusterPort], 'authorization { user: a, password: wrong }');
+    const node = await startMember(t, '', [old.routePort], 'authorization { user: a, password: wrong }');
     const response = await post(node);
     assert.equal(response.status, 503);
     assert.match(await response.text(), /Cluster Not Joined/);

@@ -7,15 +7,12 @@ const crypto = require('node:crypto');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
-const { spawn } = require('node:child_process');
 const jose = require('jose');
 const mqtt = require('../mqtt.js');
-const { freePort, until } = require('../support.js');
+const { dial, file, freePort, listen, programs, startMember, startProcess, until } = require('../../harness');
 const { admit, logIn, startService } = require('./callout.js');
 const { Key, Operator, payloadOf, signToken } = require('./operator.js');
-const { dial, file, listen, startMember } = require('./ports.js');
-const { accountWithUsers, ask, login, start } = require('./resolvers.js');
-const { program } = require('./server.js');
+const { accountWithUsers, ask, login, operatorServer } = require('./resolvers.js');
 
 const issuer = new Key('A');
 const CALLOUT = `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
@@ -44,7 +41,7 @@ it('calls no login wrong while the callout service is absent', async (t) => {
     await assertUnjudged(node.port, { user: 'ann', pass: 'x' });
     await assert.rejects(mqtt.connect(node.mqttPort, { user: 'ann', password: 'x' }), /code 3/);
     assert.equal((await fetch(`http://127.0.0.1:${node.websocketPort}/publish/a`, { method: 'POST' })).status, 503);
-    assert.match((await node.page('varz')).natter.login_problem, /could not check some logins/);
+    assert.match((await node.page('varz')).natter.problems.logins, /could not check some logins/);
 });
 
 it('sends the service 500 requests at once', async (t) => {
@@ -77,7 +74,7 @@ it('tells a failing resolver from an unknown account', async (t) => {
     const { jwt } = await (await operator.account('shop')).user('ann', { bearer_token: true });
     let status = 503;
     const url = await serve(t, (path) => (path === '/' || path.includes(operator.system.public) ? operator.system.jwt : status));
-    const node = await start(t, operator, { resolver: `URL(${url}/)`, preload: [], isEmpty: true });
+    const node = await operatorServer(t, operator, { resolver: `URL(${url}/)`, preload: [], isEmpty: true });
     await assertUnjudged(node.port, { jwt });
     status = 404;
     assert.match((await logIn(node.port, { jwt })).text, /Authorization Violation/);
@@ -85,7 +82,7 @@ it('tells a failing resolver from an unknown account', async (t) => {
 
 it('revokes a user although the token has unusable parts, which allow nothing', async (t) => {
     const operator = await Operator.create();
-    const node = await start(t, operator);
+    const node = await operatorServer(t, operator);
     const imports = Array.from({ length: 1025 }, (_, i) => ({ type: 'stream', subject: `s${i}`, account: operator.system.public }));
     for (const [part, delivered] of [
         [{ default_permissions: { pub: { allow: ['a.>.b', 'b'] } } }, 'b'],
@@ -107,7 +104,7 @@ it('revokes a user although the token has unusable parts, which allow nothing', 
         bob.write('SUB > 1\r\nPUB a 0\r\n\r\nPUB b 0\r\n\r\nPING\r\n');
         await bob.hears(/PONG[^]*PONG/);
         assert.equal(String(bob.text.match(/(?<=MSG )\S+/g) ?? ''), delivered, JSON.stringify(part));
-        assert.match(await (await node.page('metrics')).text(), /^natter_flawed_accounts 1$/m);
+        assert.match(await node.metrics(), /^natter_flawed_accounts 1$/m);
         await node.admin.push(shop.jwt);
     }
 });
@@ -117,8 +114,8 @@ it('takes a push through an export of the system account, at all nodes', async (
     const service = { name: 'push', type: 'service', subject: '$SYS.REQ.CLAIMS.UPDATE' };
     await operator.system.update({ exports: [service] });
     const tools = await accountWithUsers(operator, 'tools', { imports: [{ ...service, account: operator.system.public }] });
-    const other = await start(t, operator, { preload: operator.accounts, routes: [] });
-    const node = await start(t, operator, { preload: operator.accounts, routes: [other] });
+    const other = await operatorServer(t, operator, { preload: operator.accounts, routes: [] });
+    const node = await operatorServer(t, operator, { preload: operator.accounts, routes: [other] });
     const shop = await operator.account('shop');
     assert.match((await ask(await login(t, node, tools.ann), service.subject, shop.jwt))[0], /jwt updated/);
     await Promise.all([node.stores(shop), other.stores(shop)]);
@@ -139,17 +136,16 @@ it('lives through an update while the provider is down, and holds back a changed
     working = '';
     for (let i = 0; i < 2; i++) {
         const old = node;
-        node = await startMember(t, config('/keys'), [old.clusterPort]);
+        node = await startMember(t, config('/keys'), [old.routePort]);
         await old.kill();
         assert.ok((await logIn(node.port, { auth_token: token })).isIn);
-        await until(async () => /keys for tokens/.test((await node.page('varz')).natter.login_problem));
+        await until(async () => /keys for tokens/.test((await node.page('varz')).natter.problems.logins));
     }
 
     const port = await freePort();
     fs.writeFileSync(file('changed.conf'), `${config('/new')} port: -1, http: "127.0.0.1:${port}"
-        cluster { name: east, listen: "127.0.0.1:-1", routes: [ "nats://127.0.0.1:${node.clusterPort}" ] }`);
-    const changed = spawn(program, ['-c', file('changed.conf')], { stdio: 'ignore' });
-    t.after(() => changed.kill('SIGKILL'));
+        cluster { name: east, listen: "127.0.0.1:-1", routes: [ "nats://127.0.0.1:${node.routePort}" ] }`);
+    startProcess(t, programs.node, ['-c', file('changed.conf')]);
     const readiness = async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).text();
     await until(async () => /jwks_url has changed/.test(await readiness()));
     node.reload(config('/wrong'));

@@ -5,31 +5,18 @@
 //
 // NATTER_NATS_SERVER is the path of the nats-server.
 
-const { it, after } = require('node:test');
+const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const os = require('node:os');
-const path = require('node:path');
 const { connect } = require('nats');
-const { delayingProxy, freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { delayingProxy, startServer, until } = require('../../harness');
 
 const SUBSCRIBERS = 50;
 const MESSAGES = 1000;
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-confirm-'));
-after(() => fs.rmSync(folder, { recursive: true }));
 
-function start(name, program, option, routes) {
-    return onFreePorts(async () => {
-        const file = path.join(folder, `${name}.conf`);
-        const clusterPort = await freePort();
-        fs.writeFileSync(file, `server_name: ${name}
-            authorization { timeout: 45 }
-            accounts { A { users: [ { user: sure, password: x ${option} }, { user: plain, password: x } ] } }
-            cluster { name: east, listen: "127.0.0.1:${clusterPort}", routes: [ ${routes} ] }\n`);
-        return Object.assign(await Server.startAt(await freePort(), ['-c', file], program), { clusterPort });
-    });
-}
+const member = (name, program, option, routes) => startServer({ program, config: ({ routePort }) => `server_name: ${name}
+    authorization { timeout: 45 }
+    accounts { A { users: [ { user: sure, password: x ${option} }, { user: plain, password: x } ] } }
+    cluster { name: east, listen: "127.0.0.1:${routePort}", routes: [ ${routes} ] }` });
 
 // Returns how many messages have arrived, and whether a flush took so long that the node may have stopped waiting.
 async function trial(here, there, user) {
@@ -59,9 +46,9 @@ async function trial(here, there, user) {
 
 for (const [other, program] of [['another node', undefined], ['a nats-server', process.env.NATTER_NATS_SERVER]]) {
     it(`a flushed subscription receives all messages that are then published at ${other}`, async (t) => {
-        const here = await start('here', undefined, ', confirm_subscriptions: true', '');
-        const proxy = await delayingProxy(here.clusterPort);
-        const there = await start('there', program, '', `"nats://127.0.0.1:${proxy.address().port}"`);
+        const here = await member('here', undefined, ', confirm_subscriptions: true', '');
+        const proxy = await delayingProxy(here.routePort);
+        const there = await member('there', program, '', `"nats://127.0.0.1:${proxy.address().port}"`);
         t.after(() => Promise.all([here.kill(), there.kill()]));
 
         t.diagnostic(`without the option, ${(await trial(here, there, 'plain')).arrived} of ${MESSAGES} arrive`);

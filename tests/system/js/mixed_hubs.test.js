@@ -5,15 +5,12 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { connect } = require('@nats-io/transport-node');
-const { TIMEOUT_MS, freePort, until } = require('../support.js');
-const { file, tlsBlock } = require('./ports.js');
-const { Server } = require('./server.js');
+const { TIMEOUT_MS, file, freePort, startServer, tlsBlock, until } = require('../../harness');
 
 const NATS_SERVER = process.env.NATTER_NATS_SERVER;
 
-async function start(t, name, options, program) {
-    fs.writeFileSync(file(`${name}.conf`), `server_name: ${name}\n${options}\n`);
-    const server = await Server.start(undefined, ['-c', file(`${name}.conf`)], program);
+async function clientOfNewServer(t, name, options, program) {
+    const server = await startServer({ program, config: `server_name: ${name}\n${options}` });
     const client = await connect({ servers: server.address, ignoreClusterUpdates: true });
     t.after(async () => { await client.close(); await server.kill(); });
     return client;
@@ -27,9 +24,9 @@ it('answers requests that have crossed a gateway', async (t) => {
     const gateway = (own, other) => `accounts { SYS {} }\n system_account: SYS
         gateway { name: ${own}, listen: "127.0.0.1:${ports[own]}"
                   gateways: [ { name: ${other}, url: "nats://127.0.0.1:${ports[other]}" } ] }\n`;
-    await start(t, 'east', `${gateway('east', 'west')} leafnodes { listen: "127.0.0.1:${leafPort}" }`, NATS_SERVER);
-    const requester = await start(t, 'west', gateway('west', 'east'), NATS_SERVER);
-    const service = await start(t, 'leaf', remote(leafPort));
+    await clientOfNewServer(t, 'east', `${gateway('east', 'west')} leafnodes { listen: "127.0.0.1:${leafPort}" }`, NATS_SERVER);
+    const requester = await clientOfNewServer(t, 'west', gateway('west', 'east'), NATS_SERVER);
+    const service = await clientOfNewServer(t, 'leaf', remote(leafPort));
     service.subscribe('echo', { callback: (_, request) => request.respond(request.reply) });
     await until(() => requester.request('echo', '', { timeout: 500 }));
 
@@ -41,15 +38,15 @@ it('answers requests that have crossed a gateway', async (t) => {
 
 it('creates one consumer for one request from the hub', async (t) => {
     const [leafPort, ...ports] = [await freePort(), await freePort(), await freePort(), await freePort()];
-    const hub = await start(t, 'hub', `leafnodes { listen: "127.0.0.1:${leafPort}" }`, NATS_SERVER);
+    const hub = await clientOfNewServer(t, 'hub', `leafnodes { listen: "127.0.0.1:${leafPort}" }`, NATS_SERVER);
     const member = (i) => `${remote(leafPort)}\n jetstream { domain: d, store_dir: "${file(`store${i}`)}" }
         cluster { name: edge, listen: "127.0.0.1:${ports[i]}"
                   routes: [ "nats://127.0.0.1:${ports[0]}", "nats://127.0.0.1:${ports[1]}" ] }`;
     const ask = async (client, subject, body, timeout = TIMEOUT_MS) =>
         (await client.request(`$JS.d.API.${subject}`, JSON.stringify(body), { timeout })).json();
-    await start(t, 'one', member(0), NATS_SERVER);
-    await start(t, 'two', member(1), NATS_SERVER);
-    const local = await start(t, 'node', member(2));
+    await clientOfNewServer(t, 'one', member(0), NATS_SERVER);
+    await clientOfNewServer(t, 'two', member(1), NATS_SERVER);
+    const local = await clientOfNewServer(t, 'node', member(2));
     local.subscribe('count', { callback: async (_, request) => {
         request.respond(String((await ask(local, 'CONSUMER.NAMES.S', {})).total));
     } });
@@ -65,10 +62,10 @@ it('creates one consumer for one request from the hub', async (t) => {
 for (const variable of ['SSL_CERT_FILE', 'SSL_CERT_DIR']) {
     it(`trusts the CA of its hub by ${variable}`, async (t) => {
         const port = await freePort();
-        const hub = await start(t, 'hub', `leafnodes { listen: "127.0.0.1:${port}", ${tlsBlock()} }`, NATS_SERVER);
+        const hub = await clientOfNewServer(t, 'hub', `leafnodes { listen: "127.0.0.1:${port}", ${tlsBlock()} }`, NATS_SERVER);
         fs.cpSync(file('ca.pem'), file('cas/ours.pem'));
         process.env[variable] = variable === 'SSL_CERT_FILE' ? file('ca.pem') : `${file('missing')}:${file('cas')}`;
-        const leaf = await start(t, 'leaf', remote(port).replace('nats-leaf', 'tls'));
+        const leaf = await clientOfNewServer(t, 'leaf', remote(port).replace('nats-leaf', 'tls'));
         delete process.env[variable];
         hub.subscribe('echo', { callback: (_, request) => request.respond() });
         await until(() => leaf.request('echo'));

@@ -8,7 +8,7 @@ const { connect, createInbox } = require('@nats-io/transport-node');
 const { AckPolicy, jetstream, jetstreamManager, JetStreamNotEnabled } = require('@nats-io/jetstream');
 const { Kvm, KvWatchInclude } = require('@nats-io/kv');
 const { Objm } = require('@nats-io/obj');
-const { assertInTime, until } = require('../support.js');
+const { assertInTime, until } = require('../../harness');
 const { StorageCluster, isReference, natsServerMinor } = require('./storage_cluster.js');
 
 globalThis.crypto ??= webcrypto; // Node.js 18 lacks it, and @nats-io/obj needs it

@@ -4,13 +4,11 @@
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const os = require('node:os');
 const path = require('node:path');
 const { connect } = require('@nats-io/transport-node');
 const { AckPolicy, jetstream, jetstreamManager } = require('@nats-io/jetstream');
 const { Kvm } = require('@nats-io/kv');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { freePort, newFolder, onFreePorts, startServer, until } = require('../../harness');
 
 const TIMEOUT_MS = 45_000;
 
@@ -24,22 +22,21 @@ describe('clients of a leaf node use streams of the hub', () => {
     };
 
     before(async () => {
-        folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-leaf-'));
+        folder = newFolder();
         const port = await onFreePorts(async () => {
             const free = await freePort();
-            hub = await Server.start(undefined, configure('hub', `leafnodes { listen: "127.0.0.1:${free}" }
-jetstream { domain: hub, store_dir: "${folder}" }`), process.env.NATTER_NATS_SERVER);
+            hub = await startServer({ args: configure('hub', `leafnodes { listen: "127.0.0.1:${free}" }
+jetstream { domain: hub, store_dir: "${folder}" }`), program: process.env.NATTER_NATS_SERVER });
             return free;
         });
-        leaf = await Server.start(undefined, configure('leaf', `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${port}" } ] }
-default_js_domain { "$G": hub }`));
+        leaf = await startServer({ args: configure('leaf', `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${port}" } ] }
+default_js_domain { "$G": hub }`) });
         nc = await connect({ servers: leaf.address, ignoreClusterUpdates: true });
         await until(async () => await jetstreamManager(nc, { timeout: 1000 }), 'the leaf node knows the streams', TIMEOUT_MS);
     });
     after(async () => {
         await nc?.close();
         await Promise.all([leaf, hub].map((server) => server?.kill()));
-        fs.rmSync(folder, { recursive: true, force: true });
     });
 
     for (const domain of [undefined, 'hub']) {

@@ -9,7 +9,7 @@ const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const { connect } = require('@nats-io/transport-node');
 const { AckPolicy, jetstream, jetstreamManager } = require('@nats-io/jetstream');
-const { pause, until } = require('../support.js');
+const { pause, until } = require('../../harness');
 const { StorageCluster, isReference, natsServerMinor } = require('./storage_cluster.js');
 
 const TIMEOUT_MS = 45_000;

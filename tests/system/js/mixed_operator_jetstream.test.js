@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const { connect, credsAuthenticator } = require('@nats-io/transport-node');
 const { AckPolicy, jetstream, jetstreamManager } = require('@nats-io/jetstream');
 const { Kvm } = require('@nats-io/kv');
-const { TIMEOUT_MS, until } = require('../support.js');
+const { TIMEOUT_MS, until } = require('../../harness');
 const { Operator } = require('./operator.js');
 const { StorageCluster, natsServerMinor } = require('./storage_cluster.js');
 

@@ -5,10 +5,8 @@ const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { connect, credsAuthenticator } = require('@nats-io/transport-node');
-const { TIMEOUT_MS, freePort, until } = require('../support.js');
+const { TIMEOUT_MS, file, freePort, onFreePorts, startServer, until } = require('../../harness');
 const { Key, Operator } = require('./operator.js');
-const { file } = require('./ports.js');
-const { Server, onFreePorts } = require('./server.js');
 
 const programs = { natter: undefined, 'nats-server': process.env.NATTER_NATS_SERVER };
 
@@ -23,16 +21,16 @@ for (const [hubKind, leafKind] of [['natter', 'natter'], ['natter', 'nats-server
             leafnodes { listen: "127.0.0.1:${leafPort}", authorization { timeout: 45 } }\n`);
         const leafCount = async () => (await (await fetch(`http://127.0.0.1:${httpPort}/leafz`)).json()).leafnodes;
 
-        async function start(kind, name) {
-            servers.push(await Server.start(undefined, ['-c', file(`${name}.conf`)], programs[kind]));
+        async function addServer(kind, name) {
+            servers.push(await startServer({ args: ['-c', file(`${name}.conf`)], program: programs[kind] }));
             return servers.at(-1);
         }
 
-        function startLeaf(user) {
+        function addLeaf(user) {
             fs.writeFileSync(file(`${user.name}.creds`), user.creds);
             fs.writeFileSync(file(`${user.name}.conf`), `leafnodes { remotes: [
                 { url: "nats-leaf://127.0.0.1:${leafPort}", credentials: "${file(`${user.name}.creds`)}" } ] }\n`);
-            return start(leafKind, user.name);
+            return addServer(leafKind, user.name);
         }
 
         // <received> has the subjects that begin with "news".
@@ -54,9 +52,9 @@ for (const [hubKind, leafKind] of [['natter', 'natter'], ['natter', 'nats-server
             hub = await onFreePorts(async () => {
                 [leafPort, httpPort] = [await freePort(), await freePort()];
                 configureHub();
-                return start(hubKind, 'hub');
+                return addServer(hubKind, 'hub');
             });
-            atLeaf = await login(await startLeaf(edge));
+            atLeaf = await login(await addLeaf(edge));
             atHub = await login(hub, await shop.user('web'));
         });
         after(async () => {
@@ -90,7 +88,7 @@ for (const [hubKind, leafKind] of [['natter', 'natter'], ['natter', 'nats-server
                 { ...thief, creds: thief.creds.replace(thief.jwt, edge.jwt) },
             ];
             for (const user of users) {
-                const leaf = await startLeaf(user);
+                const leaf = await addLeaf(user);
                 await until(() => /authorization.violation/i.test(leaf.log), `the hub refuses "${user.name}"`);
                 await leaf.kill();
             }

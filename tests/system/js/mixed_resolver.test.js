@@ -5,11 +5,9 @@ const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
-const { freePort, until } = require('../support.js');
+const { file, freePort, onFreePorts, until } = require('../../harness');
 const { Key, Operator } = require('./operator.js');
-const { file } = require('./ports.js');
-const { onFreePorts } = require('./server.js');
-const { accountWithUsers, ask, deletion, hashOf, isAccepted, login, newDirectory, start, storedToken, writeTokens } = require('./resolvers.js');
+const { accountWithUsers, ask, deletion, hashOf, isAccepted, login, newDirectory, operatorServer, storedToken, writeTokens } = require('./resolvers.js');
 
 const program = process.env.NATTER_NATS_SERVER;
 const minor = Number(/v2\.(\d+)/.exec(execFileSync(program, ['--version']).toString())[1]);
@@ -34,7 +32,7 @@ describe(`resolver with nats-server 2.${minor}`, { concurrency: 3 }, () => {
             const [shop, other] = [await newAccount('shop'), await newAccount('other')];
             const changed = await ({ __proto__: shop }).update({ limits: { conn: 9 } });
             const conversation = async (options) => {
-                const server = await start(t, operator, { ...options, type: resolver, more: resolver === 'full' ? 'allow_delete: true' : '',
+                const server = await operatorServer(t, operator, { ...options, type: resolver, more: resolver === 'full' ? 'allow_delete: true' : '',
                     resolver: resolver === 'MEMORY' ? resolver : undefined, preload: [operator.system, shop] });
                 const { admin } = server;
                 await login(t, server, shop.ann);
@@ -56,11 +54,11 @@ describe(`resolver with nats-server 2.${minor}`, { concurrency: 3 }, () => {
 
         it(`${name} takes over the directory of ${otherName}`, async (t) => {
             const [shop, gone] = [await newAccount('shop'), await newAccount('gone')];
-            const first = await start(t, operator, { ...otherKind, more: 'allow_delete: true' });
+            const first = await operatorServer(t, operator, { ...otherKind, more: 'allow_delete: true' });
             for (const account of [shop, gone]) await first.admin.push(account.jwt);
             await first.admin.delete(deletion(operator.key, [gone]));
             await first.kill();
-            const second = await start(t, operator, { ...kind, dir: first.dir, preload: [] });
+            const second = await operatorServer(t, operator, { ...kind, dir: first.dir, preload: [] });
             assert.equal(await isAccepted(t, second, shop.ann), true);
             assert.deepEqual(await second.admin.list(), [operator.system.public, shop.public].sort());
             assert.deepEqual(await second.admin.pull(hashOf([operator.system.jwt, shop.jwt])), []);
@@ -68,8 +66,8 @@ describe(`resolver with nats-server 2.${minor}`, { concurrency: 3 }, () => {
 
         it(`a push at ${name} reaches ${otherName}, also if that was down`, async (t) => {
             const [shop, added] = [await newAccount('shop', {}, { iat: 1.6e9 }), await newAccount('added')];
-            const first = await start(t, operator, { ...kind, routes: [] });
-            const second = await start(t, operator, { ...otherKind, routes: [first] });
+            const first = await operatorServer(t, operator, { ...kind, routes: [] });
+            const second = await operatorServer(t, operator, { ...otherKind, routes: [first] });
             await settle(first, 2);
             const answers = await ask(first.admin.nc, '$SYS.REQ.CLAIMS.UPDATE', shop.jwt, (texts) => texts.length === 2);
             assert.deepEqual(answers.map((text) => JSON.parse(text).data.message), ['jwt updated', 'jwt updated']);
@@ -77,7 +75,7 @@ describe(`resolver with nats-server 2.${minor}`, { concurrency: 3 }, () => {
             await second.kill();
             await shop.update({ revocations: { '*': 4e9 } });
             for (const account of [shop, added]) await first.admin.push(account.jwt);
-            const again = await start(t, operator, { ...otherKind, routes: [first], dir: second.dir, more: 'interval: "200ms"' });
+            const again = await operatorServer(t, operator, { ...otherKind, routes: [first], dir: second.dir, more: 'interval: "200ms"' });
             for (const account of [shop, added]) await again.stores(account);
             await until(async () => !await isAccepted(t, again, shop.ann), 'the revocation applies');
             assert.equal(storedToken(first.dir, shop), shop.jwt);
@@ -88,9 +86,9 @@ describe(`resolver with nats-server 2.${minor}`, { concurrency: 3 }, () => {
             const creds = file(`${name}.creds`);
             let port;
             fs.writeFileSync(creds, operator.admin.creds);
-            const hub = await onFreePorts(async () => start(t, operator, { ...otherKind, preload: [operator.system, shop],
+            const hub = await onFreePorts(async () => operatorServer(t, operator, { ...otherKind, preload: [operator.system, shop],
                 text: `leafnodes { listen: "127.0.0.1:${port = await freePort()}", authorization { timeout: 45 } }` }));
-            const leaf = await start(t, operator, { ...kind, more: 'interval: "200ms"',
+            const leaf = await operatorServer(t, operator, { ...kind, more: 'interval: "200ms"',
                 text: `leafnodes { remotes: [{ url: "nats-leaf://127.0.0.1:${port}", account: ${operator.system.public}, credentials: "${creds}" }] }` });
             await leaf.stores(shop);
             await until(async () => { await hub.admin.push(await shop.update({ limits: { conn: 7 } }, { iat: 1 })); return storedToken(leaf.dir, shop) === shop.jwt; }, 'a push arrives');
@@ -98,18 +96,18 @@ describe(`resolver with nats-server 2.${minor}`, { concurrency: 3 }, () => {
 
         it(`an empty ${name} and a cache get their accounts from ${otherName}`, async (t) => {
             const shop = await newAccount('shop');
-            const first = await start(t, operator, { ...otherKind, routes: [], dir: writeTokens(newDirectory(), [shop]) });
-            const cache = await start(t, operator, { ...kind, type: 'cache', routes: [first], preload: [], isEmpty: true });
+            const first = await operatorServer(t, operator, { ...otherKind, routes: [], dir: writeTokens(newDirectory(), [shop]) });
+            const cache = await operatorServer(t, operator, { ...kind, type: 'cache', routes: [first], preload: [], isEmpty: true });
             await cache.stores(operator.system);
             await until(() => isAccepted(t, cache, shop.ann), 'the user is accepted');
-            const empty = await start(t, operator, { ...kind, routes: [first], preload: [], more: 'interval: "200ms"', isEmpty: true });
+            const empty = await operatorServer(t, operator, { ...kind, routes: [first], preload: [], more: 'interval: "200ms"', isEmpty: true });
             for (const account of [operator.system, shop]) await empty.stores(account);
         });
     }
 
     it('exactly one server answers each request for all tokens', async (t) => {
-        const first = await start(t, operator, { program, routes: [] });
-        const servers = [first, await start(t, operator, { routes: [first] }), await start(t, operator, { routes: [first] })];
+        const first = await operatorServer(t, operator, { program, routes: [] });
+        const servers = [first, await operatorServer(t, operator, { routes: [first] }), await operatorServer(t, operator, { routes: [first] })];
         for (const server of servers) await settle(server, 3);
         for (const { admin } of servers) {
             let answers = 0;

@@ -6,11 +6,9 @@ const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
-const os = require('node:os');
 const path = require('node:path');
 const { connect, createInbox, StringCodec } = require('nats');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { freePort, newFolder, onFreePorts, startServer, until } = require('../../harness');
 const { commands, ask: askAsTool } = require('./nats_requests.js');
 const tools = require('./tools.js');
 
@@ -18,7 +16,7 @@ const DEADLINE_MS = 45_000;
 const codec = StringCodec();
 const program = process.env.NATTER_NATS_SERVER;
 const minor = Number(/v2\.(\d+)/.exec(execFileSync(program, ['--version']).toString())[1]);
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-mixed-'));
+const folder = newFolder();
 const configuration = (name, listen, others) => `server_name: ${name}
 accounts {
   SHOP { users: [ { user: ann, password: ann } ] }
@@ -69,8 +67,8 @@ describe(`system account with nats-server 2.${minor}`, () => {
             const ports = [await freePort(), await freePort()];
             for (const [i, name] of ['natter', 'nats'].entries())
                 fs.writeFileSync(path.join(folder, name), configuration(name, ports[i], ports[1 - i]));
-            nats = await Server.start(undefined, ['-c', path.join(folder, 'nats')], program);
-            natter = await Server.start(undefined, ['-c', path.join(folder, 'natter')]);
+            nats = await startServer({ args: ['-c', path.join(folder, 'nats')], program });
+            natter = await startServer({ args: ['-c', path.join(folder, 'natter')] });
         });
         sys = { natter: await login(natter, 'sys'), nats: await login(nats, 'sys') };
         ann = { natter: await login(natter, 'ann'), nats: await login(nats, 'ann') };
@@ -82,7 +80,6 @@ describe(`system account with nats-server 2.${minor}`, () => {
         await Promise.all(connections.map((nc) => nc.close()));
         await natter.stop();
         await nats.stop();
-        fs.rmSync(folder, { recursive: true });
     });
 
     for (const { command, requests } of commands) {
@@ -129,7 +126,7 @@ describe(`system account with nats-server 2.${minor}`, () => {
         await loginSoon(nats, 'eve');
         const { port } = natter;
         await natter.stop();
-        natter = await Server.start(port, ['-c', path.join(folder, 'natter')]);
+        natter = await startServer({ port, args: ['-c', path.join(folder, 'natter')] });
         await until(() => isRefused(natter, 'eve'), 'a third client is refused');
     });
 

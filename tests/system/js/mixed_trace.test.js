@@ -6,21 +6,16 @@
 // NATTER_NATS_SERVER is the path of the nats-server. From version 2.11 on, every mix of servers must give the same
 // trace.
 
-const { describe, it, after } = require('node:test');
+const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
-const fs = require('node:fs');
-const os = require('node:os');
-const path = require('node:path');
 const { connect, createInbox, headers } = require('nats');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { freePort, onFreePorts, startServer, until } = require('../../harness');
 const { check, types: { name, whole, time, text, maybe, listOf } } = require('./tools.js');
 
 const NATS = process.env.NATTER_NATS_SERVER;
-const NATTER = undefined; // the default of Server.start()
+const NATTER = undefined; // the default of startServer()
 const minor = Number(/v2\.(\d+)/.exec(execFileSync(NATS, ['--version']).toString())[1]);
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-trace-'));
 
 const accounts = (traces) => `accounts {
   SHOP { users: [ { user: shop, password: x } ], mappings: { "old.*": "orders.$1" }
@@ -43,10 +38,9 @@ class Scene {
     connections = [];
     delivered = [];
 
-    async start(server, program, more) {
-        const file = path.join(folder, `${server}.conf`);
-        fs.writeFileSync(file, `server_name: ${server}\n${accounts(program === NATTER || minor >= 11)}\n${more}\n`);
-        this.servers.push(await Server.start(undefined, ['-c', file], program));
+    async addServer(server, program, more) {
+        const config = `server_name: ${server}\n${accounts(program === NATTER || minor >= 11)}\n${more}`;
+        this.servers.push(await startServer({ program, config }));
         return this.servers.at(-1);
     }
 
@@ -64,11 +58,11 @@ class Scene {
     async open([first, second, leaf]) {
         const [two, routePort, leafPort] = await onFreePorts(async () => {
             const ports = [await freePort(), await freePort()];
-            return [await this.start('east-2', second, `cluster { name: east, listen: "127.0.0.1:${ports[0]}" }
+            return [await this.addServer('east-2', second, `cluster { name: east, listen: "127.0.0.1:${ports[0]}" }
 leafnodes { listen: "127.0.0.1:${ports[1]}" }`), ...ports];
         });
-        const one = await this.start('east-1', first, `cluster { name: east, listen: "127.0.0.1:-1", routes: [ "nats-route://127.0.0.1:${routePort}" ] }`);
-        const shop = await this.start('shop', leaf, `leafnodes { remotes: [ { url: "nats-leaf://shop:x@127.0.0.1:${leafPort}", account: SHOP } ] }`);
+        const one = await this.addServer('east-1', first, `cluster { name: east, listen: "127.0.0.1:-1", routes: [ "nats-route://127.0.0.1:${routePort}" ] }`);
+        const shop = await this.addServer('shop', leaf, `leafnodes { remotes: [ { url: "nats-leaf://shop:x@127.0.0.1:${leafPort}", account: SHOP } ] }`);
         await this.subscribe(one, 'shop', 'near', 'orders.*');
         await this.subscribe(one, 'bank', 'reader', 'shop.news');
         await this.subscribe(two, 'shop', 'worker', 'orders.new', 'workers');
@@ -123,7 +117,6 @@ const mixes = minor < 11 ? { 'natter-nodes': [NATTER, NATTER, NATTER] }
     : { 'nats-servers': [NATS, NATS, NATS], 'a nats-server between natter-nodes': [NATTER, NATS, NATTER], 'a natter-node between nats-servers': [NATS, NATTER, NATS] };
 
 describe(`message traces with nats-server 2.${minor}`, () => {
-    after(() => fs.rmSync(folder, { recursive: true, force: true }));
 
     for (const [mix, programs] of Object.entries(mixes)) {
         it(`cross routes, leaf nodes, mappings and imports: ${mix}`, async (t) => {

@@ -4,9 +4,8 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const { connect } = require('@nats-io/transport-node');
-const { TIMEOUT_MS, freePort, pause, until } = require('../support.js');
-const { Cluster, startServer, startWorker } = require('./jobs.js');
-const { onFreePorts } = require('./server.js');
+const { TIMEOUT_MS, freePort, onFreePorts, pause, startServer, until } = require('../../harness');
+const { Cluster, startWorker } = require('./jobs.js');
 
 // Nothing happens by the passing of time, except in "brief.>".
 const OPTIONS = `lame_duck_grace_period: "5m", lame_duck_duration: "10m"
@@ -19,7 +18,7 @@ const numbers = (count) => Array.from({ length: count }, (_, i) => String(i));
 const sorted = (jobs) => [...jobs].sort((a, b) => a - b);
 const request = (nc, subject, text) => nc.request(subject, text, { timeout: TIMEOUT_MS });
 
-async function startCluster(t, size) {
+async function queueCluster(t, size) {
     const cluster = new Cluster(OPTIONS);
     t.after(() => cluster.close());
     while (cluster.nodes.length < size) await cluster.add();
@@ -48,7 +47,7 @@ async function collect(cluster, node, count) {
 
 describe('work queues', () => {
     it('jobs wait in order while all workers are away', async (t) => {
-        const cluster = await startCluster(t, 3);
+        const cluster = await queueCluster(t, 3);
 
         for (const node of cluster.nodes.keys()) {
             const [publisher] = await connectEverywhere(cluster);
@@ -59,7 +58,7 @@ describe('work queues', () => {
     });
 
     it('a busy worker gets no second job', async (t) => {
-        const cluster = await startCluster(t, 2);
+        const cluster = await queueCluster(t, 2);
         const [busy, free] = await connectEverywhere(cluster);
         const held = [];
         busy.subscribe('jobs.>', { queue: 'workers', callback: (_, job) => held.push(job) });
@@ -75,7 +74,7 @@ describe('work queues', () => {
     });
 
     it('waiting jobs outlast a restart of all nodes in turn', async (t) => {
-        const cluster = await startCluster(t, 3);
+        const cluster = await queueCluster(t, 3);
         const clients = await connectEverywhere(cluster);
         for (const job of numbers(50)) clients[0].publish('jobs.do', job);
         await settle(clients);
@@ -86,7 +85,7 @@ describe('work queues', () => {
     });
 
     it('workers get each job once while all nodes restart in turn', async (t) => {
-        const cluster = await startCluster(t, 3);
+        const cluster = await queueCluster(t, 3);
         await Promise.all((await connectEverywhere(cluster)).map((nc) => nc.close()));
         const begun = [];
         const work = (job) => pause(5, begun.push(job));
@@ -110,7 +109,7 @@ describe('work queues', () => {
     });
 
     it('a requester learns that its job has expired, or that the worker is gone', async (t) => {
-        const cluster = await startCluster(t, 2);
+        const cluster = await queueCluster(t, 2);
         const clients = await connectEverywhere(cluster);
         const dead = [];
         clients[0].subscribe('dead', { callback: (_, m) => dead.push(m.string()) });
@@ -130,14 +129,14 @@ describe('work queues', () => {
     });
 
     it('requests from a nats-server and from a leaf node wait for a worker', async (t) => {
-        const cluster = await startCluster(t, 1);
+        const cluster = await queueCluster(t, 1);
         const leafPort = await onFreePorts(async () => {
             const port = await freePort();
             await cluster.add(`${OPTIONS}\nleafnodes { listen: "127.0.0.1:${port}" }`);
             return port;
         });
         await cluster.add('', process.env.NATTER_NATS_SERVER);
-        const leaf = await startServer(`leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${leafPort}" } ] }`);
+        const leaf = await startServer({ config: `leafnodes { remotes: [ { url: "nats-leaf://127.0.0.1:${leafPort}" } ] }` });
         const atLeaf = await connect({ servers: leaf.address, reconnect: false, timeout: TIMEOUT_MS });
         t.after(() => atLeaf.close().then(() => leaf.kill()));
         const clients = await settle([...await connectEverywhere(cluster), atLeaf]);

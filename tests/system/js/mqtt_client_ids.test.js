@@ -5,29 +5,21 @@ const { it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const crypto = require('node:crypto');
 const fs = require('node:fs');
-const os = require('node:os');
 const path = require('node:path');
 const mqtt = require('../mqtt.js');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { clusterBlock, newFolder, startServer, until } = require('../../harness');
 
 const SECRET = 'a secret of at least thirty-two bytes';
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-mqtt-ids-'));
+const folder = newFolder();
 const nodes = [];
 const clients = [];
 
-const start = (name) => onFreePorts(async () => {
-    const file = path.join(folder, `${name}.conf`);
-    const [clusterPort, mqttPort] = [await freePort(), await freePort()];
-    fs.writeFileSync(file, `server_name: ${name}
+const member = (name) => startServer({ config: (node) => `server_name: ${name}
         accounts { A { users: [ { user: a, password: x } ] }
                    B { users: [ { user: b, password: x } ] } }
         authorization { timeout: 45, tokens: [ { secret_file: "${path.join(folder, 'secret')}", account: A, permissions { publish: "gone.>" } } ] }
-        mqtt { listen: "127.0.0.1:${mqttPort}" }
-        cluster { name: east, listen: "127.0.0.1:${clusterPort}"
-                  routes: [ ${nodes.map((node) => `"nats://127.0.0.1:${node.clusterPort}"`)} ] }\n`);
-    return Object.assign(await Server.startAt(await freePort(), ['-c', file]), { clusterPort, mqttPort });
-});
+        mqtt { listen: "127.0.0.1:${node.mqttPort}" }
+        ${clusterBlock(node, nodes.map((other) => other.routePort))}` });
 
 function tokenOf(sub) {
     const text = [{ alg: 'HS256' }, { sub, exp: Math.floor(Date.now() / 1000) + 3600 }]
@@ -58,7 +50,7 @@ async function settle() {
 
 before(async () => {
     fs.writeFileSync(path.join(folder, 'secret'), SECRET);
-    for (const name of ['one', 'two']) nodes.push(await start(name));
+    for (const name of ['one', 'two']) nodes.push(await member(name));
     const listener = await join(nodes[0], '');
     const speaker = await join(nodes[1], '');
     await listener.subscribe('hello');
@@ -71,7 +63,6 @@ before(async () => {
 after(async () => {
     clients.forEach((client) => client.close());
     await Promise.all(nodes.map((node) => node.kill()));
-    fs.rmSync(folder, { recursive: true });
 });
 
 it('ends the old connection on any shard and node, without its will', async () => {

@@ -3,37 +3,23 @@
 // docs/reference/mqtt.md lists them.
 
 const assert = require('node:assert/strict');
-const { spawn, spawnSync } = require('node:child_process');
-const fs = require('node:fs');
-const os = require('node:os');
+const { spawnSync } = require('node:child_process');
 const path = require('node:path');
 const { test } = require('node:test');
 const { encode, open, packet, string } = require('../mqtt.js');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { newFolder, startProcess, startServer, until, writeFile } = require('../../harness');
 
 const env = { PATH: `${process.env.PATH}:/usr/sbin` };
 const skip = spawnSync('mosquitto', ['-h'], { env }).error !== undefined && 'mosquitto is missing';
 
 // Starts both servers until the end of the test. Returns the arguments of open() for each, those of mosquitto first.
-async function startBoth(t) {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-mqtt-'));
-    const [socket, conf] = [path.join(folder, 'socket'), path.join(folder, 'conf')];
-    fs.writeFileSync(`${conf}.mosquitto`, `user root\nlistener 0 ${socket}\nallow_anonymous true\n`);
-    const mosquitto = spawn('setpriv', ['--pdeathsig', 'KILL', 'mosquitto', '-c', `${conf}.mosquitto`], { env, stdio: 'ignore' });
-    let node;
-    let port;
-    t.after(async () => {
-        mosquitto.kill('SIGKILL');
-        await node?.stop();
-        fs.rmSync(folder, { recursive: true });
-    });
-    await onFreePorts(async () => {
-        port = await freePort();
-        fs.writeFileSync(conf, `mqtt { listen: "127.0.0.1:${port}", authorization { timeout: 45 } }\n`);
-        node = await Server.startAt(await freePort(), ['-c', conf]);
-    });
-    const addresses = [[0, { path: socket }], [port]];
+async function bothServers(t) {
+    const socket = path.join(newFolder(), 'socket');
+    const conf = writeFile('mosquitto.conf', `user root\nlistener 0 ${socket}\nallow_anonymous true\n`);
+    startProcess(t, 'mosquitto', ['-c', conf], { env });
+    const node = await startServer({ stopAfter: t,
+        config: ({ mqttPort }) => `mqtt { listen: "127.0.0.1:${mqttPort}", authorization { timeout: 45 } }` });
+    const addresses = [[0, { path: socket }], [node.mqttPort]];
     for (const address of addresses) (await until(() => open(...address))).close();
     return addresses;
 }
@@ -115,7 +101,7 @@ const conversations = ({ level, hello, pub, sub, unsub }) => ({
 
 for (const level of [3, 4, 5]) {
     test(`a client of level ${level} gets the answers and messages that mosquitto sends`, { skip }, async (t) => {
-        const [mosquitto, natter] = await startBoth(t);
+        const [mosquitto, natter] = await bothServers(t);
         for (const [name, steps] of Object.entries(conversations(packetsOf(level)))) {
             const run = async (address) => [name, ...(await talk(address, level, [packetsOf(level).hello(), ...steps])).split(' | ')];
             assert.deepEqual(await run(natter), await run(mosquitto));
@@ -126,7 +112,7 @@ for (const level of [3, 4, 5]) {
 const [v3, v4, v5] = [3, 4, 5].map(packetsOf);
 
 test('CONNECT gets the answer of mosquitto', { skip }, async (t) => {
-    const [mosquitto, natter] = await startBoth(t);
+    const [mosquitto, natter] = await bothServers(t);
     const withFlags = (flags) => packet(0x10, `${string('MQTT')}\x04${flags}\0\0${string('a')}`);
     for (const step of [v4.hello({ id: '' }), v4.hello({ id: '', clean: false }), v4.hello({ id: 'a b.*>' }), v4.hello({ level: 6 }),
         v4.hello({ password: 'x' }), v4.hello({ user: 'a', password: '\0\xff' }), v4.hello({ will: { topic: '#', payload: '' } }),
@@ -137,7 +123,7 @@ test('CONNECT gets the answer of mosquitto', { skip }, async (t) => {
 
 test('both publish a will after the same ends of a connection', { skip }, async (t) => {
     const ends = { killed: (c) => c.close(), broken: (c) => c.write(packet(0)), polite: (c) => c.disconnect(), asked: (c) => c.disconnect(4) };
-    for (const address of await startBoth(t)) {
+    for (const address of await bothServers(t)) {
         const watcher = await open(...address);
         await watcher.login({ id: 'watcher' });
         await watcher.subscribe('will');
@@ -171,7 +157,7 @@ const differences = {
 };
 
 test('the differences from mosquitto are the documented ones', { skip }, async (t) => {
-    const addresses = await startBoth(t);
+    const addresses = await bothServers(t);
     const both = async (run) => [await run(addresses[0]), await run(addresses[1])];
     for (const [name, [{ level, hello }, steps, ...expected]] of Object.entries(differences)) {
         const found = await both((address) => talk(address, level, [hello(), ...steps]));

@@ -4,24 +4,19 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const mqtt = require('../mqtt.js');
-const { delayingProxy, freePort, until } = require('../support.js');
-const { dial, listen, startNode } = require('./ports.js');
-const { onFreePorts } = require('./server.js');
+const { delayingProxy, dial, freePort, listen, startNode, until } = require('../../harness');
 
 const [NO_LOCAL, KEEP_FLAG, IF_NEW, NO_RETAINED] = [0x04, 0x08, 0x10, 0x20];
 const takesAtMost = (bytes) => ({ level: 5, properties: `\x27\0\0${String.fromCharCode(bytes >> 8, bytes & 255)}` });
 
 // Starts a node. Each user's password is its name.
-async function start(t, options = '') {
-    let port;
-    const node = await onFreePorts(async () => {
-        port = await freePort();
-        return startNode(`mqtt { listen: "127.0.0.1:${port}", authorization { timeout: 45 } }\n${options}`);
-    });
+async function mqttNode(t, options = '') {
+    const node = await startNode(({ mqttPort }) =>
+        `mqtt { listen: "127.0.0.1:${mqttPort}", authorization { timeout: 45 } }\n${options}`);
     const sockets = [];
     t.after(() => { sockets.forEach((socket) => socket.destroy()); return node.stop(); });
     node.device = async (more = {}) => {
-        const device = await mqtt.connect(port, { password: more.user, ...more });
+        const device = await mqtt.connect(node.mqttPort, { password: more.user, ...more });
         sockets.push(device.socket);
         return device;
     };
@@ -58,7 +53,7 @@ async function take(device, count) {
 
 describe('filters', () => {
     it('match as MQTT says, and skip subjects that are no topics', async (t) => {
-        const node = await start(t);
+        const node = await mqttNode(t);
         const nats = await node.nats();
         const expected = { 'foo/#': ['foo', 'foo/', 'foo/a/b'], 'foo/+': ['foo/'], '+/#': ['foo', 'foo/', 'foo/a/b', 'a.b'],
             '#': ['foo', 'foo/', 'foo/a/b', 'a.b'], '$x/#': ['$x/y'], 'a.b': ['a.b'] };
@@ -74,7 +69,7 @@ describe('filters', () => {
     });
 
     it('fail one by one', async (t) => {
-        const node = await start(t, `max_subscriptions: 4, authorization { timeout: 45, users: [
+        const node = await mqttNode(t, `max_subscriptions: 4, authorization { timeout: 45, users: [
             { user: a, password: a, permissions { subscribe { allow: [ "ok.>", "b", "b.>", "c" ], deny: ok.secret } } } ] }`);
         const filters = ['ok/#', 'no', 'c/#', 'ok/a+', 'ok/*', `ok/${'x'.repeat(5000)}`, '$share/_sys_/c', 'ok/1', 'ok/2', 'b/#', 'c', 'b'];
         const [old, device, nats] = [await node.device({ user: 'a' }), await node.device({ user: 'a', level: 5 }), await node.nats('a')];
@@ -85,7 +80,7 @@ describe('filters', () => {
     });
 
     it('end with UNSUBSCRIBE, both parts of them', async (t) => {
-        const device = await (await start(t)).device({ level: 5 });
+        const device = await (await mqttNode(t)).device({ level: 5 });
         await device.subscribe(['a/#', 'b/#']);
         assert.deepEqual(await device.unsubscribe(['b/##', 'a/#', 'a/#', 'b']), [0x11, 0, 0x11, 0x11]);
         for (const topic of ['a', 'a/x', 'b']) device.publish(topic, '1');
@@ -93,7 +88,7 @@ describe('filters', () => {
     });
 
     it('may be thousands in a packet', async (t) => {
-        const node = await start(t);
+        const node = await mqttNode(t);
         const device = await node.device({ level: 5 });
         const filters = Array.from({ length: 20000 }, (_, i) => `f/${i}/#`);
         device.write(mqtt.encode.subscribe(filters, { level: 5 }) + mqtt.encode.publish('f/19999', '1', { level: 5 }));
@@ -104,7 +99,7 @@ describe('filters', () => {
     });
 
     it('are replaced without a gap or a second copy', async (t) => {
-        const node = await start(t);
+        const node = await mqttNode(t);
         const [device, nats] = [await node.device({ level: 5 }), await node.nats()];
         await device.subscribe('a', { subscriptionId: 1 });
         for (let i = 0; i < 100; i++) {
@@ -129,7 +124,7 @@ describe('messages', () => {
     }
 
     it('have any size, and lose their headers and replies', async (t) => {
-        const node = await start(t, 'max_payload: 4MB');
+        const node = await mqttNode(t, 'max_payload: 4MB');
         const [old, device, member] = [await node.device(), await node.device({ level: 5 }), await node.device()];
         await Promise.all([old.subscribe('a'), device.subscribe('a'), member.subscribe('$share/g/a')]);
         await (await node.nats()).say(all);
@@ -137,7 +132,7 @@ describe('messages', () => {
     });
 
     it('are the same after they have waited for a slow device', async (t) => {
-        const node = await start(t, 'max_payload: 4MB, slow_subscribers: [ { subject: a, drop: oldest, max_pending: 50MB } ]');
+        const node = await mqttNode(t, 'max_payload: 4MB, slow_subscribers: [ { subject: a, drop: oldest, max_pending: 50MB } ]');
         const device = await node.device();
         await device.subscribe('a');
         device.socket.pause();
@@ -147,7 +142,7 @@ describe('messages', () => {
     });
 
     it('that wait come before UNSUBACK', async (t) => {
-        const device = await (await start(t, 'slow_subscribers: [ { subject: "s.>", keep: latest, every: 1m } ]')).device({ level: 5 });
+        const device = await (await mqttNode(t, 'slow_subscribers: [ { subject: "s.>", keep: latest, every: 1m } ]')).device({ level: 5 });
         const topics = Array.from({ length: 5000 }, (_, i) => `s/${i}`);
         const publish = (payload) => device.write(topics.map((topic) => mqtt.encode.publish(topic, payload, { level: 5 })).join(''));
         await device.subscribe('s/#');
@@ -161,7 +156,7 @@ describe('messages', () => {
     });
 
     it('cross imports, and appear in traces', async (t) => {
-        const node = await start(t, `authorization { timeout: 45 }
+        const node = await mqttNode(t, `authorization { timeout: 45 }
             accounts { A { users: [ { user: a, password: a } ], exports: [ { stream: "news.>" } ] }
                        B { users: [ { user: b, password: b } ], imports: [ { stream { account: A, subject: "news.>" }, prefix: a } ] } }`);
         const [own, importer, nats] = [await node.device({ user: 'a' }), await node.device({ user: 'b' }), await node.nats('a')];
@@ -174,7 +169,7 @@ describe('messages', () => {
 
 describe('the options of MQTT 5', () => {
     it('belong to each subscription', async (t) => {
-        const node = await start(t);
+        const node = await mqttNode(t);
         const [device, other] = [await node.device({ level: 5 }), await node.device({ level: 5 })];
         await device.subscribe('a/#', { subscriptionId: 268435455, options: NO_LOCAL });
         await device.subscribe('a', { subscriptionId: 7 });
@@ -186,7 +181,7 @@ describe('the options of MQTT 5', () => {
     });
 
     it('decide when stored values are sent', async (t) => {
-        const node = await start(t, 'last_value: [ "v.>" ]');
+        const node = await mqttNode(t, 'last_value: [ "v.>" ]');
         const device = await node.device({ level: 5 });
         await (await node.nats()).say(pub('v.a', '1'));
         for (const [filter, options, count] of [['v/a', 0, 1], ['v/a', 0, 1], ['v/a', IF_NEW, 0], ['v/+', IF_NEW, 1],
@@ -198,7 +193,7 @@ describe('the options of MQTT 5', () => {
     });
 
     it('keep the retain flag of live messages', async (t) => {
-        const node = await start(t);
+        const node = await mqttNode(t);
         const [keeps, clears] = [await node.device({ level: 5 }), await node.device({ level: 5 })];
         await Promise.all([keeps.subscribe('a', { options: KEEP_FLAG }), clears.subscribe('a')]);
         for (const retain of [false, true, false]) clears.publish('a', '1', { retain });
@@ -206,7 +201,7 @@ describe('the options of MQTT 5', () => {
     });
 
     it('leave out packets that are too large for one device, and count them', async (t) => {
-        const node = await start(t, 'last_value: [ stored ], slow_subscribers: [ { subject: slow, drop: oldest } ]');
+        const node = await mqttNode(t, 'last_value: [ stored ], slow_subscribers: [ { subject: slow, drop: oldest } ]');
         const [small, large, nats] = [await node.device(takesAtMost(100)), await node.device(takesAtMost(200)), await node.nats()];
         const sizes = async (device, count) => (await take(device, count)).map((text) => text.split(' ')[1].length);
         await nats.say(pub('stored', 'x'.repeat(100)));
@@ -223,7 +218,7 @@ describe('the options of MQTT 5', () => {
 
 describe('shared subscriptions', () => {
     it('are no workers of a work queue', async (t) => {
-        const node = await start(t, 'work_queues: [ { subject: jobs, group: g, max_in_flight: 1 } ]');
+        const node = await mqttNode(t, 'work_queues: [ { subject: jobs, group: g, max_in_flight: 1 } ]');
         const device = await node.device();
         await device.subscribe('$share/g/jobs');
         await (await node.nats()).say(pub('jobs', '1') + pub('jobs', '2', 'reply'));
@@ -235,8 +230,8 @@ describe('shared subscriptions', () => {
         const proxy = await delayingProxy(port);
         t.after(() => proxy.close());
         const common = 'authorization { timeout: 45, confirm_subscriptions: true, users: [ { user: a, password: a } ] }';
-        const a = await start(t, `${common}\ncluster { name: c, listen: "127.0.0.1:${port}", advertise: "127.0.0.1:${proxy.address().port}" }`);
-        const b = await start(t, `${common}\ncluster { name: c, listen: "127.0.0.1:-1", routes: [ "nats://127.0.0.1:${proxy.address().port}" ] }`);
+        const a = await mqttNode(t, `${common}\ncluster { name: c, listen: "127.0.0.1:${port}", advertise: "127.0.0.1:${proxy.address().port}" }`);
+        const b = await mqttNode(t, `${common}\ncluster { name: c, listen: "127.0.0.1:-1", routes: [ "nats://127.0.0.1:${proxy.address().port}" ] }`);
         await until(async () => (await a.page('routez')).num_routes > 0 && (await b.page('routez')).num_routes > 0);
         const [device, nats] = [await a.device({ user: 'a' }), await b.nats('a')];
         for (let i = 0; i < 20; i++) {

@@ -2,28 +2,13 @@
 // MQTT packets in any segmentation, and malformed ones. Each fault costs only the connection that has it.
 
 const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const os = require('node:os');
-const path = require('node:path');
 const { test } = require('node:test');
 const { connect, encode, open, packet } = require('../mqtt.js');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { startServer, until } = require('../../harness');
 
 // Starts a node until the end of the test.
-async function start(t, config = 'authorization { timeout: 45 }') {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-mqtt-'));
-    const node = await onFreePorts(async () => {
-        const mqttPort = await freePort();
-        fs.writeFileSync(path.join(folder, 'conf'), `mqtt { listen: "127.0.0.1:${mqttPort}" }\n${config}\n`);
-        return Object.assign(await Server.startAt(await freePort(), ['-c', path.join(folder, 'conf')]), { mqttPort });
-    });
-    t.after(async () => {
-        fs.rmSync(folder, { recursive: true });
-        await node.stop();
-    });
-    return node;
-}
+const mqttNode = (t, options = 'authorization { timeout: 45 }') =>
+    startServer({ stopAfter: t, config: ({ mqttPort }) => `mqtt { listen: "127.0.0.1:${mqttPort}" }\n${options}` });
 
 const ways = {
     'in one segment': (client, text) => client.write(text),
@@ -37,7 +22,7 @@ const ways = {
 
 for (const [way, send] of Object.entries(ways)) {
     test(`CONNECT, SUBSCRIBE and PUBLISH work ${way}, without waiting for answers`, async (t) => {
-        const node = await start(t, 'authorization { user: ann, password: secret, timeout: 60 }');
+        const node = await mqttNode(t, 'authorization { user: ann, password: secret, timeout: 60 }');
         const payload = 'x'.repeat(200);
         for (const level of [3, 4, 5]) {
             const client = Object.assign(await open(node.mqttPort), { level });
@@ -53,7 +38,7 @@ for (const [way, send] of Object.entries(ways)) {
 }
 
 test('a remaining length of four bytes works in both directions', async (t) => {
-    const node = await start(t, 'max_payload: 3MB, authorization { timeout: 45 }');
+    const node = await mqttNode(t, 'max_payload: 3MB, authorization { timeout: 45 }');
     const client = await connect(node.mqttPort);
     await client.subscribe('a');
     for (const length of [2 ** 21 - 1, 2 ** 21]) {
@@ -64,7 +49,7 @@ test('a remaining length of four bytes works in both directions', async (t) => {
 });
 
 test('a packet that announces too many bytes closes the connection before they arrive', async (t) => {
-    const node = await start(t, 'authorization { timeout: 600 }');
+    const node = await mqttNode(t, 'authorization { timeout: 600 }');
     for (const first of '\x10\x30\x82\xa2\x62\xe0') {
         const client = await (first === '\x10' ? open : connect)(node.mqttPort);
         client.write(`${first}\xff\xff\xff\x7f`);
@@ -85,7 +70,7 @@ const malformed = {
 
 for (const [reason, text] of Object.entries(malformed)) {
     test(`the node closes only that connection, and logs: ${reason}`, async (t) => {
-        const node = await start(t);
+        const node = await mqttNode(t);
         const watcher = await connect(node.mqttPort);
         const client = await connect(node.mqttPort, { will: { topic: 'a', payload: 'will' } });
         await watcher.subscribe('a');

@@ -8,22 +8,14 @@ const { once } = require('node:events');
 const fs = require('node:fs');
 const tls = require('node:tls');
 const mqtt = require('../mqtt.js');
-const { freePort, until } = require('../support.js');
+const { file, startNode, tlsBlock, until } = require('../../harness');
 const { admit, startService } = require('./callout.js');
 const { Key } = require('./operator.js');
-const { file, startNode, tlsBlock } = require('./ports.js');
-const { onFreePorts } = require('./server.js');
 
 const HASH_OF_SECRET = '$2a$04$zVHmKQtGGQob.b/Nc7l9NOk4HbPMyPVpyJheR4LCaMZgl/Y71rZDK';
 
-async function start(t, options, block = '') {
-    const node = await onFreePorts(async () => {
-        const mqttPort = await freePort();
-        return Object.assign(await startNode(`${options}\nmqtt { listen: "127.0.0.1:${mqttPort}"\n${block} }`), { mqttPort });
-    });
-    t.after(() => node.stop());
-    return node;
-}
+const mqttNode = (t, options, block = '') => startNode(
+    ({ mqttPort }) => `${options}\nmqtt { listen: "127.0.0.1:${mqttPort}"\n${block} }`, 'no_tls: true', { stopAfter: t });
 
 // Returns the code of CONNACK. A PUBLISH follows CONNECT at once, and only an accepted client gets its PUBACK.
 async function codeOf(client, user, password) {
@@ -37,7 +29,7 @@ async function codeOf(client, user, password) {
 const logIn = async (node, user, password) => codeOf(await mqtt.open(node.mqttPort), user, password);
 
 it('packets wait while a hash is checked', async (t) => {
-    const node = await start(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" } ] }`);
+    const node = await mqttNode(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" } ] }`);
     assert.equal(await logIn(node, 'eve', 'secret'), 0);
     assert.equal(await logIn(node, 'eve', 'secret\0more'), 5);
     assert.equal(await logIn(node, 'eve', 'no'), 5);
@@ -46,7 +38,7 @@ it('packets wait while a hash is checked', async (t) => {
 });
 
 it('the password may be the token, but the user name may not', async (t) => {
-    const node = await start(t, 'authorization { timeout: 45, token: secret }');
+    const node = await mqttNode(t, 'authorization { timeout: 45, token: secret }');
     assert.equal(await logIn(node, 'any', 'secret'), 0);
     assert.equal(await logIn(node, 'secret'), 5);
 });
@@ -59,7 +51,7 @@ it('the password may be a JWT', async (t) => {
         return `${text}.${createHmac('sha256', secret).update(text).digest('base64url')}`;
     };
     fs.writeFileSync(file('secret'), secret);
-    const node = await start(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" } ]
+    const node = await mqttNode(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" } ]
         tokens: [ { secret_file: "${file('secret')}", permissions { publish: a, subscribe: a } } ] }`);
     assert.equal(await logIn(node, 'any', token(600)), 0);
     assert.equal(await logIn(node, 'any', token(-600)), 5);
@@ -68,7 +60,7 @@ it('the password may be a JWT', async (t) => {
 
 it('an auth callout decides', async (t) => {
     const issuer = new Key('A');
-    const node = await start(t, `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
+    const node = await mqttNode(t, `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
         authorization { timeout: 45, auth_callout { issuer: ${issuer.public}, account: AUTH, auth_users: [ auth ] } }`);
     const service = await startService({ servers: node.address, user: 'auth', pass: 'x' }, issuer,
         (request) => (request.connect_opts.pass === 'sesame' ? admit(request, issuer, { aud: 'APP', name: 'ali' }) : { error: 'no' }));
@@ -78,7 +70,7 @@ it('an auth callout decides', async (t) => {
 });
 
 it('with verify_and_map the certificate names the user', async (t) => {
-    const node = await start(t, 'authorization { timeout: 45, users: [ { user: "CN=client" } ] }',
+    const node = await mqttNode(t, 'authorization { timeout: 45, users: [ { user: "CN=client" } ] }',
         tlsBlock(`ca_file: "${file('ca.pem')}", verify_and_map: true`));
     const show = (name) => new mqtt.Client(tls.connect({ port: node.mqttPort, host: '127.0.0.1', ca: fs.readFileSync(file('ca.pem')),
         cert: fs.readFileSync(file(`${name}.pem`)), key: fs.readFileSync(file('client.key')) }));
@@ -87,19 +79,19 @@ it('with verify_and_map the certificate names the user', async (t) => {
 });
 
 it('the log explains a client that begins TLS at a port without TLS', async (t) => {
-    const node = await start(t, 'authorization { timeout: 45 }');
+    const node = await mqttNode(t, 'authorization { timeout: 45 }');
     await once(tls.connect(node.mqttPort, '127.0.0.1'), 'error');
     await until(() => /mqtt.bad_packet .*mqtt.tls is not set/.test(node.log));
 });
 
 it('the log explains a WebSocket client at the MQTT port', async (t) => {
-    const node = await start(t, 'authorization { timeout: 45 }');
+    const node = await mqttNode(t, 'authorization { timeout: 45 }');
     await assert.rejects(fetch(`http://127.0.0.1:${node.mqttPort}/mqtt`));
     await until(() => /mqtt.bad_packet .*the port of the websocket block/.test(node.log));
 });
 
 it('a closed socket and an expired keep-alive publish the will', async (t) => {
-    const node = await start(t, 'authorization { timeout: 45 }');
+    const node = await mqttNode(t, 'authorization { timeout: 45 }');
     const watcher = await mqtt.connect(node.mqttPort);
     t.after(() => watcher.close());
     await watcher.subscribe('will');
@@ -111,7 +103,7 @@ it('a closed socket and an expired keep-alive publish the will', async (t) => {
 });
 
 it('DISCONNECT drops the will, even if a write to the device fails before it is read', async (t) => {
-    const node = await start(t, 'authorization { timeout: 45 }\nwrite_deadline: 5m');
+    const node = await mqttNode(t, 'authorization { timeout: 45 }\nwrite_deadline: 5m');
     const watcher = await mqtt.connect(node.mqttPort);
     const device = await mqtt.connect(node.mqttPort, { id: 'd', will: { topic: 'will', payload: 'gone' } });
     t.after(() => watcher.close());
@@ -124,12 +116,12 @@ it('DISCONNECT drops the will, even if a write to the device fails before it is 
         await watcher.sync();
         return (await find()).pending_bytes > 2e6;
     }, 'the socket is full');
-    node.process.kill('SIGSTOP');
-    await until(() => /\) T /.test(fs.readFileSync(`/proc/${node.process.pid}/stat`, 'utf8')), 'the node has stopped');
+    node.signal('SIGSTOP');
+    await until(() => /\) T /.test(fs.readFileSync(`/proc/${node.pid}/stat`, 'utf8')), 'the node has stopped');
     await device.disconnect();
     device.close(); // with unread input, so the kernel resets the connection
     await device.closed();
-    node.process.kill('SIGCONT');
+    node.signal('SIGCONT');
     await until(async () => !await find(), 'the device has left');
     watcher.publish('will', 'end');
     assert.equal((await watcher.next()).payload, 'end');

@@ -6,12 +6,8 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { fork } = require('node:child_process');
 const { once } = require('node:events');
-const fs = require('node:fs');
-const os = require('node:os');
-const path = require('node:path');
 const mqtt = require('../mqtt.js');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { clusterBlock, startServer, until } = require('../../harness');
 
 const CROWDS = 3;
 const CROWD_DEVICES = 5000;
@@ -48,25 +44,14 @@ function playCrowd(crowd) {
         }, (error) => process.send(error.message)));
 }
 
-async function start(t, folder, seed) {
-    const server = await onFreePorts(async () => {
-        const [clusterPort, mqttPort] = [await freePort(), await freePort()];
-        const file = path.join(folder, `${mqttPort}.conf`);
-        fs.writeFileSync(file, `authorization { user: a, password: x, timeout: 60 }
-            mqtt { listen: "127.0.0.1:${mqttPort}" }
-            cluster { name: east, listen: "127.0.0.1:${clusterPort}"
-                      routes: [ ${seed ? `"nats://127.0.0.1:${seed.clusterPort}"` : ''} ] }\n`);
-        return Object.assign(await Server.startAt(await freePort(), ['-c', file]), { clusterPort, mqttPort });
-    });
-    t.after(() => server.kill());
-    return server;
-}
+const member = (t, seed) => startServer({ killAfter: t, config: (node) => `
+    authorization { user: a, password: x, timeout: 60 }
+    mqtt { listen: "127.0.0.1:${node.mqttPort}" }
+    ${clusterBlock(node, seed && [seed.routePort])}` });
 
 async function reconnectAll(t) {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-mqtt-reconnects-'));
-    t.after(() => fs.rmSync(folder, { recursive: true }));
-    const one = await start(t, folder);
-    const two = await start(t, folder, one);
+    const one = await member(t);
+    const two = await member(t, one);
     const [watcher, speaker] = await Promise.all([one, two].map((node) => mqtt.connect(node.mqttPort, { user: 'a', password: 'x' })));
     t.after(() => [watcher, speaker].forEach((client) => client.close()));
     await watcher.subscribe('gone');

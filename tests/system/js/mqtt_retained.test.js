@@ -3,54 +3,43 @@
 //
 // With NATTER_NATS_SERVER, the path of a nats-server, only the tests with that server run.
 
-const { it, after } = require('node:test');
+const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const os = require('node:os');
-const path = require('node:path');
 const { connect } = require('nats');
 const mqtt = require('../mqtt.js');
-const { freePort, until } = require('../support.js');
+const { freePort, startServer, until } = require('../../harness');
 const { Operator } = require('./operator.js');
 const resolvers = require('./resolvers.js');
-const { Server, onFreePorts } = require('./server.js');
 
 const RETAIN = { retain: true };
 const other = process.env.NATTER_NATS_SERVER;
 const [itAlone, itMixed] = other ? [() => {}, it] : [it, () => {}];
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-mqtt-retained-'));
-after(() => fs.rmSync(folder, { recursive: true }));
 
 // <seed> is a node of the same cluster. A node with a <hub> logs in there as <hubUser>.
-async function start(t, name, { seed, hub, hubUser = 'a', more = '', program } = {}) {
-    const server = await onFreePorts(async () => {
-        const file = path.join(folder, `${name}.conf`);
-        const ports = { route: await freePort(), leaf: await freePort(), mqtt: await freePort() };
-        fs.writeFileSync(file, `server_name: ${name}
-            authorization { timeout: 45 }
-            accounts {
-                A { users: [ { user: a, password: x },
-                             { user: limited, password: x, permissions { publish: "open.>", subscribe: "open.>" } },
-                             { user: denied, password: x, permissions { subscribe { deny: "secret.>" } } } ]
-                    mappings { old: new }
-                    exports: [ { stream: "open.>" }, { service: orders } ]
-                    ${program ? '' : 'last_value: [ "prices.>" ]'} }
-                B { users: [ { user: b, password: x } ]
-                    imports: [ { stream: { account: A, subject: "open.>" }, prefix: a },
-                               { service: { account: A, subject: orders } } ] } }
-            ${program ? '' : `mqtt { listen: "127.0.0.1:${ports.mqtt}"\n ${more} }`}
-            ${hub ? `leafnodes { remotes: [ { url: "nats://${hubUser}:x@127.0.0.1:${hub.ports.leaf}", account: A } ] }`
-                  : `leafnodes { listen: "127.0.0.1:${ports.leaf}" }
-                     cluster { name: east, listen: "127.0.0.1:${ports.route}"
-                               routes: [ ${seed ? `"nats://127.0.0.1:${seed.ports.route}"` : ''} ] }`}\n`);
-        return Object.assign(await Server.startAt(await freePort(), ['-c', file], program), { ports, t });
-    });
-    t.after(() => server.kill());
-    return server;
+async function mqttNode(t, name, { seed, hub, hubUser = 'a', more = '', program } = {}) {
+    const config = (node) => `server_name: ${name}
+        authorization { timeout: 45 }
+        accounts {
+            A { users: [ { user: a, password: x },
+                         { user: limited, password: x, permissions { publish: "open.>", subscribe: "open.>" } },
+                         { user: denied, password: x, permissions { subscribe { deny: "secret.>" } } } ]
+                mappings { old: new }
+                exports: [ { stream: "open.>" }, { service: orders } ]
+                ${program ? '' : 'last_value: [ "prices.>" ]'} }
+            B { users: [ { user: b, password: x } ]
+                imports: [ { stream: { account: A, subject: "open.>" }, prefix: a },
+                           { service: { account: A, subject: orders } } ] } }
+        ${program ? '' : `mqtt { listen: "127.0.0.1:${node.mqttPort}"\n ${more} }`}
+        ${hub ? `leafnodes { remotes: [ { url: "nats://${hubUser}:x@127.0.0.1:${hub.leafPort}", account: A } ] }`
+              : `leafnodes { listen: "127.0.0.1:${node.leafPort}" }
+                 cluster { name: east, listen: "127.0.0.1:${node.routePort}"
+                           routes: [ ${seed ? `"nats://127.0.0.1:${seed.routePort}"` : ''} ] }`}`;
+    return Object.assign(await startServer({ config, program, killAfter: t }), { t });
 }
 
 async function join(server, user = 'a', options = {}) {
-    const device = await mqtt.connect(server.ports.mqtt, { user, password: 'x', ...options });
+    const device = await mqtt.connect(server.mqttPort, { user, password: 'x', ...options });
     server.t.after(() => device.close());
     return device;
 }
@@ -88,13 +77,14 @@ async function publish(server, user, ...messages) {
 }
 
 itAlone('a retained message is stored, replaced and deleted, and only new subscriptions see the flag', async (t) => {
-    const node = await start(t, 'one', { more: 'max_retained: 3' });
+    const node = await mqttNode(t, 'one', { more: 'max_retained: 3' });
     const [early, publisher, nc] = [await join(node), await join(node), await listen(node, 'r.>')];
     await early.subscribe('r/a');
     publisher.publish('r/a', '1', RETAIN);
     assert.equal(describe(await early.next()), 'r/a=1 live');
     publisher.publish('r/a', 'plain');
-    await publisher.sync();
+    assert.equal(describe(await early.next()), 'r/a=plain live');
+    await until(() => nc.heard.includes('r.a=plain')); // on its way to a shard, it could reach a later subscription
     await publish(node, 'a', 'r=0', 'r/b=1', 'r/b=2', 'r/full=1');
     assert.deepEqual(await retained(node, 'r/#'), ['r/a=1', 'r/b=2', 'r=0']);
     await until(() => /last_value\.refused.*max_retained/.test(node.log));
@@ -104,7 +94,7 @@ itAlone('a retained message is stored, replaced and deleted, and only new subscr
 });
 
 itAlone('NATS clients get retained messages later only if last_value names the subject', async (t) => {
-    const first = await start(t, 'first');
+    const first = await mqttNode(t, 'first');
     await publish(first, 'a', 'r/a=1', 'prices/tea=2');
     const nc = await listen(first, '>');
     nc.publish('end');
@@ -118,7 +108,7 @@ itAlone('NATS clients get retained messages later only if last_value names the s
 });
 
 itAlone('permissions, mappings and imports apply to retained messages', async (t) => {
-    const node = await start(t, 'one');
+    const node = await mqttNode(t, 'one');
     await publish(node, 'limited', 'open/a=1', 'secret/forged=1');
     await publish(node, 'a', 'secret/a=2', 'old=3');
     await publish(node, 'b', 'orders=4');
@@ -128,15 +118,15 @@ itAlone('permissions, mappings and imports apply to retained messages', async (t
 });
 
 itAlone('a will with the retain flag is stored', async (t) => {
-    const node = await start(t, 'one');
+    const node = await mqttNode(t, 'one');
     (await join(node, 'a', { will: { topic: 'r/state', payload: 'gone', retain: true } })).close();
     await untilRetained(node, 'r/#', ['r/state=gone']);
 });
 
 itAlone('nodes without a subscriber store retained messages, also those that start later', async (t) => {
-    const first = await start(t, 'first');
+    const first = await mqttNode(t, 'first');
     await publish(first, 'a', 'r/a=1', 'r/b=1');
-    const second = await start(t, 'second', { seed: first });
+    const second = await mqttNode(t, 'second', { seed: first });
     await untilRetained(second, 'r/#', ['r/a=1', 'r/b=1']);
     const asPublished = await join(second, 'a', { level: 5 });
     await asPublished.subscribe('r/c', { options: 8 });
@@ -144,12 +134,12 @@ itAlone('nodes without a subscriber store retained messages, also those that sta
     assert.equal(describe(await asPublished.next()), 'r/c=1');
     await untilRetained(second, 'r/#', ['r/a=2', 'r/c=1']);
     await first.kill();
-    await untilRetained(await start(t, 'third', { seed: second }), 'r/#', ['r/a=2', 'r/c=1']);
+    await untilRetained(await mqttNode(t, 'third', { seed: second }), 'r/#', ['r/a=2', 'r/c=1']);
 });
 
 itAlone('a subscription during a stream of retained messages gets each from its first one on, once', async (t) => {
-    const first = await start(t, 'first');
-    const second = await start(t, 'second', { seed: first });
+    const first = await mqttNode(t, 'first');
+    const second = await mqttNode(t, 'second', { seed: first });
     await publish(first, 'a', 'r/n=0');
     await untilRetained(second, 'r/#', ['r/n=0']);
     const [publisher, devices] = [await join(first), []];
@@ -167,9 +157,9 @@ itAlone('a subscription during a stream of retained messages gets each from its 
 });
 
 itAlone('retained messages cross a leaf connection as far as its permissions allow', async (t) => {
-    const hub = await start(t, 'hub');
+    const hub = await mqttNode(t, 'hub');
     await publish(hub, 'a', 'open/a=1', 'secret/a=1');
-    const leaf = await start(t, 'leaf', { hub, hubUser: 'limited' });
+    const leaf = await mqttNode(t, 'leaf', { hub, hubUser: 'limited' });
     await untilRetained(leaf, '#', ['open/a=1']);
     await publish(hub, 'a', 'secret/b=1', 'open/b=1');
     await untilRetained(leaf, '#', ['open/a=1', 'open/b=1']);
@@ -178,13 +168,13 @@ itAlone('retained messages cross a leaf connection as far as its permissions all
 });
 
 itAlone('a value that a node has missed goes to its devices with the flag, and not to NATS clients', async (t) => {
-    const hub = await start(t, 'hub');
+    const hub = await mqttNode(t, 'hub');
     await publish(hub, 'a', 'r/a=1');
-    hub.process.kill('SIGSTOP');
-    const leaf = await start(t, 'leaf', { hub });
+    hub.signal('SIGSTOP');
+    const leaf = await mqttNode(t, 'leaf', { hub });
     const [device, nc] = [await join(leaf), await listen(leaf, 'r.>')];
     await device.subscribe('r/#');
-    hub.process.kill('SIGCONT');
+    hub.signal('SIGCONT');
     assert.equal(describe(await device.next()), 'r/a=1');
     await publish(hub, 'a', 'r/b=1');
     await until(() => nc.heard.length > 0);
@@ -196,10 +186,10 @@ itAlone('a node that loads an account later gets its retained messages, and an i
     const accounts = [await operator.account('shop'), await operator.account('bank')];
     const nodes = [];
     for (let i = 0; i < 2; i++) {
-        const ports = { mqtt: await freePort() };
-        const text = `mqtt { listen: "127.0.0.1:${ports.mqtt}" }\naccount_idle_time: 20ms\ndebug: true`;
+        const mqttPort = await freePort();
+        const text = `mqtt { listen: "127.0.0.1:${mqttPort}" }\naccount_idle_time: 20ms\ndebug: true`;
         const options = { resolver: 'MEMORY', preload: operator.accounts, text, isEmpty: true, routes: [...nodes] };
-        nodes.push(Object.assign(await resolvers.start(t, operator, options), { ports, t }));
+        nodes.push(Object.assign(await resolvers.operatorServer(t, operator, options), { mqttPort, t }));
     }
     const [shop, bank] = await Promise.all(accounts.map(async (account) =>
         ({ password: (await account.user('device', { bearer_token: true })).jwt })));
@@ -216,16 +206,16 @@ itAlone('a node that loads an account later gets its retained messages, and an i
 });
 
 itMixed('a hub that restricts the leaf node and knows no retain flag keeps the connection', async (t) => {
-    const hub = await start(t, 'other', { program: other });
+    const hub = await mqttNode(t, 'other', { program: other });
     const nc = await listen(hub, 'open.>');
-    const device = await join(await start(t, 'natter', { hub, hubUser: 'limited' }));
+    const device = await join(await mqttNode(t, 'natter', { hub, hubUser: 'limited' }));
     await until(() => { device.publish('open/a', '1', RETAIN); return nc.heard.includes('open.a=1'); });
     assert.doesNotMatch(hub.log, /Violation/);
 });
 
 itAlone('a reload that sets max_retained to 0 drops the retained messages, and another one keeps new ones', async (t) => {
-    const node = await start(t, 'reloaded', { more: 'max_retained: 5' });
-    const file = path.join(folder, 'reloaded.conf');
+    const node = await mqttNode(t, 'reloaded', { more: 'max_retained: 5' });
+    const file = node.config;
     const reload = (count) => {
         fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace(/max_retained: \d+/, `max_retained: ${count}`));
         node.signal('reload');
@@ -240,8 +230,8 @@ itAlone('a reload that sets max_retained to 0 drops the retained messages, and a
 
 for (const link of ['seed', 'hub']) {
     itMixed(`another server gets a retained message once, as a plain one, from its ${link}`, async (t) => {
-        const node = await start(t, 'natter');
-        const nc = await listen(await start(t, 'other', { [link]: node, program: other }), 'r.>');
+        const node = await mqttNode(t, 'natter');
+        const nc = await listen(await mqttNode(t, 'other', { [link]: node, program: other }), 'r.>');
         const device = await join(node);
         await until(() => { device.publish('r/hello', ''); return nc.heard.length > 0; });
         await publish(node, 'a', 'r/a=1', 'r/end=');

@@ -5,7 +5,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
 const { createInbox, headers } = require('nats');
-const { until } = require('../support.js');
+const { until } = require('../../harness');
 const snappy = require('./snappy.js');
 
 // Returns [{ command, requests: [{ subject, acceptsSnappy, body }] }].

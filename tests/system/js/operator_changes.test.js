@@ -4,24 +4,16 @@
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const { freePort, until } = require('../support.js');
+const { file, freePort, isReference, onFreePorts, startServer, until } = require('../../harness');
 const { Operator } = require('./operator.js');
-const { file } = require('./ports.js');
-const { FUTURE, accountWithUsers, deletion, login, start } = require('./resolvers.js');
-const { Server, isReference, onFreePorts } = require('./server.js');
+const { FUTURE, accountWithUsers, deletion, login, operatorServer } = require('./resolvers.js');
 
-const page = async (node, name) => (await node.page(name)).json();
-const hasLeafs = (node, count) => until(async () => (await page(node, 'leafz')).leafnodes === count, `${count} leaf connections`);
+const hasLeafs = (node, count) => until(async () => (await node.page('leafz')).leafnodes === count, `${count} leaf connections`);
 
-async function startPlain(t, name, text) {
-    fs.writeFileSync(file(`${name}.conf`), text);
-    const server = await Server.start(undefined, ['-c', file(`${name}.conf`)]);
-    t.after(() => server.kill());
-    return server;
-}
+const plainNode = (t, config) => startServer({ config, killAfter: t });
 
 // Calls begin() with the options for a leaf port. The server that it returns gets the member <leafUrl>.
-const startHub = (begin) => onFreePorts(async () => {
+const withLeafPort = (begin) => onFreePorts(async () => {
     const address = `127.0.0.1:${await freePort()}`;
     return Object.assign(await begin(`leafnodes { listen: "${address}", authorization { timeout: 45 } }`), { leafUrl: `nats-leaf://${address}` });
 });
@@ -29,12 +21,12 @@ const startHub = (begin) => onFreePorts(async () => {
 it('a lower limit of leaf nodes closes only those above it', { skip: isReference }, async (t) => {
     const operator = await Operator.create();
     const shop = await accountWithUsers(operator, 'shop');
-    const hub = await startHub((text) => start(t, operator, { preload: operator.accounts, text }));
+    const hub = await withLeafPort((text) => operatorServer(t, operator, { preload: operator.accounts, text }));
     fs.writeFileSync(file('ann.creds'), shop.ann.creds);
-    await Promise.all(['a', 'b', 'c'].map((name) => startPlain(t, name,
+    await Promise.all(['a', 'b', 'c'].map((name) => plainNode(t,
         `leafnodes { remotes: [{ url: "${hub.leafUrl}", credentials: "${file('ann.creds')}" }] }`)));
     await hasLeafs(hub, 3);
-    const ids = async () => (await page(hub, 'leafz')).leafs.map((leaf) => leaf.port);
+    const ids = async () => (await hub.page('leafz')).leafs.map((leaf) => leaf.port);
     const before = await ids();
 
     await hub.admin.push(await shop.update({ limits: { leaf: 2 } }, { iat: FUTURE }));
@@ -46,10 +38,10 @@ for (const end of ['expires', 'is deleted']) {
     it(`a node stays away from its hub from when the local account ${end} until it has a new token`, async (t) => {
         const operator = await Operator.create();
         const shop = await operator.account('shop');
-        const hub = await startHub((text) => startPlain(t, 'hub', text));
-        const node = await start(t, operator, { preload: operator.accounts, more: 'allow_delete: true',
+        const hub = await withLeafPort((text) => plainNode(t, text));
+        const node = await operatorServer(t, operator, { preload: operator.accounts, more: 'allow_delete: true',
             text: `leafnodes { reconnect: 1, remotes: [{ url: "${hub.leafUrl}", account: ${shop.public} }] }` });
-        const isExpired = async () => (await page(node, `accountz?acc=${shop.public}`)).account_detail.expired;
+        const isExpired = async () => (await node.page(`accountz?acc=${shop.public}`)).account_detail.expired;
         await hasLeafs(node, 1);
         assert.equal(await isExpired(), false);
 
@@ -70,9 +62,9 @@ it('/accountz lists revoked users and activations', async (t) => {
     const shop = await accountWithUsers(operator, 'shop');
     await shop.update({ revocations: { [shop.bob.public]: 1700000000 },
         exports: [{ name: 'a', subject: 'a', type: 'stream', token_req: true, revocations: { '*': 1600000000 } }] });
-    const node = await start(t, operator, { preload: operator.accounts, isEmpty: true });
+    const node = await operatorServer(t, operator, { preload: operator.accounts, isEmpty: true });
     await login(t, node, shop.ann);
-    const { account_detail: detail } = await page(node, `accountz?acc=${shop.public}`);
+    const { account_detail: detail } = await node.page(`accountz?acc=${shop.public}`);
     const seconds = (times) => Object.entries(times).map(([key, time]) => [key, Date.parse(time) / 1000]);
     assert.deepEqual(seconds(detail.revoked_user), [[shop.bob.public, 1700000000]]);
     assert.deepEqual(seconds(detail.exports[0].revoked_activations), [['*', 1600000000]]);
@@ -81,7 +73,7 @@ it('/accountz lists revoked users and activations', async (t) => {
 it('a push with services that overlap only through $1 is reported', async (t) => {
     const operator = await Operator.create();
     const [shop, bank] = [await operator.account('shop'), await operator.account('bank')];
-    const node = await start(t, operator);
+    const node = await operatorServer(t, operator);
     const service = { type: 'service', account: bank.public };
     const push = async (subject) => node.admin.push(await shop.update({
         imports: [{ ...service, subject: 'b.*', local_subject: 'a.$1' }, { ...service, subject }] }));

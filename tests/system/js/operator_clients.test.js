@@ -7,10 +7,8 @@ const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { fmtCreds } = require('@nats-io/jwt');
-const { TIMEOUT_MS, until } = require('../support.js');
+const { TIMEOUT_MS, file, startServer, until } = require('../../harness');
 const { Key, signToken } = require('./operator.js');
-const { file } = require('./ports.js');
-const { Server } = require('./server.js');
 
 const clients = {
     '@nats-io/transport-node': require('@nats-io/transport-node'),
@@ -68,7 +66,7 @@ for (const [name, client] of Object.entries(clients)) {
 
         before(async () => {
             configure();
-            server = await Server.start(undefined, ['-c', file('operator.conf')]);
+            server = await startServer({ args: ['-c', file('operator.conf')] });
         });
         after(() => server.stop());
 

@@ -6,9 +6,9 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
-const { TIMEOUT_MS, until } = require('../support.js');
+const { TIMEOUT_MS, until } = require('../../harness');
 const { Key, Operator } = require('./operator.js');
-const { ask, login, start } = require('./resolvers.js');
+const { ask, login, operatorServer } = require('./resolvers.js');
 
 const natsServer = process.env.NATTER_NATS_SERVER;
 const layouts = natsServer
@@ -24,7 +24,7 @@ function collect(nc, ...patterns) {
 
 it('the flows of the vectors arrive as they should', async (t) => {
     const vector = (name) => fs.readFileSync(path.join(__dirname, '../../jwt-vectors', name), 'utf8');
-    const server = await start(t, undefined, { config: vector('operator.conf'), preload: [], isEmpty: true });
+    const server = await operatorServer(t, undefined, { config: vector('operator.conf'), preload: [], isEmpty: true });
     for (const flow of JSON.parse(vector('flows.json'))) {
         const [from, to] = [await login(t, server, flow.from), await login(t, server, flow.to)];
         const received = collect(to, flow.subscribe);
@@ -39,8 +39,8 @@ it('the flows of the vectors arrive as they should', async (t) => {
 for (const [layout, [exporterProgram, importerProgram]] of Object.entries(layouts)) {
     it(`${layout}: imports follow the tokens of both accounts`, async (t) => {
         const operator = await Operator.create();
-        const exporting = await start(t, operator, { routes: [], program: exporterProgram, text: 'server_name: exporting' });
-        const importing = await start(t, operator, { routes: [exporting], program: importerProgram, text: 'server_name: importing' });
+        const exporting = await operatorServer(t, operator, { routes: [], program: exporterProgram, text: 'server_name: exporting' });
+        const importing = await operatorServer(t, operator, { routes: [exporting], program: importerProgram, text: 'server_name: importing' });
         const push = async (token) => {
             const answers = await ask(exporting.admin.nc, '$SYS.REQ.CLAIMS.UPDATE', token, (texts) => texts.length === 2);
             assert.deepEqual(answers.map((text) => JSON.parse(text).data?.code), [200, 200], String(answers));

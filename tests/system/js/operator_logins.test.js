@@ -8,20 +8,15 @@ const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const http = require('node:http');
 const net = require('node:net');
-const os = require('node:os');
 const path = require('node:path');
 const tls = require('node:tls');
 const WebSocket = require('ws');
 const nkeys = require('@nats-io/nkeys');
-const { freePort, tcpResponse, until } = require('../support.js');
+const { file, startServer, tcpResponse, until } = require('../../harness');
 const { findAccepted, forgeUsers } = require('./forged_users.js');
 const { Key, Operator, scope } = require('./operator.js');
-const { Server, onFreePorts } = require('./server.js');
 
 const vectors = path.join(__dirname, '../../jwt-vectors');
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-operator-'));
-const file = (name) => path.join(folder, name);
-after(() => fs.rmSync(folder, { recursive: true }));
 
 const VIOLATION = 'Authorization Violation';
 const NO_SUBSCRIPTIONS = 'maximum subscriptions exceeded';
@@ -99,36 +94,23 @@ const sending = (members) => ({ login: () => members });
 const states = (list) => Promise.all(list.map((peer) => peer.state()));
 const ends = (list) => Promise.all(list.map((peer) => peer.end()));
 
-// <config> returns the operator's part of the configuration. server.reload() calls it again.
-function start(config, remotes = '') {
-    return onFreePorts(async () => {
-        const [port, leafPort, webPort, monitoring] = [await freePort(), await freePort(), await freePort(), await freePort()];
-        const write = () => fs.writeFileSync(file(`${port}.conf`), `${config()}\nauthorization { timeout: 45 }\nhttp: "127.0.0.1:${monitoring}"\n`
-            + `leafnodes { listen: "127.0.0.1:${leafPort}", authorization { timeout: 45 }, remotes: [${remotes}] }\n`
-            + `websocket { listen: "127.0.0.1:${webPort}", no_tls: true, http: true, jwt_cookie: session }\n`);
-        write();
-        const server = await Server.startAt(port, ['-c', file(`${port}.conf`), '-DV']);
-        let leafs = 0;
-        return Object.assign(server, {
-            webPort,
-            leafPort,
-            accounts: async () => (await (await fetch(`http://127.0.0.1:${monitoring}/accountz`)).json()).accounts,
-            leaf: (user) => join(leafPort, user, { name: `leaf${++leafs}` }),
-            // One client on each shard, and a leaf node.
-            all: async (user) => [await join(port, user), await join(port, user), await server.leaf(user)],
-            async reload() {
-                const count = () => server.log.split('reload.done').length;
-                const before = count();
-                write();
-                server.process.kill('SIGHUP');
-                await until(() => count() > before);
-            },
-        });
+// <config> returns the operator's part of the configuration. server.reloadAndWait() calls it again.
+async function operatorNode(config, remotes = '') {
+    const server = await startServer({ args: ['-DV'], config: ({ httpPort, leafPort, websocketPort }) => `${config()}
+        authorization { timeout: 45 }, http: "127.0.0.1:${httpPort}"
+        leafnodes { listen: "127.0.0.1:${leafPort}", authorization { timeout: 45 }, remotes: [${remotes}] }
+        websocket { listen: "127.0.0.1:${websocketPort}", no_tls: true, http: true, jwt_cookie: session }` });
+    let leafs = 0;
+    return Object.assign(server, {
+        accounts: async () => (await server.page('accountz')).accounts,
+        leaf: (user) => join(server.leafPort, user, { name: `leaf${++leafs}` }),
+        // One client on each shard, and a leaf node.
+        all: async (user) => [await join(server.port, user), await join(server.port, user), await server.leaf(user)],
     });
 }
 
 it('answers each login of the vectors as nats-server does, and logs no token', async () => {
-    const server = await start(() => fs.readFileSync(path.join(vectors, 'operator.conf'), 'utf8'));
+    const server = await operatorNode(() => fs.readFileSync(path.join(vectors, 'operator.conf'), 'utf8'));
     for (const vector of require(path.join(vectors, 'logins.json'))) {
         const sign = (nonce) => Buffer.from(nkeys.fromSeed(Buffer.from(vector.seed)).sign(Buffer.from(nonce)))
             .toString(vector.sig === 'std' ? 'base64' : 'base64url');
@@ -154,7 +136,7 @@ describe('a node with a memory resolver', () => {
     before(async () => {
         operator = await Operator.create();
         const other = await (await operator.account('other')).user('other');
-        server = await start(() => operator.config() + more);
+        server = await operatorNode(() => operator.config() + more);
         admin = await join(server.port, operator.admin);
         bystander = await server.all(other);
         await admin.ask('SUB answer 1\r\n');
@@ -166,7 +148,7 @@ describe('a node with a memory resolver', () => {
 
     async function newAccount(claims, options) {
         const account = await operator.account('shop', claims, options);
-        await server.reload();
+        await server.reloadAndWait();
         return account;
     }
 
@@ -191,10 +173,10 @@ describe('a node with a memory resolver', () => {
 
     it('refuses expired, revoked, foreign, altered and self-signed tokens at each port', async () => {
         const { good, bad } = await forgeUsers(operator);
-        await server.reload();
-        const webSocket = (target, headers) => new WebSocket(`ws://127.0.0.1:${server.webPort}${target}`, { headers });
+        await server.reloadAndWait();
+        const webSocket = (target, headers) => new WebSocket(`ws://127.0.0.1:${server.websocketPort}${target}`, { headers });
         const request = async (target, options) => {
-            const { status, body } = await fetch(`http://127.0.0.1:${server.webPort}${target}`, options);
+            const { status, body } = await fetch(`http://127.0.0.1:${server.websocketPort}${target}`, options);
             await body?.cancel();
             return { 200: 'ok', 204: 'ok', 401: VIOLATION }[status] ?? status;
         };
@@ -305,7 +287,7 @@ describe('a node with a memory resolver', () => {
             return peer;
         }));
         await push(account, { tags: ['new'] });
-        await server.reload();
+        await server.reloadAndWait();
         assert.equal(await three.state(), 'ok');
         await push(account, { limits: { subs: 2 } });
         assert.deepEqual([await three.end(), await two.end(), await one.state()], [NO_SUBSCRIPTIONS, NO_SUBSCRIPTIONS, 'ok']);
@@ -353,18 +335,18 @@ describe('a node with a memory resolver', () => {
         await newAccount();
         assert.match(await limited.ask('PUB a 5\r\n'), /Maximum Payload Violation/);
         await account.update({ revocations: { [ann.public]: now() } });
-        await server.reload();
+        await server.reloadAndWait();
         assert.deepEqual(await ends(ofAnn), Array(3).fill('User Authentication Revoked'));
         assert.deepEqual(await states(ofBob), Array(3).fill('ok'));
         operator.accounts = operator.accounts.filter((one) => one !== account);
-        await server.reload();
+        await server.reloadAndWait();
         assert.deepEqual(await ends(ofBob), Array(3).fill(VIOLATION));
     });
 
     it('gives default_sentinel to clients without a readable token', async () => {
         const account = await operator.account('guests');
         more = `default_sentinel: ${(await account.user('guest', { bearer_token: true })).jwt}\n`;
-        await server.reload();
+        await server.reloadAndWait();
         for (const members of [{}, { jwt: 'nonsense' }]) {
             const peer = await join(server.port, sending(members));
             await peer.ask();
@@ -379,7 +361,7 @@ it('accepts only a valid token over TLS', async () => {
         '-keyout', file('key.pem'), '-out', file('cert.pem')], { stdio: 'ignore' });
     const operator = await Operator.create();
     const { good, bad } = await forgeUsers(operator);
-    const server = await start(() => `${operator.config()}tls { cert_file: "${file('cert.pem')}", key_file: "${file('key.pem')}", `
+    const server = await operatorNode(() => `${operator.config()}tls { cert_file: "${file('cert.pem')}", key_file: "${file('key.pem')}", `
         + 'handshake_first: "300ms", timeout: 45 }');
     const secure = (user) => until(async () => {
         const state = await open(0, user, {}, tls.connect({ port: server.port, host: '127.0.0.1', rejectUnauthorized: false })).state();
@@ -399,7 +381,7 @@ it('fetches an account once for all waiting logins, and creates none for invente
         else response.end(account?.jwt);
     });
     await new Promise((resolve) => web.listen(0, '127.0.0.1', resolve));
-    const server = await start(() => `operator: ${operator.jwt}\nresolver: URL("http://127.0.0.1:${web.address().port}/accounts")`);
+    const server = await operatorNode(() => `operator: ${operator.jwt}\nresolver: URL("http://127.0.0.1:${web.address().port}/accounts")`);
     // On a slow machine, a fetch may time out.
     await until(async () => {
         const [slow, quick] = [Object.assign(await operator.account('slow'), { waiting: [] }), await operator.account('quick')];
@@ -425,8 +407,8 @@ it('loads the account of a remote at the start, and loads a freed account again'
     const edge = await operator.account('edge', { mappings: { old: [{ subject: 'new', weight: 100 }] } });
     const [core, rare] = [await operator.account('core'), await operator.account('rare', { limits: { payload: 1 } })];
     fs.writeFileSync(file('leaf.creds'), (await core.user('leaf')).creds);
-    const hub = await start(() => operator.config());
-    const leaf = await start(() => `${operator.config()}account_idle_time: "100ms"`,
+    const hub = await operatorNode(() => operator.config());
+    const leaf = await operatorNode(() => `${operator.config()}account_idle_time: "100ms"`,
         `{ url: "nats://127.0.0.1:${hub.leafPort}", account: ${edge.public}, credentials: "${file('leaf.creds')}" }`);
     for (let round = 0; round < 2; round++) {
         assert.match(await (await join(leaf.port, await rare.user('ann'))).ask('PUB a 2\r\n'), /Maximum Payload Violation/);
@@ -441,7 +423,7 @@ it('loads the account of a remote at the start, and loads a freed account again'
 
 it('lets users into the system account of an empty directory, until its token says otherwise', async () => {
     const operator = await Operator.create();
-    const server = await start(() => operator.config({ resolver: `{ type: full, dir: "${file('jwt')}" }`, preload: [] }));
+    const server = await operatorNode(() => operator.config({ resolver: `{ type: full, dir: "${file('jwt')}" }`, preload: [] }));
     const admin = await join(server.port, operator.admin);
     assert.equal(await open(server.port, await operator.system.user('x', {}, { signer: new Key('A') })).end(), VIOLATION);
     const token = await operator.system.update({ revocations: { '*': now() + 60 } });

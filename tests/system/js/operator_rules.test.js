@@ -4,20 +4,20 @@
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const net = require('node:net');
-const { until } = require('../support.js');
+const { until } = require('../../harness');
 const { Operator } = require('./operator.js');
-const { accountWithUsers, login, start } = require('./resolvers.js');
+const { accountWithUsers, login, operatorServer } = require('./resolvers.js');
 
 const RULES = `last_value: ["prices.>", { subject: "online.*", ends_with_client: true, grace: "10ms" }]
     work_queues: [{ subject: "jobs.>", group: workers, max_wait: 5m }]`;
 
 // Returns two nodes with a route, and two accounts that neither has loaded.
-async function startCluster(t) {
+async function twoNodes(t) {
     const operator = await Operator.create();
     const accounts = [await accountWithUsers(operator, 'shop'), await accountWithUsers(operator, 'bank')];
     const options = { resolver: 'MEMORY', preload: operator.accounts, text: RULES, isEmpty: true };
-    const first = await start(t, operator, { ...options, routes: [] });
-    const second = await start(t, operator, { ...options, routes: [first] });
+    const first = await operatorServer(t, operator, { ...options, routes: [] });
+    const second = await operatorServer(t, operator, { ...options, routes: [first] });
     for (const node of [first, second]) await node.logs(/cluster\.joined/);
     return { accounts, first, second };
 }
@@ -33,7 +33,7 @@ function collect(nc, subject, queue) {
 }
 
 it('a node that loads an account later gets the last values of that account, and learns when they end', async (t) => {
-    const { accounts, first, second } = await startCluster(t);
+    const { accounts, first, second } = await twoNodes(t);
     for (const account of accounts) {
         const writer = await login(t, first, account.ann);
         for (const subject of ['prices.tea', 'online.ann']) writer.publish(subject, Buffer.from(account.name));
@@ -48,7 +48,7 @@ it('a node that loads an account later gets the last values of that account, and
 });
 
 it('a job that follows the first CONNECT of an account at once waits for a worker of that account', async (t) => {
-    const { accounts, first, second } = await startCluster(t);
+    const { accounts, first, second } = await twoNodes(t);
     for (const account of accounts) {
         const socket = net.connect(first.port, '127.0.0.1');
         let text = '';

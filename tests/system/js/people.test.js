@@ -7,10 +7,9 @@ const http = require('node:http');
 const { once } = require('node:events');
 const mqtt = require('../mqtt.js');
 const resp = require('../resp.js');
-const { until } = require('../support.js');
+const { dial, listen, startMember, until } = require('../../harness');
 const { admit, logIn, startService } = require('./callout.js');
 const { Key } = require('./operator.js');
-const { dial, listen, startMember } = require('./ports.js');
 const { encode, guideConfig, tokenOf } = require('./tokens.js');
 
 const BACKEND = { authorization: `Basic ${btoa('backend:x')}` };
@@ -113,7 +112,7 @@ it('keeps harmful replies and forged headers from the backend', async (t) => {
 it('names the sender of each message, for a backend at another node', async (t) => {
     const other = await startMember(t, guideConfig());
     const service = await backend(other, 'SUB chat.* 1\r\n');
-    const node = await startMember(t, guideConfig('sender_header: true'), [other.clusterPort]);
+    const node = await startMember(t, guideConfig('sender_header: true'), [other.routePort]);
     await person(node, 'ann.lee', `PUB chat.red 3\r\none\r\nPUB chat.red _INBOX.a 3\r\ntwo\r\n${hpub('chat.red', 'A: b')}`);
     await post(node, 'chat.red', 'web', bearer('ann.lee'));
     (await mqtt.connect(node.mqttPort, { user: 'bob', password: tokenOf('ann.lee') })).publish('chat/red', 'device', { retain: true });
@@ -153,7 +152,7 @@ it('closes a stalled person with many copies before memory is short', { skip: Bo
 });
 
 it('lets a person who changes subscriptions wait alone', async (t) => {
-    const node = await startMember(t, guideConfig(), [(await startMember(t, guideConfig())).clusterPort]);
+    const node = await startMember(t, guideConfig(), [(await startMember(t, guideConfig())).routePort]);
     const round = times(500, (i) => `SUB news.${i} ${i}\r\n`).join('') + times(500, (i) => `UNSUB ${i}\r\n`).join('');
     const begin = Date.now();
     await person(node, 'eve', round.repeat(20));

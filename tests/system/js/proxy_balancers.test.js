@@ -3,11 +3,9 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const { spawn } = require('node:child_process');
 const fs = require('node:fs');
 const WebSocket = require('ws');
-const { freePort, until } = require('../support.js');
-const { dial, file, listen, startNode } = require('./ports.js');
+const { dial, file, freePort, listen, startNode, startProcess, until } = require('../../harness');
 
 const STREAM_MODULE = '/usr/lib/nginx/modules/ngx_stream_module.so';
 const HELLO = 'CONNECT {"verbose":false}\r\nPING\r\n';
@@ -29,19 +27,13 @@ const balancers = {
     },
 };
 
-const isOpen = (port) => new Promise((resolve) => {
-    const socket = dial(port).once('error', () => resolve(false)).once('connect', () => { socket.destroy(); resolve(true); });
-});
-
 for (const [name, { needs, command, config }] of Object.entries(balancers)) {
     it(`clients behind ${name} have their own addresses and limits`, { skip: !fs.existsSync(needs) && `no ${needs}` }, async (t) => {
         const server = await startNode('proxy_protocol: true\nproxy_protocol_from: "127.0.0.1"\nmax_connections_per_ip: 1');
         t.after(() => server.stop());
         const [port, websocketPort] = [await freePort(), await freePort()];
         fs.writeFileSync(file(`${name}.conf`), config([[port, server.port], [websocketPort, server.websocketPort]]));
-        const balancer = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], { stdio: 'ignore' });
-        t.after(() => { balancer.kill('SIGKILL'); });
-        await until(async () => await isOpen(port) && isOpen(websocketPort));
+        await startProcess(t, command[0], command.slice(1), { ports: [port, websocketPort] }).isUp();
 
         const client = listen(dial(port, '127.0.0.2'));
         client.write(HELLO);

@@ -7,18 +7,13 @@ const fs = require('node:fs');
 const net = require('node:net');
 const tls = require('node:tls');
 const WebSocket = require('ws');
-const { until } = require('../support.js');
-const { dial, file, listen, startNode, tlsBlock } = require('./ports.js');
+const { dial, file, listen, startNode, tlsBlock, until } = require('../../harness');
 
 const HELLO = 'CONNECT {"verbose":false,"protocol":1,"auth_token":"secret"}\r\nPING\r\n';
 const OPTIONS = 'proxy_protocol: true\nauthorization { token: secret, timeout: 45 }\n';
 const header = (ip) => `PROXY TCP4 ${ip} 127.0.0.1 40000 4222\r\n`;
 
-async function start(t, ...options) {
-    const server = await startNode(...options);
-    t.after(() => server.stop());
-    return server;
-}
+const nodeWith = (t, options, websocket) => startNode(options, websocket, { stopAfter: t });
 
 function send(t, port, text, from) {
     const socket = listen(dial(port, from));
@@ -31,7 +26,7 @@ const hasClient = async (server, ip) => (await server.page('connz')).connections
 
 describe('proxy_protocol', { concurrency: true }, () => {
     it('sends INFO before the header, which may arrive byte by byte', async (t) => {
-        const server = await start(t, OPTIONS);
+        const server = await nodeWith(t, OPTIONS);
         const socket = send(t, server.port, '');
         await socket.hears(/^INFO .*\r\n/);
         assert.doesNotMatch(socket.text, /client_ip/);
@@ -41,7 +36,7 @@ describe('proxy_protocol', { concurrency: true }, () => {
     });
 
     it('limits the connections of each real address, and not those of the balancer', async (t) => {
-        const server = await start(t, `${OPTIONS}max_connections_per_ip: 1`);
+        const server = await nodeWith(t, `${OPTIONS}max_connections_per_ip: 1`);
         for (const first of [header('192.0.2.1'), header('192.0.2.2'), 'PROXY UNKNOWN\r\n', 'PROXY UNKNOWN\r\n', ''])
             await send(t, server.port, first + HELLO).hears(/PONG/);
         for (const first of [header('192.0.2.1'), ''])
@@ -49,7 +44,7 @@ describe('proxy_protocol', { concurrency: true }, () => {
     });
 
     it('counts failed logins for the real address', async (t) => {
-        const server = await start(t, `${OPTIONS}max_failed_logins_per_ip: 1`);
+        const server = await nodeWith(t, `${OPTIONS}max_failed_logins_per_ip: 1`);
         await send(t, server.port, header('192.0.2.1') + HELLO.replace('secret', 'wrong')).hears(/Authorization Violation/);
         await until(() => /ip=192.0.2.1 port=40000/.test(server.log));
         await send(t, server.port, header('192.0.2.1') + HELLO).hears(/maximum connections exceeded/);
@@ -57,14 +52,14 @@ describe('proxy_protocol', { concurrency: true }, () => {
     });
 
     it('tells a client that the node is full', async (t) => {
-        const server = await start(t, `${OPTIONS}max_connections: 1`);
+        const server = await nodeWith(t, `${OPTIONS}max_connections: 1`);
         await until(async () => (await server.page('connz')).num_connections === 0);
         await send(t, server.port, header('192.0.2.1') + HELLO).hears(/PONG/);
         await send(t, server.port, '').hears(/^INFO [^]*maximum connections exceeded/);
     });
 
     it('refuses forged, repeated, invalid and unfinished headers', async (t) => {
-        const server = await start(t, `${OPTIONS}proxy_protocol_from: "127.0.0.1"`);
+        const server = await nodeWith(t, `${OPTIONS}proxy_protocol_from: "127.0.0.1"`);
         const sockets = [send(t, server.port, header('192.0.2.1') + HELLO, '127.0.0.2'),
             send(t, server.port, header('192.0.2.1') + header('192.0.2.2') + HELLO),
             send(t, server.port, header('balancer') + HELLO), send(t, server.port, 'PROXY TCP4')];
@@ -83,7 +78,7 @@ describe('proxy_protocol', { concurrency: true }, () => {
     });
 
     it('reads the header before TLS, and before the WebSocket request', async (t) => {
-        const server = await start(t, OPTIONS + tlsBlock(), '');
+        const server = await nodeWith(t, OPTIONS + tlsBlock(), '');
         const secure = (socket) => tls.connect({ socket, host: '127.0.0.1', ca: fs.readFileSync(file('ca.pem')) });
         const plain = send(t, server.port, header('192.0.2.1'));
         await plain.hears(/^INFO .*\r\n/);
@@ -102,7 +97,7 @@ describe('proxy_protocol', { concurrency: true }, () => {
     });
 
     it('gives an HTTP reader its real address, which no second header changes', async (t) => {
-        const server = await start(t, OPTIONS, 'no_tls: true, http: true');
+        const server = await nodeWith(t, OPTIONS, 'no_tls: true, http: true');
         await send(t, server.websocketPort, `${header('192.0.2.1')}GET /subscribe?subject=a HTTP/1.1\r\nHost: a\r\n`
             + 'Authorization: Bearer secret\r\n\r\n').hears(/^HTTP\/1.1 200/);
         assert.ok(await hasClient(server, '192.0.2.1'));
@@ -111,7 +106,7 @@ describe('proxy_protocol', { concurrency: true }, () => {
     });
 
     it('names a leaf node that connects over WebSocket by its real address', async (t) => {
-        const hub = await start(t, 'proxy_protocol: true\nleafnodes { listen: "127.0.0.1:-1" }');
+        const hub = await nodeWith(t, 'proxy_protocol: true\nleafnodes { listen: "127.0.0.1:-1" }');
         const balancer = net.createServer((socket) => {
             const onward = dial(hub.websocketPort).on('error', () => {});
             onward.write(header('192.0.2.3'));
@@ -119,7 +114,7 @@ describe('proxy_protocol', { concurrency: true }, () => {
         });
         t.after(() => { balancer.close(); });
         await new Promise((resolve) => balancer.listen(0, '127.0.0.1', resolve));
-        await start(t, `leafnodes { remotes: [ { url: "ws://127.0.0.1:${balancer.address().port}" } ] }`);
+        await nodeWith(t, `leafnodes { remotes: [ { url: "ws://127.0.0.1:${balancer.address().port}" } ] }`);
         await until(async () => (await hub.page('leafz')).leafs?.[0]?.ip === '192.0.2.3');
     });
 });

@@ -5,39 +5,30 @@
 //
 // With NATTER_NATS_SERVER, the path of a nats-server, only the test with that server runs.
 
-const { it, after } = require('node:test');
+const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const os = require('node:os');
-const path = require('node:path');
 const { connect } = require('nats');
 const resp = require('../resp.js');
-const { delayingProxy, freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { delayingProxy, startServer, until } = require('../../harness');
 
 const SUBSCRIBERS = 50;
 const MESSAGES = 1000;
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-redis-cluster-'));
-after(() => fs.rmSync(folder, { recursive: true }));
 
 // Other servers reach it only through a proxy that delays.
-async function start(t, name, seed, program) {
-    const server = await onFreePorts(async () => {
-        const file = path.join(folder, `${name}.conf`);
-        const [clusterPort, redisPort] = [await freePort(), await freePort()];
-        const route = `127.0.0.1:${(await delayingProxy(clusterPort)).address().port}`;
-        fs.writeFileSync(file, `server_name: ${name}
+async function distantMember(t, name, seed, program) {
+    let route;
+    const config = async ({ routePort, redisPort }) => {
+        route = `127.0.0.1:${(await delayingProxy(routePort)).address().port}`;
+        return `server_name: ${name}
             authorization { timeout: 45 }
             accounts { A { users: [ { user: a, password: x },
                                     { user: limited, password: x, permissions { publish: "open.>", subscribe: "open.>" } } ] }
                        B { users: [ { user: b, password: x } ] } }
             ${program ? '' : `redis { listen: "127.0.0.1:${redisPort}" }`}
-            cluster { name: east, listen: "127.0.0.1:${clusterPort}", advertise: "${route}"
-                      routes: [ ${seed ? `"nats://${seed.route}"` : ''} ] }\n`);
-        return Object.assign(await Server.startAt(await freePort(), ['-c', file], program), { route, redisPort, t });
-    });
-    t.after(() => server.kill());
-    return server;
+            cluster { name: east, listen: "127.0.0.1:${routePort}", advertise: "${route}"
+                      routes: [ ${seed ? `"nats://${seed.route}"` : ''} ] }`;
+    };
+    return Object.assign(await startServer({ config, program, killAfter: t }), { route, t });
 }
 
 async function join(server, user = 'a') {
@@ -102,8 +93,8 @@ async function assertAllArrive(here, publish) {
 }
 
 async function threeNodes(t) {
-    const here = await start(t, 'here');
-    const nodes = [here, await start(t, 'there', here), await start(t, 'third', here)];
+    const here = await distantMember(t, 'here');
+    const nodes = [here, await distantMember(t, 'there', here), await distantMember(t, 'third', here)];
     await untilConnected(...nodes);
     return nodes;
 }
@@ -115,8 +106,8 @@ async function assertAnswer(client, words, expected) {
 
 if (process.env.NATTER_NATS_SERVER) {
     it('a confirmed subscription receives all that is then published at a nats-server, which gets no COUNT', async (t) => {
-        const here = await start(t, 'here');
-        const there = await start(t, 'there', here, process.env.NATTER_NATS_SERVER);
+        const here = await distantMember(t, 'here');
+        const there = await distantMember(t, 'there', here, process.env.NATTER_NATS_SERVER);
         await untilConnected(here, there);
         await subscriber(here, 'SUBSCRIBE', 'hello');
         assert.deepEqual(await (await join(here)).call('PUBSUB', 'NUMSUB', 'hello'), ['hello', 1]);
@@ -131,7 +122,7 @@ if (process.env.NATTER_NATS_SERVER) {
         const publisher = await join(there);
         const publish = (channel, text) => publisher.send('PUBLISH', channel, text);
         await assertAllArrive(here, publish);
-        third.process.kill('SIGSTOP');
+        third.signal('SIGSTOP');
         await assertAllArrive(here, publish);
     });
 
@@ -152,15 +143,15 @@ if (process.env.NATTER_NATS_SERVER) {
         await assertAnswer(await join(third, 'b'), ['NUMSUB', 'a b'], ['a b', 1]);
         await assertAnswer(await join(here, 'limited'), ['NUMSUB', 'a b'], ['a b', 0]);
 
-        third.process.kill('SIGSTOP');
+        third.signal('SIGSTOP');
         await client.write(resp.encode('PUBSUB', 'NUMSUB', 'none', 'a b') + resp.encode('ECHO', 'later'));
         assert.deepEqual((await client.next()).slice(0, 3), ['none', 0, 'a b']);
         assert.equal(await client.next(), 'later');
         await assertAnswer(client, ['NUMSUB', 'a b'], ['a b', 4]);
-        third.process.kill('SIGCONT');
+        third.signal('SIGCONT');
         await assertAnswer(client, ['NUMSUB', 'a b'], ['a b', 6]);
 
-        third.process.kill('SIGSTOP');
+        third.signal('SIGSTOP');
         const leaving = await join(here);
         await leaving.send('PUBSUB', 'NUMSUB', 'a b');
         leaving.socket.resetAndDestroy(); // the question outlives its client
@@ -173,7 +164,7 @@ if (process.env.NATTER_NATS_SERVER) {
         const [here, there] = await threeNodes(t);
         const [held, asker, witness] = [await join(here), await join(here), await join(here)];
         await subscriber(there, 'SUBSCRIBE', 'a');
-        there.process.kill('SIGSTOP');
+        there.signal('SIGSTOP');
         await asker.send('PUBSUB', 'NUMSUB', 'a');
         await held.send('SUBSCRIBE', 'b');
         await until(async () => await witness.call('PUBLISH', 'b', 'last') === 1);
@@ -200,7 +191,7 @@ if (process.env.NATTER_NATS_SERVER) {
     });
 
     it('PUBSUB has limits', async (t) => {
-        const here = await start(t, 'here');
+        const here = await distantMember(t, 'here');
         const names = Array.from({ length: 10_500 }, (_, i) => `c${i}`);
         const [greedy, client] = [await join(here), await join(here)];
         await greedy.send('SUBSCRIBE', ...names);

@@ -2,36 +2,22 @@
 // Sends the same bytes to redis-server (7.0 or later) and to a node, and compares the bytes of the answers.
 
 const assert = require('node:assert/strict');
-const { spawn, spawnSync } = require('node:child_process');
-const fs = require('node:fs');
-const os = require('node:os');
+const { spawnSync } = require('node:child_process');
 const path = require('node:path');
 const { test } = require('node:test');
 const { connect, decode, encode } = require('../resp.js');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { newFolder, startProcess, startServer, until } = require('../../harness');
 
 const skip = spawnSync('redis-server', ['--version']).status !== 0 && 'redis-server is missing';
 
 // Starts both servers until the end of the test. Returns their addresses, that of redis-server first.
-async function startBoth(t, redisArgs = [], config = '') {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-redis-'));
+async function bothServers(t, redisArgs = [], config = '') {
+    const folder = newFolder();
     const socket = path.join(folder, 'socket');
-    const redis = spawn('setpriv', ['--pdeathsig', 'KILL', 'redis-server', '--port', '0', '--unixsocket', socket,
-        '--save', '', '--dir', folder, ...redisArgs], { stdio: 'ignore' });
-    let node;
-    let port;
-    t.after(async () => {
-        redis.kill('SIGKILL');
-        await node?.stop();
-        fs.rmSync(folder, { recursive: true });
-    });
-    await onFreePorts(async () => {
-        port = await freePort();
-        fs.writeFileSync(path.join(folder, 'conf'), `redis { listen: "127.0.0.1:${port}" }\n${config}\n`);
-        node = await Server.startAt(await freePort(), ['-c', path.join(folder, 'conf')]);
-    });
-    const addresses = [{ path: socket }, { port }];
+    startProcess(t, 'redis-server', ['--port', '0', '--unixsocket', socket, '--save', '', '--dir', folder, ...redisArgs]);
+    const node = await startServer({ stopAfter: t,
+        config: ({ redisPort }) => `redis { listen: "127.0.0.1:${redisPort}" }\n${config}` });
+    const addresses = [{ path: socket }, { port: node.redisPort }];
     for (const address of addresses) (await until(() => connect(0, address))).close();
     return addresses;
 }
@@ -134,13 +120,13 @@ const withoutLogin = {
 };
 
 test('commands get the answers of redis-server, in both protocols and any segmentation', { skip }, async (t) => {
-    const addresses = await startBoth(t);
+    const addresses = await bothServers(t);
     await compare(addresses, withoutLogin);
     await compare(addresses, { post: ['POST / HTTP/1.1\r\n'], host: ['Host: a\r\n'] }, [[]]);
 });
 
 test('logins and permissions get the answers of redis-server', { skip }, async (t) => {
-    const addresses = await startBoth(t, ['--requirepass', 'secret', '--user', 'ann', 'on', '>pw', '+@all', '&a', '&b'],
+    const addresses = await bothServers(t, ['--requirepass', 'secret', '--user', 'ann', 'on', '>pw', '+@all', '&a', '&b'],
         `authorization { timeout: 45, users: [{user: default, password: secret},
             {user: ann, password: pw, permissions: {publish: [a, b], subscribe: [a, b]}}] }`);
     await compare(addresses, {
@@ -184,7 +170,7 @@ test('subscribers receive the bytes that redis-server sends', { skip }, async (t
         }
         return texts.map((text) => text.replace(payloads[3], 'large'));
     };
-    const [redis, natter] = await startBoth(t);
+    const [redis, natter] = await bothServers(t);
     for (const protocol of [2, 3]) assert.deepEqual(await run(natter, protocol), await run(redis, protocol));
 });
 
@@ -192,7 +178,7 @@ test('the longest command, and a long transaction, get the answers of redis-serv
     const names = Array.from({ length: 65_535 }, (_, i) => `channel${i}`);
     const text = encode('UNSUBSCRIBE', ...names) + encode('PUBLISH', 'a', 'x'.repeat(50_000)) + encode('MULTI') +
         encode('PUBLISH', 'a', 'x'.repeat(100)).repeat(10_000) + encode('EXEC') + encode('QUIT');
-    const [expected, found] = await Promise.all((await startBoth(t)).map(async (address) => {
+    const [expected, found] = await Promise.all((await bothServers(t)).map(async (address) => {
         const client = await connect(0, address);
         client.write(text);
         return client.closed();
@@ -208,7 +194,7 @@ function stringsOf(letters, length) {
 test('11,111 patterns match the same channels as in redis-server', { skip }, async (t) => {
     const patterns = stringsOf('ac*?[]^-\\.', 4);
     const channels = [...stringsOf('ab]-\\.', 2), '^', '*', '[', 'c', 'aac', 'a.c', 'acac', 'a.a.c'];
-    const [expected, found] = await Promise.all((await startBoth(t)).map(async (address) => {
+    const [expected, found] = await Promise.all((await bothServers(t)).map(async (address) => {
         const [subscriber, asker] = [await connect(0, address), await connect(0, address)];
         const matches = [];
         subscriber.send('SUBSCRIBE', ...channels);

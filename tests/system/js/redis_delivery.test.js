@@ -4,22 +4,18 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const resp = require('../resp.js');
-const { freePort, until } = require('../support.js');
-const { dial, listen, startNode } = require('./ports.js');
-const { onFreePorts } = require('./server.js');
+const { dial, listen, startNode, until } = require('../../harness');
 
 const NOPERM = '-NOPERM No permissions to access a channel';
 
 // Starts a node. Each user's password is its name.
-async function start(t, options = '', redis = '') {
-    let port;
-    const text = (more) => `redis { listen: "127.0.0.1:${port}"\n ${redis} }\n${more}`;
-    const node = await onFreePorts(async () => { port = await freePort(); return startNode(text(options)); });
+async function redisNode(t, options = '', redis = '') {
+    const node = await startNode(({ redisPort }, text = options) =>
+        `redis { listen: "127.0.0.1:${redisPort}"\n ${redis} }\n${text}`);
     const sockets = [];
     t.after(() => { sockets.forEach((socket) => socket.destroy()); return node.stop(); });
-    node.change = (more) => node.reload(text(more));
     node.redis = async (user) => {
-        const client = await resp.connect(port);
+        const client = await resp.connect(node.redisPort);
         sockets.push(client.socket);
         if (user) assert.equal(await client.call('AUTH', user, user), '+OK');
         return client;
@@ -53,7 +49,7 @@ async function take(client, count) {
 
 describe('the subscriptions of a Redis client', () => {
     it('are three sets, and each name gets a confirmation', async (t) => {
-        const client = await (await start(t)).redis();
+        const client = await (await redisNode(t)).redis();
         client.send('SUBSCRIBE', 'a', 'b', 'a');
         assert.deepEqual(await take(client, 3), [['subscribe', 'a', 1], ['subscribe', 'b', 2], ['subscribe', 'a', 2]]);
         assert.deepEqual(await client.call('PSUBSCRIBE', 'a'), ['psubscribe', 'a', 3]);
@@ -69,7 +65,7 @@ describe('the subscriptions of a Redis client', () => {
     });
 
     it('take many steps for a long command, and later answers wait', async (t) => {
-        const node = await start(t);
+        const node = await redisNode(t);
         const client = await node.redis();
         const names = Array.from({ length: 5000 }, (_, i) => `n${i}`);
         for (const end of ['UNSUBSCRIBE', 'RESET']) {
@@ -82,7 +78,7 @@ describe('the subscriptions of a Redis client', () => {
     });
 
     it('are refused for the whole command, at a limit or without permission', async (t) => {
-        const node = await start(t, `max_subscriptions: 2, max_sub_tokens: 3, authorization { timeout: 45
+        const node = await redisNode(t, `max_subscriptions: 2, max_sub_tokens: 3, authorization { timeout: 45
             users: [ { user: u, password: u, permissions { subscribe { allow: [ "a.>" ], deny: [ a.secret ] } } } ] }`);
         const client = await node.redis('u');
         assert.equal(await client.call('SUBSCRIBE', 'a.1', 'b'), NOPERM);
@@ -98,11 +94,11 @@ describe('the subscriptions of a Redis client', () => {
 
     it('close the client if a reload denies one', async (t) => {
         const users = (allowed) => `authorization { timeout: 45, users: [ { user: u, password: u, permissions { subscribe: ${allowed} } } ] }`;
-        const node = await start(t, users('[ a, b ]'));
+        const node = await redisNode(t, users('[ a, b ]'));
         const [kept, closed] = [await node.redis('u'), await node.redis('u')];
         await kept.call('SUBSCRIBE', 'a');
         await closed.call('SUBSCRIBE', 'b');
-        node.change(users('a'));
+        node.reload(users('a'));
         assert.doesNotMatch(await closed.closed(), /'/);
         assert.deepEqual(await kept.call('PING'), ['pong', '']);
     });
@@ -110,7 +106,7 @@ describe('the subscriptions of a Redis client', () => {
 
 describe('messages for Redis clients', () => {
     it('have the bytes of each kind of subscription and protocol, without headers and reply', async (t) => {
-        const node = await start(t);
+        const node = await redisNode(t);
         const nats = await node.nats();
         const readers = [];
         for (const first of '*>*>') {
@@ -133,7 +129,7 @@ describe('messages for Redis clients', () => {
     });
 
     it('follow a change of the protocol', async (t) => {
-        const node = await start(t);
+        const node = await redisNode(t);
         const [client, nats] = [await node.redis(), await node.nats()];
         await client.call('HELLO', 3);
         await client.call('SUBSCRIBE', 'a');
@@ -149,7 +145,7 @@ describe('messages for Redis clients', () => {
             ['a..b', 'a.~.b'], ['a.', 'a.~'], ['a.*', 'a.~2A'], ['>', '~3E'], ['50~', '50~~'], ['ann~2Elee', 'ann~2Elee'], ['\0\r\n\xff', '~00~0D~0A\xff'], ['', '~']]],
         [':', 'a:*', [['a:room:7', 'a.room.7'], ['a:b.c', 'a.b:c'], ['a::', 'a.~.~']]]]) {
         it(`go from NATS and back, with the separator "${separator}"`, async (t) => {
-            const node = await start(t, '', `separator: "${separator}"`);
+            const node = await redisNode(t, '', `separator: "${separator}"`);
             const [exact, wide, publisher, nats] = [await node.redis(), await node.redis(), await node.redis(), await node.nats()];
             await wide.call('PSUBSCRIBE', pattern);
             for (const [channel, subject] of names) {
@@ -166,7 +162,7 @@ describe('messages for Redis clients', () => {
     }
 
     it('pass the filter of a pattern subject by subject', async (t) => {
-        const node = await start(t);
+        const node = await redisNode(t);
         const [client, nats] = [await node.redis(), await node.nats()];
         const subjects = Array.from({ length: 3000 }, (_, i) => `n.${i}`);
         await client.call('PSUBSCRIBE', 'n.*[05]');
@@ -177,7 +173,7 @@ describe('messages for Redis clients', () => {
     });
 
     it('are counted as lost if patterns take too long, and other accounts go on', async (t) => {
-        const node = await start(t, `authorization { timeout: 45 }
+        const node = await redisNode(t, `authorization { timeout: 45 }
             accounts { A { users: [ { user: a, password: a } ] }, B { users: [ { user: b, password: b } ] } }`);
         const [client, publisher, other] = [await node.redis('a'), await node.nats('a'), await node.redis('b')];
         const channel = 'a'.repeat(4000);
@@ -190,7 +186,7 @@ describe('messages for Redis clients', () => {
     });
 
     it('are counted in the answer to PUBLISH, and cross mappings and imports', async (t) => {
-        const node = await start(t, `authorization { timeout: 45 }
+        const node = await redisNode(t, `authorization { timeout: 45 }
             accounts { A { users: [ { user: a, password: a } ], exports: [ { stream: "news.>" } ], mappings { old: news.s1 } }
                        B { users: [ { user: b, password: b } ], imports: [ { stream { account: A, subject: "news.>" }, prefix: a } ] } }`);
         const [publisher, own, importer, nats] = [await node.redis('a'), await node.redis('a'), await node.redis('b'), await node.nats('a')];
@@ -207,8 +203,8 @@ describe('messages for Redis clients', () => {
 
     it('come from another node, which counts as one receiver', async (t) => {
         const cluster = (more = '') => `cluster { name: c, listen: "127.0.0.1:-1"\n ${more} }`;
-        const a = await start(t, cluster());
-        const b = await start(t, cluster(`routes: [ "nats://127.0.0.1:${(await a.page('varz')).cluster.cluster_port}" ]`));
+        const a = await redisNode(t, cluster());
+        const b = await redisNode(t, cluster(`routes: [ "nats://127.0.0.1:${(await a.page('varz')).cluster.cluster_port}" ]`));
         const [client, publisher] = [await a.redis(), await b.redis()];
         await client.call('PSUBSCRIBE', 'n.x*');
         await client.call('SUBSCRIBE', 'n.x y');
@@ -217,22 +213,23 @@ describe('messages for Redis clients', () => {
         assert.deepEqual((await take(client, 2)).sort(), [['message', 'n.x y', '2'], ['pmessage', 'n.x*', 'n.x y', '2']]);
     });
 
-    it('include last values, behind the confirmation', async (t) => {
-        const node = await start(t, 'last_value: [ "v.>", { subject: "p.*", ends_with_client: true, grace: 100ms } ]');
+    it('include neither stored values nor notices', async (t) => {
+        const node = await redisNode(t, 'last_value: [ "v.>", { subject: "p.*", ends_with_client: true, grace: 100ms } ]');
         const [client, publisher, nats] = [await node.redis(), await node.redis(), await node.nats()];
-        await nats.say(pub('v.other', '0') + pub('v.a~20b', '1') + hpub('v.a~20b', 'A: b', '2'));
+        await nats.say(pub('v.a', 'stored'));
+        await publisher.call('PUBLISH', 'p.ann', 'online');
         await client.call('HELLO', 3);
         assert.deepEqual(await client.call('PSUBSCRIBE', 'v.a*'), ['psubscribe', 'v.a*', 1]);
-        assert.equal(await client.nextText(), resp.encode('pmessage', 'v.a*', 'v.a b', '2').replace('*', '>'));
-        await publisher.call('PUBLISH', 'p.ann', 'online');
         assert.deepEqual(await client.call('SUBSCRIBE', 'p.ann'), ['subscribe', 'p.ann', 2]);
-        assert.deepEqual(await client.next(), ['message', 'p.ann', 'online']);
+        await nats.say('SUB p.ann 1\r\n');
         publisher.close();
-        assert.deepEqual(await client.next(), ['message', 'p.ann', '']);
+        await until(() => nats.text.includes('client_gone'));
+        await nats.say(pub('v.a', 'live'));
+        assert.deepEqual(await client.next(), ['pmessage', 'v.a*', 'v.a', 'live']);
     });
 
-    it('wait under a rule, and come before the end of their subscription', async (t) => {
-        const node = await start(t, 'slow_subscribers: [ { subject: "s.>", keep: latest, every: 1m } ]');
+    it('wait under a rule, and come before a new protocol or the end of their subscription', async (t) => {
+        const node = await redisNode(t, 'slow_subscribers: [ { subject: "s.>", keep: latest, every: 1m } ]');
         const client = await node.redis();
         await client.call('HELLO', 3);
         await client.call('PSUBSCRIBE', 's.*');
@@ -241,7 +238,17 @@ describe('messages for Redis clients', () => {
             client.write(channels.map((channel) => resp.encode('PUBLISH', channel, payload)).join(''));
             await take(client, channels.length * (payload === 'first' ? 2 : 1));
         }
-        await client.call('HELLO', 2);
+        client.send('HELLO', 2); // those that wait come first, in the old protocol
+        for (const _ of channels) assert.match(await client.nextText(), /^>4.*last\r\n$/s);
+        await client.next();
+        const other = await node.redis();
+        for (const payload of ['first', 'replaced', 'last']) {
+            other.write(channels.map((channel) => resp.encode('PUBLISH', channel, payload)).join(''));
+            await Promise.all([take(other, channels.length), payload === 'first' && take(client, channels.length)]);
+        }
+        // The answer to PUBLISH does not wait for the client's shard. A new channel passes the rule, behind the others.
+        await other.call('PUBLISH', 's.end', 'first');
+        assert.deepEqual(await client.next(), ['pmessage', 's.*', 's.end', 'first']);
         client.write(resp.encode('PUNSUBSCRIBE') + resp.encode('PING'));
         const texts = [];
         while (texts.length < channels.length) texts.push(await client.nextText());
@@ -250,7 +257,7 @@ describe('messages for Redis clients', () => {
     });
 
     it('appear in traces', async (t) => {
-        const node = await start(t);
+        const node = await redisNode(t);
         const [client, nats] = [await node.redis(), await node.nats()];
         await client.call('PSUBSCRIBE', 'a.b*');
         await nats.say(`SUB trace 1\r\n${hpub('a.b', 'Nats-Trace-Dest: trace', 'hi')}`);

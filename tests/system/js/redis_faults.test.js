@@ -2,31 +2,21 @@
 // Redis clients that are wrong, hostile or slow, and a node that dies. Each fault costs only the client that causes it.
 
 const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const os = require('node:os');
-const path = require('node:path');
 const { test } = require('node:test');
 const resp = require('../resp.js');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { freePort, startServer, until } = require('../../harness');
 
 const WRONGPASS = '-WRONGPASS invalid username-password pair or user is disabled.';
 const NOPERM = '-NOPERM No permissions to access a channel';
 
 // Starts a node until the end of the test. node.connect(...command) returns a client whose first command has succeeded.
-async function start(t, config = '') {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-redis-'));
-    const node = await onFreePorts(async () => {
-        const [redisPort, httpPort] = [await freePort(), await freePort()];
-        fs.writeFileSync(path.join(folder, 'conf'),
-            `redis { listen: "127.0.0.1:${redisPort}" }\nhttp: "127.0.0.1:${httpPort}"\n${config}\n`);
-        return Object.assign(await Server.startAt(await freePort(), ['-c', path.join(folder, 'conf')]), { redisPort, httpPort });
-    });
+async function redisNode(t, config = '') {
+    const node = await startServer({ config: ({ redisPort, httpPort }) =>
+        `redis { listen: "127.0.0.1:${redisPort}" }\nhttp: "127.0.0.1:${httpPort}"\n${config}` });
     const clients = [];
     t.after(async () => {
         clients.forEach((client) => client.close());
-        fs.rmSync(folder, { recursive: true });
-        if (!node.process.killed) await node.stop();
+        if (!node.isStopped) await node.stop();
     });
     node.connect = async (...command) => {
         const client = await resp.connect(node.redisPort);
@@ -35,14 +25,14 @@ async function start(t, config = '') {
         return client;
     };
     node.lost = async (reason) => {
-        const metrics = await (await fetch(`http://127.0.0.1:${node.httpPort}/metrics`)).text();
+        const metrics = await node.metrics();
         return Number(metrics.match(new RegExp(`^\\w*lost\\w*{.*reason="${reason}".*} (\\d+)`, 'm'))?.[1] ?? 0);
     };
     return node;
 }
 
 test('the third wrong password closes the connection, and commands behind a wrong one do nothing', async (t) => {
-    const node = await start(t, 'authorization { user: ann, password: secret, timeout: 45 }');
+    const node = await redisNode(t, 'authorization { user: ann, password: secret, timeout: 45 }');
     const [subscriber, guesser] = [await node.connect('AUTH', 'ann', 'secret'), await node.connect()];
     await subscriber.call('SUBSCRIBE', 'a');
     guesser.write('AUTH ann 1\r\nPUBLISH a forged\r\nAUTH secret\r\nHELLO 3 AUTH ann 3\r\nAUTH ann secret\r\nPUBLISH a late\r\n');
@@ -52,7 +42,7 @@ test('the third wrong password closes the connection, and commands behind a wron
 });
 
 test('the token is the password of the user default, and of no other', async (t) => {
-    const node = await start(t, 'authorization { token: sesame, timeout: 45 }');
+    const node = await redisNode(t, 'authorization { token: sesame, timeout: 45 }');
     const client = await node.connect();
     assert.equal(await client.call('AUTH', 'other', 'sesame'), WRONGPASS);
     assert.equal(await client.call('AUTH', 'sesam'), WRONGPASS);
@@ -62,7 +52,7 @@ test('the token is the password of the user default, and of no other', async (t)
 });
 
 test('one denied channel refuses the whole command, and patterns leave it out', async (t) => {
-    const node = await start(t, `authorization { timeout: 45, users: [{user: all, password: x},
+    const node = await redisNode(t, `authorization { timeout: 45, users: [{user: all, password: x},
         {user: ann, password: x, permissions: {publish: a.b, subscribe: {allow: "a.>", deny: a.secret}}}] }`);
     const [ann, all] = [await node.connect('HELLO', 3, 'AUTH', 'ann', 'x'), await node.connect('AUTH', 'all', 'x')];
     assert.equal(await ann.call('SUBSCRIBE', 'a.b', 'a.secret', 'a.c'), NOPERM);
@@ -78,7 +68,7 @@ test('one denied channel refuses the whole command, and patterns leave it out', 
 
 for (const max of [100, 1 << 20]) {
     test(`a payload of ${max} + 1 bytes is skipped and counted, and the next command works`, async (t) => {
-        const node = await start(t, `max_payload: ${max}`);
+        const node = await redisNode(t, `max_payload: ${max}`);
         const [subscriber, publisher] = [await node.connect('SUBSCRIBE', 'a'), await node.connect()];
         const commands = (size) => 'QUIT\r\n'.repeat(size / 6 + 1).slice(0, size);
         publisher.write([max + 1, max, 5 * max, 1].map((size) => resp.encode('PUBLISH', 'a', commands(size))).join(''));
@@ -92,7 +82,7 @@ for (const max of [100, 1 << 20]) {
 }
 
 test('a message to a channel with too long a name is counted', async (t) => {
-    const node = await start(t, 'max_control_line: 1000, max_payload: 2000');
+    const node = await redisNode(t, 'max_control_line: 1000, max_payload: 2000');
     const client = await node.connect();
     for (const channel of ['a'.repeat(1001), ' '.repeat(400), 'a'.repeat(2001)]) {
         assert.equal(await client.call('PUBLISH', channel, 'x'), '-ERR channel name is too long');
@@ -101,7 +91,7 @@ test('a message to a channel with too long a name is counted', async (t) => {
 });
 
 test('SET fails, also in a transaction, and the log names it once', async (t) => {
-    const node = await start(t);
+    const node = await redisNode(t);
     const client = await node.connect();
     for (const command of [['SET', 'a', 'b'], ['SET', 'a', 'b'], ['GET', 'a']]) {
         assert.equal(await client.call(...command), `-ERR unknown command '${command[0]}', natter has only publish and subscribe`);
@@ -114,7 +104,7 @@ test('SET fails, also in a transaction, and the log names it once', async (t) =>
 });
 
 test('a web page cannot publish with an HTTP request', async (t) => {
-    const node = await start(t);
+    const node = await redisNode(t);
     const subscriber = await node.connect('SUBSCRIBE', 'a');
     for (const method of ['POST', 'GET', 'PUT']) {
         const client = await node.connect();
@@ -126,7 +116,7 @@ test('a web page cannot publish with an HTTP request', async (t) => {
 });
 
 test('a subscriber that does not read is closed without a word, and the others miss nothing', async (t) => {
-    const node = await start(t, 'max_pending: 2MB');
+    const node = await redisNode(t, 'max_pending: 2MB');
     const [slow, fast] = [await node.connect('SUBSCRIBE', 'a'), await node.connect('SUBSCRIBE', 'a')];
     const publisher = await node.connect();
     const payload = 'x'.repeat(200_000);
@@ -143,7 +133,7 @@ test('a subscriber that does not read is closed without a word, and the others m
 });
 
 test('a client that never reads its answers is closed', async (t) => {
-    const node = await start(t, 'max_pending: 2MB\nwrite_deadline: 1s');
+    const node = await redisNode(t, 'max_pending: 2MB\nwrite_deadline: 1s');
     const client = await node.connect();
     client.socket.pause();
     client.write(resp.encode('ECHO', 'x'.repeat(4000)).repeat(8000));
@@ -154,7 +144,7 @@ test('a client that never reads its answers is closed', async (t) => {
 test('the subscribers of a killed node no longer count, and work again at another node', async (t) => {
     const routes = [await freePort(), await freePort()];
     const cluster = (i) => `cluster { name: c, listen: "127.0.0.1:${routes[i]}", routes: ["nats://127.0.0.1:${routes[0]}"] }`;
-    const [stays, dies] = [await start(t, cluster(0)), await start(t, cluster(1))];
+    const [stays, dies] = [await redisNode(t, cluster(0)), await redisNode(t, cluster(1))];
     const [publisher, subscriber] = [await stays.connect(), await dies.connect('SUBSCRIBE', 'a')];
     const count = async () => (await publisher.call('PUBSUB', 'NUMSUB', 'a'))[1];
     await until(async () => await count() === 1);

@@ -8,22 +8,14 @@ const { once } = require('node:events');
 const fs = require('node:fs');
 const tls = require('node:tls');
 const resp = require('../resp.js');
-const { freePort, until } = require('../support.js');
+const { file, startNode, tlsBlock, until } = require('../../harness');
 const { admit, startService } = require('./callout.js');
 const { Key } = require('./operator.js');
-const { file, startNode, tlsBlock } = require('./ports.js');
-const { onFreePorts } = require('./server.js');
 
 const HASH_OF_SECRET = '$2a$04$zVHmKQtGGQob.b/Nc7l9NOk4HbPMyPVpyJheR4LCaMZgl/Y71rZDK';
 
-async function start(t, options, redis = '') {
-    const node = await onFreePorts(async () => {
-        const redisPort = await freePort();
-        return Object.assign(await startNode(`${options}\nredis { listen: "127.0.0.1:${redisPort}"\n${redis} }`), { redisPort });
-    });
-    t.after(() => node.stop());
-    return node;
-}
+const redisNode = (t, options, block = '') => startNode(
+    ({ redisPort }) => `${options}\nredis { listen: "127.0.0.1:${redisPort}"\n${block} }`, 'no_tls: true', { stopAfter: t });
 
 // Sends inline commands in one piece, and returns the first word of each answer.
 async function converse(client, ...commands) {
@@ -36,7 +28,7 @@ async function converse(client, ...commands) {
 const talk = async (node, ...commands) => converse(await resp.connect(node.redisPort), ...commands);
 
 it('commands wait while a hash is checked, and a wrong password may be followed by the right one', async (t) => {
-    const node = await start(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" }
+    const node = await redisNode(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" }
         { user: default, password: "${HASH_OF_SECRET}" } ] }`);
     assert.equal(await talk(node, 'AUTH eve no', 'PING', 'HELLO 3 AUTH eve secret', 'PUBLISH a b', 'AUTH secret', 'PING'),
         '-WRONGPASS -NOAUTH server 0 -ERR +PONG');
@@ -47,7 +39,7 @@ it('commands wait while a hash is checked, and a wrong password may be followed 
 });
 
 it('the password of the default user may be the token', async (t) => {
-    const node = await start(t, 'authorization { timeout: 45, token: secret }');
+    const node = await redisNode(t, 'authorization { timeout: 45, token: secret }');
     assert.equal(await talk(node, 'AUTH no', 'AUTH eve secret', 'AUTH secret', 'PING'), '-WRONGPASS -WRONGPASS +OK +PONG');
 });
 
@@ -59,7 +51,7 @@ it('it may be a JWT, and a new one for the same person may follow', async (t) =>
         return `${text}.${createHmac('sha256', secret).update(text).digest('base64url')}`;
     };
     fs.writeFileSync(file('secret'), secret);
-    const node = await start(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" } ]
+    const node = await redisNode(t, `authorization { timeout: 45, users: [ { user: eve, password: "${HASH_OF_SECRET}" } ]
         tokens: [ { secret_file: "${file('secret')}", permissions { publish: a, subscribe: a } } ] }`);
     assert.equal(await talk(node, `AUTH ${token('ann', -600)}`, `AUTH ${token('ann', 600)}`, 'PUBLISH a x', 'PUBLISH b x',
         `AUTH ${token('ann', 900)}`, `AUTH ${token('bob', 600)}`), '-WRONGPASS +OK 0 -NOPERM +OK -ERR');
@@ -67,7 +59,7 @@ it('it may be a JWT, and a new one for the same person may follow', async (t) =>
 
 it('an auth callout decides', async (t) => {
     const issuer = new Key('A');
-    const node = await start(t, `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
+    const node = await redisNode(t, `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
         authorization { timeout: 45, auth_callout { issuer: ${issuer.public}, account: AUTH, auth_users: [ auth ] } }`);
     const service = await startService({ servers: node.address, user: 'auth', pass: 'x' }, issuer,
         (request) => (request.connect_opts.pass === 'sesame' ? admit(request, issuer, { aud: 'APP', name: 'ali' }) : { error: 'no' }));
@@ -77,7 +69,7 @@ it('an auth callout decides', async (t) => {
 });
 
 it('redis.no_auth_user applies only to Redis clients, and only until their first command', async (t) => {
-    const node = await start(t, `authorization { timeout: 45, users: [ { user: eve, password: x }
+    const node = await redisNode(t, `authorization { timeout: 45, users: [ { user: eve, password: x }
         { user: guest, password: y, permissions { publish: a } } ] }`, 'no_auth_user: guest');
     assert.equal(await talk(node, 'PUBLISH a x', 'PUBLISH b x', 'AUTH eve x'), '0 -NOPERM -ERR');
     assert.equal(await talk(node, 'HELLO 3', 'AUTH eve x', 'PUBLISH b x'), 'server +OK 0');
@@ -86,7 +78,7 @@ it('redis.no_auth_user applies only to Redis clients, and only until their first
 
 it('with verify_and_map the certificate names the user', async (t) => {
     const verifies = `ca_file: "${file('ca.pem')}", verify`;
-    const node = await start(t, `${tlsBlock(`${verifies}_and_map: true`)}
+    const node = await redisNode(t, `${tlsBlock(`${verifies}_and_map: true`)}
         authorization { timeout: 45, users: [ { user: "CN=client", permissions { publish: a } } ] }`, tlsBlock(`${verifies}: true`));
     const show = (name) => new resp.Client(tls.connect({ port: node.redisPort, host: '127.0.0.1', ca: fs.readFileSync(file('ca.pem')),
         cert: fs.readFileSync(file(`${name}.pem`)), key: fs.readFileSync(file('client.key')) }));
@@ -96,7 +88,7 @@ it('with verify_and_map the certificate names the user', async (t) => {
 });
 
 it('the log explains a client that begins TLS at a port without TLS', async (t) => {
-    const node = await start(t, '');
+    const node = await redisNode(t, '');
     await once(tls.connect(node.redisPort, '127.0.0.1'), 'error');
     await until(() => /client.handshake_failed .*redis.tls is not set/.test(node.log));
     assert.doesNotMatch(node.log, /redis.unknown_command/);

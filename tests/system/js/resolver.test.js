@@ -6,10 +6,10 @@ const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
-const { TIMEOUT_MS, until } = require('../support.js');
+const { TIMEOUT_MS, until } = require('../../harness');
 const { Key, Operator, payloadOf, signToken } = require('./operator.js');
 const {
-    FUTURE, accountWithUsers, ask, deletion, forgeries, hashOf, isAccepted, login, newDirectory, start, storedToken, tokenFile, writeTokens,
+    FUTURE, accountWithUsers, ask, deletion, forgeries, hashOf, isAccepted, login, newDirectory, operatorServer, storedToken, tokenFile, writeTokens,
 } = require('./resolvers.js');
 
 const vector = (name) => fs.readFileSync(path.join(__dirname, '../../jwt-vectors', name), 'utf8');
@@ -24,7 +24,7 @@ describe('resolver', { concurrency: 4 }, () => {
     const newAccount = (...args) => accountWithUsers(operator, ...args);
     // Waits until <server> knows that <count> servers have a directory, itself included.
     const settle = (server, count) => until(async () => {
-        const { routes } = await (await server.page('routez?subs=1')).json();
+        const { routes } = await server.page('routez?subs=1');
         return routes.filter((route) => route.subscriptions_list?.some((subject) => subject.includes('._INBOX.'))).length === count - 1;
     }, 'the servers know each other');
 
@@ -33,7 +33,7 @@ describe('resolver', { concurrency: 4 }, () => {
     it('answers the pushes of the vectors', async (t) => {
         const { system_user: admin, pushes } = JSON.parse(vector('pushes.json'));
         const config = vector('operator.conf').replace(/^resolver:.*/m, `resolver { type: full, dir: "${newDirectory()}" }`);
-        const node = await start(t, { admin }, { config, preload: [] });
+        const node = await operatorServer(t, { admin }, { config, preload: [] });
         for (const { name, code, jwt } of pushes) {
             const { data, error } = await node.admin.push(jwt);
             const isFlawed = /a part is unusable/.test(data?.message); // nats-server refuses the whole token
@@ -43,7 +43,7 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('keeps, lists and returns a pushed account, also after a restart', async (t) => {
         const shop = await newAccount('shop');
-        const node = await start(t, operator, { more: 'timeout: "600s"' });
+        const node = await operatorServer(t, operator, { more: 'timeout: "600s"' });
         assert.equal(await isAccepted(t, node, shop.ann), false);
         assert.equal(await node.admin.lookup(shop.public), '');
         assert.deepEqual(await node.admin.push(shop.jwt), { data: { account: shop.public, code: 200, message: 'jwt updated' } });
@@ -54,7 +54,7 @@ describe('resolver', { concurrency: 4 }, () => {
         await closes(ann);
         await node.kill();
 
-        const next = await start(t, operator, { dir: node.dir, preload: [] });
+        const next = await operatorServer(t, operator, { dir: node.dir, preload: [] });
         assert.deepEqual([await isAccepted(t, next, shop.ann), await isAccepted(t, next, shop.bob)], [false, true]);
         assert.deepEqual(await next.admin.list(), keysOf(operator.system, shop));
         assert.deepEqual(await next.admin.pull(), packOf(operator.system, shop));
@@ -65,7 +65,7 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('takes its first pushes with an empty directory', async (t) => {
         const shop = await newAccount('shop');
-        const node = await start(t, operator, { preload: [] });
+        const node = await operatorServer(t, operator, { preload: [] });
         assert.deepEqual(await node.admin.list(), []);
         for (const account of [operator.system, shop]) assert.equal((await node.admin.push(account.jwt)).data.code, 200);
         assert.equal(await isAccepted(t, node, shop.ann), true);
@@ -74,7 +74,7 @@ describe('resolver', { concurrency: 4 }, () => {
     it('deletes an account until it is pushed again', async (t) => {
         const shop = await newAccount('shop');
         for (const isHard of [false, true]) {
-            const node = await start(t, operator, { more: `allow_delete: true, hard_delete: ${isHard}`, preload: [operator.system, shop] });
+            const node = await operatorServer(t, operator, { more: `allow_delete: true, hard_delete: ${isHard}`, preload: [operator.system, shop] });
             const ann = await login(t, node, shop.ann);
             const forged = signToken(payloadOf(deletion(operator.key, [shop])), new Key('O'));
             for (const token of [forged, deletion(new Key('O'), [shop]), deletion(operator.key, [shop, operator.system]), operator.jwt])
@@ -92,7 +92,7 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('takes no forged token from a push or a file', async (t) => {
         const shop = await newAccount('shop');
-        const node = await start(t, operator);
+        const node = await operatorServer(t, operator);
         for (const token of forgeries(shop)) {
             assert.equal((await node.admin.push(token, shop.public)).error.code, 500);
             assert.equal(storedToken(node.dir, shop), false);
@@ -106,7 +106,7 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('takes only trusted and newer tokens from other servers', async (t) => {
         const [shop, mark] = [await newAccount('shop'), await newAccount('mark')];
-        const node = await start(t, operator, { more: 'timeout: "600s"' });
+        const node = await operatorServer(t, operator, { more: 'timeout: "600s"' });
         const { nc } = node.admin;
         const forged = forgeries(shop);
         let inbox, answer;
@@ -133,7 +133,7 @@ describe('resolver', { concurrency: 4 }, () => {
         await own.system.update({ exports: [{ name: 'all', subject: '$SYS.REQ.>', type: 'service' }] });
         const tenant = await own.account('tenant', { imports: [{ name: 'all', account: own.system.public, subject: '$SYS.REQ.>', local_subject: 'sys.>', type: 'service' }] });
         const added = await own.account('added');
-        const node = await start(t, own, { preload: [own.system, tenant] });
+        const node = await operatorServer(t, own, { preload: [own.system, tenant] });
         const nc = await login(t, node, await tenant.user('eve'));
         assert.equal(JSON.parse((await ask(nc, 'sys.SERVER.PING.IDZ'))[0]).id.length, 56);
         nc.publish('$SYS.REQ.CLAIMS.UPDATE', Buffer.from(added.jwt));
@@ -144,7 +144,7 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('refuses new accounts at its limit, and removes expired ones', async (t) => {
         const [shop, late] = [await newAccount('shop'), await newAccount('late')];
-        const node = await start(t, operator, { dir: writeTokens(newDirectory(), [shop]), more: 'limit: 2' });
+        const node = await operatorServer(t, operator, { dir: writeTokens(newDirectory(), [shop]), more: 'limit: 2' });
         assert.match((await node.admin.push(late.jwt)).error.description, /jwt store is full$/);
         assert.equal((await node.admin.push(await shop.update({}, { exp: 1.6e9 }))).data.code, 200);
         await until(() => !storedToken(node.dir, shop), 'the expired token is removed');
@@ -154,20 +154,20 @@ describe('resolver', { concurrency: 4 }, () => {
     it('keeps the old file if it cannot write, and still applies a revocation', async (t) => {
         const shop = await newAccount('shop');
         const before = shop.jwt;
-        const node = await start(t, operator, { dir: writeTokens(newDirectory(), [shop]) });
+        const node = await operatorServer(t, operator, { dir: writeTokens(newDirectory(), [shop]) });
         const ann = await login(t, node, shop.ann);
         fs.mkdirSync(`${node.dir}/${shop.public}.new`); // this stops root, too
         assert.equal((await node.admin.push(await revoke(shop, shop.ann))).error.code, 500);
         await closes(ann);
         await node.logs(/resolver\.write_failed/);
         assert.equal(storedToken(node.dir, shop), before);
-        await assert.rejects(start(t, operator, { dir: `${tokenFile(node.dir, shop)}/below` }), /resolver\.directory_failed/);
+        await assert.rejects(operatorServer(t, operator, { dir: `${tokenFile(node.dir, shop)}/below` }), /resolver\.directory_failed/);
     });
 
     it('tells the pusher and the log why it cannot write, and leaves nothing half written', async (t) => {
         const [shop, added] = [await newAccount('shop'), await newAccount('added')];
         const before = shop.jwt;
-        const node = await start(t, operator, { dir: writeTokens(newDirectory(), [shop, operator.system]), preload: [] });
+        const node = await operatorServer(t, operator, { dir: writeTokens(newDirectory(), [shop, operator.system]), preload: [] });
         const names = fs.readdirSync(node.dir);
         const refuses = async (reason) => {
             for (const token of [await shop.update({}), added.jwt])
@@ -176,7 +176,7 @@ describe('resolver', { concurrency: 4 }, () => {
             assert.equal(await node.admin.lookup(shop.public), before);
             assert.deepEqual(await node.admin.list(), keysOf(operator.system, shop));
         };
-        const limitFiles = (bytes) => execFileSync('prlimit', [`--pid=${node.process.pid}`, `--fsize=${bytes}:`]);
+        const limitFiles = (bytes) => execFileSync('prlimit', [`--pid=${node.pid}`, `--fsize=${bytes}:`]);
 
         limitFiles(100); // as on a full disk, the first part of a token fits
         await refuses('File too large');
@@ -191,7 +191,7 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('reports a deletion that it cannot store, and still closes the clients', async (t) => {
         const shop = await newAccount('shop');
-        const node = await start(t, operator, { dir: writeTokens(newDirectory(), [shop]), more: 'allow_delete: true' });
+        const node = await operatorServer(t, operator, { dir: writeTokens(newDirectory(), [shop]), more: 'allow_delete: true' });
         const ann = await login(t, node, shop.ann);
         fs.mkdirSync(`${tokenFile(node.dir, shop)}.deleted`);
         assert.equal((await node.admin.delete(deletion(operator.key, [shop]))).error.description, 'deleted 0 accounts, failed for 1 - Is a directory');
@@ -203,11 +203,11 @@ describe('resolver', { concurrency: 4 }, () => {
         const payload = payloadOf(operator.system.jwt);
         const accounts = Array.from({ length: 300 }, () => new Key('A').public)
             .map((key) => ({ public: key, jwt: signToken({ ...payload, sub: key }, operator.key) }));
-        const first = await start(t, operator, { dir: writeTokens(newDirectory(), accounts), routes: [], more: 'interval: "600s"' });
-        const second = await start(t, operator, { routes: [first], preload: [], more: 'interval: "600s"' });
+        const first = await operatorServer(t, operator, { dir: writeTokens(newDirectory(), accounts), routes: [], more: 'interval: "600s"' });
+        const second = await operatorServer(t, operator, { routes: [first], preload: [], more: 'interval: "600s"' });
         await settle(first, 2);
         await settle(second, 2);
-        await until(async () => (await second.page('readyz')).ok, 'the node is ready');
+        await until(async () => (await second.fetch('readyz')).ok, 'the node is ready');
         assert.equal(fs.readdirSync(second.dir).length, 301);
         for (const node of [first, second])
             assert.deepEqual(await node.admin.pull(), packOf(operator.system, ...accounts));
@@ -215,8 +215,8 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('as a cache, holds only the accounts that were used last', async (t) => {
         const [one, two, unknown] = [await newAccount('one'), await newAccount('two'), await newAccount('unknown')];
-        const full = await start(t, operator, { routes: [], preload: [operator.system, one, two], more: 'timeout: "600s"' });
-        const cache = await start(t, operator, { type: 'cache', routes: [full], more: 'limit: 2, timeout: "600s"' });
+        const full = await operatorServer(t, operator, { routes: [], preload: [operator.system, one, two], more: 'timeout: "600s"' });
+        const cache = await operatorServer(t, operator, { type: 'cache', routes: [full], more: 'limit: 2, timeout: "600s"' });
         await settle(full, 2);
         await settle(cache, 2);
         assert.equal(await isAccepted(t, cache, unknown.ann), false); // the empty answer ends the wait
@@ -227,23 +227,23 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('as a cache, updates accounts that it has stored but not loaded, and ends them after the ttl', async (t) => {
         const [shop, other] = [await newAccount('shop'), await newAccount('other')];
-        const cache = await start(t, operator, { type: 'cache', dir: writeTokens(newDirectory(), [shop]) });
+        const cache = await operatorServer(t, operator, { type: 'cache', dir: writeTokens(newDirectory(), [shop]) });
         assert.equal((await cache.admin.push(other.jwt)).data.message, 'jwt update cache skipped');
         assert.equal((await cache.admin.push(await revoke(shop, shop.ann))).data.message, 'jwt updated cache');
         assert.equal(await isAccepted(t, cache, shop.ann), false);
         await cache.kill();
-        await start(t, operator, { type: 'cache', dir: cache.dir, more: 'ttl: "1ms"', isEmpty: true });
+        await operatorServer(t, operator, { type: 'cache', dir: cache.dir, more: 'ttl: "1ms"', isEmpty: true });
         await until(() => !storedToken(cache.dir, shop), 'the token is removed');
     });
 
     it('with MEMORY, keeps a push until the next reload', async (t) => {
         const shop = await newAccount('shop');
         const preload = [operator.system, { ...shop }];
-        const node = await start(t, operator, { resolver: 'MEMORY', preload, text: 'account_idle_time: "10ms"' });
+        const node = await operatorServer(t, operator, { resolver: 'MEMORY', preload, text: 'account_idle_time: "10ms"' });
         await revoke(shop, shop.ann);
         assert.equal((await node.admin.push(shop.jwt, shop.public)).data.message, 'jwt update skipped');
         assert.equal(await isAccepted(t, node, shop.ann), true);
-        await until(async () => !(await (await node.page('accountz')).text()).includes(shop.public), 'the account is freed');
+        await until(async () => !(await (await node.fetch('accountz')).text()).includes(shop.public), 'the account is freed');
         assert.equal((await node.admin.push(shop.jwt, shop.public)).data.message, 'jwt updated');
         assert.equal(await isAccepted(t, node, shop.ann), false);
         node.reload(preload);

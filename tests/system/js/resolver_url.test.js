@@ -7,10 +7,9 @@ const fs = require('node:fs');
 const http = require('node:http');
 const https = require('node:https');
 const net = require('node:net');
-const { freePort, until } = require('../support.js');
+const { dial, file, freePort, listen, tlsBlock, until } = require('../../harness');
 const { Key, Operator, signToken } = require('./operator.js');
-const { dial, file, listen, tlsBlock } = require('./ports.js');
-const { accountWithUsers, forgeries, isAccepted, login, start } = require('./resolvers.js');
+const { accountWithUsers, forgeries, isAccepted, login, operatorServer } = require('./resolvers.js');
 
 describe('resolver with a URL', { concurrency: 3 }, () => {
     let operator;
@@ -18,7 +17,7 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
     before(async () => { operator = await Operator.create(); });
 
     // On a busy machine, the check at the start may exceed its fixed time limit.
-    const startNode = (t, resolver, text) => until(() => start(t, operator, { resolver, text, preload: [], isEmpty: true }), 'the node starts');
+    const nodeWithResolver = (t, resolver, text) => until(() => operatorServer(t, operator, { resolver, text, preload: [], isEmpty: true }), 'the node starts');
 
     // serve(key, response) answers all requests except those for the start and the system account.
     const startUrl = async (t, serve, tls) => {
@@ -36,7 +35,7 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
     it('takes only the right token from a URL', async (t) => {
         const shop = await accountWithUsers(operator, 'shop');
         let serve;
-        const node = await startNode(t, await startUrl(t, (_, response) => serve(response)));
+        const node = await nodeWithResolver(t, await startUrl(t, (_, response) => serve(response)));
         for (serve of [...forgeries(shop).map((token) => (response) => response.end(token)),
             (response) => response.writeHead(404).end(shop.jwt), (response) => response.destroy(),
             (response) => response.end('a'.repeat(2 << 20)), (response) => response.write(shop.jwt)])
@@ -71,7 +70,7 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
             return Object.assign(hub, { callers: [], remote: `{ url: "nats-leaf://127.0.0.1:${hub.address().port}", account: ${account.public} }` });
         };
         const [ofSystem, ofLocal] = [await startHub(operator.system), await startHub(local)];
-        const node = await startNode(t, resolver, `leafnodes { remotes: [${ofLocal.remote}, ${ofSystem.remote}] }`);
+        const node = await nodeWithResolver(t, resolver, `leafnodes { remotes: [${ofLocal.remote}, ${ofSystem.remote}] }`);
 
         await until(() => ofSystem.callers.length > 0 && open.size > 0, 'the other account connects');
         await node.page('varz');
@@ -86,7 +85,7 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
 
     it('ends the logins of many unknown accounts while a URL is silent, and can stop meanwhile', async (t) => {
         let requests = 0;
-        const node = await startNode(t, await startUrl(t, () => { requests++; }));
+        const node = await nodeWithResolver(t, await startUrl(t, () => { requests++; }));
         const knock = () => {
             const socket = listen(dial(node.port));
             const jwt = signToken({ sub: new Key('U').public, nats: { type: 'user', version: 2, bearer_token: true } }, new Key('A'));
@@ -106,9 +105,9 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
     it('starts only if its URL answers, with a certificate that resolver_tls accepts', async (t) => {
         tlsBlock();
         const resolver = await startUrl(t, null, { cert: fs.readFileSync(file('server.pem')), key: fs.readFileSync(file('server.key')) });
-        await assert.rejects(start(t, operator, { resolver: `URL("http://127.0.0.1:${await freePort()}/none")`, preload: [] }), /could not fetch/);
-        await assert.rejects(start(t, operator, { resolver, preload: [] }), /could not fetch/);
-        const node = await startNode(t, resolver, `resolver_tls { ca_file: "${file('ca.pem')}" }`);
+        await assert.rejects(operatorServer(t, operator, { resolver: `URL("http://127.0.0.1:${await freePort()}/none")`, preload: [] }), /could not fetch/);
+        await assert.rejects(operatorServer(t, operator, { resolver, preload: [] }), /could not fetch/);
+        const node = await nodeWithResolver(t, resolver, `resolver_tls { ca_file: "${file('ca.pem')}" }`);
         await until(() => isAccepted(t, node, operator.admin), 'the user is accepted');
     });
 });

@@ -4,10 +4,8 @@
 const crypto = require('node:crypto');
 const fs = require('node:fs');
 const { connect, createInbox, credsAuthenticator, jwtAuthenticator } = require('nats');
-const { TIMEOUT_MS, freePort, until } = require('../support.js');
+const { TIMEOUT_MS, clusterBlock, file, startServer, until } = require('../../harness');
 const { Key, payloadOf, signToken } = require('./operator.js');
-const { file } = require('./ports.js');
-const { Server, onFreePorts } = require('./server.js');
 
 let count = 0;
 const newDirectory = () => file(`${++count}/jwt`);
@@ -96,30 +94,19 @@ function nsc(nc) {
 //     text       further options
 //     config     in place of operator.config()
 // The result has the requests of nsc in <admin>, unless <isEmpty>.
-async function start(t, operator, { type = 'full', dir = newDirectory(), more = '', resolver, preload = [operator.system],
+async function operatorServer(t, operator, { type = 'full', dir = newDirectory(), more = '', resolver, preload = [operator.system],
     routes, program, text = '', config, isEmpty } = {}) {
-    const server = await onFreePorts(async () => {
-        const [port, routePort, httpPort] = [await freePort(), await freePort(), await freePort()];
-        const cluster = routes ? `cluster { name: c, listen: "127.0.0.1:${routePort}"\n`
-            + `routes: [${routes.map((other) => `"nats-route://127.0.0.1:${other.routePort}"`)}] }` : '';
-        const write = (accounts) => fs.writeFileSync(file(`${port}.conf`),
-            `${config ?? operator.config({ resolver: resolver ?? `{ type: ${type}, dir: "${dir}"\n${more} }`, preload: accounts })}
-            authorization { timeout: 45 }\nhttp: "127.0.0.1:${httpPort}"\n${cluster}\n${text}\n`);
-        write(preload);
-        const started = await Server.startAt(port, ['-c', file(`${port}.conf`)], program);
-        return Object.assign(started, {
-            dir, routePort,
-            page: (name) => fetch(`http://127.0.0.1:${httpPort}/${name}`),
-            reload: (accounts) => { write(accounts); started.signal('reload'); },
-            stores: (account) => until(() => storedToken(dir, account) === account.jwt, `the token of ${account.name} is stored`),
-            logs: (pattern) => until(() => pattern.test(started.log), `${pattern} is logged`),
-        });
-    });
-    t.after(() => server.process.signalCode === 'SIGKILL' || server.stop());
+    const server = await startServer({ program, stopAfter: t, config: (node, accounts = preload) => `
+        ${config ?? operator.config({ resolver: resolver ?? `{ type: ${type}, dir: "${dir}"\n${more} }`, preload: accounts })}
+        authorization { timeout: 45 }, http: "127.0.0.1:${node.httpPort}"
+        ${routes ? clusterBlock(node, routes.map((other) => other.routePort)) : ''}
+        ${text}` });
+    server.dir = dir;
+    server.stores = (account) => until(() => storedToken(dir, account) === account.jwt, `the token of ${account.name} is stored`);
     if (!isEmpty) server.admin = nsc(await login(t, server, operator.admin));
     return server;
 }
 
 module.exports = {
-    FUTURE, accountWithUsers, ask, deletion, forgeries, hashOf, isAccepted, login, newDirectory, start, storedToken, tokenFile, writeTokens,
+    FUTURE, accountWithUsers, ask, deletion, forgeries, hashOf, isAccepted, login, newDirectory, operatorServer, storedToken, tokenFile, writeTokens,
 };

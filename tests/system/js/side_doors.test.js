@@ -7,33 +7,27 @@ const { spawnSync } = require('node:child_process');
 const fs = require('node:fs');
 const WebSocket = require('ws');
 const mqtt = require('../mqtt.js');
-const { until } = require('../support.js');
+const { file, listen, programs, startMember, startNode, tlsBlock, until } = require('../../harness');
 const { logIn } = require('./callout.js');
-const { file, listen, startMember, startNode, tlsBlock } = require('./ports.js');
-const { program } = require('./server.js');
 const { guideConfig } = require('./tokens.js');
 
 const USERS = 'authorization { timeout: 45, users: [ { user: "CN=door" }, { user: lamp }, { user: ann, password: x } ] }\n';
 const tls = (option) => tlsBlock(`${option}: true, ca_file: "${file('ca.pem')}"`);
 
-async function start(t, options) {
-    const node = await startNode(options, 'no_tls: true, http: true');
-    t.after(() => node.kill());
-    return node;
-}
+const httpNode = (t, options) => startNode(options, 'no_tls: true, http: true', { killAfter: t });
 
 const post = async (node, login) => (await fetch(`http://127.0.0.1:${node.websocketPort}/publish/a`,
     { method: 'POST', headers: { authorization: `Basic ${btoa(login)}` } })).status;
 
 function check(text) {
     fs.writeFileSync(file('checked.conf'), text);
-    const { stdout, stderr } = spawnSync(program, ['-t', '-c', file('checked.conf')], { encoding: 'utf8' });
+    const { stdout, stderr } = spawnSync(programs.node, ['-t', '-c', file('checked.conf')], { encoding: 'utf8' });
     return stdout + stderr;
 }
 
 for (const [port, options] of [['MQTT', `mqtt { port: -1, ${tls('verify_and_map')} }`], ['NATS', tls('verify_and_map')]]) {
     it(`takes passwords, but no bare names, beside certificates at the ${port} port`, async (t) => {
-        const node = await start(t, USERS + options);
+        const node = await httpNode(t, USERS + options);
         assert.deepEqual([await post(node, 'CN=door:'), await post(node, 'ann:x')], [401, 204]);
         if (port === 'MQTT') assert.ok(!(await logIn(node.port, { user: 'CN=door' })).isIn);
     });
@@ -41,7 +35,7 @@ for (const [port, options] of [['MQTT', `mqtt { port: -1, ${tls('verify_and_map'
 
 it('keeps the no_auth_user of MQTT behind its certificate', async (t) => {
     const options = `${USERS} mqtt { port: -1, no_auth_user: lamp, ${tls('verify')} }\n`;
-    const node = await start(t, options);
+    const node = await httpNode(t, options);
     const socket = listen(new WebSocket(`ws://127.0.0.1:${node.websocketPort}/mqtt`, 'mqtt'), 'message');
     socket.on('open', () => socket.send(Buffer.from(mqtt.encode.connect(), 'latin1')));
     await until(() => socket.isClosed || socket.text !== '');
@@ -52,8 +46,8 @@ it('keeps the no_auth_user of MQTT behind its certificate', async (t) => {
 });
 
 it('keeps leaf nodes behind their certificate', async (t) => {
-    const hub = await start(t, `leafnodes { port: -1, ${tls('verify')} }`);
-    await start(t, `leafnodes { remotes: [ { url: "ws://127.0.0.1:${hub.websocketPort}" } ] }`);
+    const hub = await httpNode(t, `leafnodes { port: -1, ${tls('verify')} }`);
+    await httpNode(t, `leafnodes { remotes: [ { url: "ws://127.0.0.1:${hub.websocketPort}" } ] }`);
     await until(() => /leafnodes.tls demands a certificate/.test(hub.log));
     assert.equal((await hub.page('leafz')).leafnodes, 0);
 });
@@ -70,7 +64,6 @@ it('reports rules in the syntax of another protocol', () => {
     for (const [rule, meant] of Object.entries({ 'secret/#': 'secret.>', 'a/+/b': 'a.*.b', '#': '>', 'a/b': 'a.b', 'a.#': 'a.>', 'a:b:*': 'a.b.>' }))
         assert.ok(denying(rule).includes(`write "${meant}"`) && denying(rule).includes('warning:'), denying(rule));
     for (const rule of ['socket.io#/#', 'a.b//c', '/.a', 'c++', 'a.*.>', '50%']) assert.match(denying(rule), /is valid/);
-    assert.match(denying('user.a%2Eb'), /write ~2E for %2E/);
     for (const text of [guideConfig().replace('news.>', 'news/#'), 'last_value: [ "news/#" ]']) {
         assert.match(check(text), /write "news.>"/);
         assert.doesNotMatch(check(text), /warning/);
@@ -82,7 +75,7 @@ it('publishes the will of a device whose id another user takes, at any node', as
     const watcher = await logIn(first.port, { user: 'ann', pass: 'x' });
     watcher.write('SUB gone 1\r\nPING\r\n');
     await watcher.hears(/PONG[^]*PONG/);
-    for (const node of [first, await startMember(t, USERS, [first.clusterPort])]) {
+    for (const node of [first, await startMember(t, USERS, [first.routePort])]) {
         const id = `at${node.port}`;
         await mqtt.connect(first.mqttPort, { id, user: 'ann', password: 'x', will: { topic: 'gone', payload: id } });
         await mqtt.connect(node.mqttPort, { id, user: 'lamp' });

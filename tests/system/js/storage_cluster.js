@@ -4,12 +4,10 @@
 
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
-const os = require('node:os');
 const path = require('node:path');
 const { connect } = require('@nats-io/transport-node');
 const { jetstreamManager } = require('@nats-io/jetstream');
-const { freePort, until } = require('../support.js');
-const { Server, isReference, onFreePorts } = require('./server.js');
+const { freePort, isReference, newFolder, onFreePorts, startServer, until } = require('../../harness');
 
 const program = process.env.NATTER_NATS_SERVER;
 const natsServerMinor = Number(/v2\.(\d+)/.exec(execFileSync(program, ['--version']).toString())[1]);
@@ -27,7 +25,7 @@ class StorageCluster {
         return onFreePorts(async () => {
             const cluster = new StorageCluster();
             Object.assign(cluster, { stores: [], nodes: [], configuration, ofStores, ofNodes });
-            cluster.folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-storage-'));
+            cluster.folder = newFolder();
             try {
                 cluster.routePorts = [];
                 for (let i = 0; i < stores; i++) cluster.routePorts.push(await freePort());
@@ -57,13 +55,13 @@ ${typeof this.configuration === 'function' ? this.configuration(path.join(this.f
     async startStore(i) {
         const name = `store-${i}`;
         const file = this.configure(name, this.routePorts[i], `store_dir: "${path.join(this.folder, name)}"\n${this.ofStores}`);
-        this.stores[i] = await Server.start(this.stores[i]?.port, ['-c', file], program);
+        this.stores[i] = await startServer({ port: this.stores[i]?.port, args: ['-c', file], program });
         this.stores[i].name = name;
     }
 
     // The same for a natter-node.
     async startNode(i) {
-        this.nodes[i] = await Server.start(this.nodes[i]?.port, ['-c', this.configureNode(i)]);
+        this.nodes[i] = await startServer({ port: this.nodes[i]?.port, args: ['-c', this.configureNode(i)] });
         this.nodes[i].name = `node-${i}`;
     }
 

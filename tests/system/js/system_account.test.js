@@ -4,17 +4,15 @@
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const os = require('node:os');
 const path = require('node:path');
 const { connect, createInbox, StringCodec } = require('nats');
-const { TIMEOUT_MS, until } = require('../support.js');
-const { Server, isReference } = require('./server.js');
+const { TIMEOUT_MS, isReference, newFolder, startServer, until } = require('../../harness');
 const { commands, ask: askAsTool } = require('./nats_requests.js');
 const tools = require('./tools.js');
 
 const { name, whole, time, text, maybe } = tools.types;
 const codec = StringCodec();
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-system-'));
+const folder = newFolder();
 const file = path.join(folder, 'node.conf');
 const configuration = (payload) => `server_name: east-1
 max_payload: ${payload}
@@ -53,7 +51,7 @@ describe('system account', () => {
 
     before(async () => {
         fs.writeFileSync(file, configuration(1000));
-        node = await Server.start(undefined, ['-c', file]);
+        node = await startServer({ args: ['-c', file] });
         sys = await login('sys');
         ann = await login('ann', { name: 'ann-app' });
         id = sys.info.server_id;
@@ -63,7 +61,6 @@ describe('system account', () => {
     after(async () => {
         await Promise.all(connections.map((nc) => nc.close()));
         await node.stop();
-        fs.rmSync(folder, { recursive: true });
     });
 
     for (const { command, requests } of commands) {

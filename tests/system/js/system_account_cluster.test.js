@@ -4,16 +4,14 @@
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const os = require('node:os');
 const path = require('node:path');
 const { connect } = require('nats');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts, isReference } = require('./server.js');
+const { freePort, isReference, newFolder, onFreePorts, startServer, until } = require('../../harness');
 const { commands, ask } = require('./nats_requests.js');
 const tools = require('./tools.js');
 
 const names = ['east-1', 'east-2', 'east-3'];
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-cluster-'));
+const folder = newFolder();
 // All nodes know the first one, and learn about the others from it.
 const configuration = (name, port, first) => `server_name: ${name}
 accounts {
@@ -36,7 +34,7 @@ describe('system account of a cluster', { skip: isReference }, () => {
             await Promise.all(nodes.splice(0).map((node) => node.stop()));
             for (const [i, name] of names.entries()) {
                 fs.writeFileSync(path.join(folder, name), configuration(name, ports[i], ports[0]));
-                nodes.push(await Server.start(undefined, ['-c', path.join(folder, name)]));
+                nodes.push(await startServer({ args: ['-c', path.join(folder, name)] }));
             }
         });
         sys = await connect({ servers: nodes[1].address, user: 'sys', pass: 'sys', ignoreClusterUpdates: true });
@@ -47,7 +45,6 @@ describe('system account of a cluster', { skip: isReference }, () => {
     after(async () => {
         await Promise.all([sys.close(), ann.close()]);
         await Promise.all(nodes.map((node) => node.stop()));
-        fs.rmSync(folder, { recursive: true });
     });
 
     for (const { command, requests } of commands) {

@@ -3,26 +3,23 @@
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync, spawnSync } = require('node:child_process');
+const { spawnSync } = require('node:child_process');
 const { X509Certificate } = require('node:crypto');
 const fs = require('node:fs');
 const https = require('node:https');
 const net = require('node:net');
-const os = require('node:os');
 const path = require('node:path');
 const tls = require('node:tls');
-const { freePort, until } = require('../support.js');
-const { Server, onFreePorts, program } = require('./server.js');
+const { freePort, makeKeys, newFolder, onFreePorts, programs, startServer, until } = require('../../harness');
 
 const clients = {
     '@nats-io/transport-node': require('@nats-io/transport-node'),
     'nats': require('nats'),
 };
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-keys-'));
+const folder = newFolder();
 const key = (name) => path.join(folder, name);
 
-before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
-after(() => fs.rmSync(folder, { recursive: true }));
+before(() => makeKeys(folder));
 
 describe('monitoring by HTTPS', () => {
     it('shows whether the new certificate was loaded', async () => {
@@ -30,8 +27,8 @@ describe('monitoring by HTTPS', () => {
         for (const kind of ['pem', 'key']) fs.copyFileSync(key(`server.${kind}`), key(`own.${kind}`));
         const server = await onFreePorts(async () => {
             port = await freePort();
-            return Server.startAt(await freePort(), ['--tlscert', key('own.pem'), '--tlskey', key('own.key'),
-                '--tlsverify', '--tlscacert', key('ca.pem'), '--https_port', String(port)]);
+            return startServer({ args: ['--tlscert', key('own.pem'), '--tlskey', key('own.key'),
+                '--tlsverify', '--tlscacert', key('ca.pem'), '--https_port', String(port)] });
         });
         const metrics = () => new Promise((resolve, reject) => {
             https.get({ port, host: '127.0.0.1', path: '/metrics', ca: fs.readFileSync(key('ca.pem')), agent: false }, (response) => {
@@ -71,7 +68,7 @@ describe('several certificates on one port', () => {
     it('shows the one for the name that the client asks for, or else the first', async () => {
         fs.copyFileSync(key('localhost.pem'), key('renewed.pem'));
         const list = [entry('elsewhere.pem', 'server.key'), entry('rsa.pem', 'rsa.key'), entry('renewed.pem', 'server.key')];
-        const server = await Server.start(undefined, configure(`timeout: 45, certs: [${list}]`));
+        const server = await startServer({ args: configure(`timeout: 45, certs: [${list}]`) });
         const only = (kind) => ({ servername: 'LocalHost', maxVersion: 'TLSv1.2', ciphers: `ECDHE-${kind}-AES128-GCM-SHA256` });
 
         assert.equal(await shownBy(server, {}), fingerprintOf('elsewhere.pem'));
@@ -97,7 +94,7 @@ describe('several certificates on one port', () => {
             [`certs: [${good}, ${entry('rsa.pem', 'server.key')}]`, /does not match the certificate .*rsa.pem/],
             [`certs: [${good}, ${entry('expired.pem', 'server.key')}]`, /expired at/],
         ]) {
-            const result = spawnSync(program, ['-t', ...configure(text)], { encoding: 'utf8' });
+            const result = spawnSync(programs.node, ['-t', ...configure(text)], { encoding: 'utf8' });
             assert.equal(result.status, 1, text);
             assert.match(result.stderr, error);
         }
@@ -113,8 +110,8 @@ for (const [name, client] of Object.entries(clients)) {
         });
 
         before(async () => {
-            server = await Server.start(undefined, ['--tlsverify', '--tlscert', key('rsa.pem'),
-                '--tlskey', key('rsa.key'), '--tlscacert', key('ca.pem')]);
+            server = await startServer({ args: ['--tlsverify', '--tlscert', key('rsa.pem'),
+                '--tlskey', key('rsa.key'), '--tlscacert', key('ca.pem')] });
         });
         after(() => server.stop());
 
@@ -149,7 +146,7 @@ describe('a certificate identifies the user', () => {
             ca_file: "${key('ca.pem')}", verify_and_map: true }
             authorization { users: [ ${Object.keys(users).map(permitted).join(', ')} ] }`;
         fs.writeFileSync(key('map.conf'), conf);
-        server = await Server.start(undefined, ['-c', key('map.conf')]);
+        server = await startServer({ args: ['-c', key('map.conf')] });
     });
     after(() => server.stop());
 

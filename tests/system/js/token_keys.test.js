@@ -10,25 +10,22 @@ const fs = require('node:fs');
 const http = require('node:http');
 const https = require('node:https');
 const net = require('node:net');
-const os = require('node:os');
 const path = require('node:path');
 const jose = require('jose');
-const { TIMEOUT_MS, freePort, until } = require('../support.js');
-const { Server, onFreePorts } = require('./server.js');
+const { TIMEOUT_MS, freePort, makeKeys, newFolder, onFreePorts, startServer, until } = require('../../harness');
 
 const ACCEPTED = 'PONG';
 const REFUSED = "-ERR 'Authorization Violation'";
 const CLOSED = ''; // without an error, so that clients try again
 const PYTHON = '/usr/bin/python3';
 
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-token-keys-'));
+const folder = newFolder();
 const inFolder = (name) => path.join(folder, name);
 const cleanups = [];
 
-before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
+before(() => makeKeys(folder));
 after(async () => {
     for (const cleanup of cleanups) await cleanup();
-    fs.rmSync(folder, { recursive: true });
 });
 
 function write(name, text) {
@@ -42,7 +39,8 @@ function makeKey(alg, kid = crypto.randomUUID()) {
         const secret = crypto.randomBytes(32).toString('hex');
         return { alg, kid, signer: Buffer.from(secret), secret, shared: `${secret}\n` };
     }
-    const [type, options] = { RS256: ['rsa', { modulusLength: 2048 }], ES256: ['ec', { namedCurve: 'P-256' }], EdDSA: ['ed25519', {}] }[alg];
+    const [type, options] = { RS256: ['rsa', { modulusLength: 2048 }], ES256: ['ec', { namedCurve: 'P-256' }], EdDSA: ['ed25519', {}],
+        ES384: ['ec', { namedCurve: 'P-384' }], ES512: ['ec', { namedCurve: 'P-521' }] }[alg];
     // As text: exporting a key object of generateKeyPairSync() can deadlock in some versions of Node.js.
     const { privateKey: secret, publicKey: shared } = crypto.generateKeyPairSync(type,
         { ...options, publicKeyEncoding: { type: 'spki', format: 'pem' }, privateKeyEncoding: { type: 'pkcs8', format: 'pem' } });
@@ -59,14 +57,11 @@ function configure(name, ...entries) {
     return write(`${name}.conf`, `max_failed_logins_per_ip: 0\nauthorization: ${JSON.stringify({ timeout: 45, tokens })}`);
 }
 
-async function startNode(name, ...entries) {
+async function nodeWithKeys(name, ...entries) {
     const node = await onFreePorts(async () => {
-        const port = await freePort();
-        const server = await Server.startAt(await freePort(), ['-c', configure(name, ...entries), '-m', String(port)]);
-        server.metrics = async () => (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-        return server;
+        const httpPort = await freePort();
+        return Object.assign(await startServer({ args: ['-c', configure(name, ...entries), '-m', httpPort] }), { httpPort });
     });
-    node.logs = (pattern) => until(() => pattern.test(node.log), String(pattern)).catch(() => assert.match(node.log, pattern));
     cleanups.push(() => node.kill());
     return node;
 }
@@ -103,12 +98,14 @@ const hasPyJwt = spawnSync(PYTHON, ['-c', 'import jwt, cryptography']).status ==
 
 describe('keys in files', () => {
     const keys = ['HS256', 'RS256', 'ES256', 'EdDSA'].map((alg) => makeKey(alg));
+    const all = [...keys, makeKey('ES384'), makeKey('ES512'), ...['HS384', 'HS512'].map((alg) => ({ ...keys[0], alg })),
+        ...['RS384', 'RS512', 'PS256', 'PS384', 'PS512'].map((alg) => ({ ...keys[1], alg }))];
     const optionOf = (key) => key.jwk ? 'key_file' : 'secret_file';
     let node;
 
     before(async () => {
-        node = await startNode('files', { issuer: 'set', jwks_file: write('set', jwksOf(...keys.slice(1))) },
-            ...keys.map((key) => ({ issuer: key.alg, [optionOf(key)]: write(key.alg, key.shared) })));
+        node = await nodeWithKeys('files', { issuer: 'set', jwks_file: write('set', jwksOf(...keys.slice(1))) },
+            ...all.map((key) => ({ issuer: key.alg, [optionOf(key)]: write(key.alg, key.shared) })));
     });
 
     it('accept the tokens of jose, and refuse those of other keys', async () => {
@@ -123,9 +120,9 @@ describe('keys in files', () => {
         const script = `import json, jwt, sys, time
 for key in json.load(sys.stdin):
     print(jwt.encode({"iss": key["alg"], "aud": ["natter"], "sub": "ali", "exp": time.time() + 3600}, key["secret"], key["alg"]))`;
-        const input = JSON.stringify(keys.map(({ alg, secret }) => ({ alg, secret })));
+        const input = JSON.stringify(all.map(({ alg, secret }) => ({ alg, secret })));
         const tokens = execFileSync(PYTHON, ['-c', script], { input, encoding: 'utf8' }).trim().split('\n');
-        assert.deepEqual(await Promise.all(tokens.map((token) => logIn(node, token))), keys.map(() => ACCEPTED));
+        assert.deepEqual(await Promise.all(tokens.map((token) => logIn(node, token))), all.map(() => ACCEPTED));
     });
 
     it('accept the tokens of natter token make, as jose and natter token show do', async () => {
@@ -179,7 +176,7 @@ describe('sources of keys', { concurrency: true }, () => {
 
     it('a changed file applies without a reload, and a damaged one does not', async () => {
         const [old, fresh] = [makeKey('HS256'), makeKey('HS256')];
-        const node = await startNode('rotation', { secret_file: write('secrets', old.shared) });
+        const node = await nodeWithKeys('rotation', { secret_file: write('secrets', old.shared) });
         write('secrets', 'damaged');
         await node.logs(/token_keys\.failed.*weak key.*kept=1/);
         assert.match(await node.metrics(), /\nnatter_token_keys_failing 1\n/);
@@ -198,7 +195,7 @@ describe('sources of keys', { concurrency: true }, () => {
             response.write(jwksOf(key).slice(0, 9));
             response.end(jwksOf(key).slice(9));
         }));
-        const node = await startNode('first', { jwks_url: `${web.url}?key=hunter2` });
+        const node = await nodeWithKeys('first', { jwks_url: `${web.url}?key=hunter2` });
         const token = await sign(key);
         await logIn(node, token, (socket) => socket.destroy());
         const first = await logIn(node, token, release);
@@ -207,7 +204,7 @@ describe('sources of keys', { concurrency: true }, () => {
         await until(async () => await logIn(node, token) === ACCEPTED);
         web.answer = (request, response) => response.writeHead(500).end(jwksOf(makeKey('ES256')));
         configure('first', { jwks_url: `${web.url}?key=hunter2`, permissions: { subscribe: ['b'] } });
-        node.process.kill('SIGHUP');
+        node.signal('SIGHUP');
         await node.logs(/token_keys\.failed.*(status 500|in time).*kept=1/);
         assert.equal(await logIn(node, token), ACCEPTED);
         assert.equal(await logIn(node, await sign(makeKey('ES256'))), CLOSED);
@@ -230,7 +227,7 @@ describe('sources of keys', { concurrency: true }, () => {
             ['missing', await serve(good, 'server.pem'), 'missing.pem'],
             ['in time', await serve(() => {})],
         ];
-        const node = await startNode('failures',
+        const node = await nodeWithKeys('failures',
             ...cases.map(([, web, ca], i) => ({ issuer: `i${i}`, jwks_url: web.url, jwks_ca_file: ca && inFolder(ca) })));
         await Promise.all(cases.map(async ([reason, web], i) => {
             if (reason !== 'in time') assert.equal(await logIn(node, await sign(key, `i${i}`)), CLOSED, reason);
@@ -270,7 +267,7 @@ describe('sources of keys', { concurrency: true }, () => {
 
         useKey(makeKey('RS256'));
         const began = Date.now();
-        const node = await startNode('provider', { issuer: web.origin, jwks_url: web.url, jwks_ca_file: inFolder('ca.pem') });
+        const node = await nodeWithKeys('provider', { issuer: web.origin, jwks_url: web.url, jwks_ca_file: inFolder('ca.pem') });
         const old = await askForToken();
         assert.equal(await answerTo(old), ACCEPTED);
         const stranger = makeKey('EdDSA');

@@ -4,7 +4,7 @@
 const crypto = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
-const { file } = require('./ports.js');
+const { file } = require('../../harness');
 
 const SECRET = 'a secret of at least thirty-two bytes';
 const guide = fs.readFileSync(path.join(__dirname, '../../../docs/guides/tokens.md'), 'utf8');
@@ -22,4 +22,7 @@ function tokenOf(sub, more = {}) {
 const guideConfig = (more = '') => guide.match(/```conf\n([^`]*)/)[1].replace('$BACKEND_PASSWORD', 'x')
     .replace('authorization {', '$& timeout: 45').replace(/jwks_url: \S+/, `secret_file: "${file('token.secret')}"\n${more}`);
 
-module.exports = { encode, guideConfig, tokenOf };
+// An entry of "tokens" that accepts tokenOf(), with <more> members.
+const tokenEntry = (more) => `{ issuer: "https://id.example.com", audience: natter, secret_file: "${file('token.secret')}"\n${more} }`;
+
+module.exports = { encode, guideConfig, tokenEntry, tokenOf };

@@ -3,16 +3,15 @@
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const net = require('node:net');
-const os = require('node:os');
 const path = require('node:path');
 const WebSocket = require('ws');
-const { TIMEOUT_MS, freePort, tcpResponse, until, webSocketConversation } = require('../support.js');
-const { Server, isReference, onFreePorts } = require('./server.js');
+const {
+    TIMEOUT_MS, isReference, makeKeys, newFolder, startServer, tcpResponse, until, webSocketConversation,
+} = require('../../harness');
 
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-websocket-'));
+const folder = newFolder();
 const file = (name) => path.join(folder, name);
 
 // The clients use the global class, as in a browser. This one trusts the tests' own certificate authority.
@@ -22,20 +21,11 @@ globalThis.WebSocket = class extends WebSocket {
 const clients = { 'wsconnect': require('@nats-io/nats-core').wsconnect, 'nats.ws': require('nats.ws').connect };
 const overTcp = require('@nats-io/transport-node').connect;
 
-before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
-after(() => fs.rmSync(folder, { recursive: true }));
+before(() => makeKeys(folder));
 
 // Starts a node with <more> in its "websocket" block. server.websocketPort is the port of that block.
-function start(more, others = '') {
-    return onFreePorts(async () => {
-        const port = await freePort();
-        const config = file(`${port}.conf`);
-        fs.writeFileSync(config, `websocket { listen: "127.0.0.1:${port}"\n ${more} }\n${others}\n`);
-        const server = await Server.startAt(await freePort(), ['-c', config]);
-        server.websocketPort = port;
-        return server;
-    });
-}
+const websocketNode = (more, others = '') =>
+    startServer({ config: ({ websocketPort }) => `websocket { listen: "127.0.0.1:${websocketPort}"\n ${more} }\n${others}` });
 
 async function next(messages) {
     return new TextDecoder().decode((await messages.next()).value.data);
@@ -48,7 +38,7 @@ for (const [name, connect] of Object.entries(clients)) {
             const open = () => connect({ servers: `${scheme}://127.0.0.1:${server.websocketPort}`, reconnect: false });
 
             before(async () => {
-                server = await start(scheme === 'ws' ? 'no_tls: true'
+                server = await websocketNode(scheme === 'ws' ? 'no_tls: true'
                     : `tls { cert_file: "${file('server.pem')}", key_file: "${file('server.key')}" }`);
             });
             after(() => server.stop());
@@ -97,7 +87,7 @@ describe('the WebSocket port', () => {
     const send = (text) => (socket) => socket.send(text);
 
     it('closes with a reason', async () => {
-        const server = await start('no_tls: true', 'authorization { user: a, password: b }');
+        const server = await websocketNode('no_tls: true', 'authorization { user: a, password: b }');
         const wrong = await conversation(server.websocketPort, send('CONNECT {"user":"a","pass":"c"}\r\n'));
         assert.deepEqual(wrong.messages.slice(1), ["-ERR 'Authorization Violation'\r\n"]);
         assert.deepEqual([wrong.code, wrong.reason], [1008, 'Authentication Failure']);
@@ -114,7 +104,7 @@ describe('the WebSocket port', () => {
     });
 
     it('answers everything that came before a goodbye', async () => {
-        const server = await start('no_tls: true');
+        const server = await websocketNode('no_tls: true');
         const count = 8;
         const payload = 'x'.repeat(1_000_000);
         const { messages, code } = await conversation(server.websocketPort, (socket) => {
@@ -131,7 +121,7 @@ describe('the WebSocket port', () => {
     });
 
     it('answers a ping between frames, and accepts text frames', async () => {
-        const server = await start('no_tls: true');
+        const server = await websocketNode('no_tls: true');
         const { messages } = await conversation(server.websocketPort, (socket) => {
             socket.ping('are you there?');
             socket.once('pong', (data) => {
@@ -146,7 +136,7 @@ describe('the WebSocket port', () => {
     });
 
     it('closes after a protocol error, even if the client continues to send', async () => {
-        const server = await start('no_tls: true');
+        const server = await websocketNode('no_tls: true');
         const request = 'GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n'
             + 'Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n';
         await new Promise((resolve, reject) => {
@@ -168,7 +158,7 @@ describe('the WebSocket port', () => {
     });
 
     it('refuses other protocols and other origins', async () => {
-        const server = await start('no_tls: true, allowed_origins: ["https://app.example"]');
+        const server = await websocketNode('no_tls: true, allowed_origins: ["https://app.example"]');
         assert.match(await tcpResponse(server.websocketPort, 'GET / HTTP/1.1\r\nHost: a\r\n\r\n'), /^HTTP\/1.1 400 /);
         assert.match(await tcpResponse(server.websocketPort, 'CONNECT {}\r\n\r\n'), /^HTTP\/1.1 400 /);
         await assert.rejects(conversation(server.websocketPort, () => {}, { origin: 'https://evil.example' }), /403/);

@@ -5,7 +5,7 @@ const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { connect } = require('nats');
-const { programs, run, until, withCluster } = require('./cluster.js');
+const { programs, run, until, withCluster } = require('../../harness');
 
 // The hash of "sesame", with the cost that nats-server uses.
 const HASH = '$2b$11$W2zko751pH1Yk0aO8hvQ2u2J6h5NZcBttBNYqMiZUtx2Y6gwwdSlG';

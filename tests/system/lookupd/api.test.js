@@ -3,13 +3,11 @@
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
-const { spawn } = require('node:child_process');
 const fs = require('node:fs');
 const net = require('node:net');
 const path = require('node:path');
 const nats = require('nats');
-const { OPERATOR, TIMEOUT_MS, programs, run, until, withCluster } = require('./cluster.js');
-const { assertInTime } = require('../support.js');
+const { OPERATOR, TIMEOUT_MS, assertInTime, programs, run, spawnChild, until, withCluster } = require('../../harness');
 
 const POST = ['-X', 'POST', '-u', OPERATOR];
 
@@ -218,7 +216,7 @@ describe('a micro-service', () => {
         const daemon = await cluster.daemon();
         const node = await cluster.node();
         await until(async () => (await daemon.nodes()).length === 1);
-        const service = spawn(process.execPath, [path.join(__dirname, 'service.js'), node.url], { stdio: 'ignore' });
+        const service = spawnChild(process.execPath, [path.join(__dirname, 'service.js'), node.url], { stdio: 'ignore' });
         const found = await until(async () => (await daemon.json('/services')).services.find(({ name }) => name === 'adder'));
         assert.equal(found.instances, 1);
         const [instance] = (await daemon.json('/services/adder')).instances;
@@ -259,10 +257,10 @@ describe('accounts', () => {
         assert.deepEqual((await natter('accounts')).accounts.map(({ name, nodes }) => [name, nodes]), [['MILL', 1], ['SHOP', 1]]);
         assert.deepEqual((await natter('subjects', '--account', 'MILL')).subjects.map(({ subject }) => subject), ['orders.*']);
         assert.deepEqual((await natter('lookup', 'orders.eu', '--account', 'MILL')).nodes.map(({ name }) => name), ['stock']);
-        assert.equal((await natter('services', 'adder', '--account', 'SHOP')).instances[0].node.name, 'a');
+        assert.equal((await natter('service', 'list', 'adder', '--health', '--account', 'SHOP')).instances[0].node.name, 'a');
         for (const elsewhere of [[], ['--account', 'SHOP'], ['--account', 'NONE']])
             assert.equal(await natter('lookup', 'orders.eu', ...elsewhere), 6);
-        assert.equal(await natter('services', 'adder'), 6);
+        assert.equal(await natter('service', 'list', 'adder', '--health'), 6);
 
         await shop.close();
         await until(() => all.has('service.removed', (data) => data.account === 'SHOP'));
@@ -278,7 +276,7 @@ describe('accounts', () => {
         await until(async () => (await curl(`${daemon.url}/readyz`)).code === 503);
         assert.equal((await daemon.nodes()).length, 1);
         assert.equal(await daemon.ended, 0);
-        daemon.child = null;
+        await daemon.stop();
     }));
 
     it('reloads a changed configuration by itself, and reports an invalid one', withCluster(async (cluster) => {

@@ -6,8 +6,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const http = require('node:http');
 const nats = require('nats');
-const { assertInTime } = require('../support.js');
-const { OPERATOR, until, withCluster } = require('./cluster.js');
+const { OPERATOR, assertInTime, until, withCluster } = require('../../harness');
 
 async function register(node, name, metadata = {}) {
     const connection = await nats.connect({ servers: node.url, reconnect: false });

@@ -7,8 +7,7 @@ const fs = require('node:fs');
 const http = require('node:http');
 const path = require('node:path');
 const nats = require('nats');
-const { freePort } = require('../support.js');
-const { Process, TIMEOUT_MS, until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, freePort, newFolder, startProcess, until, withCluster } = require('../../harness');
 
 // Starts a web server that answers with <text>, and registers it.
 async function startWeb(t, node, text, metadata = {}) {
@@ -21,15 +20,7 @@ async function startWeb(t, node, text, metadata = {}) {
 }
 
 // Runs a program until the test ends. <makeArgs> gets a folder for its files.
-async function startTool(t, program, port, makeArgs) {
-    const tool = new Process(null, program, [port]);
-    t.after(async () => {
-        await tool.kill();
-        fs.rmSync(tool.folder, { recursive: true });
-    });
-    await tool.start(makeArgs(tool.folder));
-    return tool.isUp();
-}
+const toolAt = (t, program, port, makeArgs) => startProcess(t, program, makeArgs(newFolder()), { ports: [port] }).isUp();
 
 function get(port, target, headers = {}) {
     return new Promise((resolve, reject) => {
@@ -51,7 +42,7 @@ async function checkTraefik(cluster, t, option) {
     await startWeb(t, node, 'hidden');
     const index = () => until(async () => Number((await get(daemon.httpPort, '/v1/health/state/any', { 'X-Consul-Token': token })).headers['x-consul-index']));
     await index(); // after an error, Traefik waits for seconds
-    await startTool(t, 'traefik', port, () => ['--global.checknewversion=false', `--entrypoints.web.address=127.0.0.1:${port}`,
+    await toolAt(t, 'traefik', port, () => ['--global.checknewversion=false', `--entrypoints.web.address=127.0.0.1:${port}`,
         '--providers.providersthrottleduration=10ms', `--providers.consulcatalog.endpoint.address=127.0.0.1:${daemon.httpPort}`,
         `--providers.consulcatalog.endpoint.token=${token}`, '--providers.consulcatalog.endpoint.datacenter=dc1',
         '--providers.consulcatalog.exposedbydefault=false', '--providers.consulcatalog.stale=true', ...option]);
@@ -85,7 +76,7 @@ describe('other programs', { concurrency: true }, () => {
         const node = await cluster.node({ name: 'a', args: ['-m', String(monitoring)] });
         await startWeb(t, node, 'orders_total 7\n', { tags: 'metrics', 'the "team"': 'a "b"' });
         await until(async () => (await daemon.json('/prometheus/services?tag=metrics')).length === 1);
-        await startTool(t, 'prometheus', port, (folder) => {
+        await toolAt(t, 'prometheus', port, (folder) => {
             const job = (name, target, source, label) => ({
                 job_name: name,
                 http_sd_configs: [{ url: daemon.url + target, refresh_interval: '1s' }],
@@ -115,7 +106,7 @@ describe('other programs', { concurrency: true }, () => {
         const daemon = await cluster.daemon();
         await startWeb(t, await cluster.node(), '', { tags: 'a' });
         const [port, serf, server] = [await freePort(), await freePort(), await freePort()];
-        await startTool(t, 'consul', port, () => ['agent', '-dev', '-bind', '127.0.0.1', '-hcl', 'disable_update_check=true',
+        await toolAt(t, 'consul', port, () => ['agent', '-dev', '-bind', '127.0.0.1', '-hcl', 'disable_update_check=true',
             '-hcl', `ports { http=${port} serf_lan=${serf} server=${server} dns=-1 grpc=-1 serf_wan=-1 }`]);
         const body = JSON.stringify({ Name: 'web', Address: '127.0.0.1', Port: 80, Tags: ['a'], Meta: { port: '80', tags: 'a' },
             Check: { TTL: '1h', Status: 'passing' } });

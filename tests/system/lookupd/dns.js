@@ -2,7 +2,7 @@
 // dns: a daemon that answers DNS queries, and instances for it to find.
 
 const { connect } = require('nats');
-const { run, until } = require('./cluster.js');
+const { run, until } = require('../../harness');
 
 // Starts a daemon with these options of its block `dns`, and sets its dnsPort.
 async function dnsDaemon(cluster, options = 'host: 127.0.0.1, accounts: ["$G"]') {

@@ -1,5 +1,5 @@
 'use strict';
-// The DNS port of a daemon. tests/unit/lookupd_dns has the rules for answers.
+// The DNS port of a daemon. tests/unit/lookupd/discovery has the rules for answers.
 
 const assert = require('node:assert/strict');
 const dgram = require('node:dgram');
@@ -7,7 +7,7 @@ const { once } = require('node:events');
 const fs = require('node:fs');
 const net = require('node:net');
 const { describe, test } = require('node:test');
-const { programs, run, until, withCluster } = require('./cluster.js');
+const { programs, run, until, withCluster } = require('../../harness');
 const { dig, digAt, dnsDaemon, records, register } = require('./dns.js');
 
 const CONNECTIONS_MAX = 256;

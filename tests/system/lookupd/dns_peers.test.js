@@ -8,8 +8,7 @@ const http = require('node:http');
 const net = require('node:net');
 const path = require('node:path');
 const { test } = require('node:test');
-const { freePort } = require('../support.js');
-const { Process, TIMEOUT_MS, until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, freePort, newFolder, startProcess, until, withCluster, writeFile } = require('../../harness');
 const { dig, dnsDaemon, records, register } = require('./dns.js');
 
 const guide = fs.readFileSync(path.join(__dirname, '../../../docs/guides/service-discovery.md'), 'utf8');
@@ -20,17 +19,10 @@ function linesOfGuide(language, daemons) {
 }
 
 // Starts <program> with the configuration that <config> returns for a free port, and returns that port.
-async function startPeer(t, program, args, config) {
+async function portOfPeer(t, program, args, config) {
     const port = await freePort();
-    const peer = new Process(null, program, [port]);
-    const file = path.join(peer.folder, 'peer.conf');
-    fs.writeFileSync(file, config(port, peer.folder));
-    await peer.start([...args, file]);
-    t.after(async () => {
-        await peer.kill();
-        fs.rmSync(peer.folder, { recursive: true });
-    });
-    await peer.isUp();
+    const conf = writeFile(`${port}.conf`, config(port, newFolder()));
+    await startProcess(t, program, [...args, conf], { ports: [port] }).isUp();
     return port;
 }
 
@@ -59,19 +51,19 @@ test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died'
     const first = await addInstance('127.0.0.2');
     await addInstance('127.0.0.3');
 
-    const haproxy = await startPeer(t, 'haproxy', ['-db', '-f'], (port) => `
+    const haproxy = await portOfPeer(t, 'haproxy', ['-db', '-f'], (port) => `
         global\n maxconn 100\n nbthread 1
         defaults\n mode http\n timeout connect 45s\n timeout client 45s\n timeout server 45s
         frontend web\n bind 127.0.0.1:${port}\n default_backend billing
         ${linesOfGuide('haproxy', daemons)}`);
-    const nginx = await startPeer(t, 'nginx', ['-e', 'stderr', '-c'], (port, folder) => `
+    const nginx = await portOfPeer(t, 'nginx', ['-e', 'stderr', '-c'], (port, folder) => `
         daemon off; master_process off; pid ${folder}/pid; events {}
         http {
             access_log off;
             ${['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((use) => `${use}_temp_path ${folder}/${use};`).join(' ')}
             server { listen 127.0.0.1:${port}; ${linesOfGuide('nginx', daemons).replace(':8080', `:${webPort}`)} }
         }`);
-    const coredns = await startPeer(t, 'coredns', ['-conf'], (port) =>
+    const coredns = await portOfPeer(t, 'coredns', ['-conf'], (port) =>
         linesOfGuide('corefile', daemons).replace(':53 {', `:${port} {\n    bind 127.0.0.1`));
     const allFind = (...hosts) => Promise.all([reaches(haproxy, hosts), reaches(nginx, hosts),
         until(async () => String(await records(coredns, 'billing.service.natter')) === String(hosts), 'CoreDNS finds them')]);

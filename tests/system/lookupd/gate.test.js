@@ -6,8 +6,7 @@ const assert = require('node:assert/strict');
 const net = require('node:net');
 const nats = require('nats');
 const modern = require('@nats-io/transport-node');
-const { tcpResponse } = require('../support.js');
-const { TIMEOUT_MS, programs, run, until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, programs, run, tcpResponse, until, withCluster } = require('../../harness');
 
 const conversation = (port, text = 'CONNECT {"verbose":false}\r\nPING\r\n') => tcpResponse(port, text);
 

@@ -3,10 +3,9 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const { spawn } = require('node:child_process');
 const path = require('node:path');
 const nats = require('nats');
-const { TIMEOUT_MS, until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, spawnChild, until, withCluster } = require('../../harness');
 
 async function startService(url, name, handler) {
     const connection = await nats.connect({ servers: url, reconnect: false });
@@ -27,7 +26,7 @@ it('both daemons notice instances that hang, fail, lose their node and end', wit
         const response = await fetch(`${daemons[0].url}/events`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
         return response.body.pipeThrough(new TextDecoderStream());
     };
-    const adder = spawn(process.execPath, [path.join(__dirname, 'service.js'), a.url], { stdio: 'ignore' });
+    const adder = spawnChild(process.execPath, [path.join(__dirname, 'service.js'), a.url], { stdio: 'ignore' });
     const connections = [];
     try {
         connections.push(await startService(a.url, 'faulty', () => { throw new Error('no database'); }));

@@ -1,23 +1,20 @@
 'use strict';
-// The memory for incidents: across restarts, between daemons, and on the command line.
+// The memory for incidents: after a restart, and on the command line.
 
 const assert = require('node:assert/strict');
-const path = require('node:path');
 const { test } = require('node:test');
-const { freePort } = require('../support');
-const { OPERATOR, programs, run, until, withCluster } = require('./cluster');
+const { OPERATOR, freePort, programs, run, until, withCluster } = require('../../harness');
 const { CONFIG, cutOffSlowConsumer } = require('./slow_consumer');
 
 const storyOf = async (daemon) => (await daemon.json('/incidents')).incidents.map(({ node, client, text }) => `${client ?? node} ${text}`).reverse();
 
-test('incidents survive a restart, and a daemon that was down learns them from another one', withCluster(async (cluster) => {
+test('a restarted daemon forgets incidents, but still reports lost nodes', withCluster(async (cluster) => {
     const [first, second] = [await cluster.daemon(), await cluster.daemon()];
     const natter = (daemon, ...args) => run(programs.natter, [...args, '--lookupd', `http://${OPERATOR}@127.0.0.1:${daemon.httpPort}`]);
-    await first.stop();
-    await (await first.start([...first.args, '--incidents_file', path.join(first.folder, 'incidents')])).isUp();
     const a = await cluster.node({ name: 'a', config: CONFIG });
     const b = await cluster.node({ name: 'b' });
     await until(async () => (await storyOf(first)).length === 2 && (await storyOf(second)).length === 2, 'both nodes have joined');
+    await cluster.isMeshed([a, b]);
     await second.kill();
 
     await b.kill();
@@ -26,16 +23,16 @@ test('incidents survive a restart, and a daemon that was down learns them from a
     await first.post('/nodes/a/drain');
     const story = ['a joined', 'b joined', 'b was lost: it disconnected without notice', 'mailer was cut off: Slow Consumer (Pending Bytes)', 'a began to drain, asked by admin'];
     await until(async () => (await storyOf(first)).includes(story[4]), 'a is drained');
-    await first.stop();
-    await (await first.start()).isUp();
-    await (await second.start()).isUp();
-    for (const daemon of [first, second]) {
-        await until(async () => (await storyOf(daemon)).length >= story.length, 'the daemon knows everything');
-        assert.deepEqual(await storyOf(daemon), story);
-        assert.deepEqual((await daemon.tombstones()).map(({ name, missing }) => [name, missing]), [['b', true]]);
-    }
+    await until(async () => (await storyOf(first)).length >= story.length, 'the daemon knows everything');
+    assert.deepEqual(await storyOf(first), story);
 
-    assert.match((await natter(second, 'incidents', '--since', '1h', '--kind', 'client')).stdout, /^TIME .*\n.* a +mailer +\d+ +\$G +- +was cut off: Slow Consumer .*\n$/);
+    await (await second.start()).isUp();
+    const hasProblem = async (kind, node) => (await second.json('/problems')).problems.some((each) => each.kind === kind && each.node === node);
+    await until(() => hasProblem('node_lost', 'b'), 'a has reported the loss of b');
+    await until(async () => (await storyOf(second)).includes(story[3]), 'a has reported its client again');
+    assert.ok(!(await storyOf(second)).includes(story[4]));
+
+    assert.match((await natter(second, 'events', '--since', '1h', '--kind', 'client')).stdout, /^TIME .*\n.* a +mailer +\d+ +\$G +- +was cut off: Slow Consumer .*\n$/);
     assert.equal((await natter(second, 'dismiss', 'b')).status, 0);
     assert.deepEqual(await second.tombstones(), []);
     assert.match((await natter(second, 'dismiss', 'b')).stderr, /no former node/);

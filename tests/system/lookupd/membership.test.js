@@ -4,8 +4,7 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const nats = require('nats');
-const { TIMEOUT_MS, until, withCluster } = require('./cluster.js');
-const { assertInTime } = require('../support.js');
+const { TIMEOUT_MS, assertInTime, until, withCluster } = require('../../harness');
 
 // Sends numbered messages from a client of <from> to a client of <to>. Both nodes stay up, so every message must arrive
 // once, in order.

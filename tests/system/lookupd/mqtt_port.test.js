@@ -5,14 +5,11 @@ const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
 const fs = require('node:fs');
-const path = require('node:path');
 const tls = require('node:tls');
 const nats = require('nats');
 const WebSocket = require('ws');
-const { file, tlsBlock } = require('../js/ports.js');
+const { file, freePort, programs, run, tlsBlock, until, withCluster } = require('../../harness');
 const mqtt = require('../mqtt.js');
-const { freePort } = require('../support.js');
-const { programs, run, until, withCluster } = require('./cluster.js');
 
 const TLS = tlsBlock(); // making the keys blocks this process, so do it before any test waits
 const CA = `ca_file: "${file('ca.pem')}"`;
@@ -22,25 +19,14 @@ const PATIENT = 'authorization { timeout: 45 }';
 const NOT_AUTHORIZED = 5;
 
 // Starts a node with <options>, <block> in its "mqtt" block, and <websocket> in that block.
-async function startNode(cluster, options = '', block = '', websocket = 'no_tls: true') {
-    const [mqttPort, websocketPort, httpPort] = [await freePort(), await freePort(), await freePort()];
-    const config = (text, inBlock) => `http: "127.0.0.1:${httpPort}"\n${text}\n`
+async function mqttNode(cluster, options = '', block = '', websocket = 'no_tls: true') {
+    const config = ({ mqttPort, websocketPort, httpPort }, text = options, inBlock = block) =>
+        `http: "127.0.0.1:${httpPort}"\n${text}\n`
         + `mqtt { listen: "127.0.0.1:${mqttPort}"\n${inBlock.includes('authorization') ? '' : PATIENT}\n${inBlock} }\n`
         + `websocket { listen: "127.0.0.1:${websocketPort}", mqtt: true, handshake_timeout: "45s"\n${websocket} }\n`;
-    const node = await cluster.node({ config: config(options, block) });
-    await until(() => /node\.ready/.test(node.log), 'all ports are open');
-    return Object.assign(node, {
-        mqttPort,
-        websocketPort,
-        httpPort,
-        page: async (name) => (await fetch(`http://127.0.0.1:${httpPort}/${name}`)).json(),
-        async reload(text, inBlock = '') {
-            const from = node.log.length;
-            fs.writeFileSync(path.join(node.folder, 'node.conf'), config(text, inBlock));
-            node.signal('SIGHUP');
-            await until(() => /reload\.done/.test(node.log.slice(from)), 'the node has reloaded');
-        },
-    });
+    const node = await cluster.node({ config });
+    await node.logs('node.ready'); // all ports are open
+    return node;
 }
 
 // Returns a client that has sent no packet yet. <options> are those of the package ws.
@@ -61,7 +47,7 @@ const isServed = async (client) => assert.deepEqual(await client.sync(), []);
 
 describe('the MQTT port', { concurrency: 3 }, () => {
     it('appears in /connz, /varz and events', withCluster(async (cluster, t) => {
-        const node = await startNode(cluster, 'accounts { $SYS { users: [{ user: admin, password: a }] } }');
+        const node = await mqttNode(cluster, 'accounts { $SYS { users: [{ user: admin, password: a }] } }');
         const admin = await nats.connect({ servers: node.url, user: 'admin', pass: 'a', name: 'lamp', reconnect: false });
         t.after(() => admin.close());
         const left = [];
@@ -79,30 +65,30 @@ describe('the MQTT port', { concurrency: 3 }, () => {
 
     it('has a login of its own, which a reload can change', withCluster(async (cluster) => {
         const global = 'authorization { token: global, timeout: 45 }';
-        const node = await startNode(cluster, global, 'authorization { user: u, password: p }');
+        const node = await mqttNode(cluster, global, 'authorization { user: u, password: p }');
         const code = (user, password) => codeOf(mqtt.open(node.mqttPort), { user, password });
         assert.deepEqual([await code('u', 'global'), await code()], [NOT_AUTHORIZED, NOT_AUTHORIZED]);
         await assert.rejects(nats.connect({ servers: node.url, user: 'u', pass: 'p' }), /authorization/i);
         const device = await mqtt.connect(node.mqttPort, { user: 'u', password: 'p' });
-        await node.reload(`${global}, max_payload: 1000`, 'authorization { user: u, password: p }');
+        await node.reloadAndWait(`${global}, max_payload: 1000`, 'authorization { user: u, password: p }');
         await isServed(device);
-        await node.reload(global, 'authorization { token: t }');
+        await node.reloadAndWait(global, 'authorization { token: t }');
         await device.closed();
         assert.deepEqual([await code('any', 't'), await code('any', 'global')], [0, NOT_AUTHORIZED]);
         assert.equal(await codeOf(openWebSocket(node), { user: 'any', password: 't' }), 0);
-        await node.reload(global);
+        await node.reloadAndWait(global, '');
         assert.deepEqual([await code('any', 't'), await code('any', 'global')], [NOT_AUTHORIZED, 0]);
     }));
 
     it('requires its own login on a node that is otherwise open', withCluster(async (cluster) => {
-        const node = await startNode(cluster, '', 'authorization { token: t, timeout: 45 }');
+        const node = await mqttNode(cluster, '', 'authorization { token: t, timeout: 45 }');
         assert.equal(await codeOf(mqtt.open(node.mqttPort)), NOT_AUTHORIZED);
         assert.equal(await codeOf(openWebSocket(node)), NOT_AUTHORIZED);
         assert.equal(await codeOf(mqtt.open(node.mqttPort), { user: 'any', password: 't' }), 0);
     }));
 
     it('has its own no_auth_user and connection types', withCluster(async (cluster) => {
-        const node = await startNode(cluster, `authorization { timeout: 45, users: [{ user: guest, password: g },
+        const node = await mqttNode(cluster, `authorization { timeout: 45, users: [{ user: guest, password: g },
             { user: tcp, password: p, allowed_connection_types: [MQTT, WEBSOCKET] },
             { user: web, password: p, allowed_connection_types: [MQTT_WS] }] }`, 'no_auth_user: guest');
         await mqtt.connect(node.mqttPort);
@@ -115,7 +101,7 @@ describe('the MQTT port', { concurrency: 3 }, () => {
     }));
 
     it('begins with TLS, also behind a PROXY header, and admits plain clients only with allow_non_tls', withCluster(async (cluster) => {
-        const node = await startNode(cluster, 'proxy_protocol: true', TLS);
+        const node = await mqttNode(cluster, 'proxy_protocol: true', TLS);
         await assert.rejects(mqtt.connect(node.mqttPort), /closed/);
         const below = await mqtt.open(node.mqttPort);
         await below.write('PROXY TCP4 192.0.2.1 127.0.0.1 40000 8883\r\n');
@@ -123,7 +109,7 @@ describe('the MQTT port', { concurrency: 3 }, () => {
         assert.equal(await codeOf(device), 0);
         assert.deepEqual((await devices(node)).map((c) => [c.ip, Boolean(c.tls_version)]), [['192.0.2.1', true]]);
         assert.ok((await node.page('varz')).mqtt.tls_cert_not_after);
-        await node.reload('allow_non_tls: true', TLS);
+        await node.reloadAndWait('allow_non_tls: true', TLS);
         await isServed(device);
         await isServed(await mqtt.connect(node.mqttPort));
     }));
@@ -132,7 +118,7 @@ describe('the MQTT port', { concurrency: 3 }, () => {
         const users = `no_auth_user: app, authorization { timeout: 45, users: [{ user: app, password: p },
             { user: client, allowed_connection_types: [MQTT, MQTT_WS] }] }`;
         const block = tlsBlock(`${CA}, verify_and_map: true`);
-        const node = await startNode(cluster, `${users}, allow_non_tls: true`, block, tlsBlock(`${CA}, verify: true`));
+        const node = await mqttNode(cluster, `${users}, allow_non_tls: true`, block, tlsBlock(`${CA}, verify: true`));
         assert.doesNotMatch(node.log, /has no password/);
         const both = [openTls(node, CERTIFIED), await openWebSocket(node, { scheme: 'wss', ...CERTIFIED })];
         for (const device of both) assert.equal(await codeOf(device), 0);
@@ -140,13 +126,13 @@ describe('the MQTT port', { concurrency: 3 }, () => {
         for (const user of [undefined, 'client']) assert.equal(await codeOf(mqtt.open(node.mqttPort), { user }), NOT_AUTHORIZED);
         await (await nats.connect({ servers: node.url, user: 'app', pass: 'p' })).close();
         await assert.rejects(nats.connect({ servers: node.url, user: 'client' }), /authorization/i);
-        await node.reload(users, block);
+        await node.reloadAndWait(users, block);
         for (const device of both) await isServed(device);
     }));
 
     it('keeps its clients for gate.balance, but not on a drained node', withCluster(async (cluster) => {
         const daemon = await cluster.daemon({ gate: 'balance: true' });
-        const node = await startNode(cluster);
+        const node = await mqttNode(cluster);
         const clients = [];
         while (clients.length < 3) clients.push(await mqtt.connect(node.mqttPort));
         const younger = await nats.connect({ servers: node.url, reconnect: false });
@@ -159,20 +145,20 @@ describe('the MQTT port', { concurrency: 3 }, () => {
 
     for (const [how, signal] of [['lame duck mode', 'SIGUSR2'], ['a drain', 'SIGTERM']]) {
         it(`closes its clients without a word in ${how}`, withCluster(async (cluster) => {
-            const node = await startNode(cluster, 'drain_timeout: "2s", lame_duck_grace_period: "100ms", lame_duck_duration: "30s"');
+            const node = await mqttNode(cluster, 'drain_timeout: "2s", lame_duck_grace_period: "100ms", lame_duck_duration: "30s"');
             const clients = [await mqtt.connect(node.mqttPort), await openWebSocket(node)];
             await clients[1].login();
             node.signal(signal);
             for (const client of clients) assert.equal(await client.closed(), '');
             assert.equal(await node.ended, 0);
-            node.child = null;
+            await node.stop();
         }));
     }
 });
 
 describe('MQTT over WebSocket', { concurrency: 3 }, () => {
     it('is chosen by the path or the sub-protocol, and is not compressed', withCluster(async (cluster) => {
-        const node = await startNode(cluster, 'max_connections: 4', '', 'no_tls: true, compression: true, http: true');
+        const node = await mqttNode(cluster, 'max_connections: 4', '', 'no_tls: true, compression: true, http: true');
         for (const [at, ...protocols] of [['/mqtt', 'mqtt'], ['/bus/mqtt?a=b'], ['/', 'mqtt'], ['/mqtt', 'mqttv3.1']]) {
             const device = await openWebSocket(node, { at, protocols });
             assert.deepEqual([device.websocket.protocol, device.websocket.extensions], [protocols[0] ?? '', '']);
@@ -184,7 +170,7 @@ describe('MQTT over WebSocket', { concurrency: 3 }, () => {
     }));
 
     it('reads packets with any frame boundaries', withCluster(async (cluster, t) => {
-        const node = await startNode(cluster);
+        const node = await mqttNode(cluster);
         const app = await nats.connect({ servers: node.url, reconnect: false });
         t.after(() => app.close());
         const heard = [];
@@ -197,7 +183,7 @@ describe('MQTT over WebSocket', { concurrency: 3 }, () => {
     }));
 
     it('obeys the rule for origins, and takes a token from a cookie', withCluster(async (cluster) => {
-        const node = await startNode(cluster, 'authorization { token: t }', '',
+        const node = await mqttNode(cluster, 'authorization { token: t }', '',
             'no_tls: true, token_cookie: id, allowed_origins: ["http://shop.example"]');
         await assert.rejects(openWebSocket(node, { origin: 'http://other.example' }), /403/);
         assert.equal(await codeOf(openWebSocket(node, { origin: 'http://shop.example', headers: { Cookie: 'id=t' } })), 0);

@@ -1,18 +1,17 @@
 'use strict';
 // cluster.allow_non_tls: servers with and without TLS in one cluster.
 
-const { describe, it, before, after } = require('node:test');
+const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const net = require('node:net');
-const os = require('node:os');
 const path = require('node:path');
 const nats = require('nats');
-const { freePort } = require('../support.js');
-const { TIMEOUT_MS, pause, programs, run, until, withCluster } = require('./cluster.js');
+const {
+    TIMEOUT_MS, freePort, makeKeys, newFolder, pause, programs, run, until, withCluster,
+} = require('../../harness');
 
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-keys-'));
+const folder = newFolder();
 const key = (name) => path.join(folder, name);
 
 // The lines of a cluster block in the phase 'plain', 'both' or 'tls'.
@@ -24,7 +23,7 @@ function linesOf(phase, { certificate = 'server', password = 'sesame', tls = 'ti
 }
 
 // Starts a node that dials all lookup daemons, and <to> if that is given.
-async function startNode(cluster, lines, to) {
+async function nodeWith(cluster, lines, to) {
     const [httpPort, routePort] = [await freePort(), await freePort()];
     const routes = to === undefined ? '' : `routes: ["nats-route://127.0.0.1:${to.routePort}"]`;
     const node = await cluster.node({
@@ -35,17 +34,16 @@ async function startNode(cluster, lines, to) {
 }
 
 // Starts a nats-server that dials <daemons>, which may also be nodes.
-const startNatsServer = (cluster, phase, daemons) =>
+const natsServerIn = (cluster, phase, daemons) =>
     cluster.natsServer({ lines: `cluster { ${linesOf(phase)} }`, daemons, login: 'route:sesame@' });
 
-const startDaemon = (cluster, lines) => cluster.daemon({ lines: `cluster { ${lines} }` });
+const daemonWith = (cluster, lines) => cluster.daemon({ lines: `cluster { ${lines} }` });
 
 // Waits until the node has a route on which the other side has accepted it, and returns the route.
 const acceptedRoute = (node) => until(async () => (await node.routez()).find((route) => route.subscriptions > 0));
 
 describe('cluster.allow_non_tls', () => {
-    before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
-    after(() => fs.rmSync(folder, { recursive: true }));
+    before(() => makeKeys(folder));
 
     // The phase of the side that dials, that of the other side, and whether they encrypt; null: they do not connect.
     for (const [from, to, encrypted] of [
@@ -55,8 +53,8 @@ describe('cluster.allow_non_tls', () => {
         const result = encrypted === null ? 'is refused by' : `connects ${encrypted ? 'with' : 'without'} TLS to`;
 
         it(`a node (${from}) ${result} a node (${to})`, withCluster(async (cluster) => {
-            const first = await startNode(cluster, linesOf(to));
-            const second = await startNode(cluster, linesOf(from), first);
+            const first = await nodeWith(cluster, linesOf(to));
+            const second = await nodeWith(cluster, linesOf(from), first);
             if (encrypted === null) {
                 await until(() => /route.unreachable .*failures=1 /.test(second.log) && second.log.includes('cluster.alone'));
                 assert.deepEqual(await first.routez(), []);
@@ -69,8 +67,8 @@ describe('cluster.allow_non_tls', () => {
         }));
 
         it(`a node (${from}) ${result} a lookup daemon (${to})`, withCluster(async (cluster) => {
-            const daemon = await startDaemon(cluster, linesOf(to));
-            const node = await startNode(cluster, linesOf(from));
+            const daemon = await daemonWith(cluster, linesOf(to));
+            const node = await nodeWith(cluster, linesOf(from));
             if (encrypted === null) {
                 await until(() => node.log.includes('cluster.alone'));
                 assert.deepEqual(await daemon.nodes(), []);
@@ -84,42 +82,42 @@ describe('cluster.allow_non_tls', () => {
 
     for (const phase of ['plain', 'tls']) {
         it(`a node dials a nats-server (${phase})`, withCluster(async (cluster) => {
-            const server = await startNatsServer(cluster, phase, []);
-            const node = await startNode(cluster, linesOf('both'), server);
+            const server = await natsServerIn(cluster, phase, []);
+            const node = await nodeWith(cluster, linesOf('both'), server);
             assert.equal((await acceptedRoute(node)).encrypted, phase === 'tls');
         }));
 
         it(`a nats-server (${phase}) dials a node and a lookup daemon`, withCluster(async (cluster) => {
-            const node = await startNode(cluster, linesOf('both'));
-            await startNatsServer(cluster, phase, [node]);
+            const node = await nodeWith(cluster, linesOf('both'));
+            await natsServerIn(cluster, phase, [node]);
             assert.equal((await acceptedRoute(node)).encrypted, phase === 'tls');
-            const daemon = await startDaemon(cluster, linesOf('both'));
-            await startNatsServer(cluster, phase, [daemon]);
+            const daemon = await daemonWith(cluster, linesOf('both'));
+            await natsServerIn(cluster, phase, [daemon]);
             assert.equal((await until(async () => (await daemon.nodes())[0])).encrypted, phase === 'tls');
         }));
     }
 
     it('a refused certificate is no reason to go on without TLS', withCluster(async (cluster) => {
-        const first = await startNode(cluster, linesOf('both', { certificate: 'stranger' }));
-        const second = await startNode(cluster, linesOf('both'), first);
+        const first = await nodeWith(cluster, linesOf('both', { certificate: 'stranger' }));
+        const second = await nodeWith(cluster, linesOf('both'), first);
         await until(() => /route.unreachable .*not correctly signed/.test(second.log));
         assert.deepEqual(await first.routez(), []);
     }));
 
     it('a node without TLS needs the password', withCluster(async (cluster) => {
-        const first = await startNode(cluster, linesOf('both', { tls: 'verify_and_map: true' }));
-        const daemon = await startDaemon(cluster, linesOf('both'));
-        await startNode(cluster, linesOf('plain', { password: 'guess' }), first);
+        const first = await nodeWith(cluster, linesOf('both', { tls: 'verify_and_map: true' }));
+        const daemon = await daemonWith(cluster, linesOf('both'));
+        await nodeWith(cluster, linesOf('plain', { password: 'guess' }), first);
         await until(() => first.log.includes('route.unauthorized') && daemon.log.includes('node.unauthorized'));
         assert.deepEqual([await first.routez(), await daemon.nodes()], [[], []]);
-        await startNode(cluster, linesOf('plain'), first);
+        await nodeWith(cluster, linesOf('plain'), first);
         assert.equal((await acceptedRoute(first)).encrypted, false);
     }));
 
     // It may be a slow node with TLS, which would take a plain INFO as a reason to dial again without TLS.
     it('a peer that stays silent receives nothing in plain text', withCluster(async (cluster) => {
         const lines = linesOf('both', { tls: 'timeout: 0.05' });
-        for (const server of [await startNode(cluster, lines), await startDaemon(cluster, lines)]) {
+        for (const server of [await nodeWith(cluster, lines), await daemonWith(cluster, lines)]) {
             const socket = net.connect(server.routePort, '127.0.0.1').on('error', () => {}).resume();
             await until(() => socket.closed || socket.bytesRead > 0);
             socket.destroy();
@@ -135,7 +133,7 @@ describe('cluster.allow_non_tls', () => {
     });
 
     it('rolling updates switch TLS on and off, and every request is answered', withCluster(async (cluster) => {
-        const daemon = await startDaemon(cluster, linesOf('plain'));
+        const daemon = await daemonWith(cluster, linesOf('plain'));
         const daemonConfig = fs.readFileSync(daemon.config, 'utf8');
         const failures = [];
         const nodes = [];
@@ -149,7 +147,7 @@ describe('cluster.allow_non_tls', () => {
             }
         }
         async function add(phase) {
-            const node = await startNode(cluster, linesOf(phase));
+            const node = await nodeWith(cluster, linesOf(phase));
             await cluster.isMeshed();
             node.client = await nats.connect({ servers: node.url, reconnect: false, timeout: TIMEOUT_MS });
             node.client.subscribe(node.name, { callback: (error, message) => message?.respond() });

@@ -4,7 +4,7 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const nats = require('nats');
-const { TIMEOUT_MS, until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, until, withCluster } = require('../../harness');
 
 // Starts a micro-service with one endpoint, which fails for the payload "bad".
 async function startAdder(url, options = {}) {

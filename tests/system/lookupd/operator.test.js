@@ -7,8 +7,7 @@ const { test } = require('node:test');
 const { connect, credsAuthenticator, jwtAuthenticator } = require('nats');
 const { findAccepted, forgeUsers } = require('../js/forged_users.js');
 const { Key, Operator } = require('../js/operator.js');
-const { freePort } = require('../support.js');
-const { OPERATOR, TIMEOUT_MS, programs, run, until, withCluster } = require('./cluster.js');
+const { OPERATOR, TIMEOUT_MS, freePort, programs, run, until, withCluster } = require('../../harness');
 
 async function logIn(t, port, user) {
     const nc = await connect({ servers: `127.0.0.1:${port}`, authenticator: credsAuthenticator(Buffer.from(user.creds)), timeout: TIMEOUT_MS });
@@ -48,12 +47,19 @@ for (const kind of ['natter', 'nats-server']) {
         assert.match(await natter('accounts', 'sho', '--lookupd', daemon.url), new RegExp(`NAME.*\n${shop.public} +shop .*\n$`));
 
         await nc.flush();
-        const answer = await fetch(`${daemon.url}/request/ask?timeout_ms=10000`, { method: 'POST', body: '',
-            headers: { authorization: `Basic ${btoa(OPERATOR)}`, 'nats-authorization': `Bearer ${bearer.jwt}` } });
-        assert.equal(await answer.text(), '7 left');
+        assert.ok((await relay(daemon, bearer.jwt, 'SUB r 1\r\nPUB ask r 0\r\n\r\n', /MSG.*\n/)).includes(btoa('7 left')));
         await natter('pub', 'a', 'b', '--creds', credsFile(daemon.folder, alice), '-s', `127.0.0.1:${daemon.gatePort}`);
         await nc.close();
     }));
+}
+
+// Returns the response of POST /relay, until it ends or matches <awaited>.
+async function relay(daemon, jwt, operations, awaited) {
+    const { body } = await fetch(`${daemon.url}/relay`, { method: 'POST', body: `CONNECT ${JSON.stringify({ jwt })}\r\n${operations}`,
+        headers: { authorization: `Basic ${btoa(OPERATOR)}` } });
+    let text = '';
+    for await (const chunk of body) if (awaited.test(text += Buffer.from(chunk))) break;
+    return text;
 }
 
 test('no forged token gets in through the gate or the relay', withCluster(async (cluster) => {
@@ -62,17 +68,10 @@ test('no forged token gets in through the gate or the relay', withCluster(async 
     const daemon = await cluster.daemon();
     await cluster.node({ config: `${operator.config()}authorization { timeout: 45 }` });
     await until(async () => (await daemon.readyNodes()).length === 1);
-    const relay = async (jwt, path, options) => {
-        const { status, body } = await fetch(daemon.url + path,
-            { ...options, headers: { authorization: `Basic ${btoa(OPERATOR)}`, 'nats-authorization': `Bearer ${jwt}` } });
-        await body?.cancel();
-        return { 200: 'ok', 204: 'ok', 403: 'refused' }[status] ?? status;
-    };
     const ways = {
         gate: (jwt) => connect({ servers: `127.0.0.1:${daemon.gatePort}`, authenticator: jwtAuthenticator(jwt), timeout: TIMEOUT_MS })
             .then((nc) => nc.close().then(() => 'ok'), (error) => (/authorization violation/i.test(error.message) ? 'refused' : error.message)),
-        publish: (jwt) => relay(jwt, '/publish/a', { method: 'POST', body: 'x' }),
-        subscribe: (jwt) => relay(jwt, '/subscribe?subject=a'),
+        relay: async (jwt) => (await relay(daemon, jwt, '', /PONG/)).replace(/.*PONG.*/s, 'ok').replace(/.*Authorization Violation.*/s, 'refused'),
     };
     for (const [name, tryToken] of Object.entries(ways)) {
         assert.deepEqual(await findAccepted(bad, tryToken, 'refused'), [], name);

@@ -9,8 +9,7 @@ const path = require('node:path');
 globalThis.WebSocket = require('ws'); // the client uses the global class, as in a browser
 const { connect } = require('nats');
 const connectWebSocket = require('nats.ws').connect;
-const { freePort } = require('../support.js');
-const { TIMEOUT_MS, until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, freePort, until, withCluster } = require('../../harness');
 
 const GUIDE = path.join(__dirname, '../../../docs/guides/service-discovery.md');
 const ACCOUNTS = 'accounts { SHOP { users: [ { user: shop, password: x } ] } }\n';

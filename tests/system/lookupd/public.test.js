@@ -5,11 +5,9 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { logIn } = require('../js/callout.js');
-const { dial, listen, startMember } = require('../js/ports.js');
+const { dial, listen, startMember, until, withCluster } = require('../../harness');
 const { guideConfig, tokenOf } = require('../js/tokens.js');
 const mqtt = require('../mqtt.js');
-const { until } = require('../support.js');
-const { withCluster } = require('./cluster.js');
 
 const MEMORY_MB = 48;
 const skip = Boolean(process.env.NATTER_SANITIZED) && 'sanitizers need more memory';
@@ -35,7 +33,7 @@ for (const [port, text] of Object.entries({
     it(`bounds unfinished logins at the ${port} of a node`, { skip }, async (t) => {
         const node = await startMember(t, NODE);
         const ann = await logIn(node.port, { auth_token: tokenOf('ann') });
-        await assertBounded(node.process.pid, node[port], text);
+        await assertBounded(node.pid, node[port], text);
         assert.ok(!ann.isClosed);
     });
 }
@@ -54,10 +52,10 @@ it('admits 3,000 people with large tokens who arrive at the same moment', { skip
     const node = await startMember(t, NODE);
     const sockets = Array.from({ length: 3000 }, () => listen(dial(node.port)));
     await until(() => sockets.every(({ text }) => text !== ''));
-    node.process.kill('SIGSTOP');
+    node.signal('SIGSTOP');
     for (const [i, socket] of sockets.entries())
         socket.write(`CONNECT {"auth_token":"${tokenOf(`person${i}`, { groups: 'x'.repeat(11_000) })}"}\r\nPING\r\n`);
-    node.process.kill('SIGCONT');
+    node.signal('SIGCONT');
     await until(() => sockets.every(({ text }) => text.includes('PONG')));
 });
 

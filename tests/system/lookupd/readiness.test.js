@@ -1,15 +1,12 @@
 'use strict';
 // A new lookup daemon or node is not ready while it does not fit the servers that run.
 
-const { describe, it, before, after } = require('node:test');
+const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync } = require('node:child_process');
-const fs = require('node:fs');
-const os = require('node:os');
 const path = require('node:path');
-const { until, withCluster } = require('./cluster.js');
+const { makeKeys, newFolder, until, withCluster } = require('../../harness');
 
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-keys-'));
+const folder = newFolder();
 const key = (name) => path.join(folder, name);
 const TLS = `tls { cert_file: "${key('server.pem')}", key_file: "${key('server.key')}", ca_file: "${key('ca.pem')}" }`;
 const login = (password) => `authorization { user: route, password: ${password} }`;
@@ -23,8 +20,7 @@ const MISFITS = {
 };
 
 describe('readiness', { concurrency: true }, () => {
-    before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
-    after(() => fs.rmSync(folder, { recursive: true }));
+    before(() => makeKeys(folder));
 
     for (const [name, [ofDaemon, ofNode]] of Object.entries(MISFITS)) {
         it(`a new daemon is not ready with ${name}`, withCluster(async (cluster) => {

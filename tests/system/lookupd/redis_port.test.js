@@ -4,32 +4,20 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const path = require('node:path');
 const tls = require('node:tls');
 const nats = require('nats');
-const { file, tlsBlock } = require('../js/ports.js');
+const { file, tlsBlock, until, withCluster } = require('../../harness');
 const resp = require('../resp.js');
-const { freePort } = require('../support.js');
-const { until, withCluster } = require('./cluster.js');
 
 const TLS = tlsBlock(); // making the keys blocks this process, so do it before any test waits
 
 // Starts a node with <options>, and <redis> in its "redis" block.
-async function startNode(cluster, options = '', redis = '') {
-    const [redisPort, httpPort] = [await freePort(), await freePort()];
-    const config = (text, block) => `http: "127.0.0.1:${httpPort}"\n${text}\nredis { listen: "127.0.0.1:${redisPort}"\n${block} }\n`;
-    const node = await cluster.node({ config: config(options, redis) });
-    await until(() => /node\.ready/.test(node.log), 'all ports are open');
-    return Object.assign(node, {
-        redisPort,
-        page: async (name) => (await fetch(`http://127.0.0.1:${httpPort}/${name}`)).json(),
-        async reload(text, block = '') {
-            const from = node.log.length;
-            fs.writeFileSync(path.join(node.folder, 'node.conf'), config(text, block));
-            node.signal('SIGHUP');
-            await until(() => /reload\.done/.test(node.log.slice(from)), 'the node has reloaded');
-        },
-    });
+async function redisNode(cluster, options = '', redis = '') {
+    const config = ({ redisPort, httpPort }, text = options, block = redis) =>
+        `http: "127.0.0.1:${httpPort}"\n${text}\nredis { listen: "127.0.0.1:${redisPort}"\n${block} }\n`;
+    const node = await cluster.node({ config });
+    await node.logs('node.ready'); // all ports are open
+    return node;
 }
 
 async function subscriber(node) {
@@ -52,19 +40,19 @@ function isKeptAlive({ socket }) {
 describe('the Redis port', { concurrency: 3 }, () => {
     it('leaves silent clients to TCP, and sends them neither PING nor INFO', withCluster(async (cluster) => {
         await cluster.daemon();
-        const node = await startNode(cluster, 'ping_interval: "100ms", ping_max: 1');
+        const node = await redisNode(cluster, 'ping_interval: "100ms", ping_max: 1');
         const [silent, client] = [await resp.connect(node.redisPort), await subscriber(node)];
         await cluster.node();
         await cluster.isMeshed();
         await until(() => isKeptAlive(silent) && isKeptAlive(client));
-        await node.reload('max_payload: 1000');
+        await node.reloadAndWait('max_payload: 1000', '');
         await isServed(client);
         assert.equal(await silent.call('PING'), '+PONG');
     }));
 
     it('appears in /connz, /varz, events and the list of nodes', withCluster(async (cluster, t) => {
         const daemon = await cluster.daemon();
-        const node = await startNode(cluster, 'accounts { $SYS { users: [{ user: admin, password: a }] } }', 'separator: ":"');
+        const node = await redisNode(cluster, 'accounts { $SYS { users: [{ user: admin, password: a }] } }', 'separator: ":"');
         const admin = await nats.connect({ servers: node.url, user: 'admin', pass: 'a', reconnect: false });
         t.after(() => admin.close());
         const types = [];
@@ -77,21 +65,21 @@ describe('the Redis port', { concurrency: 3 }, () => {
         await until(async () => await urls() === `127.0.0.1:${node.redisPort}`);
         client.close();
         await until(() => types.includes('redis'));
-        await node.reload('accounts { $SYS { users: [{ user: admin, password: a }] } }', 'separator: ":", advertise: "redis.example:6379"');
+        await node.reloadAndWait('accounts { $SYS { users: [{ user: admin, password: a }] } }', 'separator: ":", advertise: "redis.example:6379"');
         await until(async () => await urls() === 'redis.example:6379');
     }));
 
     it('logs another separator at another node', withCluster(async (cluster) => {
         await cluster.daemon();
-        const [a, b] = [await startNode(cluster), await startNode(cluster), await cluster.node()];
+        const [a, b] = [await redisNode(cluster), await redisNode(cluster), await cluster.node()];
         await cluster.isMeshed();
         assert.doesNotMatch(a.log + b.log, /separator_differs/);
-        await startNode(cluster, '', 'separator: ":"');
+        await redisNode(cluster, '', 'separator: ":"');
         await until(() => /redis\.separator_differs peer="n3" theirs=":" ours="\."/.test(a.log));
     }));
 
     it('begins with TLS, also behind a PROXY header, and keeps its clients when it reloads', withCluster(async (cluster) => {
-        const node = await startNode(cluster, 'proxy_protocol: true', TLS);
+        const node = await redisNode(cluster, 'proxy_protocol: true', TLS);
         const plain = await resp.connect(node.redisPort);
         await plain.send('PING');
         assert.equal(await plain.closed(), '');
@@ -101,12 +89,12 @@ describe('the Redis port', { concurrency: 3 }, () => {
         assert.equal(await client.call('PING'), '+PONG');
         assert.deepEqual((await redisClients(node)).map((c) => [c.ip, Boolean(c.tls_version)]), [['192.0.2.1', true]]);
         assert.ok((await node.page('varz')).redis.tls_cert_not_after);
-        await node.reload('proxy_protocol: true, max_payload: 1000', TLS);
+        await node.reloadAndWait('proxy_protocol: true, max_payload: 1000', TLS);
         assert.equal(await client.call('PING'), '+PONG');
     }));
 
     it('limits the connections of each address behind a proxy, with the error of Redis', withCluster(async (cluster) => {
-        const node = await startNode(cluster, 'proxy_protocol: true, max_connections_per_ip: 1');
+        const node = await redisNode(cluster, 'proxy_protocol: true, max_connections_per_ip: 1');
         async function ping(ip) {
             const client = await resp.connect(node.redisPort);
             await client.write(`PROXY TCP4 ${ip} 127.0.0.1 40000 6379\r\nPING\r\n`);
@@ -118,7 +106,7 @@ describe('the Redis port', { concurrency: 3 }, () => {
 
     it('keeps its clients for gate.balance, but not on a drained node', withCluster(async (cluster) => {
         const daemon = await cluster.daemon({ gate: 'balance: true' });
-        const node = await startNode(cluster);
+        const node = await redisNode(cluster);
         const clients = [];
         while (clients.length < 3) clients.push(await subscriber(node));
         const younger = await nats.connect({ servers: node.url, reconnect: false });
@@ -131,13 +119,13 @@ describe('the Redis port', { concurrency: 3 }, () => {
 
     for (const [how, signal] of [['lame duck mode', 'SIGUSR2'], ['a drain', 'SIGTERM']]) {
         it(`closes its clients without a word in ${how}`, withCluster(async (cluster) => {
-            const node = await startNode(cluster, 'drain_timeout: "2s", lame_duck_grace_period: "100ms", lame_duck_duration: "30s"');
+            const node = await redisNode(cluster, 'drain_timeout: "2s", lame_duck_grace_period: "100ms", lame_duck_duration: "30s"');
             const clients = [await subscriber(node), await resp.connect(node.redisPort)];
             await until(async () => (await node.page('connz')).connections.some((c) => c.type === 'redis'));
             node.signal(signal);
             for (const client of clients) assert.equal(await client.closed(), '');
             assert.equal(await node.ended, 0);
-            node.child = null;
+            await node.stop();
         }));
     }
 });

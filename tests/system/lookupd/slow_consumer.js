@@ -2,7 +2,7 @@
 // slow_consumer: a client that subscribes and never reads, until its node cuts it off. The node needs CONFIG.
 
 const net = require('node:net');
-const { until } = require('./cluster');
+const { until } = require('../../harness');
 
 const CONFIG = 'max_pending: 1mb, max_payload: 512kb';
 const MESSAGE = `PUB flood 500000\r\n${'x'.repeat(500_000)}\r\n`;

@@ -1,19 +1,17 @@
 'use strict';
 // A lookup daemon with TLS for its routes, its gate and its HTTP API.
 
-const { describe, it, before, after } = require('node:test');
+const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const net = require('node:net');
-const os = require('node:os');
 const path = require('node:path');
 const tls = require('node:tls');
 const nats = require('nats');
 const WebSocket = require('ws');
-const { OPERATOR, TIMEOUT_MS, programs, run, until, withCluster } = require('./cluster.js');
+const { OPERATOR, TIMEOUT_MS, makeKeys, newFolder, programs, run, until, withCluster } = require('../../harness');
 
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-keys-'));
+const folder = newFolder();
 const key = (name) => path.join(folder, name);
 const tlsBlock = (name, more = '') =>
     `tls { cert_file: "${key(`${name}.pem`)}", key_file: "${key(`${name}.key`)}", ca_file: "${key('ca.pem')}" ${more} }`;
@@ -29,8 +27,7 @@ async function ask(daemon, ...words) {
 const waitForNodes = (daemon, count) => until(async () => (await ask(daemon, 'nodes')).nodes.length === count);
 
 describe('a lookup daemon with TLS', () => {
-    before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
-    after(() => fs.rmSync(folder, { recursive: true }));
+    before(() => makeKeys(folder));
 
     it('sends clients to a node with TLS', withCluster(async (cluster) => {
         const daemon = await cluster.daemon({ lines: tlsBlock('server'), websocket: '' });
@@ -59,13 +56,13 @@ describe('a lookup daemon with TLS', () => {
         const publish = async (daemon, url, ca) => {
             await cluster.node({ args, daemons: [daemon] });
             await until(async () => (await run('curl', ['-sf', ...ca, `${url}/connect`])).status === 0);
-            return (await run('curl', ['-s', ...ca, '-u', OPERATOR, '-w', '%{http_code}', '-d', 'tea', `${url}/publish/tea`])).stdout;
+            return (await run('curl', ['-s', ...ca, '-u', OPERATOR, '-d', 'CONNECT {}\r\nPUB tea 0\r\n\r\nPING\r\nEND\r\n', `${url}/relay`])).stdout;
         };
         const daemon = await cluster.daemon({ lines: tlsBlock('server'), websocket: '' });
-        assert.equal(await publish(daemon, `https://127.0.0.1:${daemon.httpPort}`, ['--cacert', key('ca.pem')]), '204');
+        assert.match(await publish(daemon, `https://127.0.0.1:${daemon.httpPort}`, ['--cacert', key('ca.pem')]), /"PONG"/);
         // Without ca_file the daemon trusts only the authorities of the system.
         const other = await cluster.daemon();
-        assert.match(await publish(other, other.url, []), /certificate.*\n502/);
+        assert.match(await publish(other, other.url, []), /"closed":.*certificate/);
     }));
 
     // The node advertises the address of somebody who claims that it needs no TLS.
@@ -91,8 +88,8 @@ describe('a lookup daemon with TLS', () => {
             await until(async () => (await curl('connect', '-f')).status === 0);
             await until(async () => (await curl('problems')).stdout.includes(isKnown));
 
-            for (const request of [['publish/tea', '-d', ''], ['request/tea', '-d', ''], ['subscribe?subject=tea']]) {
-                const { stdout } = await curl(...request, '-H', 'Nats-Authorization: Bearer secret');
+            for (const request of ['relay', 'relay?listen=tea']) {
+                const { stdout } = await curl(request, '-d', 'CONNECT {"auth_token":"secret"}\r\n');
                 assert.equal(overheard, '');
                 assert.match(stdout, /offers no TLS/);
             }

@@ -2,19 +2,18 @@
 // Every port that checks certificates accepts the same ones as nats-server. tests/unit/support/make_keys describes
 // them, and tests/unit/net/tls/test_tls_trust.c has the details.
 
-const { describe, it, before, after } = require('node:test');
+const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync } = require('node:child_process');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const net = require('node:net');
-const os = require('node:os');
 const path = require('node:path');
 const tls = require('node:tls');
-const { TIMEOUT_MS, freePort } = require('../support.js');
-const { Process, programs, run, until, withCluster } = require('./cluster.js');
+const {
+    Process, TIMEOUT_MS, freePort, makeKeys, newFolder, programs, run, until, withCluster,
+} = require('../../harness');
 
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-keys-'));
+const folder = newFolder();
 const file = (name) => path.join(folder, 'chains', name);
 const names = () => fs.readdirSync(file('')).filter((name) => /^(good|bad|name)-.*\.pem$/.test(name));
 const shown = (name) =>
@@ -22,8 +21,8 @@ const shown = (name) =>
 const tlsBlock = (more = '') => `tls { cert_file: "${file('good-critical-constraints.pem')}", ` +
     `key_file: "${file('leaf.key')}", ca_file: "${file('roots.pem')}", timeout: 45, ${more} }`;
 
-async function start(cluster, program, config, ports = []) {
-    const server = new Process(cluster, program, ports);
+async function addServer(cluster, program, config, ports = []) {
+    const server = new Process(program, { ports });
     cluster.nodes.push(server);
     fs.writeFileSync(path.join(server.folder, 'conf'), config);
     await server.start(['-c', path.join(server.folder, 'conf')]);
@@ -69,13 +68,12 @@ async function fakeServer(t, name, isHub) {
 }
 
 describe('certificates', () => {
-    before(() => execFileSync(path.join(__dirname, '../../unit/support/make_keys'), [folder]));
-    after(() => fs.rmSync(folder, { recursive: true }));
+    before(() => makeKeys(folder));
 
     for (const [server, program] of [['a node', programs.node], ['nats-server', programs.nats]]) {
         it(`of clients are checked on each port of ${server}`, withCluster(async (cluster) => {
             const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
-            await start(cluster, program, `listen: "127.0.0.1:${ports[0]}", ${tlsBlock('verify: true')}
+            await addServer(cluster, program, `listen: "127.0.0.1:${ports[0]}", ${tlsBlock('verify: true')}
                 cluster { name: shop, listen: "127.0.0.1:${ports[1]}", ${tlsBlock()} }
                 leafnodes { listen: "127.0.0.1:${ports[2]}", ${tlsBlock('verify: true')} }
                 websocket { listen: "127.0.0.1:${ports[3]}", ${tlsBlock('verify: true')} }`, ports);
@@ -91,8 +89,8 @@ describe('certificates', () => {
             const hubs = await Promise.all(names().map((name) => fakeServer(t, name, true)));
             const routes = await Promise.all(names().map((name) => fakeServer(t, name, false)));
             const remotes = hubs.map(({ port }) => `{ url: "tls://ann:secret@localhost:${port}", ${tlsBlock()} }`);
-            await start(cluster, program, `listen: "127.0.0.1:-1", leafnodes { remotes: [ ${remotes.join('\n')} ] }`);
-            await start(cluster, program, `listen: "127.0.0.1:-1"
+            await addServer(cluster, program, `listen: "127.0.0.1:-1", leafnodes { remotes: [ ${remotes.join('\n')} ] }`);
+            await addServer(cluster, program, `listen: "127.0.0.1:-1"
                 cluster { name: shop, listen: "127.0.0.1:${await freePort()}", ${tlsBlock()}
                     routes: [ ${routes.map(({ port }) => `"nats-route://127.0.0.1:${port}"`)} ] }`);
             for (const [kind, fakes] of Object.entries({ hubs, routes })) {

@@ -7,8 +7,8 @@ const WebSocket = require('ws');
 globalThis.WebSocket = WebSocket; // the clients use the global class, as in a browser
 const wsconnect = require('@nats-io/nats-core').wsconnect;
 const legacyConnect = require('nats.ws').connect;
-const { tcpResponse, webSocketConversation } = require('../support.js');
-const { TIMEOUT_MS, until, withCluster } = require('./cluster.js');
+const { TIMEOUT_MS, tcpResponse, until, webSocketConversation, withCluster } = require('../../harness');
+const { tokenEntry, tokenOf } = require('../js/tokens');
 
 const CONNECT = 'CONNECT {"verbose":false,"lang":"C"}\r\nPING\r\n';
 
@@ -136,3 +136,40 @@ describe('an HTTP client that knows only a lookup daemon', () => {
         assert.equal((await send('/subscribe?subject=a', { headers: { Origin: 'https://evil.example' } })).status, 403);
     }));
 });
+
+it('serves an app with a token of 100 groups, and says when a token has expired', withCluster(async (cluster) => {
+    const origins = 'allowed_origins: ["https://*.app.example", "capacitor://localhost"]';
+    const groups = Array.from({ length: 100 }, (_, i) => `0f8fad5b-d9cb-469f-a165-708677289${100 + i}`);
+    const entry = tokenEntry(`require { groups: "${groups[50]}" }, permissions { publish: "g.{{groups}}", subscribe: "g.{{groups}}" }`);
+    const daemon = await cluster.daemon({ websocket: `no_tls: true, ${origins}` });
+    const node = await cluster.node({ hasWebsocket: true, websocket: `http: true, token_cookie: t, ${origins}`,
+        config: `authorization { timeout: 45, tokens: [ ${entry} ] }` });
+    await waitForNodes(daemon, 1);
+    const token = tokenOf('ann', { groups });
+    const publish = async (headers) => { // fetch() would drop the credentials at the redirect
+        const options = { method: 'POST', headers, redirect: 'manual' };
+        const redirect = await fetch(`http://127.0.0.1:${daemon.websocketPort}/publish/g.${groups[99]}`, options);
+        return fetch(`http:${redirect.headers.get('Location')}`, options);
+    };
+
+    for (const headers of [{ Origin: 'capacitor://localhost', Authorization: `Bearer ${token}` }, { Origin: 'https://eu.app.example', Cookie: `t=${token}` }]) {
+        const answer = await publish(headers);
+        assert.deepEqual([answer.status, answer.headers.get('Access-Control-Allow-Origin')], [204, headers.Origin]);
+        const { messages } = await webSocketConversation(new WebSocket(`ws://127.0.0.1:${node.websocketPort}`, { headers }),
+            (socket) => socket.send(`CONNECT {}\r\nSUB g.${groups[0]} 1\r\nEND\r\n`));
+        assert.equal(messages.join('').match(/\+OK\r\n/g).length, 2);
+    }
+    const connect = `CONNECT {"auth_token":"${token}"}\r\n`;
+    assert.match((await conversation(daemon.websocketPort, `${connect}PING\r\n`)).messages.join(''), new RegExp(`:${node.websocketPort}`));
+    assert.match((await conversation(node.websocketPort, `${connect}END\r\n`)).messages.join(''), /\+OK/);
+
+    const expired = tokenOf('ann', { groups, exp: 1 });
+    for (const [shown, body, challenge] of [
+        [expired, 'User Authentication Expired\n', 'Bearer error="invalid_token", error_description="token expired"'],
+        [expired.replace(/[^.]*$/, token.split('.')[2]), 'Authorization Violation\n', 'Bearer'],
+    ]) {
+        const answer = await publish({ Origin: 'capacitor://localhost', Authorization: `Bearer ${shown}` });
+        assert.deepEqual([answer.status, await answer.text(), answer.headers.get('WWW-Authenticate')], [401, body, challenge]);
+        assert.equal(answer.headers.get('Access-Control-Expose-Headers'), 'WWW-Authenticate');
+    }
+}));

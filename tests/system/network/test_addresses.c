@@ -135,7 +135,6 @@ Test(addresses, signal_ends_program_that_waits_for_dns)
 {
     static const char *const node[] = {"--addr", "node.example", NULL};
     static const char *const routes[] = {"--cluster", "nats://node.example:6222", NULL};
-    static const char *const watch[] = {"watch", "--lookupd", "node.example", NULL};
 
     network_new(1);
     network_enter(0);
@@ -143,6 +142,5 @@ Test(addresses, signal_ends_program_that_waits_for_dns)
     expect_prompt_end(dns, NATTER_NODE_PROGRAM, node);
     expect_prompt_end(dns, NATTER_NODE_PROGRAM, routes);
     expect_prompt_end(dns, NATTER_LOOKUPD_PROGRAM, node);
-    expect_prompt_end(dns, NATTER_CLI_PROGRAM, watch);
     close(dns);
 }

@@ -11,7 +11,7 @@
 
 const assert = require('node:assert/strict');
 const puppeteer = require('puppeteer-core');
-const { OPERATOR, TIMEOUT_MS, until } = require('../lookupd/cluster');
+const { OPERATOR, TIMEOUT_MS, until } = require('../../harness');
 
 // Other tests may change the machine's network interfaces. Chromium then ends all its requests.
 // On a busy machine, a node may answer too late (504).
@@ -100,11 +100,18 @@ class Look {
     }
 }
 
-async function openBrowser({ hasScrollbars = true } = {}) {
+// Puppeteer turns the throttling of hidden tabs off. Chromium's strongest throttling usually begins after five minutes.
+const NO_THROTTLING = ['--disable-background-timer-throttling'];
+const EARLY_THROTTLING = ['--enable-features=IntensiveWakeUpThrottling:grace_period_seconds/10'];
+// Each window would load these, which takes more than a second of processor time.
+const NO_ADDRESS_BAR_PAGES = '--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI';
+
+async function openBrowser({ hasScrollbars = true, throttlesHiddenTabs = false } = {}) {
     const browser = await puppeteer.launch({
         executablePath: process.env.NATTER_CHROMIUM, headless: true, timeout: TIMEOUT_MS, protocolTimeout: 4 * TIMEOUT_MS,
-        ignoreDefaultArgs: hasScrollbars ? ['--hide-scrollbars'] : [], // they take room
-        args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', '--font-render-hinting=none'],
+        ignoreDefaultArgs: [...hasScrollbars ? ['--hide-scrollbars'] : [], ...throttlesHiddenTabs ? NO_THROTTLING : []],
+        args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', '--font-render-hinting=none', NO_ADDRESS_BAR_PAGES,
+            ...throttlesHiddenTabs ? EARLY_THROTTLING : []],
     });
     const looks = [];
     async function newLook(expected, profile) {

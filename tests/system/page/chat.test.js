@@ -1,249 +1,330 @@
 'use strict';
-// The example in deploy/chat, behind nginx. With NATTER_PICTURE=docs/images/chat.png it also makes that picture.
+// The example in deploy/chat. With NATTER_PICTURE=docs/images/chat.png it also makes that picture.
 
 const assert = require('node:assert/strict');
-const { execFileSync, spawn } = require('node:child_process');
-const { once } = require('node:events');
+const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
-const net = require('node:net');
-const os = require('node:os');
 const path = require('node:path');
-const { after, before, test } = require('node:test');
-const { TIMEOUT_MS, freePort, pause, until } = require('../support');
+const { after, before, describe, it } = require('node:test');
+const { TIMEOUT_MS, pause, until } = require('../../harness');
 const { openBrowser } = require('./browser');
+const { ROOT, startExample, startLink } = require('./chat_example');
 
-const ROOT = path.join(__dirname, '../../..');
-const INTERVAL_MS = 20; // 50 messages a second
+const PROXIES = ['nginx', 'caddy', 'traefik'];
 const KEEP = 1000; // of each subject, in node.conf
-const BROKEN_CONNECTION = /ERR_INCOMPLETE_CHUNKED_ENCODING|ERR_CONNECTION_|status of 50[23]/; // nodes die
-
-// The example starts its nodes with this script, which adds a monitoring port and puts a proxy in front of each route.
-const NODE_SCRIPT = `#!/bin/bash
-folder=$(dirname "$0")
-name=$(grep -o 'node-[1-3]$' < <(printf '%s\\n' "$@"))
-echo $$ $WEB_ADDRESS "$@" >"$folder/$name.started"
-exec "$NATTER_NODE_DEFAULT" "\${@:1:$# - 2}" $(cat "$folder/$name.arguments")
-`;
+const GRACE_MS = 15_000; // in node.conf
+const LIFETIME_MS = 60_000; // of a stream that holds presence
+const ANSWER = fs.readFileSync(`${ROOT}/deploy/chat/backend`, 'utf8').match(/"""(.*)"""/s)[1].replaceAll('\n', ' ');
+// Nodes die, and on a busy machine a token can expire before it is used.
+const FAILED_REQUEST = /ERR_INCOMPLETE_CHUNKED_ENCODING|ERR_CONNECTION_|ERR_EMPTY_RESPONSE|status of (401|50[023])/;
 
 let browser;
-before(async () => { browser = await openBrowser(); });
+before(async () => { browser = await openBrowser({ throttlesHiddenTabs: true }); });
 after(() => browser?.close());
-
-// Passes bytes on in order, <node.delayMs> late. When a side dies, the bytes that are still under way are lost.
-async function startProxy(node) {
-    const server = net.createServer({ noDelay: true }, (near) => {
-        const far = net.connect({ port: node.read().route, host: '127.0.0.1', noDelay: true });
-        for (const [from, to] of [[near, far], [far, near]]) {
-            let sent = Promise.resolve();
-            from.on('error', () => {}).on('close', () => to.destroy()).on('data', (data) => {
-                sent = Promise.all([sent, pause(node.delayMs)]).then(() => to.write(data));
-            });
-        }
-    });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    return server;
-}
-
-async function startExample(t) {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-chat-'));
-    const nodes = [1, 2, 3].map((n) => ({ name: `node-${n}`, delayMs: 0 }));
-    for (const node of nodes) {
-        node.read = () => {
-            const [, pid, web, route] = fs.readFileSync(`${folder}/${node.name}.started`, 'utf8').match(/^(\d+) "(\S+)".* --cluster \S+:(\d+)/);
-            return { pid: Number(pid), url: `http://${web}`, route: Number(route) };
-        };
-        node.proxy = await startProxy(node);
-        const more = `-m -1 --ports_file_dir ${folder} --cluster_advertise 127.0.0.1:${node.proxy.address().port} --routes nats://127.0.0.1:${nodes[0].proxy.address().port}`;
-        fs.writeFileSync(`${folder}/${node.name}.arguments`, more);
-    }
-    fs.writeFileSync(`${folder}/natter-node`, NODE_SCRIPT, { mode: 0o755 });
-    let output = '';
-    const run = spawn('setpriv', ['--pdeathsig', 'TERM', `${ROOT}/deploy/chat/run`], { env: { ...process.env, NATTER_BIN: folder, PORT: await freePort() } });
-    const ended = once(run, 'close');
-    t.after(async () => {
-        run.kill();
-        await ended;
-        for (const node of nodes) node.proxy.close();
-        fs.rmSync(folder, { recursive: true });
-    });
-    run.stdout.on('data', (data) => { output += data; });
-    run.stderr.pipe(process.stderr);
-    const url = await until(() => output.match(/(http:\S+)\/\n/)?.[1], 'it prints an address');
-    for (const node of nodes) {
-        Object.assign(node, node.read());
-        const ports = await until(() => JSON.parse(fs.readFileSync(`${folder}/natter-node_${node.pid}.ports`)));
-        node.ask = async (page) => (await fetch(`${ports.monitoring[0]}/${page}`)).json();
-    }
-    for (const node of nodes) await until(async () => (await node.ask('routez')).num_routes === 2 && (await node.ask('healthz')).status === 'ok');
-    return { url, nodes };
-}
 
 // --- people
 
-// Runs in the page. At a gap, the page would reload, which would hide what it has missed or shown twice.
-function countGaps() {
-    window.gaps = 0;
-    window.EventSource = class extends EventSource {
-        constructor(url) {
-            super(url);
-            this.addEventListener('gap', (event) => { window.gaps++; event.stopImmediatePropagation(); });
-        }
-    };
+// Returns a tab, in a profile of its own. Without <name> it shows the login.
+async function openChatNow({ url }, name) {
+    const newTab = await browser.newProfile(FAILED_REQUEST);
+    const tab = await newTab();
+    if (name) await tab.page.evaluateOnNewDocument((name) => { sessionStorage.person = name; }, name);
+    await tab.page.goto(url, { timeout: TIMEOUT_MS });
+    if (name) await tab.sees(`Logged in as ${name}`, '#state');
+    return Object.assign(tab, { newTab });
 }
 
-// Logs in through the page. Returns the tab, and a function that opens another tab of the same person.
-async function logIn(t, { url }, name) {
-    const newTab = await browser.newProfile(BROKEN_CONNECTION);
-    const openTab = async () => {
-        const tab = await newTab();
-        t.after(() => tab.page.isClosed() || tab.page.close());
-        await tab.page.evaluateOnNewDocument(countGaps);
-        await tab.page.goto(url, { timeout: TIMEOUT_MS });
-        return tab;
-    };
-    const tab = await openTab();
-    await tab.type('Name', name);
-    await tab.press('Log in');
-    await tab.sees(`Logged in as ${name}`);
-    return Object.assign(tab, { openTab });
-}
+// One at a time, since many new windows at once could exceed the time limits on a busy machine.
+let opened = Promise.resolve();
+const openChat = (example, name) => (opened = opened.then(() => openChatNow(example, name)));
+
+const close = (...tabs) => Promise.all(tabs.map((tab) => tab.page.browserContext().close()));
 
 async function say(tab, text) {
-    await tab.page.bringToFront();
-    await tab.type('Message', text);
-    await tab.press('Send');
-    await until(() => tab.evaluate(() => document.querySelector('#say input').value === ''), 'the message is sent');
+    await tab.page.$eval('#say input', (input, text) => { input.value = text; }, text);
+    await tab.page.click('#say button');
+    await tab.sees(text.replace(/^@\w+ /, ''), '#chat');
 }
 
-// A person without a browser. Returns a fetch() with their cookie.
-async function fetchAs({ url }, name) {
-    const login = await fetch(`${url}/login/${name}`, { method: 'POST' });
-    const headers = { Cookie: login.headers.get('Set-Cookie').split(';')[0], Origin: url, Accept: 'text/event-stream' };
-    return (target, body) => fetch(target, { method: body ? 'POST' : 'GET', headers, body });
+// A person without a browser.
+async function fetchAs({ url }, name, target, body) {
+    const token = await (await fetch(`${url}/token/${name}`, { method: 'POST' })).text();
+    return fetch(target, { method: body ? 'POST' : 'GET', headers: { Authorization: `Bearer ${token}` }, body });
 }
 
-const lines = async (tab, list) => (await tab.text(`${list} li`)).split('\n').map((line) => line.trim()).filter(Boolean);
-const seesOnline = (tab, names) => until(async () => String((await lines(tab, '#online')).sort()) === String(names), `online are ${names}`);
+// The texts of <name> in a list.
+const textsOf = (tab, name, list = '#chat') => tab.evaluate((name, list) => [...document.querySelector(list).children]
+    .filter((item) => item.firstChild.textContent === name).map((item) => item.lastChild.textContent.trim()), name, list);
 
-test('people chat, write in private, and see who is online', async (t) => {
-    const example = await startExample(t);
-    const ann = await logIn(t, example, 'ann');
-    const bob = await logIn(t, example, 'bob');
-    const eve = await logIn(t, example, 'eve');
-    for (const tab of [ann, bob, eve]) await seesOnline(tab, ['ann', 'bob', 'eve']);
+// For long waits: many pages that are asked every 10 ms would keep the machine busy.
+const eventually = (isTrue, what, timeout) => until(async () => await isTrue() || pause(200), what, timeout);
+const seesOnline = (tab, names, timeout) => eventually(async () => await tab.text('#online b') === names.join('\n'), `online are ${names}`, timeout);
 
-    await t.test('only its addressee gets a private message', async () => {
-        await say(ann, '@bob The cake for eve is in the kitchen.');
-        await say(ann, 'Who wants to have lunch at noon?');
-        await bob.sees(/^ann The cake/, '#private');
-        await eve.sees(/^ann Who wants/, '#chat');
-        assert.doesNotMatch(await eve.text(), /cake/);
+// Returns a function that gives each list of people that the page has shown since now, however briefly.
+async function watchOnline(tab) {
+    await tab.evaluate(() => {
+        window.lists = [];
+        new MutationObserver((changes) => {
+            for (const { addedNodes } of changes) window.lists.push([...addedNodes].map((item) => item.firstChild.textContent));
+        }).observe(document.querySelector('#online'), { childList: true });
     });
+    return () => tab.evaluate(() => window.lists);
+}
 
-    await t.test('HTML stays text', async () => {
-        await say(eve, 'Me! Does <img src=x> work here?');
-        await bob.sees('eve Me! Does <img src=x> work here?', '#chat');
-    });
+const nodeOf = (nodes, name) => until(async () => {
+    for (const node of nodes.filter(({ isStopped }) => !isStopped)) {
+        if (JSON.stringify(await node.ask('connz?subs=1')).includes(`notify.${name}.`)) return node;
+    }
+    return undefined;
+}, `a node has the stream of ${name}`);
 
-    await t.test('picture', { skip: !process.env.NATTER_PICTURE }, async () => {
-        const file = path.resolve(ROOT, process.env.NATTER_PICTURE);
-        await say(bob, 'It does not. I will book a table for three.');
-        await bob.sees('a table', '#chat');
-        await bob.resize(900, 'light', 440);
-        await bob.page.screenshot({ path: file });
-        execFileSync('pngquant', ['--speed', '1', '--quality', '80-98', '--force', '--output', file, file]);
-    });
-
-    await t.test('nobody writes or reads as another person', async () => {
-        const asEve = await fetchAs(example, 'eve');
-        for (const subject of ['chat.ann', 'private.bob.ann', 'online.ann'])
-            assert.equal((await asEve(`${example.url}/publish/${subject}`, 'forged')).status, 403, subject);
-        for (const query of ['subject=private.bob.*', 'subject=private.*.*', 'subject=chat.*&presence=online.dan'])
-            assert.equal((await asEve(`${example.url}/subscribe?${query}`)).status, 403, query);
-        assert.equal((await fetch(`${example.url}/subscribe?subject=chat.*`)).status, 401);
-    });
-
-    await t.test('a person is online until their last tab closes', async () => {
-        const second = await bob.openTab();
-        await second.sees('Logged in as bob');
-        await second.sees(/^ann The cake/, '#private');
-        await second.page.close(); // the tab that has published last
-        await eve.page.close(); // her grace time ends after that of the tab
-        await seesOnline(ann, ['ann', 'bob']);
-        await say(ann, 'Still there?');
-        await bob.sees('Still there?');
-        for (const tab of [ann, bob]) await seesOnline(tab, ['ann', 'bob']);
-        await bob.page.close();
-        await seesOnline(ann, ['ann']);
-    });
-});
-
-// --- a node is killed
-
-// Publishes numbered messages at one node, one after another, until stop() or until the node is dead. It never
-// publishes more than the nodes keep, however slow the machine is. <sent> has the lines that the node has confirmed.
-async function startPublisher(example, node, intervalMs) {
-    const name = node.name.replace('-', '');
-    const send = await fetchAs(example, name);
+// Publishes numbered messages at <node>, one after another, until stop() or until the node is dead. It repeats none,
+// and never publishes more than the nodes keep. <sent> has the texts that a node has confirmed.
+function startPublisher(example, node, prefix, name, intervalMs) {
     const publisher = { name, node, sent: [], isStopped: false };
     const done = (async () => {
-        for (let due = performance.now(); !publisher.isStopped && publisher.sent.length < KEEP; due += intervalMs) {
-            await pause(due - performance.now());
-            const response = await send(`${node.url}/publish/chat.${name}`, String(publisher.sent.length + 1)).catch((error) => assert.ok(node.isKilled, error));
+        while (!publisher.isStopped && publisher.sent.length < KEEP) {
+            const { node } = publisher, text = String(publisher.sent.length + 1), interval = pause(intervalMs);
+            publisher.request = fetchAs(example, name, `${node.url}/publish/${prefix}.${name}`, text).catch((error) => assert.ok(node.isStopped, error));
+            const response = await publisher.request;
             if (!response) return;
             assert.ok(response.ok, await response.text());
-            publisher.sent.push(`${name} ${publisher.sent.length + 1}`);
+            publisher.sent.push(text);
+            await interval;
         }
     })();
+    publisher.moveTo = (other) => { publisher.node = other; return publisher.request; };
     publisher.stop = () => { publisher.isStopped = true; return done; };
     return publisher;
 }
 
-const nodeOf = (nodes, subject) => until(async () => {
-    for (const node of nodes.filter(({ isKilled }) => !isKilled)) {
-        if (JSON.stringify(await node.ask('connz?subs=1')).includes(subject)) return node;
-    }
-    return undefined;
-}, `a node has a subscriber of ${subject}`);
+const seesNumber = (tab, name, number, list) => eventually(async () => (await textsOf(tab, name, list)).includes(String(number)), `the page shows message ${number} of ${name}`);
 
-// Kills the node of the page while messages flow, and stops the publishers when the page has been back for a while.
-// <choose> gets that node, and returns the nodes with publishers.
-async function killNodeOfPage(t, delaysMs, choose) {
-    const example = await startExample(t);
-    const page = await logIn(t, example, 'ann');
-    const victim = await nodeOf(example.nodes, 'private.ann.');
-    example.nodes.forEach((node, i) => { node.delayMs = delaysMs[i]; });
-    const chosen = choose(victim, example.nodes);
-    const publishers = await Promise.all(chosen.map((node) => startPublisher(example, node, INTERVAL_MS * chosen.length)));
-    const survivors = publishers.filter(({ node }) => node !== victim);
+// --- the tests
 
-    for (const { name } of publishers) await page.sees(`${name} 15`, '#chat');
-    victim.isKilled = true;
-    process.kill(victim.pid, 'SIGKILL');
-    await nodeOf(example.nodes, 'private.ann.');
-    for (const { name, sent } of survivors) await page.sees(`${name} ${Math.min(sent.length + 10, KEEP)}`, '#chat');
-    await Promise.all(publishers.map(({ stop }) => stop()));
-    for (const { sent } of survivors) await page.sees(sent.at(-1), '#chat');
-    await seesOnline(page, ['ann']);
-
-    const shown = await lines(page, '#chat');
-    const shownOf = ({ name }) => shown.filter((line) => line.startsWith(`${name} `));
-    for (const publisher of survivors) assert.deepEqual(shownOf(publisher), publisher.sent);
-    return { gaps: await page.evaluate(() => window.gaps), shownOf, ofVictim: publishers.find(({ node }) => node === victim) };
+async function makePicture(tab) {
+    const file = path.resolve(ROOT, process.env.NATTER_PICTURE);
+    await tab.resize(1000, 'light', 500);
+    await tab.sees('reload the page', '#chat');
+    await tab.page.screenshot({ path: file });
+    execFileSync('pngquant', ['--speed', '1', '--quality', '80-98', '--force', '--output', file, file]);
 }
 
-test('when its node is killed, the page misses no message and shows none twice', async (t) => {
-    const { gaps } = await killNodeOfPage(t, [0, 0, 0], (victim, nodes) => [nodes.find((node) => node !== victim)]);
-    assert.equal(gaps, 0);
-});
+async function chat(t) {
+    const example = await startExample(t);
+    const ann = await openChat(example);
+    await ann.type('Name', 'ann');
+    await ann.press('Log in');
+    const bob = await openChat(example, 'bob');
+    const eve = await openChat(example, 'eve');
+    for (const tab of [ann, bob, eve]) await seesOnline(tab, ['ann', 'bob', 'eve']);
 
-// Delivery is at most once: the last messages of the killed node may have reached only the page, only some nodes, or
-// nobody, although the node has confirmed them. So the page has its messages up to some point, without a hole.
-test('the same with publishers at all three nodes, and delays between the nodes', async (t) => {
-    const { gaps, shownOf, ofVictim } = await killNodeOfPage(t, [40, 150, 300], (victim, nodes) => nodes);
-    const shown = shownOf(ofVictim);
-    t.diagnostic(`the page has ${shown.length} of ${ofVictim.sent.length} messages of the killed node`);
-    assert.deepEqual(shown, shown.map((_, i) => `${ofVictim.name} ${i + 1}`));
-    assert.ok(shown.length <= ofVictim.sent.length + 1); // the last one may lack its confirmation
-    assert.ok(gaps === 0 || shown.length < ofVictim.sent.length, 'a gap, although nothing is missing');
+    await t.test('only its addressee gets a notification', async () => {
+        await say(ann, '@bob The cake for eve is in the kitchen.');
+        await say(ann, 'I am updating the cluster now, one node after another.');
+        await bob.sees(/^ann.*The cake/s, '#notifications');
+        await eve.sees(/^ann\d+:\d\d.*I am updating/s, '#chat');
+        assert.doesNotMatch(await eve.text(), /cake/);
+    });
+
+    await t.test('the bot answers', async () => {
+        await say(eve, 'Should we log out first?');
+        await say(ann, 'No need. Just keep writing.');
+        await say(bob, '@bot What if a node stops in the middle of your answer?');
+        await ann.sees('I know only one answer', '#chat');
+        if (process.env.NATTER_PICTURE) await makePicture(bob);
+    });
+
+    await t.test('each room has its own history, and HTML stays text', async () => {
+        await eve.page.click('[href="#design"]');
+        await eve.seesNot('updating', '#chat');
+        await say(eve, 'Does <img src=x> work here?');
+        await bob.page.click('[href="#design"]');
+        await bob.sees(/^eve.*Does <img src=x> work here\?$/s, '#chat');
+        assert.doesNotMatch(await ann.text(), /work here/);
+    });
+
+    await t.test('a refused room leaves the rest of the page working', async () => {
+        await eve.evaluate(() => { location.hash = 'staff'; });
+        await eve.sees('not a member', '#chat');
+        await say(ann, '@eve Wrong door.');
+        await eve.sees('Wrong door.', '#notifications');
+    });
+
+    await t.test('nobody writes or reads as another person', async () => {
+        for (const subject of ['room.lobby.ann', 'room.lobby.bot.1', 'room.staff.eve', 'notify.bob.ann', 'online.ann'])
+            assert.equal((await fetchAs(example, 'eve', `${example.url}/publish/${subject}`, 'forged')).status, 403, subject);
+        for (const query of ['subject=notify.bob.*', 'subject=notify.*.*', 'subject=online.*&presence=online.dan'])
+            assert.equal((await fetchAs(example, 'eve', `${example.url}/subscribe?${query}`)).status, 403, query);
+        assert.equal((await fetch(`${example.url}/subscribe?subject=online.*`)).status, 401);
+    });
+
+    await t.test('a person is online until their last tab closes', async () => {
+        const lists = await watchOnline(ann);
+        const second = await openChat(example, 'bob');
+        await second.sees('The cake', '#notifications');
+        await close(second);
+        await close(eve); // this grace time ends after that of the tab
+        await seesOnline(ann, ['ann', 'bob']);
+        await say(ann, 'Still there?');
+        assert.deepEqual(await lists(), [['ann', 'bob']]);
+    });
+    await close(ann, bob);
+}
+
+// Kills the node of the page while messages flow. <choose> gets that node, and returns the nodes with publishers.
+// The page may get a message that only the killed node had. Then its id is ahead of the cluster, which is a gap.
+async function killNodeOfPage(t, delaysMs, choose) {
+    const example = await startExample(t);
+    const ann = await openChat(example, 'ann');
+    const victim = await nodeOf(example.nodes, 'ann');
+    example.nodes.forEach(({ link }, i) => { link.delayMs = delaysMs[i]; });
+    const publishers = choose(victim, example.nodes).map((node, i, all) => startPublisher(example, node, 'room.lobby', `writer${i}`, 20 * all.length));
+
+    for (const { name } of publishers) await seesNumber(ann, name, 10);
+    await victim.stop('SIGKILL');
+    await nodeOf(example.nodes, 'ann');
+    for (const { name, sent } of publishers.filter(({ node }) => node !== victim)) await seesNumber(ann, name, Math.min(sent.length + 3, KEEP));
+    await Promise.all(publishers.map(({ stop }) => stop()));
+
+    let hasUnconfirmed = false;
+    for (const { name, node, sent } of publishers) {
+        await seesNumber(ann, name, sent.length);
+        const shown = await textsOf(ann, name);
+        const unconfirmed = node === victim && shown.length > sent.length ? [String(sent.length + 1)] : [];
+        assert.deepEqual(shown, [...sent, ...unconfirmed]);
+        hasUnconfirmed ||= unconfirmed.length > 0;
+    }
+    if (!hasUnconfirmed) assert.deepEqual(await textsOf(ann, 'Note'), []);
+    await seesOnline(ann, ['ann']);
+    await close(ann);
+}
+
+async function leaveDuringReconnect(t) {
+    const example = await startExample(t);
+    const ann = await openChat(example, 'ann');
+    const bob = await openChat(example, 'bob');
+    await seesOnline(ann, ['ann', 'bob']);
+    const hasPeople = (node, count) => eventually(async () => ((await node.ask('varz')).natter.last_values?.values ?? 0) === count);
+    for (const node of example.nodes) await hasPeople(node, 2);
+
+    let release;
+    const released = new Promise((resolve) => { release = resolve; });
+    await ann.page.setRequestInterception(true);
+    ann.page.on('request', (request) => released.then(() => request.continue()));
+    const victim = await nodeOf(example.nodes, 'ann');
+    await victim.stop('SIGKILL');
+    await ann.sees('reconnecting', '#state');
+    await close(bob);
+    for (const node of example.nodes.filter((other) => other !== victim)) await hasPeople(node, 0);
+
+    release();
+    await ann.sees('Logged in as ann', '#state');
+    await seesOnline(ann, ['ann']);
+    await close(ann);
+}
+
+async function loseNetwork(t, proxy) {
+    const example = await startExample(t, proxy);
+    const hidden = await openChat(example, 'ann');
+    await hidden.newTab();
+    await until(() => hidden.evaluate(() => document.hidden), 'the tab is hidden');
+    const firstHoldEnds = pause(LIFETIME_MS + GRACE_MS + 1000);
+    const network = await startLink(t, Number(new URL(example.url).port));
+    const phone = await openChat({ url: `http://${network.address}` }, 'bob');
+    await seesOnline(hidden, ['ann', 'bob']);
+    const lists = await watchOnline(hidden);
+
+    network.isBlackHole = true;
+    const begun = Date.now();
+    await seesOnline(hidden, ['ann'], 90_000);
+    t.diagnostic(`offline after ${Date.now() - begun} ms`);
+    await firstHoldEnds;
+    assert.deepEqual(await lists(), [['ann']]);
+    assert.ok(await hidden.evaluate(() => document.hidden));
+    await phone.sees('reconnecting', '#state');
+    await close(hidden, phone);
+    network.close();
+}
+
+// Asks the bot again whenever <tab> has a whole answer. Returns a function that stops, and gives the number of answers.
+function keepAsking({ url }, tab) {
+    let isStopped = false, count = 0;
+    const done = (async () => {
+        for (; !isStopped; count++) {
+            assert.ok((await fetch(`${url}/ask/lobby`, { method: 'POST' })).ok);
+            await seesAnswers(tab, count + 1);
+        }
+        return count;
+    })();
+    return () => { isStopped = true; return done; };
+}
+
+const seesAnswers = (tab, count) => eventually(() => tab.evaluate((count) => document.querySelectorAll('[aria-busy=false]').length >= count, count), `answer ${count} is complete`, 2 * TIMEOUT_MS);
+
+async function reloadUpdateAndKill(t, proxy) {
+    const example = await startExample(t, proxy, 10);
+    const { nodes } = example;
+    const ann = await openChat(example, 'ann');
+    const bob = await openChat(example, 'bob');
+    await seesOnline(bob, ['ann', 'bob']);
+    const listsOfBob = await watchOnline(bob);
+    const notifier = startPublisher(example, nodes[0], 'notify.ann', 'shop', 200);
+    const stopAsking = keepAsking(example, bob);
+    const stop = async (node, signal) => {
+        await notifier.moveTo(nodes.find((other) => other !== node));
+        await node.stop(signal);
+    };
+
+    await ann.sees('only one answer', '#chat');
+    await ann.page.reload({ timeout: TIMEOUT_MS });
+    await seesOnline(ann, ['ann', 'bob']);
+    const listsOfAnn = await watchOnline(ann);
+    for (const room of ['design', 'lobby']) {
+        await ann.evaluate((room) => { location.hash = room; }, room);
+        await ann.sees(room, '[aria-current=true]');
+    }
+
+    for (const node of nodes) {
+        await stop(node, 'SIGTERM');
+        await node.startAgain(t);
+    }
+    for (const tab of [ann, bob]) assert.deepEqual(await textsOf(tab, 'Note'), [], 'an update causes no gap');
+    // nginx avoids a node for ten seconds after an error.
+    await eventually(async () => (await nodes[2].ask('varz')).total_connections > 0, 'the proxy uses the last node again');
+
+    await ann.page.waitForSelector('[aria-busy=true]', { timeout: TIMEOUT_MS });
+    await stop(await nodeOf(nodes, 'ann'), 'SIGKILL');
+    const graceEnds = pause(GRACE_MS + 1000);
+    await nodeOf(nodes, 'ann');
+    const answers = await stopAsking();
+    await graceEnds;
+    await notifier.stop();
+
+    await seesNumber(ann, 'shop', notifier.sent.length, '#notifications');
+    assert.deepEqual((await textsOf(ann, 'shop', '#notifications')).reverse(), notifier.sent);
+    await seesAnswers(ann, answers);
+    for (const tab of [ann, bob]) assert.deepEqual(await textsOf(tab, 'bot'), Array(answers).fill(ANSWER));
+    for (const lists of [listsOfAnn, listsOfBob]) assert.deepEqual(await lists(), []);
+    t.diagnostic(`${answers * ANSWER.split(' ').length} words and ${notifier.sent.length} notifications`);
+    await close(ann, bob);
+}
+
+// These tests mostly wait, so several run side by side.
+describe('the chat', { concurrency: true }, () => {
+    for (const proxy of PROXIES)
+        it(`${proxy}: a person without a network is offline within 90 s, and a hidden tab stays online`, (t) => loseNetwork(t, proxy));
+
+    describe('meanwhile', { concurrency: 1 }, () => {
+        describe('with tokens of an hour', { concurrency: 3 }, () => {
+            it('people chat in rooms, get notifications, and see who is online', { concurrency: 1 }, chat);
+            it('a person who leaves while the page reconnects goes offline', leaveDuringReconnect);
+            it('when its node is killed, the page misses no message and shows none twice', (t) => killNodeOfPage(t, [0, 0, 0], (victim, nodes) => [nodes.find((node) => node !== victim)]));
+            it('the same with publishers at all nodes, and delays between the nodes', (t) => killNodeOfPage(t, [40, 150, 300], (victim, nodes) => nodes));
+        });
+        describe('with tokens of 10 s, through a reload, a rolling update and a killed node', { concurrency: true }, () => {
+            for (const proxy of PROXIES)
+                it(`${proxy}: each word and notification comes once and in order, and nobody goes offline`, (t) => reloadUpdateAndKill(t, proxy));
+        });
+    });
 });

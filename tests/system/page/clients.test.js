@@ -4,7 +4,7 @@
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
 const { connect } = require('nats');
-const { Cluster, until } = require('../lookupd/cluster');
+const { Cluster, until } = require('../../harness');
 const { startTenants } = require('./tenants');
 const { openBrowser } = require('./browser');
 

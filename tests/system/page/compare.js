@@ -6,7 +6,7 @@
 // some time.
 
 const assert = require('node:assert/strict');
-const { until } = require('../lookupd/cluster');
+const { until } = require('../../harness');
 
 const WAIT_MS = 90_000;
 const UNITS = { k: 1e3, M: 1e6, B: 1, KB: 1 << 10, MB: 1 << 20 };

@@ -3,7 +3,7 @@
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { startNode } = require('../js/ports');
+const { startNode } = require('../../harness');
 const { openBrowser } = require('./browser');
 
 test('Chromium sends and receives compressed messages', async (t) => {

@@ -5,9 +5,8 @@ const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
 const { connect, credsAuthenticator } = require('nats');
 const { Operator } = require('../js/operator');
-const { Cluster, until } = require('../lookupd/cluster');
+const { Cluster, freePort, until } = require('../../harness');
 const { CONFIG, cutOffSlowConsumer } = require('../lookupd/slow_consumer');
-const { freePort } = require('../support');
 const { openBrowser } = require('./browser');
 
 const cluster = new Cluster();
@@ -18,7 +17,6 @@ let page;
 
 before(async () => {
     daemon = await cluster.daemon({ lines: 'server_name: lookupd-1' });
-    await cluster.daemon({ lines: 'server_name: lookupd-2' });
     nodes = [await cluster.node({ name: 'n1', config: CONFIG }), await cluster.node({ name: 'n2' })];
     await until(async () => (await daemon.json('/incidents')).total === 2, 'both nodes have joined');
     await nodes[1].kill();
@@ -50,12 +48,6 @@ test('events are filtered and searched', async () => {
     await page.sees('2 events');
     await page.page.select('main select', 'joined,left');
     await page.sees(/^\S+\s+n2 joined\s+.*$/, '.event');
-});
-
-test('the header shows the other lookup daemon', async () => {
-    await page.page.click('.connection');
-    await page.sees(/lookupd-1 serves this page\s+up[^]*lookupd-2\s+up/, '#daemons');
-    await page.keys('Escape');
 });
 
 test('an operator dismisses a lost node, is shown as logged in, and logs out', async () => {

@@ -5,8 +5,7 @@ const assert = require('node:assert/strict');
 const path = require('node:path');
 const { test } = require('node:test');
 const { connect } = require('nats');
-const { freePort, until } = require('../support');
-const { startNode } = require('../js/ports');
+const { freePort, startNode, until } = require('../../harness');
 const { openBrowser } = require('./browser');
 
 // Chromium always offers compression.

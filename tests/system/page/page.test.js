@@ -3,7 +3,7 @@
 
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
-const { Cluster, OPERATOR, until } = require('../lookupd/cluster');
+const { Cluster, OPERATOR, until } = require('../../harness');
 const { openBrowser } = require('./browser');
 const { accessibilityFaults, overlappingLabels, tooWide } = require('./checks');
 const { compareFigures } = require('./compare');

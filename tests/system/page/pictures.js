@@ -8,7 +8,7 @@
 const { execFileSync } = require('node:child_process');
 const path = require('node:path');
 
-const { Cluster, pause } = require('../lookupd/cluster');
+const { Cluster, pause } = require('../../harness');
 const { openBrowser } = require('./browser');
 const { startScene } = require('./scene');
 

@@ -3,32 +3,27 @@
 // that picture.
 
 const assert = require('node:assert/strict');
-const { execFileSync, spawn } = require('node:child_process');
-const { once } = require('node:events');
+const { execFileSync } = require('node:child_process');
 const path = require('node:path');
 const { after, before, test } = require('node:test');
-const { until } = require('../support');
+const { Process, until } = require('../../harness');
 const { openBrowser } = require('./browser');
 
 const ROOT = path.join(__dirname, '../../..');
 
 let example;
-let ended;
 let browser;
 let page;
 
 before(async () => {
-    let output = '';
-    example = spawn(path.join(ROOT, 'deploy/prices/run'), { env: { ...process.env, NATTER_BIN: path.dirname(process.env.NATTER_NODE_DEFAULT) } });
-    ended = once(example, 'close'); // when no process has its output open any more
-    example.stdout.on('data', (data) => { output += data; });
-    example.stderr.pipe(process.stderr);
+    const env = { ...process.env, NATTER_BIN: path.dirname(process.env.NATTER_NODE_DEFAULT) };
+    example = new Process(path.join(ROOT, 'deploy/prices/run'), { env, endSignal: 'SIGTERM' }).start([]);
     browser = await openBrowser();
-    page = await browser.open(await until(() => output.match(/file:\S+(?=\n)/)?.[0], 'it prints an address'));
+    page = await browser.open((await example.logs(/file:\S+(?=\n)/))[0]);
 });
 
 after(async () => {
-    example.kill();
+    example.signal('SIGTERM');
     await browser?.close();
 });
 
@@ -65,7 +60,7 @@ test('without its rule, the slow reader falls behind', async () => {
 
 test('a signal ends the node and the feed, and the page says so', { timeout: 60_000 }, async () => {
     page.expectErrors(/WebSocket/);
-    example.kill();
-    await ended;
+    example.signal('SIGTERM');
+    await example.closed; // no process has its output open any more
     await page.sees('No connection', '#normal output');
 });

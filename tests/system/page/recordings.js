@@ -10,7 +10,7 @@ const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
 
-const { Cluster, pause, until } = require('../lookupd/cluster');
+const { Cluster, pause, until } = require('../../harness');
 const { draw } = require('./terminal_picture');
 const { startScene } = require('./scene');
 

@@ -8,8 +8,7 @@
 // `run scene.js` starts one, prints the address of the page, and keeps it running until Ctrl-C.
 
 const { connect } = require('nats');
-const { Cluster, until } = require('../lookupd/cluster');
-const { freePort } = require('../support');
+const { Cluster, freePort, until } = require('../../harness');
 
 const TICK_MS = 50;
 const REGIONS = ['eu', 'us', 'asia'];

@@ -5,7 +5,7 @@ const fs = require('node:fs');
 const { createHmac } = require('node:crypto');
 const net = require('node:net');
 const { connect } = require('nats');
-const { until } = require('../lookupd/cluster');
+const { until } = require('../../harness');
 
 const TICK_MS = 100;
 const CONFIG = `max_pending: 2MB, slow_subscribers: [ { subject: "rates.>", keep: latest, every: 1s } ], accounts { ${['shop', 'store', 'web'].map((user) => `${user.toUpperCase()} { users: [ { user: ${user}, password: sesame } ] }`).join(', ')} }`;

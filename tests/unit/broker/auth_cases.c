@@ -1,9 +1,9 @@
 #include "tests/unit/broker/auth_cases.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
-#include "node/broker/operator/loaded_accounts.h"
 #include "node/broker/session/turn.h"
+#include "node/config/auth.h"
+#include "node/features/operator/operator_state.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -83,12 +83,15 @@ void configure(const char *text)
             .mappings = conf_find(conf_root(current.conf), "mappings"),
             .unrouted = conf_find(conf_root(current.conf), "unrouted"),
             .last_value = conf_find(conf_root(current.conf), "last_value"),
-            .work_queues = conf_find(conf_root(current.conf), "work_queues"),
+            .of_modules = {conf_find(conf_root(current.conf), "work_queues")},
             .queue_groups = conf_find(conf_root(current.conf), "queue_groups"),
             .slow_subscribers = conf_find(conf_root(current.conf), "slow_subscribers"),
-            .trusted_keys = conf_find(conf_root(current.conf), "trusted_keys"),
-            .resolver = conf_find(conf_root(current.conf), "resolver"),
-            .resolver_preload = conf_find(conf_root(current.conf), "resolver_preload"),
+            .authority = operator_module.authority,
+            .authority_options =
+                &(struct operator_options){
+                    .trusted_keys = conf_find(conf_root(current.conf), "trusted_keys"),
+                    .resolver = conf_find(conf_root(current.conf), "resolver"),
+                    .resolver_preload = conf_find(conf_root(current.conf), "resolver_preload")},
             .system_account = system == NULL ? NULL : system->text,
             .maps_certificates = conf_find(conf_root(current.conf), "verify_and_map") != NULL,
             .is_in_cluster = fixture.broker.cluster != NULL,
@@ -109,8 +112,7 @@ void configure(const char *text)
     assert(is_whole);
     for (unsigned i = 0; i < fixture.shard_count; i++)
         turn_set_options(fixture.shards[i], &fixture.options);
-    if (fixture.broker.loaded_accounts != NULL)
-        loaded_accounts_reload(fixture.broker.loaded_accounts);
+    loaded_accounts_reload(fixture.shards[SHARD_HOME]);
     fixture_carry();
     forget_former();
 }

@@ -1,8 +1,8 @@
 #include "tests/unit/broker/fake_leaf.h"
 
 #include "lib/base/clock.h"
-#include "node/auth/auth.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/config/auth.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <assert.h>
@@ -18,7 +18,6 @@ const char fake_hub_info[] =
 
 static struct leafnodes leafnodes;
 static bool has_used_tls;
-static bool is_fetch_due;
 static struct seed_url hub_url = {.host = (char *)(uintptr_t)"10.0.0.9",
                                   .port = 7422,
                                   .user = (char *)(uintptr_t)"site",
@@ -30,7 +29,6 @@ static void note_closed(void *arg, void *dial, const struct leaf_end *end)
     (void)dial;
     lost_hubs.count++;
     lost_hubs.pause_ns = end->pause_ns;
-    lost_hubs.is_away = end->is_away;
     lost_hubs.is_handed_over = end->is_handed_over;
     snprintf(lost_hubs.reason, sizeof lost_hubs.reason, "%s",
              end->reason == NULL ? "" : end->reason);
@@ -53,19 +51,6 @@ static bool note_encrypted(void *arg, void *dial, struct peer *peer)
     return true;
 }
 
-static void visit_shard(void *arg, unsigned shard, leaf_visit_fn *act, void *act_arg)
-{
-    (void)arg;
-    for (struct leaf *leaf = fixture.shards[shard]->leafs; leaf != NULL; leaf = leaf->next)
-        act(leaf, act_arg);
-}
-
-static void note_fetch(void *arg)
-{
-    (void)arg;
-    is_fetch_due = true;
-}
-
 void fake_leafs_begin(void)
 {
     struct options *options = &fixture.options;
@@ -73,13 +58,10 @@ void fake_leafs_begin(void)
     options->leafnode_host = options->host;
     options->leafnode_account = (char *)(uintptr_t)"$G";
     options->leafnode_auth_timeout_ns = 2 * (int64_t)CLOCK_NS_A_SECOND;
-    leafnodes = (struct leafnodes){.home = fixture.shards[0],
-                                   .port = 7422,
-                                   .callbacks = {.closed = note_closed,
-                                                 .learned = note_learned,
-                                                 .encrypt = note_encrypted,
-                                                 .visit = visit_shard,
-                                                 .fetch = note_fetch}};
+    leafnodes = (struct leafnodes){
+        .home = fixture.shards[0],
+        .port = 7422,
+        .callbacks = {.closed = note_closed, .learned = note_learned, .encrypt = note_encrypted}};
     fixture.broker.leafnodes = &leafnodes;
     fake_hub_remote =
         (struct leaf_remote){.account = options->leafnode_account,
@@ -88,7 +70,7 @@ void fake_leafs_begin(void)
                              .urls = {.items = &hub_url, .count = 1}};
     user_key_fini(&fake_hub_key);
     lost_hubs = (struct lost_hubs){0};
-    has_used_tls = is_fetch_due = false;
+    has_used_tls = false;
 }
 
 void fake_leafs_need_no_login(void)
@@ -107,7 +89,7 @@ static struct leaf *open_leaf(const struct leaf_dialled *dialled)
                              .cid = fixture_next_cid(),
                              .ip = "192.0.2.9",
                              .port = 7777,
-                             .transport = client_protocols[fixture.port_kind].transport,
+                             .transport = client_protocol_transport(fixture.port_kind),
                              .now_ns = fixture.now_ns},
         dialled);
 
@@ -154,31 +136,6 @@ struct leaf *fake_hub_accepts(const char *permissions)
         hub, text_of("INFO {\"connect_info\":true,\"remote_account\":\"H\"%s}\r\n", permissions));
     fake_leaf_heard(hub);
     return hub;
-}
-
-struct leaf *fake_leaf_moves(struct leaf *leaf, unsigned shard)
-{
-    bool is_moved;
-
-    fixture_carry();
-    is_moved = peer_move(&leaf->peer, fixture.shards[shard]);
-    assert(is_moved);
-    fake_leaf_say(leaf, "");
-    return leaf;
-}
-
-unsigned fake_leafs_fetch(void)
-{
-    unsigned count = 0;
-
-    for (unsigned i = 1; is_fetch_due && i < fixture.shard_count; i++) {
-        for (struct leaf *leaf = fixture.shards[i]->leafs, *next; leaf != NULL; leaf = next) {
-            next = leaf->next;
-            count += leaf->awaits_home && fake_leaf_moves(leaf, SHARD_HOME) != NULL;
-        }
-    }
-    is_fetch_due = false;
-    return count;
 }
 
 void fake_leaf_say(struct leaf *leaf, const char *text)

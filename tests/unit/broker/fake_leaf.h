@@ -22,7 +22,6 @@ struct lost_hubs {
     uint64_t pause_ns; /* before it connects to the last one again */
     char reason[200];  /* why the last login failed; empty if it did not */
     bool is_handed_over;
-    bool is_away;
     size_t learned; /* addresses in the last INFO */
 };
 
@@ -53,12 +52,6 @@ extern struct leaf_remote fake_hub_remote;
 
 /* The key that the node logs in to the hub with. Empty at first; fake_leafs_begin() frees it. */
 extern struct user_key fake_hub_key;
-
-/* Moves the connection to a shard, as the runtime does while no shard runs, and returns it. */
-struct leaf *fake_leaf_moves(struct leaf *leaf, unsigned shard);
-
-/* Moves the connections that have asked for it to the home shard, where they go on. Returns their number. */
-unsigned fake_leafs_fetch(void);
 
 void fake_leaf_say(struct leaf *leaf, const char *text);
 const char *fake_leaf_heard(struct leaf *leaf);

@@ -7,16 +7,10 @@
 #ifndef NATTER_TESTS_UNIT_BROKER_FAKE_OPERATOR_H
 #define NATTER_TESTS_UNIT_BROKER_FAKE_OPERATOR_H
 
-/* Set it first for another resolver than MEMORY. */
-extern const struct resolver_callbacks *fake_operator_resolver;
-
 void fake_operator_open(void);
 void fake_operator_close(void); /* in place of fixture_close(), also without fake_operator_open() */
 
 /* Runs up to <count> tasks, and lets a millisecond pass. */
 void run_tasks(unsigned count);
-
-/* Runs only the tasks that go straight to the shard, as if the other threads were slow. */
-void fake_operator_carry(void);
 
 #endif

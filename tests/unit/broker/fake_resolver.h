@@ -1,14 +1,13 @@
 /* fake_resolver: a node with a full resolver in a temporary directory, and a route to a nats-server that has one, too.
  *
- * The node trusts the key "O" of signed_token.h. Compile node/runtime/account_files.c with it. The disk works only in
+ * The node trusts the key "O" of signed_token.h. The disk works only in
  * run_tasks() of fake_operator.h.
  *
  * Threads   one. */
 #ifndef NATTER_TESTS_UNIT_BROKER_FAKE_RESOLVER_H
 #define NATTER_TESTS_UNIT_BROKER_FAKE_RESOLVER_H
 
-#include "node/broker/operator/resolver_job.h"
-#include "node/runtime/account_files.h"
+#include "node/features/operator/resolver/resolver_job.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_operator.h"
 #include "tests/unit/broker/fake_route.h"
@@ -22,12 +21,6 @@
 #define RESOLVER_INBOX "$SYS._INBOX.id-m.CLAIMS."
 
 static char resolver_dir[PATH_MAX];
-static struct resolver_callbacks resolver_disk;
-
-static inline void use_disk(void *files, struct resolver_job *job)
-{
-    account_files_work(files, job);
-}
 
 static inline struct fake_route *fake_resolver_joins(const char *name)
 {
@@ -59,13 +52,10 @@ static inline struct fake_route *fake_resolver_open(void)
              getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
     if (mkdtemp(resolver_dir) == NULL)
         abort();
-    resolver_disk = (struct resolver_callbacks){.arg = account_files_open(resolver_dir, system_key),
-                                                .work = use_disk};
     cluster_open(1);
     configure(text_of("trusted_keys: %s\nsystem_account: %s\n"
                       "resolver { type: full, dir: \"%s\", allow_delete: true }",
                       test_key("O"), system_key, resolver_dir));
-    fake_operator_resolver = &resolver_disk;
     fake_operator_open();
     return fake_resolver_joins("b");
 }
@@ -75,7 +65,6 @@ static inline void fake_resolver_close(void)
     DIR *dir = opendir(resolver_dir);
 
     fake_operator_close();
-    account_files_close(resolver_disk.arg);
     assert(dir != NULL);
     for (const struct dirent *entry; (entry = readdir(dir)) != NULL;)
         unlinkat(dirfd(dir), entry->d_name, 0);

@@ -17,7 +17,6 @@
 #define SEEDS_MAX 8
 
 struct cluster test_cluster;
-struct system_account test_system;
 
 static struct fake_route *fake_routes;
 static struct dial_target *dials[DIALS_MAX];
@@ -55,7 +54,7 @@ static uint64_t fixed_time(void)
 }
 
 /* Reports fixed resource usage, and the traffic counted by the shards. */
-static void measure(void *arg, struct usage *out)
+static void measure(struct node *arg, struct usage *out)
 {
     (void)arg;
     *out = (struct usage){.wall_ns = fixed_time(),
@@ -122,9 +121,10 @@ static void resolve_all(void)
 
 void system_open(void)
 {
-    struct system_callbacks callbacks = {.wall_ns = fixed_time, .measure = measure};
+    struct system_callbacks callbacks = {.measure = measure};
 
-    system_account_open(&test_system, fixture.shards[0], &callbacks);
+    fixture.broker.wall_ns = fixed_time;
+    system_account_open(fixture.shards[0], &callbacks);
 }
 
 bool cluster_begin(void)
@@ -184,7 +184,9 @@ const char *info_of(const struct fake_route *n)
                    "[\"%s:4222\"]%s} \r\n",
                    n->id, n->server_name, n->version, PORT,
                    n->refuses_headers ? "" : "\"headers\":true,", n->cluster, ip_of(n->name),
-                   n->more);
+                   strcmp(n->version, NATTER_VERSION) == 0
+                       ? text_of(",\"natter_proto\":1%s", n->more)
+                       : n->more);
 }
 
 const char *gossip_about(const char *name)
@@ -402,7 +404,7 @@ static uint64_t usable_shards(void *arg)
 static bool move_lane(void *arg, struct peer *p, unsigned shard)
 {
     (void)arg;
-    return !p->is_suspended && peer_move(p, fixture.shards[shard]);
+    return !peer_is_waiting(p) && peer_move(p, fixture.shards[shard]);
 }
 
 void cluster_allow_lanes(void)

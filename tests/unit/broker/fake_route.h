@@ -18,7 +18,7 @@
 #define NATTER_TESTS_UNIT_BROKER_FAKE_ROUTE_H
 
 #include "node/broker/cluster/cluster.h"
-#include "node/broker/system_account/system_account.h"
+#include "node/monitor/system_account/system_account.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <stdbool.h>
@@ -44,7 +44,7 @@ struct fake_route {
 };
 
 extern struct cluster test_cluster;
-extern struct system_account test_system;
+#define test_system (*system_account_of(fixture.shards[0]))
 
 /* A node in a cluster. To change options first, use fixture_open(), then cluster_begin(). */
 void cluster_open(unsigned shards);
@@ -106,7 +106,7 @@ struct fake_route *fake_lane_joins(const struct fake_route *n, const char *words
 /* Answers the node's last dial of a lane. NULL: there is none, or the node does not want it any more. */
 struct fake_route *fake_lane_is_reached(void);
 
-/* Stops all shards if the node has asked for that, or if <is_forced>. Suspended connections may go on afterwards. */
+/* Stops all shards if the node has asked for that, or if <is_forced>. Waiting connections may go on afterwards. */
 void cluster_stop_shards(bool is_forced);
 
 /* The lines that it would send. */

@@ -2,18 +2,17 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "node/broker/api/task.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/login/task.h"
-#include "node/broker/mqtt/mqtt_session.h"
-#include "node/broker/redis/redis_session.h"
+#include "node/broker/host/protocol.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/broker/system_account/system_account.h"
+#include "node/monitor/system_account/system_account.h"
 #include "tests/unit/support/account_lock.h"
 
 #include <assert.h>
@@ -40,9 +39,9 @@ struct guest {
     struct peer *peer;
     char *kept; /* an incomplete operation */
     size_t kept_len;
-    bool was_suspended; /* when that was kept */
-    bool was_dirty;     /* the shard wants it to be written */
-    bool is_gone;       /* closed; only its texts remain */
+    bool was_waiting; /* when that was kept */
+    bool was_dirty;   /* the shard wants it to be written */
+    bool is_gone;     /* closed; only its texts remain */
     struct guest *next;
 };
 
@@ -118,19 +117,57 @@ void fixture_carry_within_turn(unsigned from, unsigned to)
         continue;
 }
 
-/* Tasks wait like records. Tests with tasks that have work() replace this function. */
+/* Tasks wait like records. */
 static struct {
     struct task *task;
     unsigned to;
 } tasks[64];
 static unsigned task_count;
 
-static void send_task(void *arg, struct shard *from, struct task *task, unsigned to)
+static void send_task(struct shard *from, struct task *task, unsigned to)
 {
-    (void)arg, (void)from;
-    assert(task->work == NULL && task_count < sizeof tasks / sizeof tasks[0]);
+    (void)from;
+    assert(task_count < sizeof tasks / sizeof tasks[0]);
     tasks[task_count].task = task;
     tasks[task_count++].to = to;
+}
+
+/* Stands for a slow task in the queue of tasks. */
+struct carrier {
+    struct task task; /* first */
+    struct slow_task *slow;
+};
+
+static void work_and_finish(struct task *task, struct shard *shard)
+{
+    struct slow_task *slow = ((struct carrier *)task)->slow;
+
+    if (!slow->is_abandoned)
+        slow->work(&slow->task);
+    slow->task.done(&slow->task, shard);
+}
+
+static void discard_carried(struct task *task)
+{
+    task = &((struct carrier *)task)->slow->task;
+    task->discard(task);
+}
+
+static void begin_work(struct shard *from, struct slow_task *slow)
+{
+    struct carrier carrier = {.task = {.done = work_and_finish, .discard = discard_carried},
+                              .slow = slow};
+
+    static_assert(sizeof carrier <= sizeof slow->check, "it fits the part for the runtime");
+    task_send(from, memcpy(&slow->check, &carrier, sizeof carrier), from->index);
+}
+
+static void visit_all(struct shard *home, void (*visit)(void *context, struct shard *shard),
+                      void *context)
+{
+    (void)home;
+    for (unsigned i = 0; i < fixture.shard_count; i++)
+        visit(context, fixture.shards[i]);
 }
 
 void fixture_carry(void)
@@ -228,9 +265,12 @@ static bool open_shard(unsigned index)
     shard->options = &fixture.options;
     shard->now_ns = fixture.now_ns;
     shard->step.clock = (struct step_clock){.now_ns = step_clock, .thread_ns = thread_clock};
-    shard->password_verifier.send = send_task;
-    shard->callbacks = (struct shard_callbacks){
-        .arg = shard, .reserve = fake_ring_reserve, .commit = fake_ring_commit};
+    shard->callbacks = (struct shard_callbacks){.arg = shard,
+                                                .reserve = fake_ring_reserve,
+                                                .commit = fake_ring_commit,
+                                                .post = send_task,
+                                                .work = begin_work,
+                                                .visit_all = visit_all};
     return true;
 }
 
@@ -295,8 +335,7 @@ void fixture_close(void)
             fixture_part(p->peer);
     }
     fixture_carry();
-    if (fixture.broker.system_hooks.arg != NULL)
-        system_account_close(fixture.broker.system_hooks.arg);
+    MODULES_CALL(stop, fixture.shards[0]);
     if (fixture.broker.cluster != NULL)
         membership_fini(fixture.broker.cluster);
     for (unsigned i = 0; i < fixture.shard_count; i++)
@@ -354,9 +393,7 @@ struct client *join_saying(unsigned shard, const char *connect)
                                .has_handshake = fixture.has_handshake,
                                .port_kind = fixture.port_kind,
                                .now_ns = fixture.now_ns};
-    struct client *c = fixture.port_kind == PORT_REDIS              ? redis_session_begin(&setup)
-                       : client_protocol_is_mqtt(fixture.port_kind) ? mqtt_session_begin(&setup)
-                                                                    : client_session_begin(&setup);
+    struct client *c = protocol_begin_client(&setup);
 
     if (c == NULL)
         return NULL;
@@ -422,7 +459,7 @@ static void keep_rest(struct guest *p, struct bytes rest)
     if (rest.len > 0 && !peer_is_ending(p->peer)) {
         size_t need = peer_need(p->peer, rest);
 
-        assert(need > rest.len || p->peer->is_suspended);
+        assert(need > rest.len || peer_is_waiting(p->peer));
         kept = malloc(rest.len);
         if (kept == NULL)
             peer_close(p->peer, STATUS_OUT_OF_MEMORY);
@@ -430,7 +467,7 @@ static void keep_rest(struct guest *p, struct bytes rest)
             memcpy(kept, rest.data, rest.len);
     }
     free(p->kept);
-    p->was_suspended = p->peer->is_suspended;
+    p->was_waiting = peer_is_waiting(p->peer);
     p->kept = kept;
     p->kept_len = kept == NULL ? 0 : rest.len;
 }
@@ -503,9 +540,9 @@ void fixture_serve(void)
 /* A client that has used up its budget of work goes on in the next turn. */
 static void present_rest(struct guest *p)
 {
-    while (p->was_suspended && !peer_is_ending(p->peer)) {
+    while (p->was_waiting && !peer_is_ending(p->peer)) {
         turn_tick(p->peer->shard, fixture.now_ns);
-        if (p->peer->is_suspended)
+        if (peer_is_waiting(p->peer))
             return;
         present(p, bytes_of("", 0));
     }
@@ -632,13 +669,13 @@ void take(struct client *c, size_t n)
 
 /* --- time ------------------------------------------------------------------------------------- */
 
-/* Presents kept input of peers that are no longer suspended. */
+/* Presents kept input of peers that are no longer waiting. */
 static void go_on(void)
 {
     for (struct guest *p = guests; p != NULL; p = p->next) {
-        if (p->is_gone || !p->was_suspended || p->peer->is_suspended || peer_is_closing(p->peer))
+        if (p->is_gone || !p->was_waiting || peer_is_waiting(p->peer) || peer_is_closing(p->peer))
             continue;
-        p->was_suspended = false;
+        p->was_waiting = false;
         peer_says(p->peer, bytes_of("", 0));
     }
 }

@@ -17,10 +17,11 @@
 
 #include "node/broker/client/client.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/options.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/options.h"
 #include "tests/unit/broker/texts.h"
+#include "tests/unit/support/ports.h"
 
 #define FIXTURE_SHARDS_MAX 4
 

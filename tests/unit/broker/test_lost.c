@@ -1,8 +1,8 @@
 /* Each reason for a lost message, from the cause to the sentence in the guide. */
 #include "lib/base/log.h"
-#include "node/auth/imports.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/lost.h"
+#include "node/config/imports.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"

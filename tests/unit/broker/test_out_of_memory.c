@@ -8,7 +8,7 @@
 
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
-#include "node/broker/system_account/system_account.h"
+#include "node/monitor/system_account/system_account.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 
@@ -326,6 +326,9 @@ static void wait_and_replay(void)
     client_sends(0, "PUB l.a 1\r\n6\r\nPUB l.a 1\r\n7\r\n");
     client_reads_all(1);
     client_sends(0, "PUB p.a 1\r\n8\r\nPUB p.c 1\r\n9\r\n");
+    client_sends(0, "PUB k 1\r\n1\r\nPUB h 1\r\n2\r\nSUB $SYS.CATCH_UP.x 0\r\nSUB * 1\r\nPING\r\n");
+    client_sends(1, "PUB k 1\r\n3\r\nHPUB k 12 13\r\nNATS/1.0\r\n\r\n4\r\n");
+    client_reads_all(0);
     client_sends(0, text_of("PUB p.b 5000\r\n%s\r\n", large('x', 5000)));
     move_client(1, 0);
     pass(1.5);
@@ -425,7 +428,7 @@ static void send_system_requests(void)
     client_sends(0, "PUB foo 2\r\nhi\r\n");
     node_disconnects(1);
     pass(6);
-    system_account_say_shutdown(&test_system);
+    system_account_say_shutdown(fixture.shards[0]);
 }
 
 /* Interest of the same turn is sent to the existing routes before a new one is registered. */
@@ -631,7 +634,8 @@ Test(out_of_memory, while_output_waits_for_a_socket)
 Test(out_of_memory, while_messages_wait_at_subscriptions)
 {
     configuration =
-        "last_value: [ \"p.*\" ], slow_subscribers: [ { subject: \"l.*\", drop: oldest },"
+        "last_value: [ \"p.*\", { subject: k, keep: 2 }, { subject: h, ends_with_client: true } ]\n"
+        "slow_subscribers: [ { subject: \"l.*\", drop: oldest },"
         "{ subject: \"p.*\", keep: latest, every: 1s } ]";
     fail_each_allocation(wait_and_replay, 2);
 }

@@ -57,14 +57,6 @@ Test(quantity, latency_is_in_milliseconds)
     cr_expect_str_eq(latency(UINT64_C(75000000000)), "75000.0 ms");
 }
 
-/* Parses a time. -1 if it is invalid. */
-static int64_t parse_time(const char *text)
-{
-    int64_t ms = -1;
-
-    return quantity_read_time(bytes_of_str(text), &ms) ? ms : -1;
-}
-
 Test(quantity, duration_has_two_units)
 {
     cr_expect_str_eq(duration(1), "1ms");
@@ -98,36 +90,4 @@ Test(quantity, size_has_at_most_three_digits)
     cr_expect_str_eq(size(999499), "999 kB");
     cr_expect_str_eq(size(999500), "1.0 MB");
     cr_expect_str_eq(size(UINT64_MAX), "18.4 EB");
-}
-
-Test(quantity, reads_times_of_all_zones)
-{
-    cr_expect_eq(parse_time("1970-01-01T00:00:00Z"), 0);
-    cr_expect_eq(parse_time("2026-11-30T22:55:26.123Z"), INT64_C(1796079326123));
-    cr_expect_eq(parse_time("2026-11-30T22:55:26.1239999Z"), INT64_C(1796079326123));
-    cr_expect_eq(parse_time("2026-11-30T22:55:26.5Z"), INT64_C(1796079326500));
-    cr_expect_eq(parse_time("2026-11-30T23:55:26+01:00"), INT64_C(1796079326000));
-    cr_expect_eq(parse_time("2026-11-30T17:25:26-05:30"), INT64_C(1796079326000));
-}
-
-Test(quantity, rejects_invalid_times)
-{
-    const char *const mistakes[] = {
-        "",
-        "yesterday",
-        "2026-11-30",
-        "2026-11-30T22:55:26",
-        "2026-11-30 22:55:26Z",
-        "2026-11-30T22:55:26.Z",
-        "2026-11-30T22:55:26Zulu",
-        "2026-11-30T22:55:26+0100",
-        "2026-11-30T22:55:26+01:00x",
-        "2026-13-30T22:55:26Z",
-        "2026-11-32T22:55:26Z",
-        "2026-11-30T24:55:26Z",
-        "+026-11-30T22:55:26Z",
-    };
-
-    for (size_t i = 0; i < sizeof mistakes / sizeof mistakes[0]; i++)
-        cr_expect_eq(parse_time(mistakes[i]), -1, "'%s'", mistakes[i]);
 }

@@ -35,22 +35,6 @@ Test(top_rows, rate_is_growth_a_second)
                  0, "the server has restarted");
 }
 
-Test(top_rows, reports_with_a_time_have_their_own_interval)
-{
-    static const char first[] = "[{\"key\":\"a\",\"in_msgs\":100,\"in_msgs_rate\":9,"
-                                "\"at\":\"2026-12-01T10:00:00.000Z\"}]";
-
-    cr_expect_eq(
-        rate_between(first,
-                     "[{\"key\":\"a\",\"in_msgs\":1100,\"at\":\"2026-12-01T10:00:10.000Z\"}]",
-                     SECOND),
-        100);
-    cr_expect_eq(
-        rate_between(first, "[{\"key\":\"a\",\"in_msgs\":100,\"at\":\"2026-12-01T10:00:00.000Z\"}]",
-                     SECOND),
-        9, "the same report keeps its rate");
-}
-
 Test(top_rows, clients_without_a_name_have_their_address)
 {
     json_t *answers =

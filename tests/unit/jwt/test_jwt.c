@@ -71,6 +71,35 @@ Test(jwt, public_keys_verify_as_pem_and_as_jwks)
     cr_expect_eq(verify(JWT_KEYS_JWKS, jwks, weak_token), JWT_WEAK_KEY);
 }
 
+Test(jwt, other_algorithms_verify_only_their_own_text_and_signature)
+{
+    const char *tokens[] = {hs384_token, hs512_token, rs384_token, rs512_token, ps256_token,
+                            ps384_token, ps512_token, es384_token, es512_token};
+
+    for (size_t i = 0; i < sizeof tokens / sizeof tokens[0]; i++) {
+        enum jwt_keys_format format = i < 2 ? JWT_KEYS_SECRETS : JWT_KEYS_JWKS;
+        const char *keys = i < 2 ? SECRET : more_jwks;
+        const char *signature = strrchr(tokens[i], '.');
+        int header_len = (int)strcspn(tokens[i], ".");
+
+        cr_expect_eq(verify(format, keys, tokens[i]), JWT_OK, "%zu", i);
+        snprintf(token, sizeof token, "%.*s.eyB9%s", header_len, tokens[i], signature);
+        cr_expect_eq(verify(format, keys, token), JWT_BAD_SIGNATURE, "%zu", i);
+        snprintf(token, sizeof token, "%.*s.e30%.41s", header_len, tokens[i], signature);
+        cr_expect_eq(verify(format, keys, token), JWT_BAD_SIGNATURE, "%zu", i);
+    }
+}
+
+Test(jwt, algorithm_must_fit_the_curve_and_the_hash)
+{
+    cr_expect_eq(verify(JWT_KEYS_JWKS, more_jwks, wrong_curve_token), JWT_BAD_SIGNATURE);
+    cr_expect_eq(verify(JWT_KEYS_JWKS, more_jwks, ec_token), JWT_WRONG_ALGORITHM);
+    cr_expect_eq(verify(JWT_KEYS_PEM, pem, es384_token), JWT_WRONG_ALGORITHM);
+    cr_expect_eq(verify(JWT_KEYS_PEM, pem, hs512_token), JWT_WRONG_ALGORITHM);
+    cr_expect_eq(verify(JWT_KEYS_SECRETS, SECRET, sign("{\"alg\":\"HS512\"}", "{}", SECRET)),
+                 JWT_BAD_SIGNATURE);
+}
+
 Test(jwt, every_changed_byte_and_every_cut_is_refused)
 {
     const char *tokens[] = {rsa_token, ec_token, ed_token, sign(HS256, "{}", SECRET)};
@@ -110,7 +139,7 @@ Test(jwt, headers_are_refused_with_their_reason)
     } cases[] = {
         {"{\"alg\":\"none\"}", JWT_UNSIGNED},
         {"{\"alg\":\"nOnE\"}", JWT_UNSIGNED},
-        {"{\"alg\":\"HS512\"}", JWT_UNKNOWN_ALGORITHM},
+        {"{\"alg\":\"HS224\"}", JWT_UNKNOWN_ALGORITHM},
         {"{\"alg\":\"\"}", JWT_UNKNOWN_ALGORITHM},
         {"{\"alg\":1}", JWT_UNKNOWN_ALGORITHM},
         {"{\"alg\":\"HS256\\u0000\"}", JWT_MALFORMED},
@@ -173,6 +202,11 @@ Test(jwt, claims_are_refused_with_their_reason)
         {"{\"iss\":\"shop\",\"aud\":[1,\"natter\"],\"exp\":2000}", JWT_OK},
         {"{\"iss\":\"shop\",\"aud\":[\"natter2\"],\"exp\":2000}", JWT_WRONG_AUDIENCE},
         {"{\"iss\":\"shop\",\"exp\":2000}", JWT_WRONG_AUDIENCE},
+        {"{\"iss\":\"shop\",\"client_id\":\"natter\",\"exp\":2000}", JWT_OK},
+        {"{\"iss\":\"shop\",\"client_id\":\"x\",\"exp\":2000}", JWT_WRONG_AUDIENCE},
+        {"{\"iss\":\"shop\",\"client_id\":\"natter\",\"aud\":\"x\",\"exp\":2000}",
+         JWT_WRONG_AUDIENCE},
+        {"{\"iss\":\"shop\",\"client_id\":\"natter\",\"aud\":[],\"exp\":2000}", JWT_WRONG_AUDIENCE},
         {"{\"iss\":[\"shop\"],\"aud\":\"natter\",\"exp\":2000}", JWT_WRONG_ISSUER},
         {"{\"aud\":\"natter\",\"exp\":2000}", JWT_WRONG_ISSUER},
     };
@@ -196,7 +230,7 @@ Test(jwt, unsafe_and_unusable_keys_are_refused)
     expect_refused(JWT_KEYS_SECRETS, jwks, "expected a secret");
     expect_refused(JWT_KEYS_SECRETS, LINE LINE LINE LINE LINE LINE LINE LINE LINE, "more than 8");
     expect_refused(JWT_KEYS_PEM, weak_pem, "weak key");
-    expect_refused(JWT_KEYS_PEM, p384_pem, "RSA, P-256 or Ed25519");
+    expect_refused(JWT_KEYS_PEM, secp256k1_pem, "P-521 or Ed25519");
     expect_refused(JWT_KEYS_PEM, "-----BEGIN CERTIFICATE-----\n", "PUBLIC KEY");
     expect_refused(JWT_KEYS_PEM, SECRET, "no usable key");
     expect_refused(JWT_KEYS_JWKS, "<html>", "expected JSON");
@@ -217,6 +251,8 @@ Test(jwt, members_of_a_key_can_rule_it_out)
                  {"alg", "RS256", JWT_OK},
                  {"use", "enc", JWT_WRONG_ALGORITHM},
                  {"alg", "PS256", JWT_WRONG_ALGORITHM},
+                 {"alg", "RS512", JWT_WRONG_ALGORITHM},
+                 {"alg", "RSA-OAEP", JWT_WRONG_ALGORITHM},
                  {"e", "AQ", JWT_WEAK_KEY}};
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

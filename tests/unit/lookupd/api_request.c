@@ -1,12 +1,13 @@
 #include "tests/unit/lookupd/api_request.h"
 
+#include "lookupd/server/web.h"
 #include "tests/unit/lookupd/fixture.h"
 
 #include <assert.h>
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-struct api_facts facts;
+struct api_facts facts = {.modules = web_modules};
 struct http_header ask_header;
 struct api_caller ask_caller = {
     .login = LOGIN_RIGHT, .role = ROLE_OPERATOR, .name = "admin", .has_users = true};
@@ -63,6 +64,7 @@ struct api_reply *ask(const char *question)
     drop_answer();
     reply = (struct api_reply){.status = -1};
     buffer_init(&reply.body, API_ANSWER_MAX);
+    facts.modules = web_modules;
     api_answer(&fixture.registry, &facts, &ask_caller, &request, &reply);
     buffer_check(&reply.body);
     fixture_check();

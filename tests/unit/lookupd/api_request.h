@@ -7,7 +7,8 @@
 #ifndef NATTER_TESTS_UNIT_LOOKUPD_API_REQUEST_H
 #define NATTER_TESTS_UNIT_LOOKUPD_API_REQUEST_H
 
-#include "lookupd/api/api.h"
+#include "lookupd/console/api/endpoints.h"
+#include "lookupd/discovery/api/query.h"
 
 #include <jansson.h>
 

@@ -62,7 +62,7 @@ const char *daemon_info(const char *cluster)
     return text_of("INFO {\"server_id\":\"OWN\",\"server_name\":\"OWN\",\"version\":"
                    "\"" NATTER_VERSION "\",\"proto\":2,\"go\":\"c17\",\"host\":\"0.0.0.0\","
                    "\"port\":4160,\"headers\":true,\"max_payload\":1048576,\"cluster\":\"%s\","
-                   "\"lookupd\":true%s} \r\n",
+                   "\"lookupd\":true%s,\"natter_proto\":1} \r\n",
                    cluster, has_own ? "" : ",\"cluster_adopted\":true");
 }
 
@@ -101,11 +101,11 @@ bool fixture_try_open(void)
         .ping_interval_ns = 3 * (int64_t)CLOCK_NS_A_SECOND,
         .ping_max = 2,
         .tombstone_for_ns = 60 * (int64_t)CLOCK_NS_A_SECOND,
-        .asks_new_services = true,
         .gate_timeout_ns = 2 * (int64_t)CLOCK_NS_A_SECOND,
     };
     if (!registry_init(&fixture.registry, &fixture.options, 42, fixture.now_ns, fixture.wall_ns))
         return false;
+    instances_init(&fixture.instances, &fixture.registry);
     fixture.registry.route_port = 4160;
     fixture_listen();
     return true;
@@ -128,11 +128,13 @@ void fixture_close(void)
     while (fixture.registry.leaving > 0)
         registry_tick(&fixture.registry);
     assert(subjects_count(&fixture.registry.subjects) == 0);
+    instances_fini(&fixture.registry);
     registry_fini(&fixture.registry);
 }
 
 void fixture_check(void)
 {
+    instances_check(&fixture.registry);
     registry_check(&fixture.registry);
 }
 

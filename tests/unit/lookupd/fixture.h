@@ -11,6 +11,7 @@
 #ifndef NATTER_TESTS_UNIT_LOOKUPD_FIXTURE_H
 #define NATTER_TESTS_UNIT_LOOKUPD_FIXTURE_H
 
+#include "lookupd/discovery/directory/instances.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -27,6 +28,7 @@ struct server {
 
 struct fixture {
     struct registry registry;
+    struct instances instances;
     struct registry_options options;
     uint64_t now_ns;
     uint64_t wall_ns;

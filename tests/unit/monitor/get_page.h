@@ -12,8 +12,8 @@
 
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
-#include "node/broker/system_account/system_account.h"
 #include "node/monitor/request.h"
+#include "node/monitor/system_account/system_account.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <criterion/criterion.h>

@@ -187,29 +187,6 @@ Test(endpoints, leafz_writes_many_subscriptions_in_steps)
     expect_text(item(page, "leafs", 0, 1), "name", "north-1");
 }
 
-static struct leaf *leaf_that_moves;
-
-static void move_leaf_after_the_first_shard(void)
-{
-    if (steps == 1)
-        fake_leaf_moves(leaf_that_moves, 1 - leaf_that_moves->peer.shard->index);
-}
-
-Test(endpoints, leafz_lists_a_connection_once_while_it_moves_between_shards)
-{
-    fake_leafs_begin();
-    leaf_that_moves = fake_leaf_joins("west");
-    fake_leaf_moves(fake_leaf_joins("north"), 1);
-    between_steps = move_leaf_after_the_first_shard;
-    for (int way = 0; way < 2; way++) {
-        const json_t *page = get_json("/leafz");
-
-        expect_number(page, "leafnodes", 2);
-        item(page, "leafs", 0, 2);
-    }
-    between_steps = NULL;
-}
-
 static const json_t *traffic_of_leafs(const json_t *account, const char *direction)
 {
     return json_object_get(json_object_get(account, direction), "leafs");
@@ -360,19 +337,24 @@ Test(endpoints, lost_messages_are_shown_for_the_node_and_each_account)
     cr_expect_eq(count_of(get_text("/accstatz?unused=1&acc=$SYS"), "rate_limit"), 0);
 }
 
+Test(endpoints, kept_messages_and_gaps_are_counted)
+{
+    configure("last_value: { subject: a, keep: 2 }");
+    say(join(0), "PUB a 1\r\n1\r\nPUB a 1\r\n2\r\nPUB a 1\r\n3\r\n");
+    say(join(0), "SUB $SYS.CATCH_UP.forged 0\r\nSUB a 1\r\nPING\r\n");
+    expect_line("natter_kept_messages{account=\"$G\"} 2");
+    expect_line("natter_last_values_fetched_total{account=\"$G\"} 0");
+    expect_line("natter_gaps_total{cause=\"unknown_id\"} 1");
+    expect_line("natter_gaps_total{cause=\"removed\"} 0");
+    expect_line("natter_confirmations_late_total 0");
+}
+
 Test(endpoints, last_values_are_shown_for_the_node_and_their_account)
 {
-    static const char *const subjects[] = {"a", "b", "c"};
     static const char *const paths[] = {"/varz", "/accountz?acc=$G", "/accstatz?unused=1"};
 
     configure("last_value: [ \"*\" ], authorization { limits { max_last_values: 2 } }");
-    for (int i = 0; i < 3; i++) {
-        struct last_value value = {.subject = bytes_of_str(subjects[i]),
-                                   .payload = bytes_of_str("1")};
-
-        last_values_put(&fixture.broker.global, &value,
-                        &(struct last_value_change){.now_ns = fixture.now_ns});
-    }
+    say(join(0), "PUB a 1\r\n1\r\nPUB b 1\r\n1\r\nPUB c 1\r\n1\r\n");
     expect_line("natter_last_values{account=\"$G\"} 2");
     expect_line("natter_last_values_evicted_total{account=\"$G\"} 1");
     cr_expect_eq(count_of(get_text("/metrics"), "natter_last_value_bytes{"), 1);
@@ -431,6 +413,25 @@ Test(endpoints, metrics_count_ratelimited_log_events)
 /* --- /routez ----------------------------------------------------------------------------------- */
 
 TestSuite(endpoints_with_routes, .fini = end);
+
+Test(endpoints_with_routes, other_protocol_version_is_reported_and_gets_plain_messages)
+{
+    struct fake_route *b;
+
+    cluster_open(1);
+    fixture_keep_log();
+    fake_route_dials_in("c");
+    b = fake_route_connects("b");
+    b->more = ",\"natter_proto\":99";
+    fake_route_introduces_itself(b);
+    fake_route_say(b, "RS+ $G news\r\n");
+    say(join(0), "PUB news 0\r\n\r\n");
+    cr_expect_eq(count_of(fake_route_heard(b), "RMSG $G news"), 1);
+    cr_expect_eq(count_of(fixture_log(), "link.protocol_mismatch"), 1);
+    expect_line("natter_protocol_mismatches 1");
+    fake_route_leaves(b);
+    expect_line("natter_protocol_mismatches 0");
+}
 
 /* "nats server info" only shows a cluster with URLs. */
 Test(endpoints_with_routes, varz_lists_the_nodes_that_no_option_names)

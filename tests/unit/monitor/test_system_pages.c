@@ -1,5 +1,5 @@
 /* Requests in the system account, answered with monitoring pages. */
-#include "node/monitor/system_pages.h"
+#include "node/monitor/system_account/system_pages.h"
 
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/monitor/get_page.h"

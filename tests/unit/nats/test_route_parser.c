@@ -331,16 +331,17 @@ Test(route_parser, account_has_to_rest)
 
 Test(route_parser, last_values_have_words_and_a_payload)
 {
-    expect_events("LVSYNC acc ALL 1:2 3\r\n", "sync acc (ALL 1:2 3)");
+    expect_events("LVSYNC acc DONE 0 9:2:2:0\r\n", "sync acc (DONE 0 9:2:2:0)");
     expect_events("LVAL acc foo 7 -5 0 2\r\nhi\r\n", "value acc foo (7 -5) [hi]");
     expect_events("LVAL acc foo 7 5 1 2\r\nhi\r\n", "hvalue acc foo (7 5) 1+ [hi]");
     expect_events("LVSYNC acc\r\n", "BAD_ARGUMENTS");
     expect_events("LVAL acc foo 0 2\r\nhi\r\n", "BAD_ARGUMENTS");
     expect_events("LVAL acc foo 7 5 3 2\r\nhi\r\n", "BAD_ARGUMENTS");
-    expect_events("LVER 1 2 3 4\r\n", "version (1 2 3 4)");
-    expect_leaf_events("LVER 1 2 3 4\r\n", "version (1 2 3 4)");
-    expect_leaf_events("LVSYNC - END\r\n", "sync - (END)");
-    expect_leaf_events("LVAL - foo 7 6 5 0 2\r\nhi\r\n", "value - foo (7 6 5) [hi]");
+    expect_events("LVER 1 5 9 4 5 0\r\n", "version (1 5 9 4 5 0)");
+    expect_leaf_events("LVER 1 5\r\n", "version (1 5)");
+    expect_leaf_events("LVSYNC - WANT >\r\n", "sync - (WANT >)");
+    expect_leaf_events("LVAL - foo message 7 6 0 0 0 0 2\r\nhi\r\n",
+                       "value - foo (message 7 6 0 0 0) [hi]");
 }
 
 Test(route_parser, unknown_operation_is_rejected_early)

@@ -143,13 +143,6 @@ Test(server_request, number_must_not_be_negative)
     cr_expect_not(server_request_read_number(bytes_of_str("{\"cid\":-1}"), "cid", &cid));
 }
 
-Test(server_request, own_request_is_recognized)
-{
-    cr_expect(server_request_is_from(bytes_of_str("{\"server\":{\"id\":\"NA\"}}"), "NA"));
-    cr_expect_not(server_request_is_from(bytes_of_str("{\"server\":{\"id\":\"NB\"}}"), "NA"));
-    cr_expect_not(server_request_is_from(bytes_of_str(""), "NA"));
-}
-
 /* --- events ------------------------------------------------------------------------------------ */
 
 Test(server_request, connections_of_another_server_are_read)

@@ -43,7 +43,7 @@ static pthread_t runner;
 /* --- running functions on a worker ----------------------------------------------------------- */
 
 struct request {
-    struct command command; /* first */
+    struct task task; /* first */
     void (*act)(struct worker *worker, void *arg);
     void *arg;
     sem_t done;
@@ -55,11 +55,11 @@ static inline void wait_until(sem_t *done)
         continue;
 }
 
-static inline void run_request_on_worker(struct worker *worker, struct command *command)
+static inline void run_request_on_worker(struct task *task, struct shard *shard)
 {
-    struct request *request = (struct request *)command;
+    struct request *request = (struct request *)task;
 
-    request->act(worker, request->arg);
+    request->act(worker_of(shard), request->arg);
     sem_post(&request->done);
 }
 
@@ -67,24 +67,24 @@ static inline void run_request_on_worker(struct worker *worker, struct command *
 static inline void run_on_worker(unsigned index, void (*act)(struct worker *worker, void *arg),
                                  void *arg)
 {
-    struct request request = {.command.run = run_request_on_worker, .act = act, .arg = arg};
+    struct request request = {.task.done = run_request_on_worker, .act = act, .arg = arg};
 
     sem_init(&request.done, 0, 0);
-    worker_post(&node.workers[index], &request.command);
+    worker_post(&node.workers[index], &request.task);
     wait_until(&request.done);
     sem_destroy(&request.done);
 }
 
 /* --- blocking a worker ----------------------------------------------------------------------- */
 
-static struct command blocking_command;
+static struct task blocking_task;
 static sem_t is_blocked;
 static sem_t may_continue;
 
-static inline void wait_until_unblocked(struct worker *worker, struct command *command)
+static inline void wait_until_unblocked(struct task *task, struct shard *shard)
 {
-    (void)worker;
-    (void)command;
+    (void)shard;
+    (void)task;
     sem_post(&is_blocked);
     wait_until(&may_continue);
 }
@@ -92,10 +92,10 @@ static inline void wait_until_unblocked(struct worker *worker, struct command *c
 /* Blocks a worker until unblock_worker(). Only one can be blocked at a time. */
 static inline void block_worker(unsigned worker)
 {
-    blocking_command.run = wait_until_unblocked;
+    blocking_task.done = wait_until_unblocked;
     sem_init(&is_blocked, 0, 0);
     sem_init(&may_continue, 0, 0);
-    worker_post(&node.workers[worker], &blocking_command);
+    worker_post(&node.workers[worker], &blocking_task);
     wait_until(&is_blocked);
 }
 
@@ -135,7 +135,7 @@ static inline struct settings *read_config(const char *config)
     cr_assert_gt(dprintf(fd, "port: -1\n%s", config), 0); /* a file without options is an error */
     close(fd);
     made =
-        settings_read(&node_program, sizeof args / sizeof args[0], args, stdout, stderr, &action);
+        settings_read(node_program(), sizeof args / sizeof args[0], args, stdout, stderr, &action);
     unlink(path);
     cr_assert_not_null(made);
     return made;
@@ -243,16 +243,16 @@ static inline void print_state(void)
 
             (void)ioctl(conn->stream.fd, FIONREAD, &unread);
             fprintf(stderr,
-                    " fd=%d unread=%d events=%d listed=%d suspended=%d cut=%u/%u shaking=%d "
+                    " fd=%d unread=%d events=%d listed=%d waiting=%d cut=%u/%u shaking=%d "
                     "buffered=%d",
                     conn->stream.fd, unread, conn->watcher.events, conn->is_in_paused_list,
-                    conn->was_suspended, conn->cut_len, conn->cut_need, conn->handshake != NULL,
+                    conn->was_waiting, conn->cut_len, conn->cut_need, conn->handshake != NULL,
                     stream_has_buffered(&conn->stream));
             if (p != NULL)
                 fprintf(stderr,
-                        " cid=%llu port=%u dirty=%d paused=%d suspended=%d blocked=%d pending=%zu",
+                        " cid=%llu port=%u dirty=%d paused=%d waiting=%d blocked=%d pending=%zu",
                         (unsigned long long)p->cid, p->port, p->queue != NULL, p->is_paused,
-                        p->is_suspended, p->blocked_ns != 0, p->outbox.pending);
+                        peer_is_waiting(p), p->blocked_ns != 0, p->outbox.pending);
             fprintf(stderr, "\n");
         }
     }

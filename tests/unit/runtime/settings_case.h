@@ -6,13 +6,13 @@
 #ifndef NATTER_TESTS_UNIT_RUNTIME_SETTINGS_CASE_H
 #define NATTER_TESTS_UNIT_RUNTIME_SETTINGS_CASE_H
 
-#include "node/broker/options.h"
+#include "node/config/options.h"
 #include "node/runtime/settings/settings_table.h"
 #include "tests/unit/settings/operator.h"
 
 static inline void begin(void)
 {
-    settings_fixture_init(&node_program);
+    settings_fixture_init(node_program());
 }
 
 /* Whether a configuration file with this text fails with exactly this line. */

@@ -3,8 +3,6 @@
 #include "tests/unit/runtime/running_node.h"
 
 #define ROUNDS 2000
-#define VALUES 10000
-#define MEMORY_BYTES 400000
 
 TestSuite(account_threads, .timeout = 300);
 
@@ -73,61 +71,4 @@ Test(account_threads, importer_changes_while_another_shard_plans_at_the_end_of_i
     stream_close(&subscriber);
     stream_close(&publisher);
     stop_node();
-}
-
-static bool check_value(void *arg, const struct last_value *value)
-{
-    *(bool *)arg &= bytes_equal(value->payload, value->subject);
-    return true;
-}
-
-static void *put_and_get(void *account)
-{
-    bool is_intact = true;
-
-    shared_locks_use_slot(&node.locks.callbacks, ((struct account *)account)->index);
-    for (int i = 0; i < VALUES; i++) {
-        char text[20];
-        struct bytes subject = bytes_of(text, (size_t)snprintf(text, sizeof text, "p.%d", i));
-        struct last_value_change change = {.now_ns = clock_now_ns(), .raise = 1};
-
-        last_values_put(account, &(struct last_value){.subject = subject, .payload = subject},
-                        &change);
-        last_values_get(account, subject, change.now_ns, check_value, &is_intact);
-    }
-    return is_intact ? account : NULL;
-}
-
-Test(account_threads, stores_of_two_threads_share_the_memory_of_the_node)
-{
-    struct settings *config = read_config("accounts { A { last_value: [ \"p.*\" ] }\n"
-                                          "           B { last_value: [ \"p.*\" ] } }\n");
-    struct last_values *all = &node.broker.accounts.last_values;
-    struct last_value_stats stats = {0};
-    struct account *accounts[2];
-    pthread_t thread;
-    void *result;
-
-    shared_locks_init(&node.locks);
-    cr_assert(broker_init(&node.broker, config->options, &node.locks.callbacks));
-    cr_assert(
-        accounts_configure(&node.broker.accounts, ((const struct options *)config->options)->auth));
-    last_values_set_memory(all, MEMORY_BYTES, false);
-    accounts[0] = broker_account(&node.broker, bytes_of_str("A"));
-    accounts[1] = broker_account(&node.broker, bytes_of_str("B"));
-    pthread_create(&thread, NULL, put_and_get, accounts[1]);
-    cr_expect_not_null(put_and_get(accounts[0]));
-    pthread_join(thread, &result);
-    cr_expect_not_null(result);
-    for (int i = 0; i < 2; i++) {
-        last_values_check(accounts[i]);
-        last_values_add_stats(accounts[i], &stats);
-    }
-    cr_expect_eq(stats.refused, 0);
-    cr_expect_eq(stats.values + stats.evicted, 2 * VALUES);
-    cr_expect_eq(stats.bytes, all->bytes);
-    cr_expect_lt(stats.bytes, MEMORY_BYTES / 2 + 1000);
-    shared_locks_use_slot(NULL, 0);
-    broker_fini(&node.broker);
-    settings_free(config);
 }

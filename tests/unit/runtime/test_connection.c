@@ -72,24 +72,24 @@ static void await_arrival(const struct worker *worker, int bytes)
         cr_assert_eq(ioctl(worker->connections->stream.fd, FIONREAD, &there), 0);
 }
 
-static void read_is_suspended(struct worker *worker, void *is_suspended)
+static void read_is_waiting(struct worker *worker, void *is_waiting)
 {
     const struct connection *conn = worker->connections;
 
-    *(bool *)is_suspended = conn->was_suspended && stream_has_buffered(&conn->stream);
+    *(bool *)is_waiting = conn->was_waiting && stream_has_buffered(&conn->stream);
 }
 
-static void wait_until_suspended(unsigned worker)
+static void wait_until_waiting(unsigned worker)
 {
-    bool is_suspended = false;
+    bool is_waiting = false;
 
-    while (!is_suspended)
-        run_on_worker(worker, read_is_suspended, &is_suspended);
+    while (!is_waiting)
+        run_on_worker(worker, read_is_waiting, &is_waiting);
 }
 
 /* The only client waits on worker 1 for its rate limit. Behind the message are pings, some of them already
  * decrypted. */
-static void suspend_client_with_pings(struct stream *client)
+static void make_client_wait_with_pings(struct stream *client)
 {
     static char text[SECOND_BYTES + PINGS * 6];
     uint64_t cid = 1;
@@ -108,7 +108,7 @@ static void suspend_client_with_pings(struct stream *client)
     say_bytes(client, text, len);
     await_arrival(&node.workers[1], FIRST_BYTES + (int)len);
     unblock_worker();
-    wait_until_suspended(1);
+    wait_until_waiting(1);
 }
 
 Test(connection, buffered_tls_input_is_processed_after_a_rate_limit_wait, .timeout = TIMEOUT)
@@ -116,7 +116,7 @@ Test(connection, buffered_tls_input_is_processed_after_a_rate_limit_wait, .timeo
     struct stream client;
 
     start_node_with_tls();
-    suspend_client_with_pings(&client);
+    make_client_wait_with_pings(&client);
     read_pongs(&client, PINGS);
     stream_close(&client);
     stop_node();
@@ -140,7 +140,7 @@ Test(connection, buffered_tls_input_is_processed_after_the_socket_was_full, .tim
     struct stream client;
 
     start_node_with_tls();
-    suspend_client_with_pings(&client);
+    make_client_wait_with_pings(&client);
     run_on_worker(1, flood_and_end_wait, NULL);
     for (size_t left = FLOOD_BYTES; left > 0;)
         left -= read_some(&client, room, left < sizeof room ? left : sizeof room);
@@ -176,7 +176,7 @@ Test(connection, leftover_input_is_processed_before_the_next_read, .timeout = TI
     move_client(1, 0);
     memcpy(text + write_publish(text, LARGE_BYTES), "PING\r\n", sizeof "PING\r\n");
     say(&client, text);
-    wait_until_suspended(0);
+    wait_until_waiting(0);
     run_on_worker(0, end_wait_and_move, NULL);
     read_until(&client, "PONG\r\n");
     stream_close(&client);

@@ -2,6 +2,7 @@
 #include "tests/unit/runtime/running_node.h"
 
 #include "lib/base/clock.h"
+#include "tests/unit/support/ports.h"
 
 #define TIMEOUT 120
 

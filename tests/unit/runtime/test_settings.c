@@ -1,5 +1,5 @@
 /* The settings of natter-node: configuration file, flags and reload. */
-#include "node/auth/auth.h"
+#include "node/config/auth.h"
 #include "tests/unit/runtime/settings_case.h"
 
 #include <signal.h>
@@ -230,8 +230,9 @@ Test(settings, word_lists_accept_a_single_word)
 {
     cr_expect_str_eq(config("server_tags: [a, 2024, \"Az:C\", \"\"]")->server_tags, "a 2024 az:c");
     cr_expect_str_eq(config("server_tags: \"a b\"")->server_tags, "a b");
-    cr_expect_str_eq(config("websocket { allowed_origins: \"https://a\" }")->websocket_origins,
-                     "https://a");
+    cr_expect_str_eq(
+        config("websocket { allowed_origins: \"https://a\" }")->websocket_login.origins.allowed,
+        "https://a");
     cr_expect(is_refused("server_tags { a: b }",
                          "n.conf:1:13: server_tags: expected an array of strings, but got a map"));
 }

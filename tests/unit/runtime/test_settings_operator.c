@@ -1,7 +1,8 @@
 /* The options of operator mode: what they give, what is refused beside them, and what a reload may change. */
 #include "lib/base/clock.h"
-#include "node/auth/credentials.h"
-#include "node/auth/operator/operator.h"
+#include "node/config/credentials.h"
+#include "node/features/operator/claims/operator.h"
+#include "node/features/work_queues/rules.h"
 #include "tests/unit/runtime/settings_case.h"
 #include "tests/unit/support/signed_token.h"
 
@@ -25,12 +26,12 @@ static const char *preload(const char *name)
                      signed_token_of("O", name, "account", "", ""));
 }
 
-static const struct operator_trust *trust_of(const char *text)
+static const struct operator_trust *read_trust(const char *text)
 {
     const struct options *o = config(text);
 
     cr_assert_not_null(o, "%s", err_text);
-    return o->auth->trust;
+    return trust_of(o->auth);
 }
 
 static void expect_error(const char *text, const char *part)
@@ -41,7 +42,7 @@ static void expect_error(const char *text, const char *part)
 
 Test(settings_operator, operator_gives_keys_system_account_and_account_server)
 {
-    const struct operator_trust *trust = trust_of(
+    const struct operator_trust *trust = read_trust(
         with_operator(test_json("'signing_keys':['%s'],'system_account':'%s','account_server_url':'"
                                 "http://h/v1/','assert_server_version':'2.10.0'",
                                 test_key("O2"), test_key("A")),
@@ -64,11 +65,11 @@ Test(settings_operator, operators_come_from_files_lists_or_keys)
         test_json(
             "-----BEGIN NATS OPERATOR JWT-----\r\n%s\r\n------END NATS OPERATOR JWT------\r\n",
             signed_token_of("O", "O", "operator", "", "")));
-    trust = trust_of(test_json("roots: [op.jwt, %s], resolver: mem",
-                               signed_token_of("O2", "O2", "operator", "", "")));
+    trust = read_trust(test_json("roots: [op.jwt, %s], resolver: mem",
+                                 signed_token_of("O2", "O2", "operator", "", "")));
     cr_expect(operator_trusts(trust, test_key("O")) && operator_trusts(trust, test_key("O2")));
     cr_expect(operator_trusts(
-        trust_of(test_json("trusted: %s, resolver { type: MEMORY }", test_key("O3"))),
+        read_trust(test_json("trusted: %s, resolver { type: MEMORY }", test_key("O3"))),
         test_key("O3")));
 }
 
@@ -76,16 +77,17 @@ Test(settings_operator, resolvers_have_the_defaults_of_nats_server)
 {
     const char *system = test_json("'system_account':'%s'", test_key("A"));
     const struct resolver_options *o =
-        &trust_of(with_operator(system, "resolver { type: full, dir: d }"))->resolver;
+        &read_trust(with_operator(system, "resolver { type: full, dir: d }"))->resolver;
 
     cr_expect(o->type == RESOLVER_FULL && o->limit == 0 && !o->allows_delete);
     cr_expect(o->timeout_ns == 1900000000 && o->interval_ns == 60000000000);
-    o = &trust_of(with_operator(system, "resolver { type: cache, dir: d, ttl: '2m' }"))->resolver;
+    o = &read_trust(with_operator(system, "resolver { type: cache, dir: d, ttl: '2m' }"))->resolver;
     cr_expect(o->type == RESOLVER_CACHE && o->limit == 1000 && o->ttl_ns == 120000000000);
-    cr_expect_str_eq(trust_of(with_operator("", "resolver = URL('https://h/a')"))->resolver.url,
+    cr_expect_str_eq(read_trust(with_operator("", "resolver = URL('https://h/a')"))->resolver.url,
                      "https://h/a/");
     cr_expect_str_eq(
-        trust_of(with_operator("", "resolver: URL(http://h:1/a/)\nresolver_tls { insecure: true }"))
+        read_trust(
+            with_operator("", "resolver: URL(http://h:1/a/)\nresolver_tls { insecure: true }"))
             ->resolver.url,
         "http://h:1/a/");
 }
@@ -109,10 +111,11 @@ Test(settings_operator, no_other_login_exists_beside_an_operator)
 
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++)
         expect_error(in_memory(options[i][0]), options[i][1]);
-    trust_of(in_memory("accounts {}"));
-    trust_of(in_memory(test_json("authorization { timeout: 3 }\nleafnodes { port: -1, remotes: [ { "
-                                 "url: h, account: %s } ] }",
-                                 test_key("A"))));
+    read_trust(in_memory("accounts {}"));
+    read_trust(
+        in_memory(test_json("authorization { timeout: 3 }\nleafnodes { port: -1, remotes: [ { "
+                            "url: h, account: %s } ] }",
+                            test_key("A"))));
     cr_expect_str_empty(err_text);
     cr_expect(auth_asks(settings->options->auth) && settings->options->auth->no_auth_user == NULL);
     cr_expect_eq(credentials_check(settings->options->auth,
@@ -171,12 +174,12 @@ Test(settings_operator, reload_changes_the_preload_but_not_whom_the_node_trusts)
     const struct options *o;
     char *forged;
 
-    trust_of(in_memory(preload("A")));
+    read_trust(in_memory(preload("A")));
     o = reload(in_memory(test_json("%s\ndefault_sentinel: %s", preload("A2"), sentinel)));
     cr_assert_not_null(o, "%s", reload_text);
-    cr_expect_null(json_object_get(o->auth->trust->preload, test_key("A")));
-    cr_expect_not_null(json_object_get(o->auth->trust->preload, test_key("A2")));
-    cr_expect_str_eq(o->auth->trust->default_sentinel, sentinel);
+    cr_expect_null(json_object_get(trust_of(o->auth)->preload, test_key("A")));
+    cr_expect_not_null(json_object_get(trust_of(o->auth)->preload, test_key("A2")));
+    cr_expect_str_eq(trust_of(o->auth)->default_sentinel, sentinel);
     cr_expect_null(strstr(reload_text, "eyJ"), "%s", reload_text);
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
         cr_expect(reload(refused[i]) == NULL && strstr(reload_text, "restart the node") != NULL,
@@ -193,9 +196,9 @@ Test(settings_operator, top_level_rules_serve_each_account_but_the_system_accoun
     struct auth_account account = {.name = test_key("A")};
     struct auth_account system = {.name = AUTH_SYSTEM_ACCOUNT};
 
-    trust_of(in_memory("last_value: [a], work_queues: [ { subject: b, group: g } ]"));
+    read_trust(in_memory("last_value: [a], work_queues: [ { subject: b, group: g } ]"));
     operator_share_rules(settings->options->auth, &account);
     operator_share_rules(settings->options->auth, &system);
-    cr_expect(account.last_value.rule_count == 1 && account.work_queues.rule_count == 1);
+    cr_expect(account.last_value.rule_count == 1 && account.of_modules[work_queues_slot] != NULL);
     cr_expect_eq(system.last_value.rule_count, 0);
 }

@@ -1,6 +1,6 @@
 /* operator: reads settings as a program does, from arguments and a configuration file, and captures what it prints.
  *
- *     static void begin(void) { settings_fixture_init(&node_program); }
+ *     static void begin(void) { settings_fixture_init(node_program()); }
  *     TestSuite(settings, .init = begin, .fini = settings_fixture_fini);
  *
  *     cr_expect_eq(config("port: 4333")->port, 4333);

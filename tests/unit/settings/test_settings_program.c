@@ -10,7 +10,6 @@
 #include "lib/settings/settings_main.h"
 #include "lib/settings/settings_show.h"
 #include "lib/settings/settings_value.h"
-#include "lib/settings/text_map.h"
 #include "tests/unit/settings/operator.h"
 
 #include <signal.h>
@@ -27,7 +26,6 @@ struct options {
     char *user;
     char *password;
     char *password_file;
-    struct text_map shelves;
     char *clays;
     bool is_loud;
     bool is_heard;
@@ -35,13 +33,6 @@ struct options {
     int64_t cook;   /* of the command line */
     int64_t *steps; /* in the recipe, on the heap */
 };
-
-static const char *refuse_shelf(const char *key, const char *value)
-{
-    if (value[0] == '\0')
-        return "it is empty";
-    return key[0] == '#' ? NULL : "it has no number";
-}
 
 static const char *refuse_clay(const char *name)
 {
@@ -61,8 +52,6 @@ static const struct option rows[] = {
      .help = "Crackle"},
     {"heard", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(is_heard), .is_reloadable = true,
      .help = "Be heard"},
-    {"shelves", NULL, NULL, NULL, 1, OPTION_MAP, FIELD(shelves), .check_pair = refuse_shelf,
-     .default_label = "none", .is_reloadable = true, .help = "What stands on each shelf"},
     {"clays", NULL, NULL, NULL, 1, OPTION_WORDS, FIELD(clays), .check_word = refuse_clay,
      .default_label = "any", .is_reloadable = true, .help = "What may be burnt"},
     {"recipe", NULL, NULL, NULL, 1, OPTION_TREE, FIELD(recipe), .is_secret = true,
@@ -248,34 +237,6 @@ Test(settings_program, word_list_is_an_array_or_a_single_word)
     cr_expect_str_eq(error_in(many), "1:12: clays: the list is too long");
 }
 
-Test(settings_program, map_keeps_the_order_of_the_file)
-{
-    const struct options *o = config("shelves { \"#2.1\": cups, \"#1\": 7 }");
-    char shown[64];
-
-    cr_assert_not_null(o, "%s", err_text);
-    cr_assert_eq(o->shelves.count, 2);
-    cr_expect_str_eq(o->shelves.items[0].key, "#2.1");
-    cr_expect_str_eq(o->shelves.items[0].value, "cups");
-    cr_expect_str_eq(o->shelves.items[1].value, "7");
-    option_show(option_by_name(&kiln, "shelves"), o, shown, sizeof shown);
-    cr_expect_str_eq(shown, "{\"#2.1\": \"cups\", \"#1\": \"7\"}");
-    option_show(option_by_name(&kiln, "shelves"), o, shown, 10);
-    cr_expect_str_eq(shown, "{\"#2.1\": ", "cut to the room there is");
-}
-
-Test(settings_program, invalid_map_entry_is_reported_with_its_place)
-{
-    cr_expect_str_eq(error_in("shelves {\n  \"#1\": cups\n  top: cups\n}"),
-                     "3:3: shelves: it has no number");
-    cr_expect_str_eq(error_in("shelves { \"#1\": [cups] }"),
-                     "1:11: shelves: expected a map of strings, but got an array");
-    cr_expect_str_eq(error_in("shelves { \"#1\": \"a\\x00b\" }"),
-                     "1:11: shelves: the value must not contain NUL bytes");
-    cr_expect_str_eq(error_in("shelves: cups"),
-                     "1:10: shelves: expected a map of strings, but got a string");
-}
-
 Test(settings_program, listen_url_accepts_a_user_only_if_the_port_has_users)
 {
     const struct options *o = flags("--door", "127.0.0.1:80", NULL);
@@ -294,16 +255,14 @@ Test(settings_program, listen_url_accepts_a_user_only_if_the_port_has_users)
 
 Test(settings_program, reload_applies_some_changes_and_reports_the_others)
 {
-    const struct options *o = config("heat: 1000, name: a, shelves { \"#1\": cups }");
+    const struct options *o = config("heat: 1000, name: a");
 
     cr_assert_not_null(o, "%s", err_text);
-    o = reload("heat: 1100, name: b, shelves { \"#1\": bowls }");
+    o = reload("heat: 1100, name: b");
     cr_assert_not_null(o, "%s", reload_text);
-    cr_expect_str_eq(reload_text, "name: \"a\" -> \"b\" (restart)\nheat: 1000 -> 1100\nshelves: "
-                                  "{\"#1\": \"cups\"} -> {\"#1\": \"bowls\"}\n");
+    cr_expect_str_eq(reload_text, "name: \"a\" -> \"b\" (restart)\nheat: 1000 -> 1100\n");
     cr_expect_str_eq(o->name, "a");
     cr_expect_eq(o->heat, 1100);
-    cr_expect_str_eq(o->shelves.items[0].value, "bowls");
 }
 
 Test(settings_program, reload_fails_if_new_values_conflict_with_running_ones)
@@ -366,7 +325,7 @@ Test(settings_program, help_and_page_are_generated_from_the_table)
     settings_write_markdown(&kiln, out);
     fclose(out);
     cr_expect_not_null(strstr(page, "# Options of kiln\n"));
-    cr_expect_not_null(strstr(page, "| `shelves` |  | a map of strings | none | yes |"));
+    cr_expect_not_null(strstr(page, "| `clays` |  | an array of strings | any | yes |"));
     cr_expect_not_null(strstr(page, "## Options of nats-server that kiln does not have\n"));
 }
 

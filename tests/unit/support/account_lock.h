@@ -1,5 +1,5 @@
 /* account_lock: checks the use of locks in single-threaded tests. It never blocks. It asserts the order in
- * node/broker/account/account_lock.h, and that no lock is kept.
+ * node/broker/api/account_lock.h, and that no lock is kept.
  *
  * Threads  One. */
 #ifndef NATTER_TESTS_UNIT_SUPPORT_ACCOUNT_LOCK_H

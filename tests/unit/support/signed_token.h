@@ -9,7 +9,7 @@
 #ifndef NATTER_TESTS_UNIT_SUPPORT_SIGNED_TOKEN_H
 #define NATTER_TESTS_UNIT_SUPPORT_SIGNED_TOKEN_H
 
-#include "lib/nats_jwt/nats_jwt.h"
+#include "node/features/operator/claims/nats_jwt.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -175,8 +175,6 @@ dns:
   port: 4163
   accounts: {{ toJson .Values.dns.accounts }}
 {{- end }}
-# It survives a restart of the container. A new pod learns the incidents from the other daemons.
-incidents_file: /var/lib/natter-lookupd/incidents.jsonl
 drain_timeout: 5s
 reload_on_change: true
 {{- with .Values.config.system_account }}

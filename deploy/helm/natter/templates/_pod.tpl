@@ -61,8 +61,6 @@
 {{- if .root.Values.tls.leafnodes.enabled }}
 - {name: leafnodes-tls, mountPath: /etc/natter/tls/leafnodes, readOnly: true}
 {{- end }}
-{{- else }}
-- {name: incidents, mountPath: /var/lib/natter-lookupd}
 {{- end }}
 {{- if .root.Values.tls.clients.enabled }}
 - {name: clients-tls, mountPath: /etc/natter/tls/clients, readOnly: true}
@@ -99,9 +97,6 @@
 - name: leafnodes-tls
   secret: {secretName: {{ include "natter.certificateSecretName" (dict "root" .root "for" "leafnodes") }}}
 {{- end }}
-{{- else }}
-- name: incidents
-  emptyDir: {sizeLimit: 32Mi}
 {{- end }}
 {{- range $for := list "clients" "cluster" }}
 {{- if (index $.root.Values.tls $for).enabled }}
@@ -167,9 +162,7 @@ labels:
   {{- include "natter.selector" . | nindent 2 }}
 annotations:
   natter/restart-options: {{ include "natter.restartHash" . | quote }}
-  {{- if eq .component "lookupd" }}
-  cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: incidents
-  {{- else if .root.Values.operatorSecret }}
+  {{- if and (ne .component "lookupd") .root.Values.operatorSecret }}
   cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: accounts
   {{- end }}
   {{- if .root.Values.monitoring.annotations }}

@@ -23,9 +23,9 @@ spec:
     spec:
       {{- include "natter.cliPodSpec" . | nindent 6 }}
       containers:
-        # It prints changes of the cluster. `kubectl exec` runs other commands beside it.
+        # It prints changes of services. `kubectl exec` runs other commands beside it.
         - name: natter
-          args: [watch]
+          args: [service, list, --watch]
           {{- include "natter.cliContainer" . | nindent 10 }}
             - {name: NATTER_LOOKUPD, value: "http://{{ $name }}-lookupd:4161"}
             - {name: NATTER_LOOKUPD_USER, value: operator}

@@ -1,6 +1,6 @@
 #include "node/broker/account/address_limits.h"
 
-#include "node/broker/options.h"
+#include "node/config/options.h"
 
 #include <criterion/criterion.h>
 

@@ -1,6 +1,6 @@
 /* Which locks a change takes. The fixture asserts their order in all tests: see support/account_lock.h. */
-#include "node/broker/account/last_value_store.h"
 #include "node/broker/client/silent_member.h"
+#include "node/features/values/store.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 
@@ -19,7 +19,7 @@ static struct account *account(const char *name)
 static char letter_of(const struct account_lock *lock)
 {
     for (struct account *a = fixture.broker.accounts.first; a != NULL; a = accounts_next(a)) {
-        struct last_value_store *store = a->last_values;
+        const struct store *store = store_of(a);
 
         if (lock == &a->lock)
             return a->name[0];

@@ -4,9 +4,9 @@
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/login/password.h"
-#include "node/auth/credentials.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/turn.h"
+#include "node/config/credentials.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <criterion/criterion.h>
@@ -352,9 +352,9 @@ Test(client_auth, input_waits_for_the_password_check)
     c = connect_client(0);
     say(c, CONNECT "PING\r\n");
     cr_expect_str_eq(heard(c), "");
-    cr_expect(c->peer.is_suspended);
+    cr_expect(peer_is_waiting(&c->peer));
     finish_checks();
-    cr_expect_not(c->peer.is_suspended);
+    cr_expect_not(peer_is_waiting(&c->peer));
     say(c, "PING\r\n");
     cr_expect_str_eq(heard(c), "PONG\r\nPONG\r\n", "including the earlier PING");
 }
@@ -426,7 +426,7 @@ Test(client_auth, unknown_user_is_checked_and_rejected)
     for (int i = 0; i < 2; i++) {
         c = connect_client(0);
         say(c, "CONNECT {\"user\":\"eve\",\"pass\":\"sesame\"}\r\n");
-        cr_expect(c->peer.is_suspended);
+        cr_expect(peer_is_waiting(&c->peer));
         if (i == 1)
             reload(HASHED);
         finish_checks();

@@ -2,7 +2,7 @@
 #include "node/broker/client/permission_cache.h"
 
 #include "lib/base/clock.h"
-#include "node/auth/permissions.h"
+#include "node/config/permissions.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

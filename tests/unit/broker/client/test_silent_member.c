@@ -277,10 +277,14 @@ Test(silent_member, timeout_of_zero_turns_it_off)
 
 Test(silent_member, http_client_gets_no_pings)
 {
-    struct client *c = enlist(join(0));
+    struct client *c;
 
-    client_set_port(c, PORT_HTTP);
+    fixture.port_kind = PORT_HTTP;
+    c = join_saying(0, NULL);
+    fixture.port_kind = PORT_NATS;
+    say(c, "GET /subscribe?subject=jobs&queue=q HTTP/1.0\r\n\r\n");
     cr_expect_eq(count_pings(c, NULL), 0);
+    cr_expect_gt(c->peer.out_msgs, 0);
 }
 
 Test(silent_member, member_that_reads_a_backlog_is_not_silent)

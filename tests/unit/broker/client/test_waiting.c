@@ -303,7 +303,7 @@ Test(waiting, unsubscribing_sends_very_many_in_steps_and_no_newer_ones)
     cr_expect_lt(reader->peer.out_msgs, MANY / 2);
     publish("p.a", "2");
     cr_assert(peer_move(&reader->peer, fixture.shards[0]));
-    for (int i = 0; i < MANY && reader->peer.is_suspended; i++)
+    for (int i = 0; i < MANY && peer_is_waiting(&reader->peer); i++)
         pass(0.001);
     say(reader, "");
     text = heard(reader);

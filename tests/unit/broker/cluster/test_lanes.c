@@ -259,14 +259,14 @@ Test(lanes, message_waits_for_the_mark_of_its_account)
 
     fake_route_say(lane, "LANE AFTER 9 2\r\nRMSG $G in reply 0\r\n\r\n");
     fake_route_say(b, "LANE MARK 9 1\r\nLANE MARK 8 2\r\n");
-    cr_assert(lane->route->peer.is_suspended);
+    cr_assert(peer_is_waiting(&lane->route->peer));
     fake_route_say(b, "RS+ $G reply\r\nLANE MARK 9 2\r\n");
-    cr_assert_not(lane->route->peer.is_suspended);
+    cr_assert_not(peer_is_waiting(&lane->route->peer));
     fake_route_say(lane, "");
     cr_assert_str_eq(heard(subscriber), "MSG in 1 reply 0\r\n\r\n");
 }
 
-Test(lanes, accounts_beyond_the_limit_of_older_nodes_have_verbs_of_their_own)
+Test(lanes, marks_work_for_accounts_with_high_numbers)
 {
     struct fake_route *out = open_outgoing();
     struct account *account;
@@ -279,18 +279,18 @@ Test(lanes, accounts_beyond_the_limit_of_older_nodes_have_verbs_of_their_own)
     cr_assert_eq(client_join(c, account), STATUS_OK);
     fake_route_say(b, "RS+ a4096 out\r\n");
     say(c, "SUB reply 1\r\nPUB out 0\r\n\r\n");
-    cr_assert_str_eq(fake_route_heard(b), "RS+ a4096 reply\r\nLANE MARK+ 4096 1\r\n");
-    cr_assert_str_eq(fake_route_heard(out), "LANE AFTER+ 4096 1\r\nRMSG a4096 out 0\r\n\r\n");
+    cr_assert_str_eq(fake_route_heard(b), "RS+ a4096 reply\r\nLANE MARK 4096 1\r\n");
+    cr_assert_str_eq(fake_route_heard(out), "LANE AFTER 4096 1\r\nRMSG a4096 out 0\r\n\r\n");
 }
 
 Test(lanes, message_waits_for_the_mark_of_an_account_with_a_high_number)
 {
     struct fake_route *lane = open_incoming();
 
-    fake_route_say(lane, "LANE AFTER+ 262143 1\r\n");
-    cr_assert(lane->route->peer.is_suspended);
-    fake_route_say(b, "LANE MARK+ 262143 1\r\n");
-    cr_assert_not(lane->route->peer.is_suspended);
+    fake_route_say(lane, "LANE AFTER 262143 1\r\n");
+    cr_assert(peer_is_waiting(&lane->route->peer));
+    fake_route_say(b, "LANE MARK 262143 1\r\n");
+    cr_assert_not(peer_is_waiting(&lane->route->peer));
 }
 
 Test(lanes, flood_of_interest_ends_the_lanes)
@@ -351,9 +351,8 @@ Test(lanes, account_with_last_values_keeps_to_the_route)
 
     configure("last_value: [ {subject: out, keep: 2} ]");
     pass(0.01);
-    cr_assert_not_null(strstr(fake_route_heard(b), "LANE FENCE\r\nPING\r\n"));
     say(publisher, "PUB out 1\r\n1\r\n");
-    cr_assert_not_null(strstr(fake_route_heard(b), " 1\r\nLVSYNC $G AT "));
+    cr_assert_not_null(strstr(fake_route_heard(b), "LVER 1 "));
     cr_assert_str_eq(fake_route_heard(lane), "");
 }
 

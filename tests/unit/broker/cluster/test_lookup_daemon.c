@@ -199,11 +199,14 @@ Test(lookup_daemon, may_ask_micro_services_for_statistics)
 
     say(a, "SUB $SRV.STATS.adder.1 1\r\nSUB $SRV.PING.adder.1 2\r\n");
     fake_route_heard(l);
-    fake_route_say(l, "RS+ $G _INBOX.id-l.7\r\nRMSG $G $SRV.STATS.adder.1 _INBOX.id-l.7 0\r\n\r\n"
+    fake_route_say(l, "RS+ $G _INBOX.id-l.lookupd.*\r\n"
+                      "RMSG $G $SRV.STATS.adder.1 _INBOX.id-l.lookupd.7 0\r\n\r\n"
                       "RMSG $G $SRV.PING.adder.1 _INBOX.id-l.8 0\r\n\r\n");
-    cr_expect_str_eq(heard(a), "MSG $SRV.STATS.adder.1 1 _INBOX.id-l.7 0\r\n\r\n");
-    say(a, "PUB _INBOX.id-l.7 2\r\n{}\r\n");
-    cr_expect_str_eq(fake_route_heard(l), "RMSG $G _INBOX.id-l.7 2\r\n{}\r\n");
+    cr_expect_str_eq(heard(a), "MSG $SRV.STATS.adder.1 1 _INBOX.id-l.lookupd.7 0\r\n\r\n");
+    say(a, "PUB _INBOX.id-l.lookupd.7 2\r\n{}\r\n");
+    cr_expect_str_eq(fake_route_heard(l),
+                     "RMSG $G $SYS.LOOKUPD.CLIENT _INBOX.id-l.lookupd.7 20\r\n"
+                     "allowed 2 192.0.2.7 \r\nRMSG $G _INBOX.id-l.lookupd.7 2\r\n{}\r\n");
 }
 
 Test(lookup_daemon, cannot_subscribe_to_the_inboxes_of_others)
@@ -549,50 +552,4 @@ Test(lookup_daemon, node_with_lookupd_listens_for_routes_on_any_free_port)
     cr_expect_eq(options_route_port(&options), -1);
     options.cluster_port = 6222;
     cr_expect_eq(options_route_port(&options), 6222);
-}
-
-/* --- between daemons -------------------------------------------------------------------------- */
-
-#define TO_DAEMONS "RMSG $SYS $SYS.LOOKUPD 2\r\n{}\r\n"
-
-static void with_two_daemons(void)
-{
-    fixture_open(1);
-    cluster_options(&fixture.options);
-    name_lookupd(ip_of("k"), 6222);
-    name_lookupd(ip_of("l"), 6222);
-    cluster_begin();
-}
-
-TestSuite(lookup_daemons, .init = with_two_daemons, .fini = fixture_close);
-
-Test(lookup_daemons, only_daemons_reach_other_daemons)
-{
-    struct fake_route *l = daemon_answers();
-    struct fake_route *k = introduce_as_daemon(fake_route_is_reached("k"));
-    struct fake_route *b = fake_route_dials_in("b");
-
-    fake_route_say(b, "RS+ $SYS >\r\n");
-    fake_route_heard(k);
-    fake_route_heard(b);
-    fake_route_heard(l);
-    fake_route_say(l, TO_DAEMONS);
-    cr_expect_str_eq(fake_route_heard(k), TO_DAEMONS);
-    cr_expect_str_eq(fake_route_heard(l), "");
-    cr_expect_str_eq(fake_route_heard(b), "");
-    fake_route_say(b, TO_DAEMONS);
-    say(join(0), "PUB $SYS.LOOKUPD 2\r\n{}\r\n");
-    cr_expect_null(strstr(fake_route_heard(k), "LOOKUPD"));
-}
-
-Test(lookup_daemon, too_large_message_is_not_passed_to_other_daemons)
-{
-    struct fake_route *l = daemon_answers();
-    struct fake_route *other = introduce_as_daemon(fake_route_connects("k"));
-    size_t size = SERVER_INFO_LOOKUPD_PAYLOAD_MAX + 1;
-
-    fake_route_heard(other);
-    fake_route_sayf(l, "RMSG $SYS $SYS.LOOKUPD %zu\r\n%s\r\n", size, large('x', size));
-    fake_route_say(l, "RMSG $SYS $SYS.LOOKUPD 2\r\n{}\r\n");
-    cr_expect_str_eq(fake_route_heard(other), "RMSG $SYS $SYS.LOOKUPD 2\r\n{}\r\n");
 }

@@ -1,3 +1,4 @@
+#include "lib/nats/version.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
@@ -9,7 +10,7 @@
 
 /* Registering routes, and duplicate routes. */
 
-#define NATTER "2.11.0-natter.0.1.0"
+#define NATTER NATTER_VERSION
 
 static void one_shard(void)
 {

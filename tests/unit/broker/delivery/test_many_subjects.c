@@ -1,5 +1,5 @@
 /* Batches with several subjects, across shards, routes and leaf connections. */
-#include "node/auth/permissions.h"
+#include "node/config/permissions.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"

@@ -2,6 +2,7 @@
 
 #include "node/broker/account/subscription.h"
 #include "node/broker/session/turn.h"
+#include "node/broker/shard/source.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 
@@ -26,8 +27,9 @@ TestSuite(plan_over_shards, .init = three_shards, .fini = fixture_close);
 
 static struct plan *plan_at(unsigned shard, const char *subject)
 {
-    struct plan *p = plan_find(fixture.shards[shard], &fixture.broker.global, bytes_of_str(subject),
-                               bytes_of("", 0));
+    struct plan *p =
+        plan_find(fixture.shards[shard], &(struct source){.account = &fixture.broker.global},
+                  bytes_of_str(subject));
 
     cr_assert_not_null(p);
     cr_assert(plan_is_current(p));

@@ -1,7 +1,7 @@
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"
-#include "node/auth/credentials.h"
 #include "node/broker/session/turn.h"
+#include "node/config/credentials.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
@@ -764,7 +764,7 @@ Test(leaf_session, leaf_node_waits_while_its_account_is_throttled)
     say(a, "SUB news 1\r\n");
     work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_A_MS);
     fake_leaf_say(leaf, "LMSG news 2\r\nhi\r\n");
-    cr_expect(leaf->peer.is_suspended);
+    cr_expect(peer_is_waiting(&leaf->peer));
     cr_expect_str_eq(heard(a), "");
     pass(1);
     fake_leaf_say(leaf, "PING\r\n");
@@ -795,12 +795,12 @@ Test(leaf_session, rate_limit_of_the_account_counts_messages_from_leaf_nodes)
                               &(struct rate_limit_limits){
                                   .messages_per_second = 10, .messages_burst = 2, .drops = true}),
                  2);
-    cr_expect(!leaf->peer.is_suspended);
+    cr_expect(!peer_is_waiting(&leaf->peer));
     cr_expect_eq(
         count_passed(leaf, a,
                      &(struct rate_limit_limits){.messages_per_second = 10, .messages_burst = 2}),
         2);
-    cr_expect(leaf->peer.is_suspended);
+    cr_expect(peer_is_waiting(&leaf->peer));
     pass(1);
     fake_leaf_say(leaf, "PING\r\n");
     cr_expect_str_eq(heard(a), "MSG news 1 1\r\n3\r\nMSG news 1 1\r\n4\r\n");

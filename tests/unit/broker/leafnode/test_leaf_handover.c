@@ -31,9 +31,7 @@ static struct leaf *site_joins(const char *name)
 {
     struct leaf *leaf = fake_leaf_connects();
 
-    fake_leaf_say(
-        leaf, text_of("CONNECT {\"name\":\"%s\",\"version\":\"2.10.0-natter\"}\r\nLS+ jobs w 1\r\n",
-                      name));
+    fake_leaf_say(leaf, text_of("CONNECT {\"name\":\"%s\"}\r\nLS+ jobs w 1\r\n", name));
     pass(2.5);
     fake_leaf_say(leaf, "PONG\r\n");
     pass(1);
@@ -108,7 +106,6 @@ Test(leaf_handover, messages_on_their_way_arrive_before_the_connection_closes)
     text = fake_leaf_heard(leaf);
     cr_expect_eq(count_of(text, "LMSG jobs | w 2\r\n"), 1);
     cr_expect_eq(count_of(text, "\"leafnode_urls\":[\"10.0.0.2:7422\"]"), 1, "%s", text);
-    cr_expect_eq(count_of(text, "\"ldm\":true"), 1);
     cr_expect_eq(count_of(text, "LS- news\r\n"), 1);
     cr_expect_str_eq(text + strlen(text) - 6, "PING\r\n");
     cr_expect_eq(count_of(fake_route_heard(other_node), "LS- west $G jobs w\r\n"), 1);
@@ -170,9 +167,7 @@ static struct leaf *moving_site_is_asked(void)
 {
     struct leaf *leaf = fake_leaf_connects();
 
-    fake_leaf_say(
-        leaf,
-        "CONNECT {\"name\":\"west\",\"version\":\"2.10.0-natter\",\"moves\":true}\r\nLS+ news\r\n");
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"west\",\"natter_proto\":1}\r\nLS+ news\r\n");
     drain();
     cr_expect_eq(count_of(fake_leaf_heard(leaf), "\"ldm\":true"), 1);
     fake_route_heard(other_node);
@@ -204,8 +199,8 @@ Test(leaf_handover, fence_returns_behind_the_messages_that_are_on_the_routes)
 {
     struct leaf *leaf = fake_leaf_connects();
 
-    fake_leaf_say(leaf, "CONNECT {\"name\":\"west\",\"moves\":true}\r\nLS+ news\r\n");
-    cr_expect_eq(count_of(fake_leaf_heard(leaf), LEAF_FENCE), 1);
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"west\",\"natter_proto\":1}\r\nLS+ news\r\n");
+    fake_leaf_heard(leaf);
     fake_route_heard(other_node);
     fake_leaf_say(leaf, LEAF_FENCE LEAF_FENCE);
     pass(0.2);
@@ -214,6 +209,19 @@ Test(leaf_handover, fence_returns_behind_the_messages_that_are_on_the_routes)
     fake_route_say(other_node, "RMSG $G news 2\r\nhi\r\nPONG\r\nPONG\r\n");
     pass(0.2);
     cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG news 2\r\nhi\r\n" LEAF_FENCE);
+}
+
+/* The leaf node stops dropping copies when the fence returns. */
+Test(leaf_handover, fence_waits_for_a_late_node)
+{
+    struct leaf *leaf = site_joins("west");
+
+    fake_leaf_say(leaf, LEAF_FENCE);
+    pass(1.5);
+    cr_expect_null(strstr(fake_leaf_heard(leaf), LEAF_FENCE));
+    fake_route_leaves(other_node);
+    pass(0.01);
+    cr_expect_not_null(strstr(fake_leaf_heard(leaf), LEAF_FENCE));
 }
 
 Test(leaf_handover, fences_before_the_login_or_beyond_the_limit_are_ignored)
@@ -346,7 +354,7 @@ Test(leaf_handover, hub_that_never_closes_the_old_connection_does_not_hold_up_th
     switch_hubs();
     pass(3.5);
     cr_expect_eq(leafnodes_count(fixture.broker.leafnodes), 1);
-    cr_expect_not(new_hub->peer.is_held || new_hub->peer.is_suspended);
+    cr_expect_not(new_hub->peer.is_held || peer_is_waiting(&new_hub->peer));
 }
 
 Test(leaf_handover, too_many_messages_on_one_connection_end_the_move)
@@ -377,8 +385,8 @@ static struct client *switch_with_fences(bool is_busy)
     struct client *client = begin_moving();
     const char *text;
 
-    fake_leaf_say(old_hub, LEAF_FENCE BEAT BEAT);
-    fake_leaf_say(new_hub, LEAF_FENCE);
+    old_hub->is_natter = new_hub->is_natter = true;
+    fake_leaf_say(old_hub, BEAT BEAT);
     pass(0.15);
     fake_leaf_say(new_hub, "PONG\r\n");
     for (int i = 0; count_of(text = fake_leaf_heard(old_hub), "\"ldm\":true") == 0; i++) {
@@ -445,12 +453,12 @@ Test(leaf_handover, either_connection_may_close_at_any_time_of_a_move)
 {
     for (int steps = 0; steps < 24; steps++) {
         begin_moving();
-        fake_leaf_say(old_hub, LEAF_FENCE BEAT);
-        fake_leaf_say(new_hub, LEAF_FENCE);
+        old_hub->is_natter = new_hub->is_natter = true;
+        fake_leaf_say(old_hub, BEAT);
         for (int i = 0; i < steps / 2; i++) {
             pass(i < 3 ? 0.1 : 0.003);
             fake_leaf_say(old_hub, LEAF_FENCE);
-            if (!new_hub->peer.is_suspended)
+            if (!peer_is_waiting(&new_hub->peer))
                 fake_leaf_say(new_hub, "PONG\r\n" LEAF_FENCE);
         }
         peer_close(steps % 2 == 0 ? &old_hub->peer : &new_hub->peer, STATUS_READ_ERROR);

@@ -306,7 +306,7 @@ Test(leaf_rules, denied_queue_group_does_not_keep_messages_from_others)
 
 /* --- loop subjects ---------------------------------------------------------------------------- */
 
-#define NATTER ",\"version\":\"2.10.0-natter\""
+#define NATTER ",\"natter_proto\":1"
 
 Test(leaf_rules, leaf_node_with_permissions_learns_no_loop_subjects_of_others)
 {

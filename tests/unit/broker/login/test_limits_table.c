@@ -1,13 +1,14 @@
 /* Each limit, permission and kind of import (the rows), for each kind of connection (the columns).
+ * test_limits_of_delivery.c has the ways of delivery.
  *
  * A row is one experiment. It sees only what a peer sends and receives, and whether the node closes it. The connection
  * under test is in account A; with a login, as user "u". A cell says that the rule holds, or why it does not apply.
  *
  * A new kind of connection must add its column: this file does not compile until the switches at its end name the
  * column, and the test fails until each row has a cell for it. */
-#include "node/auth/credentials.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/route.h"
+#include "node/config/credentials.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_operator.h"
@@ -345,6 +346,14 @@ static bool max_sub_tokens(void)
     return receives_only_first("a.b", "a.b.c");
 }
 
+/* HTTP refuses the request, and counts no loss. */
+static bool has_sent_too_much(struct peer *p)
+{
+    uint64_t lost = fixture.broker.losses.by_reason[LOSS_TOO_LARGE];
+
+    return is_http() ? lost == 0 && count_of(hear(p), "is too large") == 1 : lost == 1;
+}
+
 static bool passes_four_bytes_only(void)
 {
     struct client *to = witness("a", "news");
@@ -355,7 +364,7 @@ static bool passes_four_bytes_only(void)
     publish(p, "news", "five!");
     text = heard(to);
     return count_payloads(text, "four") == 1 && count_payloads(text, "five!") == 0 &&
-           fixture.broker.losses.by_reason[LOSS_TOO_LARGE] == 1;
+           has_sent_too_much(p);
 }
 
 static bool account_max_payload(void)
@@ -560,10 +569,12 @@ static bool service_export(void)
 /* Gives the account "A" a token with these members, at the start or by a reload. */
 static void set_token(const char *outer, const char *inner)
 {
+    bool is_first = !auth_is_external(fixture.options.auth);
+
     configure(text_of("trusted_keys: %s\nresolver: MEMORY\nresolver_preload { %s: %s }",
                       test_key("O"), test_key("A"),
                       signed_token_with("O", "A", "account", outer, "%s", inner)));
-    if (fixture.broker.loaded_accounts == NULL)
+    if (is_first)
         fake_operator_open();
 }
 
@@ -602,6 +613,7 @@ static bool token_max_subscriptions(void)
     subscribe(p, "a");
     has_room = count_of(hear(p), "-ERR") == 0;
     subscribe(p, "b");
+    run_tasks(UINT_MAX); /* a page logs in again for a second stream */
     return has_room &&
            count_of(hear(p), is_redis()  ? "-ERR too many subscriptions"
                              : is_mqtt() ? "-ERR in SUBACK"
@@ -646,7 +658,7 @@ static bool token_max_payload(void)
     publish(p, "a", "");
     has_room = answers_ping(p) && fixture.broker.losses.by_reason[LOSS_TOO_LARGE] == 0;
     publish(p, "a", "x");
-    return has_room && fixture.broker.losses.by_reason[LOSS_TOO_LARGE] == 1;
+    return has_room && has_sent_too_much(p);
 }
 
 static bool account_token_expires(void)
@@ -654,7 +666,7 @@ static bool account_token_expires(void)
     struct peer *p;
     bool has_stayed;
 
-    fixture.broker.system_hooks.wall_ns = NULL; /* the wall clock follows that of the shards */
+    fixture.broker.wall_ns = NULL; /* the wall clock follows that of the shards */
     set_token(text_of("'exp':%llu", (unsigned long long)(fixture.now_ns / CLOCK_NS_A_SECOND) + 5),
               UNLIMITED_ACCOUNT);
     p = open_with_token("A", UNLIMITED_USER);
@@ -744,6 +756,7 @@ static bool leaves_during_login(void)
 #define MANY_CLIENTS "the connection carries the messages of many clients"
 #define TOLD_AT_LOGIN "a leaf node filters by the permissions that it learns at login"
 #define NO_REPLIES "the messages of Redis and MQTT have no reply subject"
+#define ONE_WAY "a stream of events cannot answer on its connection"
 #define BY_TCP "a server cannot ping a Redis client, so TCP keep-alive watches it"
 
 #define FOR_ALL {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS}
@@ -771,7 +784,7 @@ static const struct row {
      {ONLY_LEAFS, ONLY_LEAFS, ONLY_LEAFS, HOLDS, HOLDS, DIALLED, ONLY_LEAFS, ONLY_LEAFS, ONLY_LEAFS,
       ONLY_LEAFS}},
     {ROW(unanswered_pings),
-     {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, BY_TCP, HOLDS, HOLDS}},
+     {HOLDS, HOLDS, ONE_WAY, HOLDS, HOLDS, HOLDS, HOLDS, BY_TCP, HOLDS, HOLDS}},
     {ROW(user_rate_delays),
      {HOLDS, HOLDS, HOLDS, HOLDS, HOLDS, DIALLED, AT_ITS_NODE, HOLDS, HOLDS, HOLDS}},
     {ROW(user_rate_drops),
@@ -794,7 +807,7 @@ static const struct row {
     {ROW(publish_permission), FOR_ALL},
     {ROW(subscribe_permission), FOR_ALL},
     {ROW(allow_responses),
-     {HOLDS, HOLDS, HOLDS, TOLD_AT_LOGIN, TOLD_AT_LOGIN, DIALLED, AT_ITS_NODE, NO_REPLIES,
+     {HOLDS, HOLDS, ONE_WAY, TOLD_AT_LOGIN, TOLD_AT_LOGIN, DIALLED, AT_ITS_NODE, NO_REPLIES,
       NO_REPLIES, NO_REPLIES}},
     {ROW(accounts_are_separate), FOR_ALL},
     {ROW(mapping), FOR_ONE_ACCOUNT},
@@ -882,10 +895,10 @@ static enum column_index column_of_connection_type(enum connection_type type)
 
 Test(limits_table, each_kind_of_connection_has_its_own_column)
 {
-    for (int kind = 0; kind < PORT_KINDS; kind++) {
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         enum column_index index = column_of_connection_type(client_protocols[kind].connection_type);
 
-        cr_assert(index < COLUMNS && (int)columns[index].port_kind == kind,
+        cr_assert(index < COLUMNS && columns[index].port_kind == kind,
                   "the clients of port \"%s\" have no column", client_protocols[kind].name);
     }
     for (size_t c = 0; c < COLUMNS; c++) {

@@ -1,9 +1,9 @@
-/* How rate limits delay and drop the messages of clients. tests/unit/auth/test_rate_limit.c covers the limits
+/* How rate limits delay and drop the messages of clients. tests/unit/config/test_rate_limit.c covers the limits
  * themselves. */
 #include "node/broker/login/login_rate_limit.h"
 
-#include "node/auth/auth.h"
-#include "node/auth/rate_limit.h"
+#include "node/config/auth.h"
+#include "node/config/rate_limit.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/support/out_of_memory.h"
 
@@ -60,7 +60,7 @@ Test(login_rate_limit, delays_messages_above_the_limit)
     publish(from, 20);
     say(from, "PING\r\n");
     cr_expect_eq(count_messages(to), 5);
-    cr_expect(from->peer.is_suspended);
+    cr_expect(peer_is_waiting(&from->peer));
     cr_expect_eq(fixture.shards[1]->stats.held, 1);
     pass(0.35);
     cr_expect_eq(count_messages(to), 3);
@@ -70,7 +70,7 @@ Test(login_rate_limit, delays_messages_above_the_limit)
     pass(0.1);
     cr_expect_eq(count_messages(to), 1, "none is lost");
     cr_expect_str_eq(heard(from), "PONG\r\n");
-    cr_expect_not(from->peer.is_suspended);
+    cr_expect_not(peer_is_waiting(&from->peer));
     pass(10);
     publish(from, 6);
     cr_expect_eq(count_messages(to), 5);
@@ -150,12 +150,12 @@ Test(login_rate_limit, disconnect_returns_reserved_tokens)
     from = join_shop(0);
     say_large(from, "foo", 'x', 100);
     say_large(from, "foo", 'x', 60000);
-    cr_expect(from->peer.is_suspended);
+    cr_expect(peer_is_waiting(&from->peer));
     leave(from);
     from = join_shop(1);
     pass(0.1);
     say_large(from, "foo", 'x', 100);
-    cr_expect_not(from->peer.is_suspended);
+    cr_expect_not(peer_is_waiting(&from->peer));
 }
 
 /* Happens after a reload, or when the client changes its user. */
@@ -166,10 +166,10 @@ Test(login_rate_limit, removing_the_limit_ends_the_wait)
 
     from = join_shop(0);
     publish(from, 3);
-    cr_expect(from->peer.is_suspended);
+    cr_expect(peer_is_waiting(&from->peer));
     atomic_store(&shop->rate_limit, NULL);
     client_set_checked(from);
-    cr_expect_not(from->peer.is_suspended);
+    cr_expect_not(peer_is_waiting(&from->peer));
     pass(0);
     cr_expect_eq(from->peer.in_msgs, 3);
     cr_expect_not(from->peer.has_delaying_limit);

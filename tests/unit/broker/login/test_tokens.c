@@ -1,7 +1,8 @@
 /* People who log in with a token: what they may do, and what they cannot learn of each other. */
-#include "node/auth/auth.h"
+#include "node/config/auth.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/features/values/store_probe.h"
 
 #include <criterion/criterion.h>
 #include <sodium.h>
@@ -523,6 +524,99 @@ Test(tokens, reload_closes_those_who_must_show_their_token_again)
     cr_expect(ann->peer.is_closing);
 }
 
+/* --- names and required claims ---------------------------------------------------------------- */
+
+Test(tokens, name_can_be_a_number_or_another_claim_also_after_a_reload)
+{
+    const char *by_mail =
+        "name_claim: \"user.mail\", permissions { subscribe: \"{{user.mail}}.{{sub}}\" }";
+    struct client *c;
+
+    trust(OWN);
+    c = show(sign(HS256, VALID ",\"sub\":9007199254740993", SECRET));
+    trust(OWN);
+    cr_expect(may_subscribe(c, "user.9007199254740993.a"));
+    expect_refusal(sign(HS256, VALID ",\"sub\":true", SECRET), "claim sub");
+    trust(OWN ", name_claim: mail");
+    cr_expect(c->peer.is_closing);
+    expect_refusal(token_of("ann", ""), "name_claim");
+    trust(by_mail);
+    c = person("u7", ",\"user\":{\"mail\":\"ann@a\"}");
+    trust(by_mail);
+    cr_expect(may_subscribe(c, "ann@a.u7"));
+    cr_expect_str_eq(c->login.user->name, "ann@a");
+}
+
+Test(tokens, entry_can_require_claims)
+{
+    static const struct {
+        const char *required;
+        const char *right;
+        const char *wrong;
+    } cases[] = {
+        {"ok: true", ",\"ok\":true", ",\"ok\":false"},
+        {"ok: true", ",\"ok\":\"true\"", ",\"ok\":1"},
+        {"ok: false", ",\"ok\":false", ",\"OK\":false"},
+        {"a: 1, b: 2", ",\"a\":1,\"b\":2", ",\"a\":2,\"b\":2"},
+        {"role: admin", ",\"role\":\"admin\"", ",\"role\":\"no admin\""},
+        {"\"a.roles\": x", ",\"a\":{\"roles\":[1,\"x\"]}", ",\"a\":{\"roles\":[\"xy\"]}"},
+        {"scope: [a, b]", ",\"scope\":\"b c a\"", ",\"scope\":\"a bc\""},
+        {"scp: a", ",\"scp\":\"b a\"", ",\"scp\":\"\""},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        trust(text_of(OWN ", require { %s }", cases[i].required));
+        person("ann", cases[i].right);
+        expect_refusal(token_of("ann", cases[i].wrong), "required claim");
+    }
+}
+
+#define ROLE(name) "require { roles: " name " }, permissions { subscribe: " name " }"
+
+static void trust_in_order(const char *first, const char *second)
+{
+    configure(text_of("authorization { tokens: [ %s, %s, %s ] }", issuer_with(first),
+                      issuer_with(second), issuer_with(OWN)));
+}
+
+Test(tokens, first_entry_that_fits_applies_also_after_a_reload)
+{
+    const char *roles = ",\"roles\":[\"a\",\"b\"]";
+    struct client *both, *second, *neither;
+
+    trust_in_order(ROLE("a"), ROLE("b"));
+    both = person("ann", roles);
+    second = person("bob", ",\"roles\":[\"b\"]");
+    neither = person("eve", "");
+    trust_in_order(ROLE("a"), ROLE("b"));
+    cr_expect(may_subscribe(both, "a") && !may_subscribe(both, "b"));
+    cr_expect(may_subscribe(second, "b") && !may_subscribe(second, "a"));
+    trust_in_order(ROLE("b"), ROLE("a"));
+    cr_expect(both->peer.is_closing);
+    cr_expect(may_subscribe(person("ann", roles), "b") && may_subscribe(second, "b"));
+    cr_expect(may_subscribe(neither, "chat") && !may_subscribe(neither, "b"));
+    trust_in_order(ROLE("c"), ROLE("a"));
+    cr_expect(second->peer.is_closing && neither->peer.is_closing);
+}
+
+Test(tokens, only_connect_may_exceed_max_control_line)
+{
+    static char line[20000];
+    struct client *c;
+
+    trust(OWN);
+    snprintf(line, sizeof line, "CONNECT {%16000s\"verbose\":false}\r\n", "");
+    cr_expect(is_accepted(c = person("ann", ""), line));
+    snprintf(line, sizeof line, "SUB chat %5000d\r\n", 1);
+    say(c, line);
+    cr_expect_not_null(strstr(heard(c), "maximum control line"));
+    snprintf(line, sizeof line, "CONNECT {%17000s", "");
+    say(c = join_saying(0, NULL), line);
+    cr_expect_not_null(strstr(heard(c), "maximum control line"));
+}
+
+/* --- the configuration ------------------------------------------------------------------------ */
+
 static void note_error(void *arg, struct conf_place place, const char *text)
 {
     (void)place;
@@ -551,6 +645,11 @@ Test(tokens, unsafe_configurations_are_errors)
     expect_error(issuer_with("permissions { publish: \"a.{{{sub}}}\" }"), "other braces");
     expect_error(issuer_with(OWN ", account: NONE"), "account");
     expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(OWN)), "another entry");
+    expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(ROLE("a"))), "another entry");
+    expect_error(issuer_with(OWN ", require { role: [] }"), "with its values");
+    expect_error(issuer_with(OWN ", require { role: a, role: b }"), "once");
+    expect_error(issuer_with(OWN ", require { role: \"\" }"), "with content");
+    expect_error(issuer_with(OWN ", require { realm { role: a } }"), "require");
     expect_error(text_of("{ secret_file: \"/proc/self/fd/%d\", issuer: services\n"
                          "permissions { subscribe: \"_INBOX.{{sub}}.>\" } }, %s",
                          secret_fd, issuer_with(OWN)),
@@ -567,4 +666,87 @@ Test(tokens, people_get_confirm_subscriptions_from_their_issuer_or_account)
                       "authorization { tokens: [ %s ] }",
                       issuer_with("account: WEB\n" OWN)));
     cr_expect_eq(person("eve", "")->login.user->confirms, CONFIRMS_ON);
+}
+
+/* --- shares of the store ---------------------------------------------------------------------- */
+
+static void trust_with_rule(const char *members)
+{
+    configure(text_of("accounts { WEB { users: [ {user: backend, password: x} ]\n"
+                      "last_value: { subject: \"c.*\", %s } } }\n"
+                      "authorization { tokens: [ %s ] }",
+                      members, issuer_with("account: WEB, permissions { publish: \"c.*\" }")));
+}
+
+Test(tokens, person_above_the_default_share_replaces_only_its_own_messages)
+{
+    struct client *ann;
+
+    trust_with_rule("keep: 100, max_messages: 16");
+    ann = person("ann", "");
+    say(ann, "PUB c.a 1\r\na\r\n");
+    for (int i = 0; i < 3; i++)
+        say(join_as(0, "backend"), "PUB c.a 1\r\nb\r\n");
+    for (int i = 0; i < 20; i++) {
+        struct client *bob = person("bob", "");
+
+        sayf(bob, "PUB c.a 2\r\n%02d\r\n", i);
+        leave(bob);
+    }
+    cr_expect_str_eq(probe_history(ann->account, "c.a"), "a b b b 18 19 ");
+    probe_check(ann->account);
+}
+
+Test(tokens, message_larger_than_the_share_is_refused_and_removes_nothing)
+{
+    struct client *ann;
+
+    trust_with_rule("keep: 100, max_bytes_per_person: 1000");
+    ann = person("ann", "");
+    say(ann, "PUB c.a 1\r\na\r\n");
+    say_large(person("bob", ""), "c.a", 'x', 1000);
+    cr_expect_str_eq(probe_history(ann->account, "c.a"), "a ");
+    cr_expect_eq(probe_figures(ann->account).refused, 1);
+}
+
+Test(tokens, holds_beyond_the_share_are_refused)
+{
+    struct client *bob;
+
+    trust_with_rule("ends_with_client: true, max_messages: 16");
+    bob = person("bob", "");
+    for (int i = 0; i < 20; i++)
+        sayf(bob, "PUB c.%d 1\r\nb\r\n", i);
+    say(person("ann", ""), "PUB c.ann 1\r\na\r\n");
+    cr_expect_str_eq(probe_value(bob->account, "c.0"), "b");
+    cr_expect_str_eq(probe_value(bob->account, "c.ann"), "a");
+    cr_expect_eq(probe_figures(bob->account).values, 3);
+}
+
+Test(tokens, holds_of_deleted_values_leave_room_for_other_people)
+{
+    struct client *holder, *deleter;
+
+    trust_with_rule("ends_with_client: true");
+    fixture.broker.accounts.store_settings.memory_bytes = 800000;
+    holder = person("bob", "");
+    deleter = person("bob", "");
+    for (int i = 0; i < 1000; i++) {
+        sayf(holder, "PUB c.%d 1\r\nb\r\n", i);
+        sayf(deleter, "PUB c.%d 0\r\n\r\n", i);
+    }
+    say(person("ann", ""), "PUB c.ann 1\r\na\r\n");
+    cr_expect_str_eq(probe_value(holder->account, "c.ann"), "a");
+}
+
+Test(tokens, person_cannot_roll_up_a_history)
+{
+    struct client *ann;
+
+    trust_with_rule("keep: 100");
+    ann = person("ann", "");
+    say(ann, "PUB c.a 1\r\na\r\n");
+    say(person("bob", ""), "HPUB c.a 30 31\r\nNATS/1.0\r\nNats-Rollup: sub\r\n\r\nb\r\n");
+    say(person("bob", ""), "HPUB c.a 30 31\r\nNATS/1.0\r\nnats-rollup: sub\r\n\r\nb\r\n");
+    cr_expect_eq(probe_history(ann->account, "c.a")[0], 'a');
 }

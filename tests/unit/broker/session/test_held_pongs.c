@@ -241,10 +241,10 @@ Test(held_pongs, client_with_very_many_pings_is_read_slowly)
 {
     say(ali, "SUB foo 1\r\n");
     for (int i = 0; i <= HELD_PONGS_MAX; i++) {
-        cr_assert_not(ali->peer.is_suspended);
+        cr_assert_not(peer_is_waiting(&ali->peer));
         say(ali, PING);
     }
-    cr_expect(ali->peer.is_suspended);
+    cr_expect(peer_is_waiting(&ali->peer));
     cr_expect_eq(count_of(fake_route_heard(b), PING), 1);
     both_answer();
     cr_expect_eq(count_of(heard(ali), PONG), HELD_PONGS_MAX + 1);

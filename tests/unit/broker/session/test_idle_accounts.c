@@ -1,11 +1,13 @@
 #include "node/broker/session/idle_accounts.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/link/link_interest.h"
 #include "node/broker/shard/traffic.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/beside_b.h"
+#include "tests/unit/features/values/store_probe.h"
 
 #include <criterion/criterion.h>
 
@@ -108,7 +110,7 @@ Test(idle_accounts, account_that_has_lost_its_rules_is_freed_and_others_keep_the
     say(join_account(1, "last"), "PUB a 1\r\n2\r\n");
     configure(text_of("accounts { first %s, last %s }", rules, rules));
     cr_expect_not(survives("shop"));
-    cr_expect_eq(fixture.broker.accounts.last_values.bytes, find("last")->last_value_bytes);
+    cr_expect_eq(probe_node_bytes(find("last")), probe_figures(find("last")).bytes);
     cr_expect_eq(fixture.shards[SHARD_HOME]->waiting_bytes, 0);
     c = join_account(2, "last");
     say(c, "PUB a 1\r\n3\r\nSUB a 1\r\n");
@@ -187,24 +189,14 @@ Test(idle_accounts, request_keeps_both_accounts_until_its_timeout)
     cr_expect_eq(count_of(fake_route_heard(b), "RS- shop _R_."), 1);
 }
 
-static void note_freed(void *arg, struct account *account)
+Test(idle_accounts, no_account_is_freed_while_a_page_reads_accounts)
 {
-    cr_expect_str_eq(account->name, "shop");
-    ++*(int *)arg;
-}
 
-Test(idle_accounts, hook_learns_of_a_freed_account_but_not_while_a_page_reads_accounts)
-{
-    int calls = 0;
-
-    fixture.broker.accounts.on_free = note_freed;
-    fixture.broker.accounts.on_free_arg = &calls;
     fixture.broker.accounts.readers = 1;
     create("shop");
     cr_expect(survives("shop"));
     fixture.broker.accounts.readers = 0;
     cr_expect_not(survives("shop"));
-    cr_expect_eq(calls, 1);
 }
 
 Test(idle_accounts, inbox_of_a_lookup_daemon_goes_with_its_account)

@@ -244,7 +244,7 @@ Test(work_budget, receivers_are_not_written_after_each_step_of_a_burst)
         cr_assert_lt(steps, 100);
         fixture_serve();
         fixture.now_ns += CLOCK_NS_A_SECOND; /* ends a pause */
-        peer_resume(&publisher->peer);
+        peer_continue(&publisher->peer, WAIT_TURN);
         rest = bytes_after(rest, turn_input(&publisher->peer, rest, NULL, fixture.now_ns));
         writes += p->queue == &p->flow->peers;
     }
@@ -255,7 +255,7 @@ Test(work_budget, receivers_are_not_written_after_each_step_of_a_burst)
 
     fixture_serve();
     fixture.now_ns += CLOCK_NS_A_SECOND;
-    peer_resume(&publisher->peer);
+    peer_continue(&publisher->peer, WAIT_TURN);
     turn_input(&publisher->peer, bytes_of_str("PUB a 0\r\n\r\n"), NULL, fixture.now_ns);
     cr_expect_eq(p->queue, &p->flow->peers, "the burst is over");
 }
@@ -370,7 +370,7 @@ Test(work_budget_of_routes, others_are_served_between_the_heavy_messages_of_a_ro
     add_members();
     cr_expect_eq(turn_input(&b->route->peer, two, NULL, fixture.now_ns), two.len / 2);
     turn_tick(fixture.shards[0], fixture.now_ns);
-    cr_expect_not(b->route->peer.is_suspended, "it does not wait for the account's pause");
+    cr_expect_not(peer_is_waiting(&b->route->peer), "it does not wait for the account's pause");
 }
 
 /* The other node's PING waits behind its own messages, so it would take this node for dead. */
@@ -460,7 +460,7 @@ Test(work_budget_of_routes, clients_wait_if_another_node_asks_for_it)
     say(subscriber, "PUB foo 0\r\n\r\n");
     say(stranger, "PUB foo 0\r\n\r\n");
     cr_expect_str_eq(fake_route_heard(b), "RMSG OTHER foo 0\r\n\r\n");
-    cr_expect(subscriber->peer.is_suspended);
+    cr_expect(peer_is_waiting(&subscriber->peer));
     cr_expect_eq(work_budget_throttled_ns(&fixture.broker.global.work_budget, fixture.now_ns), 0,
                  "this node can still take its messages");
     pass(1);
@@ -484,9 +484,9 @@ Test(work_budget_of_routes, flood_of_interest_is_processed_in_several_turns)
         add_line("RS+ $G flood.%d\r\n", i);
     taken = turn_input(&b->route->peer, bytes_of(lines, lines_len), NULL, fixture.now_ns);
     cr_expect_leq(table_count(link_interest(&b->route->link, account)), 250);
-    cr_expect(b->route->peer.is_suspended);
+    cr_expect(peer_is_waiting(&b->route->peer));
     turn_tick(fixture.shards[0], fixture.now_ns);
-    cr_expect_not(b->route->peer.is_suspended, "it goes on in the next turn");
+    cr_expect_not(peer_is_waiting(&b->route->peer), "it goes on in the next turn");
     fake_route_say_bytes(b, bytes_of(lines + taken, lines_len - taken));
     cr_expect_eq(table_count(link_interest(&b->route->link, account)), 5000);
 }
@@ -679,7 +679,7 @@ Test(measuring, account_is_throttled_only_while_another_one_is_active)
     cr_expect_eq(received(), 1);
 }
 
-Test(measuring, no_pause_lasts_longer_than_a_second)
+Test(pauses, no_pause_lasts_longer_than_a_second)
 {
     struct work_budget budget = {0};
     uint64_t work_ns = 3 * CLOCK_NS_A_SECOND;

@@ -1,3 +1,4 @@
+#include "lib/base/clock.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/peer.h"
 
@@ -166,4 +167,40 @@ Test(peer, client_that_closes_during_that_wait_gets_its_confirmation)
     fixture_carry();
     cr_expect(peer_is_closing(&a->peer));
     cr_expect_eq(count_of(heard(a), "PONG"), 1);
+}
+
+Test(peer, no_reason_ends_the_wait_of_another)
+{
+    struct peer *p = get_route_peer();
+
+    for (unsigned kept = WAIT_LOGIN; kept <= WAIT_OPERATION; kept <<= 1) {
+        if ((kept & WAIT_TIMED) != 0)
+            peer_wait_until(p, kept, fixture.now_ns + 100 * CLOCK_NS_A_MS);
+        else
+            peer_wait(p, kept);
+        for (unsigned other = WAIT_LOGIN; other <= WAIT_OPERATION; other <<= 1) {
+            if (other == kept)
+                continue;
+            if ((other & WAIT_TIMED) != 0)
+                peer_wait_until(p, other, fixture.now_ns);
+            else
+                peer_wait(p, other);
+            pass(0.001);
+            peer_continue(p, other);
+            cr_expect_eq(p->waits, kept, "%u has ended %u", other, kept);
+        }
+        if ((kept & WAIT_TIMED) != 0)
+            pass(0.1);
+        else
+            peer_continue(p, kept);
+        cr_assert_not(peer_is_waiting(p));
+    }
+}
+
+Test(peer, reason_can_shorten_its_own_wait)
+{
+    peer_wait_until(&a->peer, WAIT_OPERATION, fixture.now_ns + CLOCK_NS_A_SECOND);
+    peer_wait_until(&a->peer, WAIT_OPERATION, fixture.now_ns);
+    pass(0.001);
+    cr_expect_not(peer_is_waiting(&a->peer));
 }

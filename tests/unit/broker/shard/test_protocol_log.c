@@ -1,5 +1,5 @@
-#include "node/auth/mappings.h"
 #include "node/broker/shard/protocol_log.h"
+#include "node/config/mappings.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <criterion/criterion.h>

@@ -16,14 +16,12 @@ static const char *const kinds[SOURCE_KINDS] = {
     [SOURCE_ROUTE_REROUTED] = "route, rerouted",
     [SOURCE_LEAF_REROUTED] = "leaf node or hub, rerouted",
     [SOURCE_REFUSED] = "refused by this node",
-    [SOURCE_REFUSED_RENAMED] = "refused by this node, renamed",
     [SOURCE_STORED] = "last value from an exchange",
     [SOURCE_SHARD] = "shard",
     [SOURCE_SHARD_QUEUE] = "shard, for a queue group",
     [SOURCE_SHARD_REROUTED] = "shard, rerouted",
     [SOURCE_SHARD_LINKS] = "shard, for links",
-    [SOURCE_SHARD_JOB] = "shard, for a work queue",
-    [SOURCE_WORK_NOTE] = "shard, about a job in flight"};
+    [SOURCE_SHARD_INTAKE] = "shard, for a work queue"};
 
 static void write_places(FILE *out, unsigned places)
 {
@@ -60,7 +58,7 @@ static void write_row(enum source_kind kind, char row[ROW_SIZE])
 Test(source, the_architecture_prints_each_row_of_the_table)
 {
     for (int kind = 0; kind < SOURCE_KINDS; kind++) {
-        FILE *page = fopen(NATTER_SOURCE "/docs/architecture.md", "r");
+        FILE *page = fopen(NATTER_SOURCE "/docs/internals/delivery.md", "r");
         char row[ROW_SIZE];
         char line[ROW_SIZE];
         bool is_found = false;
@@ -70,6 +68,6 @@ Test(source, the_architecture_prints_each_row_of_the_table)
         while (!is_found && fgets(line, sizeof line, page) != NULL)
             is_found = strcmp(line, row) == 0;
         fclose(page);
-        cr_expect(is_found, "docs/architecture.md lacks this row: %s", row);
+        cr_expect(is_found, "docs/internals/delivery.md lacks this row: %s", row);
     }
 }

@@ -57,6 +57,35 @@ Test(origin, listed_origins_are_allowed)
     cr_expect_not(allows(&policy, "x", "https://a.example.evil"));
 }
 
+Test(origin, wildcard_covers_only_names_below_its_domain)
+{
+    const struct origin_policy policy = {.allowed = "https://*.a.example"};
+    const char *others[] = {"https://a.example",
+                            "https://.a.example",
+                            "https://evila.example",
+                            "https://b.a.example.evil",
+                            "http://b.a.example:443",
+                            "https://b.a.example:8443",
+                            "https://evil/b.a.example",
+                            "https://*.b.a.example",
+                            "https://a",
+                            "null"};
+
+    cr_expect(allows(&policy, "x", "https://b.a.example"));
+    cr_expect(allows(&policy, "x", "https://c.B.A.example:443"));
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+        cr_expect_not(allows(&policy, "x", others[i]), "%s", others[i]);
+}
+
+Test(origin, apps_have_schemes_of_their_own)
+{
+    const struct origin_policy policy = {.allowed = "capacitor://localhost chrome-extension://abc"};
+
+    cr_expect(allows(&policy, "x", "capacitor://localhost"));
+    cr_expect(allows(&policy, "x", "chrome-extension://abc"));
+    cr_expect_not(allows(&policy, "x", "http://localhost"));
+}
+
 Test(origin, both_conditions_must_hold)
 {
     const struct origin_policy policy = {.is_same = true, .allowed = "http://a http://b"};
@@ -72,6 +101,10 @@ Test(origin, list_entries_must_be_urls)
     cr_expect_not_null(origin_check("a.example"));
     cr_expect_not_null(origin_check("https://"));
     cr_expect_not_null(origin_check("https://a b"));
+    cr_expect_not_null(origin_check("https://*"));
+    cr_expect_not_null(origin_check("https://*."));
+    cr_expect_not_null(origin_check("https://*a.example"));
+    cr_expect_not_null(origin_check("https://a.*.example"));
 }
 
 /* NULL leaves a header out. */

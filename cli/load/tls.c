@@ -1,0 +1,262 @@
+#include "cli/load/tls.h"
+
+#include <errno.h>
+#include <openssl/bio.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "cli/load/fail.h"
+
+#define RECV_BYTES ((size_t)64 << 10) /* encrypted bytes of one read */
+
+struct tls {
+    SSL *ssl;
+    BIO *out; /* encrypted; owned by <ssl> */
+};
+
+/* What was read from a socket. OpenSSL takes all of it at once, so all connections of a thread can use this buffer. */
+static _Thread_local struct {
+    char data[RECV_BYTES];
+    size_t at, end;
+} sealed;
+
+/* For both RSA and ECDSA certificates. */
+static const struct {
+    int version;
+    const char *names;
+} suites[TLS_SUITES] = {
+    [TLS_AES_256_GCM] = {TLS1_2_VERSION,
+                         "ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384"},
+    [TLS_CHACHA20] = {TLS1_2_VERSION, "ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"},
+    [TLS_1_3_AES_256_GCM] = {TLS1_3_VERSION, "TLS_AES_256_GCM_SHA384"},
+};
+
+static SSL_CTX *verifying_context(const struct tls_trust *trust)
+{
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    int is_trusting = 0;
+
+    if (context == NULL)
+        fail("OpenSSL is out of memory");
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    if (trust->ca != NULL)
+        is_trusting = SSL_CTX_load_verify_locations(context, trust->ca, NULL);
+    else
+        is_trusting = SSL_CTX_set_default_verify_paths(context);
+    if (is_trusting != 1)
+        fail("OpenSSL cannot load %s", trust->ca != NULL ? trust->ca : "the CA certificates");
+    if (trust->cert != NULL &&
+        (SSL_CTX_use_certificate_chain_file(context, trust->cert) != 1 ||
+         SSL_CTX_use_PrivateKey_file(context, trust->key, SSL_FILETYPE_PEM) != 1))
+        fail("OpenSSL cannot load %s and %s", trust->cert, trust->key);
+    return context;
+}
+
+static SSL_CTX *measuring_context(enum tls_suite suite)
+{
+    int version = suites[suite].version;
+    const char *names = suites[suite].names;
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+
+    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
+        SSL_CTX_set_max_proto_version(context, version) != 1 ||
+        (version == TLS1_3_VERSION ? SSL_CTX_set_ciphersuites(context, names)
+                                   : SSL_CTX_set_cipher_list(context, names)) != 1 ||
+        SSL_CTX_set1_groups_list(context, "X25519:P-256") != 1) /* P-256: for certificates */
+        fail("OpenSSL does not have %s with X25519", names);
+    SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
+    return context;
+}
+
+static SSL_CTX *context_of(enum tls_suite suite, const struct tls_trust *trust)
+{
+    static SSL_CTX *contexts[TLS_SUITES];
+    SSL_CTX **context = &contexts[suite];
+
+    if (*context == NULL)
+        *context = suite == TLS_VERIFIED ? verifying_context(trust) : measuring_context(suite);
+    return *context;
+}
+
+static bool wants_input(const struct tls *tls, int result)
+{
+    return SSL_get_error(tls->ssl, result) == SSL_ERROR_WANT_READ;
+}
+
+/* Returns the result of recv(2). */
+static ssize_t read_encrypted(int fd, int flags)
+{
+    ssize_t n = recv(fd, sealed.data, sizeof sealed.data, flags);
+
+    sealed.at = 0;
+    sealed.end = n > 0 ? (size_t)n : 0;
+    return n;
+}
+
+/* Reads <sealed>. A BIO in OpenSSL's own memory would clear and copy everything once more. */
+static int take_sealed(BIO *in, char *out, int len)
+{
+    size_t left = sealed.end - sealed.at;
+    size_t n = left < (size_t)len ? left : (size_t)len;
+
+    BIO_clear_retry_flags(in);
+    if (n == 0) {
+        BIO_set_retry_read(in);
+        return -1;
+    }
+    memcpy(out, sealed.data + sealed.at, n);
+    sealed.at += n;
+    return (int)n;
+}
+
+static long control(BIO *in, int command, long number, void *pointer)
+{
+    (void)in, (void)command, (void)number, (void)pointer;
+    return 0;
+}
+
+static BIO *new_input(void)
+{
+    static BIO_METHOD *method;
+    BIO *in;
+
+    if (method == NULL) {
+        method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "input");
+        if (method == NULL || BIO_meth_set_read(method, take_sealed) != 1 ||
+            BIO_meth_set_ctrl(method, control) != 1)
+            fail("OpenSSL is out of memory");
+    }
+    in = BIO_new(method);
+    if (in != NULL)
+        BIO_set_init(in, 1);
+    return in;
+}
+
+static void perform_handshake(struct tls *tls, int fd)
+{
+    int result;
+    char byte;
+
+    while ((result = SSL_connect(tls->ssl)) != 1) {
+        if (!wants_input(tls, result))
+            fail("the TLS handshake failed");
+        if (!tls_flush(tls, fd, 0))
+            fail_errno("TLS handshake: send");
+        if (read_encrypted(fd, 0) <= 0)
+            fail("the broker closed the connection during the TLS handshake");
+    }
+    /* The next connection needs the buffer. With TLS 1.3, nats-server sends a session ticket along with its last
+     * message. */
+    if (sealed.at < sealed.end && !wants_input(tls, SSL_read(tls->ssl, &byte, 1)))
+        fail("the broker sent something before CONNECT");
+    if (!tls_flush(tls, fd, 0))
+        fail_errno("TLS handshake: send");
+}
+
+/* The host may be a name or an address. */
+static void expect_host(SSL *ssl, const char *host)
+{
+    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1)
+        return;
+    if (SSL_set1_host(ssl, host) != 1 || SSL_set_tlsext_host_name(ssl, host) != 1)
+        fail("OpenSSL does not accept the name %s", host);
+}
+
+struct tls *tls_open(int fd, enum tls_suite suite, const struct tls_trust *trust,
+                     struct tls_session *session)
+{
+    struct tls *tls = must_alloc(1, sizeof *tls);
+    BIO *in = new_input();
+
+    tls->ssl = SSL_new(context_of(suite, trust));
+    tls->out = BIO_new(BIO_s_mem());
+    if (tls->ssl == NULL || in == NULL || tls->out == NULL)
+        fail("OpenSSL is out of memory");
+    SSL_set_bio(tls->ssl, in, tls->out);
+    if (suite == TLS_VERIFIED)
+        expect_host(tls->ssl, trust->host);
+    if (session != NULL)
+        SSL_set_session(tls->ssl, (SSL_SESSION *)session);
+    perform_handshake(tls, fd);
+    if (SSL_version(tls->ssl) < suites[suite].version)
+        fail("the broker does not support TLS 1.3");
+    if (session != NULL && !SSL_session_reused(tls->ssl))
+        fail("the broker does not resume a TLS session");
+    return tls;
+}
+
+void tls_close(struct tls *tls)
+{
+    if (tls == NULL)
+        return;
+    SSL_set_shutdown(tls->ssl,
+                     SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN); /* keeps the session resumable */
+    SSL_free(tls->ssl);
+    free(tls);
+}
+
+struct tls_session *tls_session(const struct tls *tls)
+{
+    return (struct tls_session *)SSL_get1_session(tls->ssl);
+}
+
+void tls_session_free(struct tls_session *session)
+{
+    SSL_SESSION_free((SSL_SESSION *)session);
+}
+
+void tls_seal(struct tls *tls, const char *data, size_t len)
+{
+    if (len > 0 && SSL_write(tls->ssl, data, (int)len) != (int)len)
+        fail("OpenSSL cannot encrypt");
+}
+
+bool tls_flush(struct tls *tls, int fd, int flags)
+{
+    char *data;
+    long len;
+
+    while ((len = BIO_get_mem_data(tls->out, &data)) > 0) {
+        ssize_t n = send(fd, data, (size_t)len, flags | MSG_NOSIGNAL);
+
+        if (n < 0 && errno == EINTR)
+            continue;
+        if (n < 0)
+            return false;
+        while (n > 0) /* drops the bytes that were sent */
+            n -= BIO_read(tls->out, data, (int)n);
+    }
+    return true;
+}
+
+/* Decrypts all complete records. Returns the number of bytes. */
+static size_t open_records(struct tls *tls, char *buffer, size_t room, bool *has_ended)
+{
+    size_t len = 0;
+    int n;
+
+    while (len < room && (n = SSL_read(tls->ssl, buffer + len, (int)(room - len))) > 0)
+        len += (size_t)n;
+    if (len == room)
+        fail("more TLS records than fit the buffer");
+    *has_ended = !wants_input(tls, n);
+    return len;
+}
+
+ssize_t tls_read(struct tls *tls, int fd, char *buffer, size_t room, int flags)
+{
+    size_t len = 0;
+    bool has_ended = false;
+
+    while (len == 0 && !has_ended) {
+        ssize_t n = read_encrypted(fd, flags);
+
+        if (n <= 0)
+            return n;
+        len = open_records(tls, buffer, room, &has_ended);
+    }
+    return (ssize_t)len;
+}

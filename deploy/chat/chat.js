@@ -1,0 +1,90 @@
+import { connect } from '/natter.js';
+
+const $ = (selector) => document.querySelector(selector);
+const clock = new Intl.DateTimeFormat([], { timeStyle: 'short' });
+
+async function post(path) {
+  const response = await fetch(path, { method: 'POST' });
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  return response.text();
+}
+
+function newItem(name, text = '', ageMs = 0) {
+  const item = $('template').content.firstChild.cloneNode(true);
+  item.dataset.initial = name[0];
+  item.style.setProperty('--hue', [...name].reduce((hue, letter) => (hue * 47 + letter.charCodeAt()) % 360, 0));
+  item.querySelector('b').textContent = name;
+  item.querySelector('time').textContent = clock.format(Date.now() - ageMs);
+  item.querySelector('p').textContent = text; // as text, never as HTML
+  return item;
+}
+
+// --- Log in. The script fetches a new token whenever it needs one.
+
+const me = sessionStorage.person ??= await new Promise((resolve) => {
+  $('#login').onsubmit = (event) => resolve(event.target.person.value);
+  $('dialog').oncancel = (event) => event.preventDefault();
+  $('dialog').showModal();
+});
+const natter = connect({
+  token: () => post(`/token/${me}`),
+  onstate: (state) => { $('#state').value = state === 'live' ? `Logged in as ${me}` : `${state}…`; },
+});
+
+natter.presence('online.*', { as: `online.${me}` }, (people) => {
+  $('#online').replaceChildren(...[...people.keys()].sort().map((subject) => newItem(subject.split('.')[1])));
+});
+natter.subscribe(`notify.${me}.*`, ({ subject, data, ageMs }) => {
+  $('#notifications').prepend(newItem(subject.split('.')[2], data, ageMs));
+});
+
+// --- Rooms
+
+let room, subscription;
+
+function enterRoom() {
+  room = location.hash.slice(1) || 'lobby';
+  for (const link of $('nav').children) link.ariaCurrent = link.text === room;
+  subscription?.close();
+  $('#chat').replaceChildren();
+  subscription = natter.subscribe(`room.${room}.>`, {
+    last: 1000,
+    ongap: () => $('#chat').append(newItem('Note', 'Some messages may be missing here.')),
+    onrefused: () => $('#chat').append(newItem('Note', 'You are not a member of this room.')),
+  }, showMessage);
+}
+
+function showMessage({ subject, data, ageMs }) {
+  const [, , sender, answerId] = subject.split('.');
+  if (!answerId) return $('#chat').append(newItem(sender, data, ageMs));
+
+  const { number, word, isLast } = JSON.parse(data);
+  const item = document.getElementById(answerId) ?? $('#chat').appendChild(newItem(sender, '', ageMs));
+  if (number <= item.lastNumber) return; // the backend has repeated this word
+  Object.assign(item, { id: answerId, lastNumber: number, ariaBusy: !isLast });
+  item.querySelector('p').append(`${word} `);
+}
+
+addEventListener('hashchange', enterRoom);
+enterRoom();
+
+// --- Write
+
+$('#say').onsubmit = async (event) => {
+  event.preventDefault();
+  const { text, error } = event.target, line = text.value;
+  const [, to, rest] = line.match(/^@([a-z0-9]+) (.+)/) ?? [];
+  text.value = error.value = '';
+  try {
+    if (to && to !== 'bot') {
+      await natter.publish(`notify.${to}.${me}`, rest);
+      $('#chat').append(newItem(me, `Only to ${to}: ${rest}`));
+    } else {
+      await natter.publish(`room.${room}.${me}`, line);
+      if (to) await post(`/ask/${room}`);
+    }
+  } catch {
+    text.value ||= line;
+    error.value = 'The message was not confirmed. Please try again.';
+  }
+};

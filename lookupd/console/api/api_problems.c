@@ -1,0 +1,452 @@
+/* /problems: everything that needs an operator, the most urgent first. */
+#include "lib/json/put.h"
+#include "lib/nats/version.h"
+#include "lookupd/console/api/endpoints.h"
+#include "lookupd/http/call.h"
+#include "lookupd/http/problems.h"
+#include "lookupd/registry/members/member.h"
+#include "lookupd/registry/members/split.h"
+
+#include <math.h>
+#include <stdio.h>
+
+#define NS_A_SECOND UINT64_C(1000000000)
+#define MEMORY_CRITICAL_PERCENT 95   /* the node disconnects clients */
+#define UNREADY_NS (5 * NS_A_SECOND) /* a node needs a moment to join */
+#define PART_NODES_MAX 5             /* named for each part of a split cluster */
+#define SLOW_NS (600 * NS_A_SECOND)  /* slow consumers are a problem for this long */
+#define CERTIFICATE_SECONDS (UINT64_C(7) * 24 * 3600) /* before it expires */
+
+/* The ending of a noun after this number. */
+static const char *plural_s(uint64_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
+/* --- nodes that are gone ---------------------------------------------------------------------- */
+
+static void check_any_node(struct problems *problems)
+{
+    const struct registry *registry = problems->registry;
+    const struct tombstone *last = registry->tombstones.first;
+    const struct problem problem = {.severity = CRITICAL,
+                                    .kind = "no_nodes",
+                                    .since_wall_ns = last != NULL ? last->since_wall_ns
+                                                                  : registry->started_wall_ns};
+
+    if (registry->member_count == 0)
+        problems_add(problems, &problem, "No node is registered.");
+}
+
+static void find_lost_nodes(struct problems *problems, bool wants_leafs)
+{
+    for (const struct tombstone *t = problems->registry->tombstones.first; t != NULL; t = t->next) {
+        bool is_silent = strcmp(t->reason, "silent") == 0;
+        bool is_leaf = tombstone_is_leaf(t);
+        const struct problem problem = {.severity = is_leaf ? WARNING : CRITICAL,
+                                        .kind = is_leaf ? "leafnode_lost" : "node_lost",
+                                        .node = t->name,
+                                        .node_id = t->id,
+                                        .since_wall_ns = t->since_wall_ns};
+
+        if (!tombstone_is_missing(t) || is_leaf != wants_leafs)
+            continue;
+        problems_add(problems, &problem, "The %s %s.", is_leaf ? "leaf node" : "node",
+                     is_silent ? "no longer answers" : "disconnected without notice");
+    }
+}
+
+/* --- registered nodes ------------------------------------------------------------------------- */
+
+static struct problem node_problem(const struct member *m, const char *kind, uint64_t since_wall_ns)
+{
+    return (struct problem){.severity = WARNING,
+                            .kind = kind,
+                            .node = member_name(m),
+                            .node_id = m->info.server_id,
+                            .since_wall_ns = since_wall_ns};
+}
+
+static void check_state(struct problems *problems, const struct member *m)
+{
+    const struct problem problem =
+        node_problem(m, "node_draining",
+                     m->state_since_wall_ns != 0 ? m->state_since_wall_ns : m->since_wall_ns);
+
+    if (member_state(problems->registry, m) == MEMBER_DRAINING)
+        problems_add(problems, &problem, "The node is draining: no new clients are sent to it.");
+}
+
+static void check_load(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "no_load", m->since_wall_ns);
+
+    if (!member_lacks_load(m))
+        return;
+    problems_add(problems, &problem,
+                 "The node does not report its clients, routes and load. Give it the same "
+                 "system_account as this lookup daemon, which has \"%s\".",
+                 member_system_account(m));
+}
+
+/* Finds the node's slow consumers among the incidents. Returns their number. */
+static unsigned find_slow_clients(const struct registry *registry, struct problem *problem)
+{
+    const struct incidents *incidents = &registry->incidents;
+    size_t first = incidents_find_time(incidents, registry->wall_ns - SLOW_NS);
+    uint32_t node_hash = bytes_hash(bytes_of_str(problem->node_id));
+    unsigned count = 0;
+
+    for (size_t i = incidents->count; i-- > first;) {
+        const struct incident *incident = incidents->entries[i].incident;
+
+        if (incidents->entries[i].node_hash != node_hash || incident->kind != INCIDENT_CUT_OFF ||
+            !bytes_start_with(bytes_of_str(incident->texts[INCIDENT_REASON]),
+                              bytes_of_str("Slow Consumer")) ||
+            strcmp(incident->texts[INCIDENT_NODE_ID], problem->node_id) != 0)
+            continue;
+        if (count < PROBLEM_CLIENTS_MAX)
+            problem->clients[count] = incident;
+        problem->since_wall_ns = incident->at_ns;
+        count++;
+    }
+    return count;
+}
+
+/* Incidents have the names, but may not have all. So it also compares the samples of the history. */
+static void check_slow_consumers(struct problems *problems, const struct member *m)
+{
+    const struct history *history = &problems->registry->history;
+    const struct history_node *node = history_find(history, m->info.server_id);
+    struct problem problem = node_problem(m, "slow_consumers", 0);
+    double count = find_slow_clients(problems->registry, &problem);
+    float first = NAN;
+    float last = NAN;
+
+    for (uint32_t age = HISTORY_SAMPLES; node != NULL && age-- > 0;) {
+        float value = history_sample(history, node, HISTORY_SLOW_CONSUMERS, age);
+
+        if (isnan(value))
+            continue;
+        if (isnan(first))
+            first = value;
+        if (value > first && problem.since_wall_ns == 0)
+            problem.since_wall_ns = history->end_wall_ns - age * HISTORY_INTERVAL_NS;
+        last = value;
+    }
+    if ((double)(last - first) > count)
+        count = (double)(last - first);
+    if (problem.since_wall_ns == 0 || count == 0)
+        return;
+    problems_add(problems, &problem,
+                 "The node has disconnected %.0f slow consumer%s in the last ten minutes.", count,
+                 plural_s((uint64_t)count));
+}
+
+/* <certificate> is the beginning of the text. */
+static void check_expiry(struct problems *problems, struct problem problem, const char *certificate,
+                         uint64_t expires_s)
+{
+    uint64_t now_s = problems->registry->wall_ns / NS_A_SECOND;
+
+    if (expires_s == 0 || expires_s > now_s + CERTIFICATE_SECONDS)
+        return;
+    if (expires_s <= now_s) {
+        problem.severity = CRITICAL;
+        problem.since_wall_ns = expires_s * NS_A_SECOND;
+        problems_add(problems, &problem, "%s has expired.", certificate);
+    } else {
+        unsigned hours = (unsigned)((expires_s - now_s) / 3600);
+
+        problem.since_wall_ns = (expires_s - CERTIFICATE_SECONDS) * NS_A_SECOND;
+        if (hours == 0) {
+            problems_add(problems, &problem, "%s expires within an hour.", certificate);
+        } else if (hours < 48) {
+            problems_add(problems, &problem, "%s expires in %u hour%s.", certificate, hours,
+                         plural_s(hours));
+        } else {
+            problems_add(problems, &problem, "%s expires in %u days.", certificate, hours / 24);
+        }
+    }
+}
+
+static void check_memory(struct problems *problems, const struct member *m)
+{
+    unsigned percent = m->condition.memory_percent;
+    struct problem problem = node_problem(m, "memory", m->condition.memory_short_since_ns);
+
+    if (problem.since_wall_ns == 0)
+        return;
+    if (percent >= MEMORY_CRITICAL_PERCENT)
+        problem.severity = CRITICAL;
+    problems_add(problems, &problem, "The node uses %u%% of its memory, and slows publishers down.",
+                 percent);
+}
+
+static void check_routes(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "no_route", m->condition.no_route_since_ns);
+
+    if (problem.since_wall_ns == 0)
+        return;
+    problems_add(problems, &problem, "The node cannot reach %llu other node%s of its cluster.",
+                 (unsigned long long)m->condition.unreachable, plural_s(m->condition.unreachable));
+}
+
+static void check_hubs(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "no_hub", m->condition.no_hub_since_ns);
+
+    if (problem.since_wall_ns == 0)
+        return;
+    problems_add(
+        problems, &problem,
+        "The leaf node is not connected to %llu of its hubs. Search its log for \"leafnode\".",
+        (unsigned long long)m->condition.hubs_down);
+}
+
+static void check_losses(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "lost_messages", m->condition.losing_since_ns);
+    enum loss reason = m->condition.loss;
+
+    if (problem.since_wall_ns == 0)
+        return;
+    problems_add(problems, &problem,
+                 "The node is losing messages. It drops a message when %s (%s). %s",
+                 loss_text(reason), loss_name(reason), loss_advice(reason));
+}
+
+static void check_readiness(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "not_ready", m->since_wall_ns);
+
+    if (m->info.unready && problems->registry->wall_ns >= m->since_wall_ns + UNREADY_NS) {
+        problems_add(problems, &problem,
+                     "The node gets no clients, because other nodes refuse it or do not answer. "
+                     "Search its log for \"cluster.alone\". A changed jwks_url that fails has the "
+                     "same effect.");
+    }
+}
+
+static void check_protocol(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "protocol_mismatch", m->since_wall_ns);
+
+    if (version_is_mismatch(m->info.natter_proto)) {
+        problems_add(problems, &problem,
+                     "The node has another protocol version than this lookup daemon. Nodes of "
+                     "different versions exchange only plain messages. Complete the update.");
+    }
+}
+
+static void check_subjects(struct problems *problems, const struct member *m)
+{
+    const struct problem problem = node_problem(m, "too_many_subjects", m->ignored.since_wall_ns);
+
+    if (problem.since_wall_ns != 0 && !m->ignored.lacks_memory) {
+        problems_add(problems, &problem,
+                     "The node has more subjects than this lookup daemon accepts, so answers about "
+                     "subjects are incomplete. Raise max_subjects.");
+    }
+}
+
+static void check_reported(struct problems *problems, const struct member *m)
+{
+    for (size_t i = 0; i < CONDITION_PROBLEMS_MAX; i++) {
+        const struct reported_problem *reported = &m->condition.problems[i];
+        const struct problem problem = node_problem(m, reported->kind, reported->since_ns);
+
+        if (problem.since_wall_ns != 0)
+            problems_add(problems, &problem, "%s", reported->text);
+    }
+}
+
+static void check_reload(struct problems *problems, const struct member *m)
+{
+    const struct problem problem =
+        node_problem(m, "reload_refused", m->condition.reload_refused_since_ns);
+
+    if (problem.since_wall_ns != 0) {
+        problems_add(problems, &problem,
+                     "The node's configuration file is invalid. It keeps its old configuration.");
+    }
+}
+
+/* --- split clusters --------------------------------------------------------------------------- */
+
+/* Appends the names of the nodes in a part: "n1, n2 and 3 more". */
+static void name_part(struct buffer *out, const struct registry *registry,
+                      const struct member *part)
+{
+    unsigned count = 0;
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (m->part == part && count++ < PART_NODES_MAX)
+            buffer_printf(out, "%s%s", count > 1 ? ", " : "", member_name(m));
+    }
+    if (count > PART_NODES_MAX)
+        buffer_printf(out, " and %u more", count - PART_NODES_MAX);
+}
+
+/* Whether <m> stands for its part, and for no smaller one than <other> does. */
+static bool is_smaller_part(const struct registry *registry, const struct member *m,
+                            const struct member *other)
+{
+    int more = 0;
+
+    for (const struct member *each = registry->members; each != NULL; each = each->next)
+        more += (each->part == other) - (each->part == m);
+    return more > 0;
+}
+
+/* Reports the cluster of <first>, which stands for one of its parts. Names a node of the smallest part as the
+ * problem's. */
+static void report_split(struct problems *problems, const struct member *first)
+{
+    const struct registry *registry = problems->registry;
+    const struct member *smallest = first;
+    struct problem problem;
+    struct buffer text;
+    uint64_t since = registry->wall_ns;
+
+    buffer_init(&text, API_ANSWER_MAX);
+    buffer_put_str(&text,
+                   "The cluster is split. Messages do not pass between these groups of nodes: ");
+    name_part(&text, registry, first);
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (m->part == NULL || !member_may_meet(m, first))
+            continue;
+        if (m->apart_since_wall_ns != 0 && m->apart_since_wall_ns < since)
+            since = m->apart_since_wall_ns;
+        if (m->part != m || m == first)
+            continue;
+        buffer_put_str(&text, "; ");
+        name_part(&text, registry, m);
+        if (is_smaller_part(registry, m, smallest))
+            smallest = m;
+    }
+    buffer_put(&text, bytes_of(".", 2)); /* with the NUL */
+    problem = node_problem(smallest, "split", since);
+    problem.severity = CRITICAL;
+    if (!text.has_failed)
+        problems_add(problems, &problem, "%s", buffer_bytes(&text).data);
+    buffer_fini(&text);
+}
+
+/* Reports each cluster once. */
+static void check_splits(struct problems *problems, struct registry *registry)
+{
+    if (!split_find(registry))
+        return;
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        const struct member *first = registry->members;
+        unsigned parts = 0;
+
+        if (m->part != m)
+            continue;
+        while (first->part != first || !member_may_meet(first, m))
+            first = first->next;
+        for (const struct member *each = registry->members; each != NULL; each = each->next)
+            parts += each->part == each && member_may_meet(each, m);
+        if (first == m && parts > 1)
+            report_split(problems, m);
+    }
+}
+
+/* --- this daemon ------------------------------------------------------------------------------ */
+
+static void check_logins(struct problems *problems, struct problem problem)
+{
+    const struct refused_logins *refused = &problems->registry->refused_logins;
+
+    if (!registry_refuses_logins(problems->registry))
+        return;
+    problem.kind = "login_refused";
+    problem.since_wall_ns = refused->since_wall_ns;
+    problems_add(problems, &problem,
+                 "This lookup daemon has refused %llu login%s from nodes, most recently from %s. "
+                 "Compare user and "
+                 "password in cluster.authorization there and here.",
+                 (unsigned long long)refused->count, plural_s(refused->count), refused->last_ip);
+}
+
+static void check_subject_memory(struct problems *problems, struct problem problem)
+{
+    problem.kind = "subject_memory";
+    if (ignored_interest_lacks_memory(problems->registry, &problem.since_wall_ns)) {
+        problems_add(problems, &problem,
+                     "This lookup daemon has too little memory for all subjects, so its answers "
+                     "about them are incomplete. Raise its memory limit or max_memory.");
+    }
+}
+
+static void check_daemon(struct problems *problems, const struct api_facts *facts)
+{
+    struct problem problem = {.severity = WARNING,
+                              .kind = "certificate",
+                              .node = problems->registry->name,
+                              .node_id = problems->registry->server_id};
+    char certificate[96];
+
+    for (size_t i = 0; i < facts->certificates.count; i++) {
+        snprintf(certificate, sizeof certificate, "The certificate for %s of this lookup daemon",
+                 facts->certificates.certificates[i].port);
+        check_expiry(problems, problem, certificate, facts->certificates.certificates[i].expires_s);
+    }
+    problem.severity = WARNING;
+    check_logins(problems, problem);
+    check_subject_memory(problems, problem);
+    if (facts->process.is_reload_refused) {
+        problem.kind = "reload_refused";
+        problem.since_wall_ns = facts->process.reload_refused_wall_ns;
+        problems_add(problems, &problem,
+                     "The configuration file of this lookup daemon is invalid. It keeps its old "
+                     "configuration.");
+    }
+}
+
+void api_problems(struct api_call *call)
+{
+    struct problems problems = {.registry = call->registry};
+    struct buffer *out = &call->reply->body;
+
+    for (unsigned i = 0; i < SEVERITIES; i++)
+        buffer_init(&problems.texts[i], API_ANSWER_MAX);
+    check_any_node(&problems);
+    find_lost_nodes(&problems, false);
+    check_splits(&problems, call->registry);
+    check_daemon(&problems, call->facts);
+    for (const struct member *m = call->registry->members; m != NULL; m = m->next) {
+        check_state(&problems, m);
+        check_load(&problems, m);
+        check_slow_consumers(&problems, m);
+        check_losses(&problems, m);
+        check_expiry(&problems, node_problem(m, "certificate", 0), "A certificate of the node",
+                     m->condition.cert_expires_s);
+        check_subjects(&problems, m);
+        check_protocol(&problems, m);
+        check_reload(&problems, m);
+        check_reported(&problems, m);
+        check_readiness(&problems, m);
+        check_routes(&problems, m);
+        check_hubs(&problems, m);
+        check_memory(&problems, m);
+    }
+    for (const struct api_module *const *m = call->facts->modules; *m != NULL; m++) {
+        if ((*m)->find_problems != NULL)
+            (*m)->find_problems(&problems);
+    }
+    find_lost_nodes(&problems, true); /* last, because the list has a limit */
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "problems", '[');
+    for (unsigned i = 0; i < SEVERITIES; i++) {
+        struct buffer *text = &problems.texts[i];
+
+        json_put_raw(out, NULL, buffer_bytes(text));
+        out->has_failed |= text->has_failed;
+        buffer_fini(text);
+    }
+    json_put_close(out, ']');
+    json_put_close(out, '}');
+}

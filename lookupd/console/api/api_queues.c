@@ -1,0 +1,163 @@
+/* /queues: the work queues of an account. The daemon asks the nodes for their /queuez, and adds up their parts. */
+#include "lib/json/put.h"
+#include "lib/json/read.h"
+#include "lookupd/console/api/endpoints.h"
+#include "lookupd/http/call.h"
+#include "lookupd/registry/members/member.h"
+
+#include <stdlib.h>
+
+static const char *const sums[] = {"depth",       "bytes",    "in_flight", "workers", "received",
+                                   "handed_over", "finished", "timed_out", "lost"};
+
+struct queues {
+    char subject[CALL_NAME_SIZE]; /* these two are filters */
+    char group[CALL_NAME_SIZE];
+    json_t *rows; /* by "cluster subject group" */
+    bool lacks_memory;
+};
+
+static void free_queues(struct api_later *later)
+{
+    struct queues *queues = later->state;
+
+    json_decref(queues->rows);
+}
+
+/* The functions of jansson accept NULL, so this finds each failure. */
+static void set(struct queues *queues, json_t *object, const char *name, json_t *value)
+{
+    queues->lacks_memory |= json_object_set_new(object, name, value) != 0;
+}
+
+static void add_number(struct queues *queues, json_t *object, const char *name, uint64_t number)
+{
+    uint64_t sum = json_read_number(object, name) + number;
+
+    set(queues, object, name, json_integer(sum < INT64_MAX ? (json_int_t)sum : INT64_MAX));
+}
+
+/* Adds one node's <part> of a queue to its <row>. */
+static void add_part(struct queues *queues, json_t *row, const json_t *part, const char *node)
+{
+    uint64_t oldest_ms = json_read_number(part, "oldest_ms");
+    json_t *reasons = json_object_get(part, "lost_by_reason");
+
+    if (json_is_true(json_object_get(part, "is_owner")))
+        set(queues, row, "owner", json_string(node));
+    if (oldest_ms >= json_read_number(row, "oldest_ms"))
+        set(queues, row, "oldest_ms", json_integer((json_int_t)oldest_ms));
+    for (size_t i = 0; i < sizeof sums / sizeof sums[0]; i++)
+        add_number(queues, row, sums[i], json_read_number(part, sums[i]));
+    for (void *at = json_object_iter(reasons); at != NULL; at = json_object_iter_next(reasons, at))
+        add_number(queues, json_object_get(row, "lost_by_reason"), json_object_iter_key(at),
+                   json_read_number(reasons, json_object_iter_key(at)));
+    /* Without the owner's part the depth is unknown, and an autoscaler must not take it for 0. */
+    if (json_object_get(row, "owner") != NULL) {
+        json_object_del(row, "unfinished");
+        add_number(queues, row, "unfinished", json_read_number(row, "depth"));
+        add_number(queues, row, "unfinished", json_read_number(row, "in_flight"));
+    }
+}
+
+static bool take_parts(struct api_later *later, uint32_t index, struct member *member,
+                       struct bytes json)
+{
+    struct queues *queues = later->state;
+    const char *cluster = member_cluster(member);
+    json_t *answer = json_read(json);
+    const json_t *parts = json_object_get(json_object_get(answer, "data"), "queues");
+    bool is_valid = json_is_array(parts);
+
+    for (size_t i = 0; i < json_array_size(parts); i++) {
+        const json_t *part = json_array_get(parts, i);
+        const char *subject = json_read_text(part, "subject");
+        const char *group = json_read_text(part, "group");
+        char *key;
+
+        if (!call_wants(queues->subject, subject) || !call_wants(queues->group, group))
+            continue;
+        if (asprintf(&key, "%s %s %s", cluster, subject, group) < 0) {
+            queues->lacks_memory = true;
+            break;
+        }
+        if (json_object_get(queues->rows, key) == NULL) {
+            set(queues, queues->rows, key,
+                json_pack("{s:s, s:s, s:s, s:{}}", "subject", subject, "group", group, "cluster",
+                          cluster, "lost_by_reason"));
+        }
+        add_part(queues, json_object_get(queues->rows, key), part, later->nodes[index].name);
+        free(key);
+    }
+    json_decref(answer);
+    return is_valid;
+}
+
+/* nats-servers have no work queues. */
+static void ask_nodes(struct api_call *call, const struct subjects_scope *scope)
+{
+    static const struct later_kind kind = {"QUEUEZ", take_parts, free_queues};
+    struct queues queues = {.rows = NULL};
+    struct api_later *later;
+
+    if (!call_text(call, "subject", queues.subject, sizeof queues.subject) ||
+        !call_text(call, "group", queues.group, sizeof queues.group))
+        return;
+    later = call_wait(call, &kind, sizeof queues);
+    if (later == NULL)
+        return;
+    queues.rows = json_object();
+    *(struct queues *)later->state = queues;
+    json_put_text(&later->question, "acc", scope->account);
+    for (struct member *m = call->registry->members; m != NULL; m = m->next) {
+        if (member_is_natter(m) && call_wants(call->cluster, member_cluster(m)))
+            later_ask(later, later_add_node(later, m), m);
+    }
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static void put_answer(struct buffer *out, const struct api_later *later, struct page *page)
+{
+    const struct queues *queues = later->state;
+    const char **keys = calloc(json_object_size(queues->rows) + 1, sizeof *keys);
+    size_t count = 0;
+
+    out->has_failed |= keys == NULL || queues->lacks_memory;
+    if (keys == NULL)
+        return;
+    for (void *at = json_object_iter(queues->rows); at != NULL;
+         at = json_object_iter_next(queues->rows, at))
+        keys[count++] = json_object_iter_key(at);
+    qsort(keys, count, sizeof *keys, compare_keys);
+    later_begin_answer(later, out);
+    json_put_open(out, "queues", '[');
+    for (size_t i = 0; i < count; i++) {
+        char *text;
+
+        if (!page_takes(page))
+            continue;
+        text = json_dumps(json_object_get(queues->rows, keys[i]), JSON_COMPACT | JSON_SORT_KEYS);
+        json_put_raw(out, NULL, bytes_of_str(text == NULL ? "" : text));
+        out->has_failed |= text == NULL;
+        free(text);
+    }
+    page_end(page, out);
+    free(keys);
+}
+
+void api_queues(struct api_call *call)
+{
+    struct subjects_scope scope;
+    struct page page;
+
+    if (!call_scope(call, &scope) || !call_page(call, &page))
+        return;
+    if (call->later == NULL)
+        ask_nodes(call, &scope);
+    else
+        put_answer(&call->reply->body, call->later, &page);
+}

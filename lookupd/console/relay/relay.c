@@ -1,0 +1,208 @@
+#include "lookupd/console/relay/relay.h"
+
+#include "lib/json/put.h"
+#include "lib/json/read.h"
+#include "lib/nats/headers.h"
+#include "lib/nats/subject.h"
+
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+
+/* Begins a line of the response. */
+static void begin_line(struct relay *relay, const char *name, struct bytes text)
+{
+    buffer_put_str(&relay->out, "{");
+    json_put_text(&relay->out, name, text);
+}
+
+static void end_line(struct relay *relay)
+{
+    buffer_put_str(&relay->out, "}\n");
+}
+
+static void allow_messages(struct relay *relay, uint64_t count)
+{
+    relay->former_max = relay->received == 0 ? UINT64_MAX : relay->received_max;
+    relay->received_max = relay->received + count;
+    buffer_printf(&relay->to_node, "UNSUB %" PRIu64 " %" PRIu64 "\r\n", relay->sid,
+                  relay->received_max);
+}
+
+static void subscribe(struct relay *relay)
+{
+    relay->received = 0;
+    buffer_printf(&relay->to_node, "SUB %s %" PRIu64 "\r\n", relay->subject, ++relay->sid);
+}
+
+void relay_init(struct relay *relay, struct bytes operations, const char *subject)
+{
+    struct bytes pattern = bytes_of_str(subject);
+
+    *relay = (struct relay){.to_node.max = SIZE_MAX / 2, .out.max = SIZE_MAX / 2};
+    buffer_put(&relay->to_node, operations);
+    if (bytes_is_word(pattern) && subject_check_subscription(pattern) == STATUS_OK) {
+        snprintf(relay->subject, sizeof relay->subject, "%s", subject);
+        subscribe(relay);
+        allow_messages(relay, RELAY_FIRST_SECOND);
+    } else if (pattern.len > 0) {
+        relay_fail(relay, "invalid subject");
+    }
+    buffer_put_str(&relay->to_node, "PING\r\n");
+}
+
+void relay_fini(struct relay *relay)
+{
+    buffer_fini(&relay->to_node);
+    buffer_fini(&relay->out);
+}
+
+void relay_fail(struct relay *relay, const char *text)
+{
+    if (relay->phase == RELAY_IS_OVER)
+        return;
+    relay->phase = RELAY_IS_OVER;
+    begin_line(relay, "closed", bytes_of_str(text));
+    end_line(relay);
+}
+
+/* --- the node's text -------------------------------------------------------------------------- */
+
+/* This INFO is not encrypted, so anybody on the way can change it: it can switch TLS on, but not off. With TLS,
+ * anything after INFO would be plain text from somebody else. */
+static void take_info(struct relay *relay, struct bytes line, bool is_last)
+{
+    json_t *info = bytes_skip(&line, "INFO ") ? json_read(line) : NULL;
+    bool is_required = json_is_true(json_object_get(info, "tls_required"));
+
+    begin_line(relay, "node", bytes_of_str(relay->node_id));
+    json_put_number(&relay->out, "cid", json_read_number(info, "client_id"));
+    end_line(relay);
+    if (!json_is_object(info))
+        relay_fail(relay, "the other side is no NATS server");
+    else if (!is_required && !relay->needs_tls)
+        relay->phase = RELAY_TALKS;
+    else if (!is_required && !json_is_true(json_object_get(info, "tls_available")))
+        relay_fail(relay, "the node offers no TLS, but this daemon expects it");
+    else if (is_last)
+        relay->phase = RELAY_ENCRYPTS;
+    else
+        relay_fail(relay, "unexpected text before TLS");
+    json_decref(info);
+}
+
+/* <kept> is the beginning of a message's headers and payload; empty for other operations. */
+static void show_operation(struct relay *relay, struct bytes line, struct bytes kept)
+{
+    char base64[RELAY_KEPT_MAX / 3 * 4 + 5];
+
+    sodium_bin2base64(base64, sizeof base64, (const unsigned char *)kept.data, kept.len,
+                      sodium_base64_VARIANT_ORIGINAL);
+    begin_line(relay, "line", line);
+    json_put_str_if(&relay->out, "base64", base64);
+    end_line(relay);
+}
+
+/* <line> is that of MSG or HMSG, and ends with the size. False if more input than <in> is needed. */
+static bool take_message(struct relay *relay, struct bytes line, struct bytes in)
+{
+    const char *blank = memrchr(line.data, ' ', line.len);
+    uint64_t len;
+    size_t kept;
+
+    if (!bytes_to_u64(bytes_after(line, (size_t)(blank + 1 - line.data)), UINT32_MAX, &len)) {
+        relay_fail(relay, "the node sent an invalid message");
+        return true;
+    }
+    kept = len < RELAY_KEPT_MAX ? (size_t)len : RELAY_KEPT_MAX;
+    if (in.len < kept)
+        return false;
+    relay->skipped = (size_t)len + 2; /* with CR LF */
+    relay->received++;
+    relay->bytes += len;
+    if (relay->shown >= RELAY_SHOWN_A_SECOND || relay->is_behind) {
+        relay->hidden++;
+    } else {
+        relay->shown++;
+        show_operation(relay, line, bytes_of(in.data, kept));
+    }
+    if (relay->hidden > 4 * RELAY_READ_A_SECOND) /* from a SUB in the body, which has no maximum */
+        relay_fail(relay, "too many messages");
+    return true;
+}
+
+/* Removes one operation from *in. False if it is incomplete. */
+static bool take_operation(struct relay *relay, struct bytes *in)
+{
+    struct bytes rest = *in;
+    struct bytes line;
+
+    if (rest.len == 0 || memchr(rest.data, '\n', rest.len) == NULL) {
+        if (rest.len > RELAY_LINE_MAX)
+            relay_fail(relay, "the node sent a too long line");
+        return false;
+    }
+    headers_take_line(&rest, &line);
+    if (relay->phase == RELAY_NEW)
+        take_info(relay, line, rest.len == 0);
+    else if (bytes_equal_str(line, "PING"))
+        buffer_put_str(&relay->to_node, "PONG\r\n");
+    else if (!bytes_start_with(line, bytes_of_str("MSG ")) &&
+             !bytes_start_with(line, bytes_of_str("HMSG ")))
+        show_operation(relay, line, bytes_of_str(""));
+    else if (!take_message(relay, line, rest))
+        return false;
+    *in = rest;
+    return true;
+}
+
+size_t relay_input(struct relay *relay, struct bytes in)
+{
+    size_t given = in.len;
+
+    do {
+        size_t len = relay->skipped < in.len ? relay->skipped : in.len;
+
+        relay->skipped -= len;
+        in = bytes_after(in, len);
+    } while ((relay->phase == RELAY_NEW || relay->phase == RELAY_TALKS) &&
+             take_operation(relay, &in));
+    return given - in.len;
+}
+
+/* --- time ------------------------------------------------------------------------------------- */
+
+/* The node may also have reached the former maximum before it read the last UNSUB. */
+static void renew_quota(struct relay *relay)
+{
+    uint64_t average = relay->bytes / ((uint64_t)relay->shown + relay->hidden);
+    uint64_t fitting = average == 0 ? RELAY_READ_A_SECOND : RELAY_READ_BYTES_A_SECOND / average;
+    bool is_over = relay->received >= relay->received_max || relay->received == relay->former_max;
+
+    if (relay->hidden > 0)
+        buffer_printf(&relay->out, "{\"dropped\":%" PRIu32 "}\n", relay->hidden);
+    if (is_over) {
+        buffer_printf(&relay->to_node, "UNSUB %" PRIu64 "\r\n", relay->sid);
+        subscribe(relay);
+    }
+    allow_messages(relay, fitting == 0                    ? 1
+                          : fitting < RELAY_READ_A_SECOND ? fitting
+                                                          : RELAY_READ_A_SECOND);
+    relay->shown = relay->hidden = 0;
+    relay->bytes = 0;
+}
+
+void relay_next_second(struct relay *relay)
+{
+    relay->seconds++;
+    if (relay->phase != RELAY_TALKS || relay->subject[0] == '\0') {
+        if (relay->seconds >= RELAY_ANSWER_SECONDS)
+            relay_fail(relay, "the node did not answer in time");
+        return;
+    }
+    if (relay->shown + relay->hidden > 0)
+        renew_quota(relay);
+    buffer_put_str(&relay->out, "{}\n"); /* keeps proxies from closing the response */
+    if (relay->seconds >= RELAY_LISTEN_SECONDS)
+        relay_fail(relay, "an hour is over");
+}

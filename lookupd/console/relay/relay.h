@@ -1,0 +1,67 @@
+/* relay: passes NATS operations of the web page to a node's port for clients, and the node's operations back.
+ *
+ *     request body, SUB of a listener, PING --> to_node        to be sent when the phase is RELAY_TALKS
+ *     node's text --> INFO, samples --> out                    lines of JSON; see docs/reference/lookupd-api.md
+ *
+ * A listener never gets more messages from the node than the daemon can read. Each second, the node may send a limited
+ * number (UNSUB with a maximum). The listener sees the first ones, and the number of the others.
+ *
+ * Ownership  Owns its buffers.
+ * Threads    Any; one at a time. */
+#ifndef NATTER_LOOKUPD_CONSOLE_RELAY_RELAY_H
+#define NATTER_LOOKUPD_CONSOLE_RELAY_RELAY_H
+
+#include "lib/base/buffer.h"
+
+#define RELAY_SHOWN_A_SECOND 100 /* messages that a listener sees */
+#define RELAY_READ_A_SECOND 500  /* messages that the node sends for one listener */
+#define RELAY_READ_BYTES_A_SECOND ((uint64_t)4 << 20) /* about; then there are fewer messages */
+#define RELAY_FIRST_SECOND 50             /* messages, before the size of messages is known */
+#define RELAY_KEPT_MAX ((size_t)16 << 10) /* bytes of headers and payload that are shown */
+#define RELAY_SUBJECT_SIZE 1024
+#define RELAY_LINE_MAX ((size_t)100 << 10)
+#define RELAY_INPUT_MAX (RELAY_LINE_MAX + RELAY_KEPT_MAX)
+#define RELAY_ANSWER_SECONDS 15   /* for INFO, and for a whole relay that does not listen */
+#define RELAY_LISTEN_SECONDS 3600 /* then a listener is disconnected */
+
+enum relay_phase {
+    RELAY_NEW,      /* waits for INFO */
+    RELAY_ENCRYPTS, /* either side requires TLS: start it, and set RELAY_TALKS */
+    RELAY_TALKS,
+    RELAY_IS_OVER /* <out> has the end of the response */
+};
+
+struct relay {
+    struct buffer to_node;
+    struct buffer out;
+    enum relay_phase phase;
+    bool needs_tls; /* set by the runtime before INFO, as is the next one */
+    char node_id[64];
+    bool is_behind; /* set by the runtime: the listener reads too slowly, so show nothing */
+    char subject[RELAY_SUBJECT_SIZE]; /* of a listener; otherwise "" */
+    uint32_t seconds;
+    size_t skipped;        /* bytes of a message that are still to be skipped */
+    uint64_t sid;          /* of the current subscription */
+    uint64_t received;     /* messages for it */
+    uint64_t received_max; /* then the node ends it */
+    uint64_t former_max;   /* the same, before the last UNSUB */
+    uint32_t shown;        /* in this second, as are the following */
+    uint32_t hidden;
+    uint64_t bytes;
+};
+
+/* <operations> begin with CONNECT, and the node checks them. The relay listens to <subject>, unless that is "". An
+ * invalid subject ends the relay. */
+void relay_init(struct relay *relay, struct bytes operations, const char *subject);
+void relay_fini(struct relay *relay);
+
+/* Processes what the node sent, and returns the number of bytes used. Pass the rest again with the next input. */
+size_t relay_input(struct relay *relay, struct bytes in);
+
+/* Call it once a second. */
+void relay_next_second(struct relay *relay);
+
+/* Ends the response with <text>. Does nothing if the relay is over. */
+void relay_fail(struct relay *relay, const char *text);
+
+#endif

@@ -1,0 +1,272 @@
+/* /v1: the part of Consul's HTTP API that load balancers read.
+ *
+ * The answers follow those of Consul 1.7; tests/system/lookupd/discovery_tools.test.js compares them. Each instance has
+ * one check. Consul's "Node" is the node that the instance is connected to, with the address of the instance. */
+#include "lib/json/put.h"
+#include "lookupd/discovery/api/endpoints.h"
+#include "lookupd/discovery/api/query.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define WEIGHTS "{\"Passing\":1,\"Warning\":1}"
+
+struct answer {
+    struct query query;
+    struct buffer *out;
+    const struct service *judged; /* the service that <falls_back> is about */
+    bool falls_back;              /* its failing instances pass, because none is ok */
+};
+
+/* "passing" without a value means true. */
+static bool read_passing(struct api_call *call, struct query *query)
+{
+    char text[8];
+    enum http_parameter found = http_request_parameter(call->request, "passing", text, sizeof text);
+    struct bytes value = bytes_of_str(found == HTTP_PARAMETER_FOUND ? text : "?");
+
+    if (found == HTTP_PARAMETER_MISSING || bytes_equal_str(value, "0") ||
+        bytes_equal_nocase(value, "false"))
+        return true;
+    query->selects.statuses = DIRECTORY_PASSING;
+    if (value.len == 0 || bytes_equal_str(value, "1") || bytes_equal_nocase(value, "true"))
+        return true;
+    call_refuse(call, 400, "INVALID_ARG_PASSING");
+    return false;
+}
+
+static bool begin_answer(struct api_call *call, struct answer *answer)
+{
+    *answer = (struct answer){.out = &call->reply->body};
+    if (!query_read(call, &answer->query) || !read_passing(call, &answer->query) ||
+        !query_is_due(call, &answer->query))
+        return false;
+    /* Consul's client for Go refuses an answer without the last two. */
+    snprintf(call->reply->fields, sizeof call->reply->fields,
+             "X-Consul-Index: %s\r\nX-Consul-KnownLeader: true\r\nX-Consul-LastContact: 0\r\n",
+             answer->query.index);
+    return true;
+}
+
+static void list_instances(struct api_call *call, directory_instance_fn *put)
+{
+    struct answer answer;
+
+    if (!begin_answer(call, &answer))
+        return;
+    json_put_open(answer.out, NULL, '[');
+    directory_instances(answer.query.directory, &answer.query.selects, put, &answer);
+    json_put_close(answer.out, ']');
+}
+
+/* Consul's watches ignore an answer that equals the one before, so ModifyIndex has to change with the index. */
+static void end_entry(const struct answer *answer)
+{
+    json_put_number(answer->out, "CreateIndex", 1);
+    json_put_raw(answer->out, "ModifyIndex", bytes_of_str(answer->query.index));
+    json_put_close(answer->out, '}');
+}
+
+static void put_node_members(struct buffer *out, const struct instance *instance,
+                             const char *meta_name)
+{
+    json_put_str(out, "ID", instance->node->id);
+    json_put_str(out, "Node", instance->node->name);
+    json_put_text(out, "Address", instance->address.text);
+    json_put_text(out, "Datacenter", instance->service->cluster);
+    json_put_raw(out, "TaggedAddresses", bytes_of_str("{}"));
+    json_put_open(out, meta_name, '{');
+    json_put_str_if(out, "zone", instance->node->zone);
+    json_put_close(out, '}');
+}
+
+/* --- GET /v1/catalog/services ----------------------------------------------------------------- */
+
+/* The instances of all services with one name follow each other. */
+struct tag_lists {
+    struct buffer *out;
+    struct bytes name;  /* empty before the first instance */
+    struct buffer tags; /* an array of struct bytes */
+};
+
+static int compare_tags(const void *left, const void *right)
+{
+    const struct bytes *a = left;
+    const struct bytes *b = right;
+    int order = memcmp(a->data, b->data, a->len < b->len ? a->len : b->len);
+
+    return order != 0 ? order : (a->len > b->len) - (a->len < b->len);
+}
+
+static void put_tag_list(struct tag_lists *lists)
+{
+    struct bytes *tags = (void *)lists->tags.data;
+    size_t count = lists->tags.len / sizeof *tags;
+
+    if (lists->name.len == 0)
+        return;
+    if (count > 0)
+        qsort(tags, count, sizeof *tags, compare_tags);
+    json_put_text(lists->out, NULL, lists->name);
+    buffer_put_str(lists->out, ":[");
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || !bytes_equal(tags[i - 1], tags[i]))
+            json_put_text(lists->out, NULL, tags[i]);
+    }
+    json_put_close(lists->out, ']');
+    lists->out->has_failed |= lists->tags.has_failed;
+    buffer_fini(&lists->tags);
+}
+
+static bool collect_tags(void *arg, const struct instance *instance)
+{
+    struct tag_lists *lists = arg;
+
+    if (!bytes_equal(lists->name, instance->service->name))
+        put_tag_list(lists);
+    lists->name = instance->service->name;
+    for (struct bytes rest = instance->profile.tags; rest.len > 0;) {
+        struct bytes tag = bytes_take_until(&rest, ',');
+
+        buffer_put(&lists->tags, bytes_of((const char *)&tag, sizeof tag));
+    }
+    return !lists->out->has_failed;
+}
+
+void api_consul_services(struct api_call *call)
+{
+    struct tag_lists lists = {.out = &call->reply->body};
+    struct answer answer;
+
+    if (!begin_answer(call, &answer))
+        return;
+    answer.query.selects.near = bytes_of_str("");
+    buffer_init(&lists.tags, API_ANSWER_MAX);
+    json_put_open(lists.out, NULL, '{');
+    directory_instances(answer.query.directory, &answer.query.selects, collect_tags, &lists);
+    put_tag_list(&lists);
+    json_put_close(lists.out, '}');
+}
+
+/* --- GET /v1/catalog/service/NAME ------------------------------------------------------------- */
+
+static bool put_catalog_entry(void *arg, const struct instance *instance)
+{
+    const struct answer *answer = arg;
+    struct buffer *out = answer->out;
+
+    json_put_open(out, NULL, '{');
+    put_node_members(out, instance, "NodeMeta");
+    json_put_str(out, "ServiceKind", "");
+    json_put_text(out, "ServiceID", instance->id);
+    json_put_text(out, "ServiceName", instance->service->name);
+    query_put_tags(out, "ServiceTags", instance);
+    json_put_text(out, "ServiceAddress", instance->address.text);
+    json_put_number(out, "ServicePort", instance->profile.port);
+    query_put_metadata(out, "ServiceMeta", instance);
+    json_put_raw(out, NULL,
+                 bytes_of_str("\"ServiceTaggedAddresses\":{},\"ServiceWeights\":" WEIGHTS
+                              ",\"ServiceEnableTagOverride\":false,\"ServiceProxy\":{},"
+                              "\"ServiceConnect\":{}"));
+    end_entry(answer);
+    return !out->has_failed;
+}
+
+void api_consul_catalog(struct api_call *call)
+{
+    list_instances(call, put_catalog_entry);
+}
+
+/* --- GET /v1/health/state/any and /v1/health/service/NAME ------------------------------------- */
+
+static bool find_failing(void *arg, const struct instance *instance)
+{
+    bool *is_found = arg;
+
+    *is_found = instance->status == INSTANCE_FAILING;
+    return !*is_found;
+}
+
+/* Load balancers use instances with a warning. So that is the status of failing ones that count as passing. */
+static const char *check_status(struct answer *answer, const struct instance *instance)
+{
+    if (instance->status != INSTANCE_FAILING)
+        return DIRECTORY_STATUS(instance->status) & DIRECTORY_HEALTHY ? "passing" : "critical";
+    if (answer->judged != instance->service) {
+        struct directory_query passing = answer->query.selects;
+
+        passing.name = instance->service->name;
+        passing.statuses = DIRECTORY_PASSING;
+        answer->judged = instance->service;
+        answer->falls_back = false;
+        directory_instances(answer->query.directory, &passing, find_failing, &answer->falls_back);
+    }
+    return answer->falls_back ? "warning" : "critical";
+}
+
+static bool put_check(void *arg, const struct instance *instance)
+{
+    struct answer *answer = arg;
+    struct buffer *out = answer->out;
+    char reason[INSTANCE_REASON_SIZE];
+    char id[sizeof "service:" + SUBJECTS_WORD_MAX];
+
+    snprintf(id, sizeof id, "service:%.*s", BYTES_ARG(instance->id));
+    json_put_open(out, NULL, '{');
+    json_put_str(out, "Node", instance->node->name);
+    json_put_str(out, "CheckID", id);
+    json_put_str(out, "Name", "natter");
+    json_put_str(out, "Status", check_status(answer, instance));
+    json_put_str(out, "Notes", instance_status_name(instance->status));
+    json_put_text(out, "Output", instance_reason(instance, reason));
+    json_put_text(out, "ServiceID", instance->id);
+    json_put_text(out, "ServiceName", instance->service->name);
+    query_put_tags(out, "ServiceTags", instance);
+    json_put_raw(out, NULL, bytes_of_str("\"Type\":\"\",\"Definition\":{}"));
+    end_entry(answer);
+    return !out->has_failed;
+}
+
+void api_consul_checks(struct api_call *call)
+{
+    list_instances(call, put_check);
+}
+
+static bool put_health_entry(void *arg, const struct instance *instance)
+{
+    struct answer *answer = arg;
+    struct buffer *out = answer->out;
+
+    json_put_open(out, NULL, '{');
+    json_put_open(out, "Node", '{');
+    put_node_members(out, instance, "Meta");
+    end_entry(answer);
+    json_put_open(out, "Service", '{');
+    json_put_text(out, "ID", instance->id);
+    json_put_text(out, "Service", instance->service->name);
+    query_put_tags(out, "Tags", instance);
+    json_put_text(out, "Address", instance->address.text);
+    json_put_number(out, "Port", instance->profile.port);
+    query_put_metadata(out, "Meta", instance);
+    json_put_raw(out, NULL,
+                 bytes_of_str("\"TaggedAddresses\":{},\"Weights\":" WEIGHTS
+                              ",\"EnableTagOverride\":false,\"Proxy\":{},\"Connect\":{}"));
+    end_entry(answer);
+    json_put_open(out, "Checks", '[');
+    (void)put_check(answer, instance);
+    json_put_close(out, ']');
+    json_put_close(out, '}');
+    return !out->has_failed;
+}
+
+void api_consul_health(struct api_call *call)
+{
+    list_instances(call, put_health_entry);
+}
+
+void api_consul_other(struct api_call *call)
+{
+    call_explain(call, 501, "NOT_IMPLEMENTED",
+                 "This is natter-lookupd. Of Consul's API, it has only GET /v1/catalog/services, "
+                 "/v1/catalog/service/NAME, /v1/health/service/NAME and /v1/health/state/any.");
+}

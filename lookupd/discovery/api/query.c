@@ -1,0 +1,162 @@
+#include "lookupd/discovery/api/query.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/conf.h"
+#include "lib/json/put.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* --- filters ---------------------------------------------------------------------------------- */
+
+/* Consul takes several tags, and wants all of them. Ignoring one would return instances that were not meant. */
+static unsigned count_tags(struct bytes parameters)
+{
+    unsigned count = 0;
+
+    while (parameters.len > 0)
+        count += bytes_start_with(bytes_take_until(&parameters, '&'), bytes_of_str("tag="));
+    return count;
+}
+
+bool query_read(struct api_call *call, struct query *query)
+{
+    const char *near = call->facts->caller_zone;
+    struct subjects_scope scope;
+    char status[16];
+
+    if (!call_scope(call, &scope) || !call_text(call, "status", status, sizeof status) ||
+        !call_text(call, "tag", query->tag, sizeof query->tag) ||
+        !call_text(call, "zone", query->zone, sizeof query->zone))
+        return false;
+    query->directory = directory_of(call->registry);
+    query->selects = (struct directory_query){.account = scope.account,
+                                              .cluster = scope.cluster,
+                                              .name = bytes_of_str(call->name),
+                                              .tag = bytes_of_str(query->tag),
+                                              .zone = bytes_of_str(query->zone),
+                                              .near = bytes_of_str(near == NULL ? "" : near)};
+    if (count_tags(call->request->query) > 1) {
+        call_explain(call, 400, "INVALID_ARG_TAG", "A request can have only one tag.");
+        return false;
+    }
+    if (status[0] == '\0' ||
+        directory_read_statuses(bytes_of_str(status), &query->selects.statuses))
+        return true;
+    call_explain(call, 400, "INVALID_ARG_STATUS",
+                 "Write passing, new, ok, silent, failing, moving or unknown.");
+    return false;
+}
+
+bool query_is_known(struct api_call *call)
+{
+    if (directory_is_known(directory_of(call->registry)))
+        return true;
+    call_explain(call, 503, "NOT_KNOWN_YET",
+                 "This lookup daemon has just started, or has no nodes. Keep the last answer.");
+    snprintf(call->reply->fields, sizeof call->reply->fields, API_RETRY_AFTER);
+    return false;
+}
+
+/* --- blocking --------------------------------------------------------------------------------- */
+
+struct api_watch {
+    struct directory_query selects;
+    uint64_t index;
+    uint64_t version;
+    char texts[];
+};
+
+static void move_text(struct bytes *text, char **room)
+{
+    memcpy(*room, text->data, text->len);
+    text->data = *room;
+    *room += text->len;
+}
+
+static struct api_watch *new_watch(const struct query *query, uint64_t index)
+{
+    struct directory_query s = query->selects;
+    struct api_watch *watch =
+        malloc(sizeof *watch + s.account.len + s.cluster.len + s.name.len + s.tag.len + s.zone.len);
+    char *room;
+
+    if (watch == NULL)
+        return NULL;
+    room = watch->texts;
+    move_text(&s.account, &room);
+    move_text(&s.cluster, &room);
+    move_text(&s.name, &room);
+    move_text(&s.tag, &room);
+    move_text(&s.zone, &room);
+    s.near = bytes_of_str(""); /* the order is no part of the index */
+    watch->selects = s;
+    watch->index = index;
+    watch->version = directory_version(query->directory, &s);
+    return watch;
+}
+
+bool api_watch_has_changed(struct api_watch *watch, const struct registry *registry)
+{
+    const struct directory *directory = directory_of(registry);
+    uint64_t version = directory_version(directory, &watch->selects);
+
+    if (version == watch->version)
+        return false;
+    watch->version = version;
+    return !directory_is_known(directory) ||
+           directory_index(directory, &watch->selects) != watch->index;
+}
+
+static bool read_wait(struct api_call *call, double *seconds)
+{
+    int64_t ns = QUERY_WAIT_USUAL_SECONDS * (int64_t)CLOCK_NS_A_SECOND;
+    char text[32];
+
+    if (!call_text(call, "wait", text, sizeof text))
+        return false;
+    if (text[0] != '\0' && (!conf_parse_duration(bytes_of_str(text), &ns) || ns < 0)) {
+        call_explain(call, 400, "INVALID_ARG_WAIT", "Write a duration such as 30s.");
+        return false;
+    }
+    *seconds = (double)ns / 1e9;
+    if (*seconds > QUERY_WAIT_MAX_SECONDS)
+        *seconds = QUERY_WAIT_MAX_SECONDS;
+    return true;
+}
+
+bool query_is_due(struct api_call *call, struct query *query)
+{
+    struct api_reply *reply = call->reply;
+    uint64_t known;
+    uint64_t index;
+
+    if (!call_number(call, "index", (struct number_range){.max = UINT64_MAX}, &known) ||
+        !read_wait(call, &reply->wait_seconds) || !query_is_known(call))
+        return false;
+    index = directory_index(query->directory, &query->selects);
+    if (index == known && reply->wait_seconds > 0 && !call->facts->has_blocked) {
+        reply->watch = new_watch(query, index);
+        reply->body.has_failed = reply->watch == NULL;
+        return false;
+    }
+    snprintf(query->index, sizeof query->index, "%llu", (unsigned long long)index);
+    return true;
+}
+
+/* --- parts of an instance --------------------------------------------------------------------- */
+
+void query_put_tags(struct buffer *out, const char *name, const struct instance *instance)
+{
+    json_put_open(out, name, '[');
+    for (struct bytes rest = instance->profile.tags; rest.len > 0;)
+        json_put_text(out, NULL, bytes_take_until(&rest, ','));
+    json_put_close(out, ']');
+}
+
+void query_put_metadata(struct buffer *out, const char *name, const struct instance *instance)
+{
+    json_put_open(out, name, '{');
+    json_put_raw(out, NULL, instance->profile.metadata);
+    json_put_close(out, '}');
+}

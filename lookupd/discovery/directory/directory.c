@@ -1,0 +1,567 @@
+#include "lookupd/discovery/directory/directory.h"
+
+#include "lib/base/array.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#define EXACT_ACCOUNTS_MAX 1000 /* see find_largest() */
+#define OVERHEAD_BYTES 96 /* of an instance or a service, in lists, timers and the allocator */
+#define INDEX_MAX ((UINT64_C(1) << 53) - 1)
+
+/* --- sorted lists ----------------------------------------------------------------------------- */
+
+static int fold(char c, bool ignores_case)
+{
+    return ignores_case && c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : (unsigned char)c;
+}
+
+static int compare(struct bytes a, struct bytes b, bool ignores_case)
+{
+    for (size_t i = 0; i < a.len && i < b.len; i++) {
+        int difference = fold(a.data[i], ignores_case) - fold(b.data[i], ignores_case);
+
+        if (difference != 0)
+            return difference;
+    }
+    return (a.len > b.len) - (a.len < b.len);
+}
+
+typedef int compare_fn(const void *item, const void *key);
+
+/* Services that differ only in case or cluster are equal. A key without a name is equal to all of its account. */
+static int compare_roughly(const void *item, const void *key)
+{
+    const struct service *service = item;
+    const struct service_name *name = key;
+    int order = name->account.len == 0 ? 0 : compare(service->account, name->account, false);
+
+    return order != 0 || name->name.len == 0 ? order : compare(service->name, name->name, true);
+}
+
+static int compare_service(const void *item, const void *key)
+{
+    const struct service *service = item;
+    const struct service_name *name = key;
+    int order = compare_roughly(item, key);
+
+    if (order == 0)
+        order = compare(service->name, name->name, false);
+    return order != 0 ? order : compare(service->cluster, name->cluster, false);
+}
+
+static int compare_instance(const void *item, const void *key)
+{
+    return compare(((const struct instance *)item)->id, *(const struct bytes *)key, false);
+}
+
+/* The position of the first item that is not before <key>. */
+static uint32_t list_search(const struct directory_list *list, compare_fn *order, const void *key)
+{
+    uint32_t low = 0;
+
+    for (uint32_t high = list->count; low < high;) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (order(list->items[middle], key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static void *list_find(const struct directory_list *list, compare_fn *order, const void *key)
+{
+    uint32_t at = list_search(list, order, key);
+
+    return at < list->count && order(list->items[at], key) == 0 ? list->items[at] : NULL;
+}
+
+static bool list_add(struct directory_list *list, compare_fn *order, const void *key, void *item)
+{
+    uint32_t at = list_search(list, order, key);
+
+    if (!array_grow(&list->items, &list->capacity, list->count + 1, sizeof *list->items))
+        return false;
+    memmove(list->items + at + 1, list->items + at, (list->count++ - at) * sizeof *list->items);
+    list->items[at] = item;
+    return true;
+}
+
+static void list_remove(struct directory_list *list, compare_fn *order, const void *key)
+{
+    uint32_t at = list_search(list, order, key);
+    void **fewer;
+
+    memmove(list->items + at, list->items + at + 1, (--list->count - at) * sizeof *list->items);
+    if (list->capacity <= 16 || list->count > list->capacity / 4)
+        return;
+    fewer = realloc(list->items, list->capacity / 2 * sizeof *list->items);
+    if (fewer != NULL)
+        *list = (struct directory_list){fewer, list->count, list->capacity / 2};
+}
+
+static bool is_account(const void *item, const void *key)
+{
+    return bytes_equal(((const struct directory_account *)item)->name, *(const struct bytes *)key);
+}
+
+static struct directory_account *find_account(const struct directory *directory, struct bytes name)
+{
+    return table_find(&directory->accounts, bytes_hash(name), is_account, &name);
+}
+
+/* --- queries ---------------------------------------------------------------------------------- */
+
+bool directory_read_statuses(struct bytes text, unsigned *statuses)
+{
+    *statuses = bytes_equal_str(text, "passing") ? DIRECTORY_PASSING : 0;
+    for (unsigned status = 0; status < INSTANCE_STATUSES; status++) {
+        if (bytes_equal_str(text, instance_status_name((enum instance_status)status)))
+            *statuses = DIRECTORY_STATUS(status);
+    }
+    return *statuses != 0;
+}
+
+uint32_t service_count(const struct service *service, unsigned statuses)
+{
+    uint32_t count = 0;
+
+    for (unsigned status = 0; status < INSTANCE_STATUSES; status++) {
+        if (statuses == 0 || (statuses & DIRECTORY_STATUS(status)) != 0)
+            count += service->counts[status];
+    }
+    return count;
+}
+
+const char *service_status_name(const struct service *service)
+{
+    if (service_count(service, DIRECTORY_HEALTHY) == 0)
+        return service->down_since_wall_ns != 0 ? "down" : "new";
+    return service_count(service, DIRECTORY_BROKEN) > 0 ? "degraded" : "ok";
+}
+
+void directory_services(const struct directory *directory, const struct directory_query *query,
+                        directory_service_fn *each, void *arg)
+{
+    const struct service_name key = {.account = query->account, .name = query->name};
+    const struct directory_list *list = &directory->services;
+
+    if (query->account.len == 0 && query->name.len > 0)
+        return;
+    for (uint32_t at = list_search(list, compare_roughly, &key);
+         at < list->count && compare_roughly(list->items[at], &key) == 0; at++) {
+        const struct service *service = list->items[at];
+
+        if ((query->cluster.len > 0 && !bytes_equal(query->cluster, service->cluster)) ||
+            (query->name.len > 0 && !query->ignores_case &&
+             !bytes_equal(query->name, service->name)))
+            continue;
+        if (service_count(service, 0) == 0 &&
+            !(query->wants_empty && service->down_since_wall_ns != 0))
+            continue;
+        if (!each(arg, service))
+            return;
+    }
+}
+
+static bool note_service(void *arg, const struct service *service)
+{
+    (void)service;
+    *(bool *)arg = true;
+    return false;
+}
+
+bool directory_has_service(const struct directory *directory, const struct directory_query *query)
+{
+    bool is_found = false;
+
+    directory_services(directory, query, note_service, &is_found);
+    return is_found;
+}
+
+struct walk {
+    const struct directory *directory;
+    const struct directory_query *query;
+    directory_instance_fn *each;
+    void *arg;
+    unsigned statuses; /* with DIRECTORY_PASSING resolved */
+    bool wants_near;
+    bool has_stopped;
+};
+
+static bool is_in_zone(const struct walk *walk, const struct instance *instance, struct bytes zone)
+{
+    return compare(bytes_of_str(instance->node->zone), zone, walk->query->ignores_case) == 0;
+}
+
+static bool is_selected(const struct walk *walk, const struct instance *instance, unsigned statuses)
+{
+    const struct directory_query *query = walk->query;
+
+    return instance->digest != 0 &&
+           (statuses == 0 || (statuses & DIRECTORY_STATUS(instance->status)) != 0) &&
+           (query->zone.len == 0 || is_in_zone(walk, instance, query->zone)) &&
+           (query->tag.len == 0 || instance_has_tag(instance, query->tag, query->ignores_case));
+}
+
+/* Stops at the first selected instance that is ok, and then takes the failing ones out of walk->statuses. */
+static bool look_for_ok(void *arg, const struct service *service)
+{
+    struct walk *walk = arg;
+
+    for (uint32_t i = 0; service->counts[INSTANCE_OK] > 0 && i < service->instances.count; i++) {
+        if (is_selected(walk, service->instances.items[i], DIRECTORY_STATUS(INSTANCE_OK))) {
+            walk->statuses = DIRECTORY_HEALTHY;
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A service that runs in several clusters is one for this purpose, if the query names it. */
+static void resolve_passing(struct walk *walk, const struct service *service)
+{
+    walk->statuses = DIRECTORY_HEALTHY;
+    if (service->counts[INSTANCE_FAILING] == 0)
+        return;
+    walk->statuses |= DIRECTORY_STATUS(INSTANCE_FAILING);
+    if (walk->query->name.len == 0)
+        (void)look_for_ok(walk, service);
+    else
+        directory_services(walk->directory, walk->query, look_for_ok, walk);
+}
+
+static bool walk_service(void *arg, const struct service *service)
+{
+    struct walk *walk = arg;
+    const struct directory_query *query = walk->query;
+    uint32_t count = service->instances.count;
+
+    if (query->statuses == DIRECTORY_PASSING)
+        resolve_passing(walk, service);
+    if (count == 0 || service_count(service, walk->statuses) == 0)
+        return true;
+    for (uint32_t i = 0, at = query->rotation % count; i < count && !walk->has_stopped; i++) {
+        const struct instance *instance = service->instances.items[at];
+
+        at = at + 1 == count ? 0 : at + 1;
+        if (is_selected(walk, instance, walk->statuses) &&
+            (query->near.len == 0 || is_in_zone(walk, instance, query->near) == walk->wants_near))
+            walk->has_stopped = !walk->each(walk->arg, instance);
+    }
+    return !walk->has_stopped;
+}
+
+void directory_instances(const struct directory *directory, const struct directory_query *query,
+                         directory_instance_fn *each, void *arg)
+{
+    struct walk walk = {directory, query, each, arg, query->statuses, .wants_near = true};
+
+    directory_services(directory, query, walk_service, &walk);
+    walk.wants_near = false;
+    if (query->near.len > 0 && !walk.has_stopped)
+        directory_services(directory, query, walk_service, &walk);
+}
+
+/* --- the index -------------------------------------------------------------------------------- */
+
+static bool add_service_digest(void *arg, const struct service *service)
+{
+    *(uint64_t *)arg += service->digest;
+    return true;
+}
+
+static bool add_instance_digest(void *arg, const struct instance *instance)
+{
+    *(uint64_t *)arg += instance->digest;
+    return true;
+}
+
+uint64_t directory_index(const struct directory *directory, const struct directory_query *query)
+{
+    uint64_t sum = 0;
+
+    if (query->tag.len + query->zone.len == 0 && query->statuses == 0)
+        directory_services(directory, query, add_service_digest, &sum);
+    else
+        directory_instances(directory, query, add_instance_digest, &sum);
+    return sum % INDEX_MAX + 1;
+}
+
+uint64_t directory_version(const struct directory *directory, const struct directory_query *query)
+{
+    const struct directory_account *account;
+    uint64_t sum = directory->is_known;
+
+    if (query->name.len > 0) {
+        directory_services(directory, query, add_service_digest, &sum);
+        return sum;
+    }
+    if (query->account.len == 0)
+        return sum + directory->digest;
+    account = find_account(directory, query->account);
+    return account == NULL ? sum : sum + account->digest;
+}
+
+static uint64_t digest_instance(const struct instance *instance)
+{
+    const struct instance_profile *profile = &instance->profile;
+    const struct bytes texts[] = {instance->service->account,
+                                  instance->service->name,
+                                  instance->service->cluster,
+                                  instance->id,
+                                  profile->version,
+                                  profile->description,
+                                  profile->metadata,
+                                  bytes_of_str(instance->node->id),
+                                  bytes_of_str(instance->node->name),
+                                  bytes_of_str(instance->node->zone),
+                                  bytes_of_str(instance->client.name),
+                                  bytes_of_str(instance->client.ip),
+                                  bytes_of_str(instance_status_name(instance->status))};
+    uint64_t digest = instance->stats.endpoints_digest + instance->client.cid;
+
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        digest = bytes_digest(texts[i], digest);
+    return digest == 0 ? 1 : digest;
+}
+
+/* --- changes ---------------------------------------------------------------------------------- */
+
+static struct bytes copy_text(char **at, struct bytes text)
+{
+    struct bytes copy = bytes_of(*at, text.len);
+
+    if (text.len > 0)
+        memcpy(*at, text.data, text.len);
+    *at += text.len;
+    return copy;
+}
+
+static size_t service_bytes(const struct service *service)
+{
+    return sizeof *service + OVERHEAD_BYTES + service->name.len + service->cluster.len;
+}
+
+static struct directory_account *find_or_add_account(struct directory *directory, struct bytes name)
+{
+    struct directory_account *account = find_account(directory, name);
+    char *at;
+
+    if (account != NULL)
+        return account;
+    account = calloc(1, sizeof *account + name.len);
+    if (account == NULL || !table_add(&directory->accounts, bytes_hash(name), account)) {
+        free(account);
+        return NULL;
+    }
+    at = account->text;
+    account->name = copy_text(&at, name);
+    return account;
+}
+
+static void remove_account_if_empty(struct directory *directory, struct directory_account *account)
+{
+    if (account->bytes > 0)
+        return;
+    table_remove(&directory->accounts, bytes_hash(account->name), account);
+    free(account);
+}
+
+static struct service *add_service(struct directory *directory, const struct service_name *name)
+{
+    struct directory_account *account = find_or_add_account(directory, name->account);
+    struct service *service;
+    char *at;
+
+    if (account == NULL)
+        return NULL;
+    service = calloc(1, sizeof *service + name->name.len + name->cluster.len);
+    if (service == NULL || !list_add(&directory->services, compare_service, name, service)) {
+        free(service);
+        remove_account_if_empty(directory, account);
+        return NULL;
+    }
+    at = service->text;
+    service->owner = account;
+    service->account = account->name;
+    service->name = copy_text(&at, name->name);
+    service->cluster = copy_text(&at, name->cluster);
+    account->bytes += service_bytes(service);
+    directory->bytes += service_bytes(service);
+    return service;
+}
+
+void directory_remove_service(struct directory *directory, struct service *service)
+{
+    const struct service_name name = {service->account, service->name, service->cluster};
+
+    assert(service->instances.count == 0 && !timer_is_set(&service->timer));
+    list_remove(&directory->services, compare_service, &name);
+    service->owner->bytes -= service_bytes(service);
+    directory->bytes -= service_bytes(service);
+    remove_account_if_empty(directory, service->owner);
+    free(service->instances.items);
+    free(service);
+}
+
+static struct service *find_service(const struct directory *directory,
+                                    const struct service_name *name)
+{
+    return list_find(&directory->services, compare_service, name);
+}
+
+struct instance *directory_find(const struct directory *directory, const struct service_name *name,
+                                struct bytes id)
+{
+    const struct service *service = find_service(directory, name);
+
+    return service == NULL ? NULL : list_find(&service->instances, compare_instance, &id);
+}
+
+struct instance *directory_add(struct directory *directory, const struct service_name *name,
+                               struct bytes id)
+{
+    struct service *old = find_service(directory, name);
+    struct service *service = old != NULL ? old : add_service(directory, name);
+    struct instance *instance;
+    char *at;
+
+    if (service == NULL)
+        return NULL;
+    instance = calloc(1, sizeof *instance + id.len);
+    if (instance == NULL || !list_add(&service->instances, compare_instance, &id, instance)) {
+        free(instance);
+        if (old == NULL)
+            directory_remove_service(directory, service);
+        return NULL;
+    }
+    at = instance->text;
+    instance->id = copy_text(&at, id);
+    instance->service = service;
+    directory->instance_count++;
+    return instance;
+}
+
+/* Replaces the part of an instance in all sums. */
+static void count_instance(struct directory *directory, struct instance *instance, uint64_t digest,
+                           size_t bytes)
+{
+    struct service *service = instance->service;
+
+    service->counts[instance->counted_as] -= instance->digest != 0;
+    service->counts[instance->status] += digest != 0;
+    service->digest += digest - instance->digest;
+    service->owner->digest += digest - instance->digest;
+    service->owner->bytes += bytes - instance->bytes;
+    directory->digest += digest - instance->digest;
+    directory->bytes += bytes - instance->bytes;
+    if (service->owner->bytes > directory->account_bytes_bound)
+        directory->account_bytes_bound = service->owner->bytes;
+    directory->changes += digest != instance->digest;
+    instance->counted_as = instance->status;
+    instance->digest = digest;
+    instance->bytes = bytes;
+}
+
+void directory_update(struct directory *directory, struct instance *instance)
+{
+    struct bytes address = instance->profile.address;
+    const char *ip = instance->client.ip;
+
+    /* A client of "localhost" takes either address when it reconnects, and many programs serve only IPv4. */
+    if (address.len == 0)
+        address = bytes_of_str(strcmp(ip, "::1") == 0 ? "127.0.0.1" : ip);
+    instance->address = instance_address_read(address);
+    count_instance(directory, instance, instance->node->is_hidden ? 0 : digest_instance(instance),
+                   sizeof *instance + OVERHEAD_BYTES + instance->id.len + instance->profile.bytes +
+                       instance->stats.details.len + instance->stats.check_output.len);
+}
+
+void directory_remove(struct directory *directory, struct instance *instance)
+{
+    count_instance(directory, instance, 0, 0);
+    list_remove(&instance->service->instances, compare_instance, &instance->id);
+    directory->instance_count--;
+    free(instance->profile.memory);
+    free((char *)(uintptr_t)instance->stats.details.data);
+    free(instance);
+}
+
+/* Every name of an account is before a key of that account. */
+static int compare_account_end(const void *item, const void *key)
+{
+    return compare(((const struct service *)item)->account, *(const struct bytes *)key, false) <= 0
+               ? -1
+               : 1;
+}
+
+/* Among very many accounts, the next one that has half as much as the largest will do. Otherwise each new instance
+ * would cost a look at all of them. */
+static const struct directory_account *find_largest(struct directory *directory)
+{
+    uint32_t count = table_count(&directory->accounts);
+    const struct directory_account *largest = NULL;
+
+    if (count <= EXACT_ACCOUNTS_MAX)
+        directory->cursor = 0;
+    for (uint32_t seen = 0; seen < count;) {
+        const struct directory_account *account =
+            table_next(&directory->accounts, &directory->cursor);
+
+        if (account == NULL) {
+            directory->cursor = 0;
+            continue;
+        }
+        if (count > EXACT_ACCOUNTS_MAX && 2 * account->bytes >= directory->account_bytes_bound)
+            return account;
+        if (largest == NULL || account->bytes > largest->bytes)
+            largest = account;
+        seen++;
+    }
+    directory->account_bytes_bound = largest == NULL ? 0 : largest->bytes;
+    return largest;
+}
+
+struct service *directory_find_excess(struct directory *directory, size_t more_bytes)
+{
+    const struct directory_account *largest =
+        directory->bytes + more_bytes <= DIRECTORY_BYTES_MAX ? NULL : find_largest(directory);
+
+    if (largest == NULL)
+        return NULL;
+    return directory->services
+        .items[list_search(&directory->services, compare_account_end, &largest->name) - 1];
+}
+
+void directory_fini(struct directory *directory)
+{
+    assert(directory->services.count == 0);
+    free(directory->services.items);
+    table_fini(&directory->accounts);
+}
+
+void directory_check(const struct directory *directory)
+{
+    uint64_t digest = 0;
+    size_t bytes = 0;
+
+    for (uint32_t at = 0; at < directory->services.count; at++) {
+        const struct service *service = directory->services.items[at];
+        uint32_t counts[INSTANCE_STATUSES] = {0};
+
+        bytes += service_bytes(service);
+        for (uint32_t i = 0; i < service->instances.count; i++) {
+            const struct instance *instance = service->instances.items[i];
+
+            counts[instance->status] += !instance->node->is_hidden;
+            digest += instance->digest;
+            bytes += instance->bytes;
+        }
+        assert(memcmp(counts, service->counts, sizeof counts) == 0);
+    }
+    assert(digest == directory->digest && bytes == directory->bytes &&
+           bytes <= DIRECTORY_BYTES_MAX);
+}

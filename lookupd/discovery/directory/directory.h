@@ -1,0 +1,174 @@
+/* directory: which services exist, where their instances are, and whether they work.
+ *
+ * HTTP, Consul's API, Prometheus and DNS all ask here, so that filters, the order, "healthy" and the index exist once.
+ * instances.c fills it.
+ *
+ *     const struct directory_query query = {.account = account, .name = name, .statuses = DIRECTORY_PASSING};
+ *
+ *     if (!directory_is_known(directory))
+ *         return 503;
+ *     directory_instances(directory, &query, put_instance, out);
+ *
+ * Ownership  Owns services and instances. Pointers to them are valid until the registry gets input or a tick.
+ * Threads    The registry's thread.
+ * Cost       Queries allocate nothing. A binary search finds a service; then only its instances are looked at.
+ * Limits     DIRECTORY_BYTES_MAX for everything. At that limit, the account that has most loses instances. */
+#ifndef NATTER_LOOKUPD_DISCOVERY_DIRECTORY_DIRECTORY_H
+#define NATTER_LOOKUPD_DISCOVERY_DIRECTORY_DIRECTORY_H
+
+#include "lib/base/table.h"
+#include "lookupd/discovery/directory/instance.h"
+
+#define DIRECTORY_BYTES_MAX ((size_t)32 << 20)
+
+/* Sets of statuses. */
+#define DIRECTORY_STATUS(status) (1U << (status))
+#define DIRECTORY_HEALTHY                                                                          \
+    (DIRECTORY_STATUS(INSTANCE_OK) | DIRECTORY_STATUS(INSTANCE_MOVING) |                           \
+     DIRECTORY_STATUS(INSTANCE_UNKNOWN))
+#define DIRECTORY_BROKEN (DIRECTORY_STATUS(INSTANCE_SILENT) | DIRECTORY_STATUS(INSTANCE_FAILING))
+/* The healthy instances. If none of those that the rest of the query selects is ok, also the failing ones: otherwise
+ * bad requests could remove a service. */
+#define DIRECTORY_PASSING (1U << INSTANCE_STATUSES)
+
+/* Pointers in the order of their names. */
+struct directory_list {
+    void **items;
+    uint32_t count;
+    uint32_t capacity;
+};
+
+/* A service in one account of one cluster. */
+struct service {
+    struct bytes name;
+    struct bytes account;
+    struct bytes cluster;
+    uint32_t counts[INSTANCE_STATUSES]; /* of its instances, without those on tombstoned nodes */
+    uint64_t down_since_wall_ns;        /* when it lost its last healthy instance; 0: it has not */
+
+    /* The rest is for the directory and for instances.c. */
+    struct directory_list instances;
+    struct directory_account *owner;
+    uint64_t digest; /* the sum of those of its instances */
+    bool was_healthy;
+    bool has_lasted; /* it has been down for long enough to be an incident */
+    bool has_incident;
+    struct timer timer; /* while it is down */
+    char text[];
+};
+
+/* The services of one account, in all clusters. It is freed with its last one. */
+struct directory_account {
+    struct directory_account *older; /* among the accounts that take turns to be asked */
+    struct directory_account *newer;
+    struct {
+        struct instance *oldest;
+        struct instance *newest;
+    } due;
+    bool has_turn;
+    uint32_t asked; /* requests without an answer */
+    uint64_t digest;
+    size_t bytes;
+    struct bytes name;
+    char text[];
+};
+
+struct directory {
+    /* Grows with each change of any answer, except of counters. Compare it once in each turn of the event loop. */
+    uint64_t changes;
+    bool is_known;
+    struct directory_list services; /* by account, name without regard to case, name, and cluster */
+    struct table accounts;          /* struct directory_account by name */
+    uint32_t cursor;                /* in <accounts>, for directory_find_excess() */
+    size_t account_bytes_bound;     /* about the most that one account has, or more */
+    uint32_t instance_count;
+    uint64_t digest;
+    size_t bytes;
+};
+
+/* Empty texts and zeros select everything. */
+struct directory_query {
+    struct bytes account;
+    struct bytes cluster;
+    struct bytes name; /* of the service; needs <account> */
+    struct bytes tag;
+    struct bytes zone; /* only instances whose node is in this zone */
+    struct bytes near; /* the asker's zone: its instances come first */
+    unsigned statuses; /* a set of DIRECTORY_STATUS(), or DIRECTORY_PASSING */
+    bool ignores_case; /* of name, tag and zone, as DNS does */
+    bool
+        wants_empty; /* directory_services() also visits services that are down and have no instance left */
+    uint32_t
+        rotation; /* the instances of a service begin with this one, modulo their number; to spread load */
+};
+
+/* False while an empty or short answer might be wrong: the daemon has just started, still asks the instances that it
+ * found then, or has lost all its nodes. Answer 503 or SERVFAIL in that case. */
+static inline bool directory_is_known(const struct directory *directory)
+{
+    return directory->is_known;
+}
+
+/* Reads the name of a status, or "passing". False if it is neither. */
+bool directory_read_statuses(struct bytes text, unsigned *statuses);
+
+/* Calls <each> for the selected instances, until it returns false: near ones first, then by service, then by ID. */
+typedef bool directory_instance_fn(void *arg, const struct instance *instance);
+void directory_instances(const struct directory *directory, const struct directory_query *query,
+                         directory_instance_fn *each, void *arg);
+
+/* Calls <each> for the services with the query's account, cluster and name, in order, until it returns false. */
+typedef bool directory_service_fn(void *arg, const struct service *service);
+void directory_services(const struct directory *directory, const struct directory_query *query,
+                        directory_service_fn *each, void *arg);
+
+/* Whether directory_services() would find any. */
+bool directory_has_service(const struct directory *directory, const struct directory_query *query);
+
+/* A hash of the selected instances, without counters, times, reasons and order. It is equal at two daemons that know
+ * the same, never 0, and below 2^53. Looks at each instance if the query has a tag, zone or statuses. */
+uint64_t directory_index(const struct directory *directory, const struct directory_query *query);
+
+/* Changes whenever the index of <query> or directory_is_known() may have, and looks at no instance. A blocked reader
+ * compares this when directory->changes has grown, and the index only if this differs. */
+uint64_t directory_version(const struct directory *directory, const struct directory_query *query);
+
+/* The number of its instances with one of <statuses>; 0 counts all. Not for DIRECTORY_PASSING. */
+uint32_t service_count(const struct service *service, unsigned statuses);
+
+/* "ok": it has healthy instances, and no silent or failing one. "degraded": it has both. "down": it has no healthy one.
+ * "new": none has answered yet. */
+const char *service_status_name(const struct service *service);
+
+/* --- for instances.c -------------------------------------------------------------------------- */
+
+struct service_name {
+    struct bytes account;
+    struct bytes name;
+    struct bytes cluster;
+};
+
+/* NULL if there is none. */
+struct instance *directory_find(const struct directory *directory, const struct service_name *name,
+                                struct bytes id);
+
+/* Adds an instance that does not exist yet, and its service if needed. The caller sets its node, and then calls
+ * directory_update(). NULL if memory runs out. */
+struct instance *directory_add(struct directory *directory, const struct service_name *name,
+                               struct bytes id);
+
+/* Call this after each change of an instance. It brings address, counts, index and memory up to date. */
+void directory_update(struct directory *directory, struct instance *instance);
+
+/* Frees an instance, but leaves its service. */
+void directory_remove(struct directory *directory, struct instance *instance);
+void directory_remove_service(struct directory *directory,
+                              struct service *service); /* an empty one */
+
+/* NULL if there is room for <more_bytes>. Otherwise the last service of the account that has most bytes. */
+struct service *directory_find_excess(struct directory *directory, size_t more_bytes);
+
+void directory_fini(struct directory *directory); /* every service must have been removed */
+void directory_check(const struct directory *directory);
+
+#endif

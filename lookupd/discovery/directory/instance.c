@@ -1,0 +1,370 @@
+/* Reads the answers of a micro service, as described in NATS ADR-32:
+ *
+ *     {"type":"io.nats.micro.v1.stats_response","name":"adder","version":"1.0.0","metadata":{"port":"80"},
+ *      "endpoints":[{"name":"sum","subject":"sum","num_requests":7,"num_errors":1,
+ *                    "last_error":"400:not a number","processing_time":1200000,"data":{"check":"passing"}}]} */
+#include "lookupd/discovery/directory/instance.h"
+
+#include "lib/base/utf8.h"
+#include "lib/json/put.h"
+#include "lib/json/scan.h"
+
+#include <arpa/inet.h>
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define DETAILS_MAX ((size_t)16 << 10)
+#define PROFILE_MAX ((size_t)64 << 10) /* enough for the longest metadata, all of it escaped */
+#define HOST_NAME_BYTES_MAX 253
+#define LABEL_BYTES_MAX 63
+
+const char *instance_status_name(enum instance_status status)
+{
+    static const char *const names[INSTANCE_STATUSES] = {
+        [INSTANCE_NEW] = "new",       [INSTANCE_OK] = "ok",
+        [INSTANCE_SILENT] = "silent", [INSTANCE_FAILING] = "failing",
+        [INSTANCE_MOVING] = "moving", [INSTANCE_UNKNOWN] = "unknown"};
+
+    return names[status];
+}
+
+struct bytes instance_reason(const struct instance *instance, char out[INSTANCE_REASON_SIZE])
+{
+    static const char *const reasons[INSTANCE_STATUSES] = {
+        [INSTANCE_NEW] = "it has not answered yet",
+        [INSTANCE_OK] = "",
+        [INSTANCE_SILENT] = "it does not answer",
+        [INSTANCE_FAILING] = "most of its recent requests fail",
+        [INSTANCE_MOVING] = "its node is gone or draining",
+        [INSTANCE_UNKNOWN] = "permissions keep it from answering"};
+    struct bytes output = instance->stats.check_output;
+
+    if (instance->status != INSTANCE_FAILING || !instance->stats.fails_check)
+        return bytes_of_str(reasons[instance->status]);
+    if (output.len == 0)
+        return bytes_of_str("its check fails");
+    snprintf(out, INSTANCE_REASON_SIZE, "its check fails: %.*s", BYTES_ARG(output));
+    return bytes_of_str(out);
+}
+
+bool instance_has_tag(const struct instance *instance, struct bytes tag, bool ignores_case)
+{
+    for (struct bytes rest = instance->profile.tags; rest.len > 0;) {
+        struct bytes own = bytes_take_until(&rest, ',');
+
+        if (ignores_case ? own.len == tag.len && strncasecmp(own.data, tag.data, tag.len) == 0
+                         : bytes_equal(own, tag))
+            return true;
+    }
+    return false;
+}
+
+/* --- addresses -------------------------------------------------------------------------------- */
+
+static bool is_host_name(struct bytes text)
+{
+    size_t label = 0;
+
+    for (size_t i = 0; i < text.len; i++) {
+        char c = text.data[i];
+
+        if (c == '.' ? label == 0 : !isalnum((unsigned char)c) && c != '-' && c != '_')
+            return false;
+        label = c == '.' ? 0 : label + 1;
+        if (label > LABEL_BYTES_MAX)
+            return false;
+    }
+    return label > 0;
+}
+
+struct instance_address instance_address_read(struct bytes text)
+{
+    struct instance_address address = {.text = bytes_of("", 0)};
+    char copy[HOST_NAME_BYTES_MAX + 1];
+
+    if (text.len > 2 && text.data[0] == '[' && text.data[text.len - 1] == ']')
+        text = bytes_of(text.data + 1, text.len - 2);
+    else if (text.len > 1 && text.data[text.len - 1] == '.')
+        text.len--;
+    if (text.len == 0 || text.len > HOST_NAME_BYTES_MAX)
+        return address;
+    memcpy(copy, text.data, text.len);
+    copy[text.len] = '\0';
+    if (inet_pton(AF_INET, copy, address.ip) == 1)
+        address.kind = INSTANCE_ADDRESS_IPV4;
+    else if (inet_pton(AF_INET6, copy, address.ip) == 1)
+        address.kind = INSTANCE_ADDRESS_IPV6;
+    else if (is_host_name(text))
+        address.kind = INSTANCE_ADDRESS_NAME;
+    if (address.kind != INSTANCE_ADDRESS_NONE)
+        address.text = text;
+    return address;
+}
+
+/* --- both answers ----------------------------------------------------------------------------- */
+
+/* <value> is JSON. */
+static void put_text(struct buffer *out, const char *name, struct bytes value)
+{
+    char text[INSTANCE_TEXT_MAX];
+
+    json_put_text(out, name, json_scan_text(value, text, sizeof text));
+}
+
+static bool has_text(struct bytes value)
+{
+    char first;
+
+    return json_scan_text(value, &first, 1).len > 0;
+}
+
+/* Some libraries send an object. */
+static struct bytes find_description(struct bytes error)
+{
+    struct bytes description;
+
+    json_scan_members(error, (const char *const[]){"description", NULL}, &description);
+    return description.len > 0 ? description : error;
+}
+
+enum { NAME, VERSION, DESCRIPTION, METADATA, ENDPOINTS, ANSWER_MEMBERS };
+
+static bool scan_answer(struct bytes json, struct bytes members[ANSWER_MEMBERS])
+{
+    static const char *const names[] = {"name",     "version",   "description",
+                                        "metadata", "endpoints", NULL};
+
+    if (json.len > INSTANCE_ANSWER_MAX)
+        return false;
+    json_scan_members(json, names, members);
+    return has_text(members[NAME]);
+}
+
+/* --- the profile ------------------------------------------------------------------------------ */
+
+struct metadata {
+    struct buffer json;
+    struct buffer tags;
+    struct buffer address;
+    uint64_t port;
+    uint64_t keys[INSTANCE_METADATA_KEYS_MAX]; /* digests, to keep each key once */
+    size_t key_count;
+    size_t bytes;
+};
+
+static void put_tags(struct buffer *out, struct bytes tags)
+{
+    while (tags.len > 0) {
+        struct bytes tag = bytes_take_until(&tags, ',');
+
+        while (tag.len > 0 && tag.data[0] == ' ')
+            tag = bytes_after(tag, 1);
+        while (tag.len > 0 && tag.data[tag.len - 1] == ' ')
+            tag.len--;
+        if (tag.len > 0 && out->len > 0)
+            buffer_put_str(out, ",");
+        buffer_put(out, tag);
+    }
+}
+
+/* Both are JSON. Numbers and flags count as their text, because JavaScript sends what it is given. */
+static void add_pair(struct metadata *metadata, struct bytes json_key, struct bytes json_value)
+{
+    char key[INSTANCE_TEXT_MAX + 1];
+    char text[INSTANCE_VALUE_MAX + 8];
+    struct bytes name = json_scan_text(json_key, key, sizeof key);
+    struct bytes value =
+        json_value.data[0] == '"' ? json_scan_text(json_value, text, sizeof text) : json_value;
+    uint64_t digest = bytes_digest(name, 0);
+
+    if (name.len == 0 || name.len > INSTANCE_TEXT_MAX || !utf8_is_printable(name) ||
+        json_value.data[0] == '{' || json_value.data[0] == '[' || value.len > INSTANCE_VALUE_MAX ||
+        metadata->key_count == INSTANCE_METADATA_KEYS_MAX ||
+        metadata->bytes + name.len + value.len > INSTANCE_METADATA_MAX)
+        return;
+    for (size_t i = 0; i < metadata->key_count; i++) {
+        if (metadata->keys[i] == digest)
+            return;
+    }
+    metadata->keys[metadata->key_count++] = digest;
+    metadata->bytes += name.len + value.len;
+    key[name.len] = '\0';
+    json_put_text(&metadata->json, key, value);
+    if (strcmp(key, "tags") == 0)
+        put_tags(&metadata->tags, value);
+    else if (strcmp(key, "address") == 0)
+        buffer_put(&metadata->address, value);
+    else if (strcmp(key, "port") == 0)
+        (void)bytes_to_u64(value, UINT16_MAX, &metadata->port);
+}
+
+/* The keys that have a meaning come first, so that others cannot push them out. */
+static void read_metadata(struct bytes object, struct metadata *metadata)
+{
+    static const char *const names[] = {"address", "port", "tags", NULL};
+    static const char *const keys[] = {"\"address\"", "\"port\"", "\"tags\""};
+    struct bytes rest = json_scan_inside(object, '{');
+    struct bytes values[3];
+    struct bytes key;
+    struct bytes value;
+
+    json_scan_members(object, names, values);
+    for (size_t i = 0; i < 3; i++) {
+        if (values[i].len > 0)
+            add_pair(metadata, bytes_of_str(keys[i]), values[i]);
+    }
+    for (size_t i = 0; i < INSTANCE_METADATA_KEYS_MAX && json_scan_next(&rest, &key) &&
+                       json_scan_next(&rest, &value);
+         i++) {
+        if (value.len > 0)
+            add_pair(metadata, key, value);
+    }
+}
+
+/* Copies the texts of <profile> into one allocation. */
+static bool own_texts(struct instance_profile *profile)
+{
+    struct bytes *texts[] = {&profile->version, &profile->description, &profile->metadata,
+                             &profile->tags, &profile->address};
+    char *at;
+
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        profile->bytes += texts[i]->len;
+    at = profile->memory = malloc(profile->bytes + 1);
+    if (at == NULL)
+        return false;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        if (texts[i]->len > 0)
+            memcpy(at, texts[i]->data, texts[i]->len);
+        texts[i]->data = at;
+        at += texts[i]->len;
+    }
+    return true;
+}
+
+bool instance_profile_read(struct bytes json, struct instance_profile *out)
+{
+    struct bytes members[ANSWER_MEMBERS];
+    struct metadata metadata = {.port = 0};
+    char version[INSTANCE_TEXT_MAX];
+    char description[INSTANCE_TEXT_MAX];
+    bool is_read;
+
+    if (!scan_answer(json, members))
+        return false;
+    buffer_init(&metadata.json, PROFILE_MAX);
+    buffer_init(&metadata.tags, PROFILE_MAX);
+    buffer_init(&metadata.address, PROFILE_MAX);
+    read_metadata(members[METADATA], &metadata);
+    *out = (struct instance_profile){
+        .version = json_scan_text(members[VERSION], version, sizeof version),
+        .description = json_scan_text(members[DESCRIPTION], description, sizeof description),
+        .metadata = buffer_bytes(&metadata.json),
+        .tags = buffer_bytes(&metadata.tags),
+        .address = buffer_bytes(&metadata.address),
+        .port = (uint16_t)metadata.port};
+    is_read = !metadata.json.has_failed && !metadata.tags.has_failed &&
+              !metadata.address.has_failed && own_texts(out);
+    buffer_fini(&metadata.json);
+    buffer_fini(&metadata.tags);
+    buffer_fini(&metadata.address);
+    return is_read;
+}
+
+/* --- statistics ------------------------------------------------------------------------------- */
+
+/* Both are JSON. */
+struct endpoint_texts {
+    struct bytes last_error;
+    struct bytes check_output;
+};
+
+static void read_check(struct bytes data, struct instance_stats *stats,
+                       struct endpoint_texts *texts)
+{
+    struct bytes members[2];
+
+    json_scan_members(data, (const char *const[]){"check", "output", NULL}, members);
+    if (!bytes_equal_str(members[0], "\"failing\""))
+        return;
+    stats->fails_check = true;
+    texts->check_output = members[1];
+}
+
+static void put_endpoint(struct buffer *out, struct bytes endpoint, struct instance_stats *sums,
+                         struct endpoint_texts *texts)
+{
+    enum { TITLE, SUBJECT, REQUESTS, ERRORS, TIME, LAST_ERROR, DATA, MEMBERS };
+    static const char *const names[] = {
+        "name", "subject", "num_requests", "num_errors", "processing_time", "last_error",
+        "data", NULL};
+    struct bytes members[MEMBERS];
+    uint64_t requests;
+    uint64_t errors;
+    uint64_t processing_ns;
+    struct bytes error;
+
+    json_scan_members(endpoint, names, members);
+    requests = json_scan_number(members[REQUESTS]);
+    errors = json_scan_number(members[ERRORS]);
+    processing_ns = json_scan_number(members[TIME]);
+    sums->requests += requests;
+    sums->errors += errors;
+    sums->processing_ns += processing_ns;
+    error = find_description(members[LAST_ERROR]);
+    if (has_text(error))
+        texts->last_error = error;
+    read_check(members[DATA], sums, texts);
+    if (members[TITLE].len + members[SUBJECT].len == 0)
+        return; /* its row would say nothing, and be far longer than "{}" */
+    /* A sum, because some libraries list the endpoints in another order each time. */
+    sums->endpoints_digest += bytes_digest(members[SUBJECT], bytes_digest(members[TITLE], 0));
+    json_put_open(out, NULL, '{');
+    put_text(out, "name", members[TITLE]);
+    put_text(out, "subject", members[SUBJECT]);
+    json_put_number(out, "requests", requests);
+    json_put_number(out, "errors", errors);
+    json_put_fixed(out, "average_ms",
+                   requests == 0 ? 0. : (double)processing_ns / (double)requests / 1e6, 3);
+    json_put_close(out, '}');
+}
+
+static void read_endpoints(struct bytes endpoints, struct instance_stats *out)
+{
+    struct bytes rest = json_scan_inside(endpoints, '[');
+    struct endpoint_texts texts = {bytes_of("", 0), bytes_of("", 0)};
+    char output[INSTANCE_TEXT_MAX];
+    struct bytes endpoint;
+    struct buffer details;
+    size_t len;
+
+    buffer_init(&details, DETAILS_MAX);
+    json_put_open(&details, "endpoints", '[');
+    for (size_t i = 0; i < INSTANCE_ENDPOINTS_MAX && json_scan_next(&rest, &endpoint); i++)
+        put_endpoint(&details, endpoint, out, &texts);
+    json_put_close(&details, ']');
+    put_text(&details, "last_error", texts.last_error);
+    len = details.len;
+    buffer_put(&details, json_scan_text(texts.check_output, output, sizeof output));
+    if (!details.has_failed)
+        out->details.data = bytes_dup(buffer_bytes(&details));
+    if (out->details.data != NULL) {
+        out->details.len = len;
+        out->check_output = bytes_of(out->details.data + len, details.len - len);
+    }
+    buffer_fini(&details);
+}
+
+bool instance_stats_read(struct bytes json, struct instance_stats *out)
+{
+    struct bytes members[ANSWER_MEMBERS];
+
+    *out = (struct instance_stats){.requests = 0};
+    if (!scan_answer(json, members))
+        return false;
+    out->profile_digest = bytes_digest(members[METADATA], bytes_digest(members[VERSION], 0));
+    out->has_metadata = members[METADATA].len > 0;
+    read_endpoints(members[ENDPOINTS], out);
+    return true;
+}

@@ -1,0 +1,162 @@
+/* instance: one running copy of a service, which is a NATS micro service (ADR-32).
+ *
+ *     $SRV.INFO   -->  profile:  version, description, metadata; from these address, port and tags
+ *     $SRV.STATS  -->  stats:    counters, endpoints, the result of its own check
+ *     its node    -->  client:   name, ID and IP address of its connection
+ *
+ * Ownership  The directory owns instances (directory.h). A pointer to one, or to its texts, is valid until the registry
+ *            gets input or a tick.
+ * Threads    The registry's thread.
+ * Limits     All texts come from tenants. They are limited as below, but may contain any character: escape them. */
+#ifndef NATTER_LOOKUPD_DISCOVERY_DIRECTORY_INSTANCE_H
+#define NATTER_LOOKUPD_DISCOVERY_DIRECTORY_INSTANCE_H
+
+#include "lib/base/bytes.h"
+#include "lib/base/timers.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct member;
+struct request;
+struct service;
+
+#define INSTANCE_ANSWER_MAX ((size_t)1 << 20) /* bytes; a longer answer counts as none */
+#define INSTANCE_ENDPOINTS_MAX 64
+#define INSTANCE_TEXT_MAX                                                                          \
+    256 /* bytes of a version, description, error or key; longer keys are left out, the others cut */
+#define INSTANCE_VALUE_MAX 1024 /* bytes of a value in the metadata; a longer one is left out */
+#define INSTANCE_METADATA_MAX                                                                      \
+    4096 /* bytes of all keys and values; pairs that do not fit are left out */
+#define INSTANCE_METADATA_KEYS_MAX 64
+
+enum instance_status {
+    INSTANCE_NEW, /* has not answered yet */
+    INSTANCE_OK,
+    INSTANCE_SILENT,  /* did not answer the last time; the statistics are older */
+    INSTANCE_FAILING, /* most of its recent requests fail, or its check fails */
+    INSTANCE_MOVING, /* was healthy when its node went away or drained, and may come back elsewhere */
+    INSTANCE_UNKNOWN, /* permissions keep it from answering */
+    INSTANCE_STATUSES
+};
+
+/* "new", "ok", "silent", "failing", "moving", "unknown" */
+const char *instance_status_name(enum instance_status status);
+
+enum instance_address_kind {
+    INSTANCE_ADDRESS_NONE,
+    INSTANCE_ADDRESS_IPV4,
+    INSTANCE_ADDRESS_IPV6,
+    INSTANCE_ADDRESS_NAME /* a host name: labels of 1 to 63 letters, digits, '-' and '_'; at most 253 bytes */
+};
+
+struct instance_address {
+    struct bytes text; /* IPv6 without brackets; empty for INSTANCE_ADDRESS_NONE */
+    enum instance_address_kind kind;
+    uint8_t ip[16]; /* in network order; IPv4 takes the first four bytes */
+};
+
+/* Texts are empty if the instance has not sent them. */
+struct instance_profile {
+    struct bytes version;
+    struct bytes description;
+    struct bytes
+        metadata; /* the members of a JSON object, all strings: "\"port\":\"80\",\"tags\":\"a,b\"" */
+    struct bytes
+        tags; /* "a,b", without blanks around tags and without empty ones: use bytes_take_until() */
+    struct bytes address; /* as in the metadata; use instance.address */
+    uint16_t port;        /* 0: none */
+    char *memory;         /* of the texts */
+    size_t bytes;
+};
+
+/* Sums over all endpoints, since the instance started. */
+struct instance_stats {
+    uint64_t requests;
+    uint64_t errors;
+    uint64_t processing_ns;
+    /* Members of a JSON object: "\"endpoints\":[...],\"last_error\":...". Empty if they are too long, or memory ran
+     * out. */
+    struct bytes details;
+    struct bytes check_output; /* why its check fails; in the memory of <details> */
+    bool fails_check;
+    bool has_metadata;         /* some libraries send it only with $SRV.INFO */
+    uint64_t profile_digest;   /* of version and metadata, as they were sent */
+    uint64_t endpoints_digest; /* of their names and subjects */
+};
+
+/* The connection of an instance, as its node reports it. */
+struct instance_client {
+    uint64_t cid;  /* 0: the client is not known */
+    char name[64]; /* cut if it is longer */
+    char ip[46];
+};
+
+/* The node of an instance. Its instances share this copy, which outlives the node while they are moving. */
+struct instance_node {
+    uint32_t users;
+    uint64_t pinged_ns;
+    bool is_hidden; /* tombstoned: queries skip its instances */
+    char id[64];
+    char name[257];
+    char zone[65];
+};
+
+/* The counters of an earlier answer. Requests since the oldest mark are recent. */
+#define INSTANCE_MARKS 3
+struct instance_mark {
+    uint64_t requests;
+    uint64_t errors;
+};
+
+struct instance {
+    struct service *service; /* has its name, account and cluster */
+    struct bytes id;
+    enum instance_status status;
+    struct instance_address address; /* from the metadata, or else the client's IP address */
+    struct instance_profile profile;
+    struct instance_stats stats;
+    struct instance_client client;
+    struct instance_node *node; /* never NULL; while it is moving, the node that it had */
+    uint64_t since_wall_ns;
+    bool may_not_answer; /* its node says that permissions keep it from answering */
+
+    /* The rest is for the directory and for instances.c. */
+    uint64_t digest; /* its part of an index; 0: it is not counted */
+    size_t bytes;
+    enum instance_status counted_as;
+    enum instance_status health;                /* by its answers alone */
+    struct instance_mark marks[INSTANCE_MARKS]; /* the oldest first */
+    uint64_t marked_ns;
+    uint64_t status_since_wall_ns; /* when it began or ceased to be silent or failing */
+    struct member *member;         /* NULL: nobody subscribes to its subject, and <timer> ends it */
+    struct request *request;       /* for $SRV.STATS, while it waits for the answer */
+    struct request *info_request;  /* the same for $SRV.INFO */
+    struct timer timer;            /* when it is asked next */
+    struct instance *older;        /* among those of its account that are due */
+    struct instance *newer;
+    bool is_due;
+    bool needs_info;
+    bool has_mute_node; /* its node has sent nothing since the last request */
+    bool has_incident;
+    char text[];
+};
+
+/* Says why the instance is not ok, as a sentence without a full stop. Empty if it is ok. Points into <out>, or to a
+ * constant. */
+#define INSTANCE_REASON_SIZE (INSTANCE_TEXT_MAX + 32)
+struct bytes instance_reason(const struct instance *instance, char out[INSTANCE_REASON_SIZE]);
+
+/* Compares without regard to case if <ignores_case>. */
+bool instance_has_tag(const struct instance *instance, struct bytes tag, bool ignores_case);
+
+/* Sets the kind to INSTANCE_ADDRESS_NONE if <text> is no IP address or host name. The result points into <text>. */
+struct instance_address instance_address_read(struct bytes text);
+
+/* Both read an answer, and return false if it is none. They take a few passes over the text, and no memory in
+ * proportion to it. The caller frees out->memory, or out->details. A profile can be read from both kinds of answer,
+ * but only $SRV.INFO has the description. */
+bool instance_profile_read(struct bytes json, struct instance_profile *out);
+bool instance_stats_read(struct bytes json, struct instance_stats *out);
+
+#endif

@@ -1,0 +1,701 @@
+#include "lookupd/discovery/directory/instances.h"
+
+#include "lib/base/list.h"
+#include "lookupd/discovery/directory/reports.h"
+#include "lookupd/registry/members/member.h"
+#include "lookupd/registry/members/server_session.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define SLOT_NS (50 * CLOCK_NS_A_MS) /* instances are asked in batches, to save system calls */
+#define NEW_INSTANCE_BYTES 16384     /* more than a new instance and its service take */
+
+static bool has_status(const struct instance *instance, unsigned statuses)
+{
+    return (DIRECTORY_STATUS(instance->status) & statuses) != 0;
+}
+
+/* --- the status of services and instances ----------------------------------------------------- */
+
+/* Notices when a service has lost its last healthy instance, or has one again. Frees a service that is empty, unless
+ * it is down. */
+static void review_service(struct registry *registry, struct service *service)
+{
+    struct timers *timers = &instances_of(registry)->service_timers;
+    bool is_healthy = service_count(service, DIRECTORY_HEALTHY) > 0;
+    bool was_down = service->down_since_wall_ns != 0;
+    bool is_down = !is_healthy && (was_down || service->was_healthy ||
+                                   service_count(service, DIRECTORY_BROKEN) > 0);
+
+    service->was_healthy = is_healthy;
+    if (is_down != was_down) {
+        service->down_since_wall_ns = is_down ? registry->wall_ns : 0;
+        service->has_lasted = false;
+        report_service(registry, service);
+        if (is_down) {
+            (void)timers_set(timers, &service->timer, registry->now_ns + INSTANCES_LASTING_NS);
+        } else {
+            timers_cancel(timers, &service->timer);
+            report_service_incident(registry, service);
+        }
+    }
+    if (service->instances.count > 0)
+        return;
+    if (!timer_is_set(&service->timer) &&
+        !(is_down && timers_set(timers, &service->timer, registry->now_ns + INSTANCES_MISSED_NS)))
+        directory_remove_service(directory_of(registry), service);
+}
+
+/* The service has been down for INSTANCES_LASTING_NS, or has been empty for the rest of INSTANCES_MISSED_NS. */
+static void on_service_timer(struct registry *registry, struct service *service)
+{
+    bool was_reported = service->has_lasted;
+
+    service->has_lasted = true;
+    report_service_incident(registry, service);
+    if (service->instances.count == 0 &&
+        (was_reported ||
+         !timers_set(&instances_of(registry)->service_timers, &service->timer,
+                     registry->now_ns + INSTANCES_MISSED_NS - INSTANCES_LASTING_NS)))
+        directory_remove_service(directory_of(registry), service);
+}
+
+static enum instance_status find_status(const struct instance *instance)
+{
+    enum instance_status health = instance->health;
+
+    if (health != INSTANCE_FAILING && (instance->member == NULL || instance->has_mute_node))
+        return INSTANCE_MOVING;
+    if (instance->may_not_answer && (health == INSTANCE_NEW || health == INSTANCE_SILENT))
+        return INSTANCE_UNKNOWN;
+    return health;
+}
+
+/* Call this after each change of an instance. */
+static void review_instance(struct registry *registry, struct instance *instance)
+{
+    enum instance_status before = instance->status;
+    bool was_broken = has_status(instance, DIRECTORY_BROKEN);
+
+    instance->status = find_status(instance);
+    directory_update(directory_of(registry), instance);
+    if (has_status(instance, DIRECTORY_BROKEN) != was_broken)
+        instance->status_since_wall_ns = registry->wall_ns;
+    if (instance->status != before)
+        report_instance_changed(registry, instance);
+    report_instance_incident(registry, instance);
+    review_service(registry, instance->service);
+}
+
+/* Whether it stays listed for a while when its node cannot be reached. */
+static bool may_move(const struct instance *instance)
+{
+    return has_status(instance, DIRECTORY_HEALTHY | DIRECTORY_STATUS(INSTANCE_FAILING));
+}
+
+/* --- turns ------------------------------------------------------------------------------------ */
+
+static void review_turn(struct instances *instances, struct directory_account *account)
+{
+    bool has_turn = account->due.oldest != NULL && account->asked < INSTANCES_ASKED_OF_ACCOUNT_MAX;
+
+    if (has_turn && !account->has_turn)
+        QUEUE_ADD(&instances->turns, account);
+    if (!has_turn && account->has_turn)
+        QUEUE_REMOVE(&instances->turns, account);
+    account->has_turn = has_turn;
+}
+
+static void set_due(struct instances *instances, struct instance *instance, bool is_due)
+{
+    struct directory_account *account = instance->service->owner;
+
+    if (is_due && !instance->is_due)
+        QUEUE_ADD(&account->due, instance);
+    if (!is_due && instance->is_due)
+        QUEUE_REMOVE(&account->due, instance);
+    instance->is_due = is_due;
+    review_turn(instances, account);
+}
+
+/* <slot> is one of the two requests of <instance>. NULL means that it has ended. */
+static void set_request(struct instances *instances, const struct instance *instance,
+                        struct request **slot, struct request *request)
+{
+    uint32_t more = (uint32_t)(request != NULL) - (uint32_t)(*slot != NULL);
+
+    *slot = request;
+    instances->asked += more;
+    instance->service->owner->asked += more;
+    review_turn(instances, instance->service->owner);
+}
+
+static void stop_asking(struct registry *registry, struct instance *instance)
+{
+    struct request **slots[] = {&instance->request, &instance->info_request};
+
+    for (size_t i = 0; i < 2; i++) {
+        if (*slots[i] != NULL)
+            requests_drop(registry, *slots[i]);
+        set_request(instances_of(registry), instance, slots[i], NULL);
+    }
+    set_due(instances_of(registry), instance, false);
+}
+
+/* --- nodes ------------------------------------------------------------------------------------ */
+
+static void release_node(struct instance_node *node)
+{
+    if (node != NULL && --node->users == 0)
+        free(node);
+}
+
+static void describe_node(const struct registry *registry, const struct member *member,
+                          struct instance_node *node)
+{
+    node->is_hidden = member_state(registry, member) == MEMBER_TOMBSTONED;
+    snprintf(node->id, sizeof node->id, "%.63s", member->info.server_id);
+    snprintf(node->name, sizeof node->name, "%.256s", member_name(member));
+    snprintf(node->zone, sizeof node->zone, "%s", member->zone);
+}
+
+/* False if memory runs out. */
+static bool prepare_node(const struct registry *registry, struct member *member)
+{
+    struct instance_node *node;
+
+    if (member->watcher_state != NULL)
+        return true;
+    member->watcher_state = node = calloc(1, sizeof *node);
+    if (node == NULL)
+        return false;
+    node->users = 1;
+    describe_node(registry, member, node);
+    return true;
+}
+
+static void instances_member_changed(struct registry *registry, struct member *member)
+{
+    const struct directory_list *services = &directory_of(registry)->services;
+    struct instance_node *node = member->watcher_state;
+    struct instance_node before;
+
+    if (node == NULL)
+        return;
+    before = *node;
+    describe_node(registry, member, node);
+    if (node->is_hidden == before.is_hidden && strcmp(node->name, before.name) == 0 &&
+        strcmp(node->zone, before.zone) == 0)
+        return;
+    for (uint32_t at = 0; at < services->count; at++) {
+        const struct service *service = services->items[at];
+
+        for (uint32_t i = 0; i < service->instances.count; i++) {
+            struct instance *instance = service->instances.items[i];
+
+            if (instance->node == node)
+                review_instance(registry, instance);
+        }
+    }
+}
+
+/* --- whether the directory is known ----------------------------------------------------------- */
+
+static void set_known(struct registry *registry, bool is_known)
+{
+    instances_of(registry)->settle_due_ns = 0;
+    directory_of(registry)->is_known = is_known;
+    directory_of(registry)->changes++;
+}
+
+static void instances_member_joined(struct registry *registry)
+{
+    struct instances *instances = instances_of(registry);
+    uint64_t after_ns = registry->now_ns - instances->first_join_ns;
+
+    if (registry->member_count == 1)
+        instances->first_join_ns = registry->now_ns;
+    else if (directory_is_known(directory_of(registry)) || after_ns < INSTANCES_SETTLE_NS ||
+             after_ns >= INSTANCES_LATE_NODES_NS)
+        return;
+    instances->settle_due_ns = registry->now_ns + INSTANCES_SETTLE_NS;
+    instances->settle_end_ns = registry->now_ns + INSTANCES_SETTLE_MAX_NS;
+}
+
+static void instances_member_left(struct registry *registry, struct member *member)
+{
+    release_node(member->watcher_state);
+    member->watcher_state = NULL;
+    if (registry->member_count == 0)
+        set_known(registry, false);
+}
+
+/* Whether a node has routes to more nodes than have registered. A nats-server also lists those to daemons. */
+static bool misses_nodes(const struct registry *registry)
+{
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (member_is_natter(m) && m->routes.count >= registry->member_count)
+            return true;
+    }
+    return false;
+}
+
+static bool has_new_instances(const struct directory_list *services)
+{
+    for (uint32_t at = 0; at < services->count; at++) {
+        if (service_count(services->items[at], DIRECTORY_STATUS(INSTANCE_NEW)) > 0)
+            return true;
+    }
+    return false;
+}
+
+static void settle(struct registry *registry)
+{
+    struct instances *instances = instances_of(registry);
+    uint64_t now_ns = registry->now_ns;
+
+    if ((now_ns < instances->first_join_ns + INSTANCES_LATE_NODES_NS && misses_nodes(registry)) ||
+        (now_ns < instances->settle_end_ns && has_new_instances(&directory_of(registry)->services)))
+        instances->settle_due_ns = now_ns + SLOT_NS;
+    else
+        set_known(registry, true);
+}
+
+/* --- adding, moving and removing -------------------------------------------------------------- */
+
+/* Leaves its service, even if that is empty. */
+static void free_instance(struct registry *registry, struct instance *instance)
+{
+    stop_asking(registry, instance);
+    timers_cancel(&instances_of(registry)->timers, &instance->timer);
+    release_node(instance->node);
+    directory_remove(directory_of(registry), instance);
+}
+
+static void remove_instance(struct registry *registry, struct instance *instance)
+{
+    struct service *service = instance->service;
+
+    if (instance->member == NULL || !instance->member->needs_reset)
+        report_instance_removed(registry, instance);
+    free_instance(registry, instance);
+    review_service(registry, service);
+}
+
+/* Removes instances and services of the accounts that have most, until there is room for <bytes>. Returns false when it
+ * would be the turn of <spared>, the name of an account. */
+static bool make_room(struct registry *registry, size_t bytes, struct bytes spared)
+{
+    struct service *service;
+
+    while ((service = directory_find_excess(directory_of(registry), bytes)) != NULL) {
+        if (bytes_equal(service->account, spared))
+            return false;
+        if (service->instances.count > 0) {
+            remove_instance(registry, service->instances.items[service->instances.count - 1]);
+        } else {
+            timers_cancel(&instances_of(registry)->service_timers, &service->timer);
+            directory_remove_service(directory_of(registry), service);
+        }
+    }
+    return true;
+}
+
+/* The node of <member> must have been prepared, and the timer be set or reserved. */
+static void place_instance(struct registry *registry, struct instance *instance,
+                           struct member *member)
+{
+    struct instance_node *node = member->watcher_state;
+
+    stop_asking(registry, instance);
+    node->users++;
+    release_node(instance->node);
+    instance->node = node;
+    instance->member = member;
+    instance->has_mute_node = false;
+    instance->since_wall_ns = registry->wall_ns / CLOCK_NS_A_SECOND * CLOCK_NS_A_SECOND;
+    if (!instances_of(registry)->is_passive)
+        (void)timers_set(&instances_of(registry)->timers, &instance->timer,
+                         registry->now_ns + INSTANCES_DELAY_NS);
+    review_instance(registry, instance);
+}
+
+/* Does nothing if there is no room, or memory runs out. */
+static void add_instance(struct registry *registry, struct member *member,
+                         const struct service_name *name, struct bytes id)
+{
+    struct instance *instance;
+
+    if (!make_room(registry, NEW_INSTANCE_BYTES, name->account) ||
+        !prepare_node(registry, member) || !timers_reserve(&instances_of(registry)->timers))
+        return;
+    instance = directory_add(directory_of(registry), name, id);
+    if (instance == NULL)
+        return;
+    place_instance(registry, instance, member);
+    report_instance_added(registry, instance);
+}
+
+/* Nobody subscribes to its subject any more. If its node is well, the program has ended. */
+static void lose_instance(struct registry *registry, struct instance *instance)
+{
+    const struct member *member = instance->member;
+    bool is_node_leaving = member->session->is_closing || member->is_lame_duck ||
+                           member->is_drained || member->is_shutting_down;
+
+    if (!is_node_leaving || !may_move(instance) ||
+        !timers_set(&instances_of(registry)->timers, &instance->timer,
+                    registry->now_ns + INSTANCES_MOVING_NS)) {
+        remove_instance(registry, instance);
+        return;
+    }
+    stop_asking(registry, instance);
+    instance->member = NULL;
+    review_instance(registry, instance);
+}
+
+static bool has_nodes(const struct registry *registry, struct bytes cluster)
+{
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (bytes_equal_str(cluster, member_cluster(m)))
+            return true;
+    }
+    return false;
+}
+
+struct former_search {
+    const struct registry *registry;
+    struct bytes id;
+    struct instance *found;
+};
+
+static bool look_for_former(void *arg, const struct service *service)
+{
+    struct former_search *search = arg;
+    const struct service_name name = {service->account, service->name, service->cluster};
+    struct instance *instance = directory_find(directory_of(search->registry), &name, search->id);
+
+    if (instance != NULL && instance->member == NULL &&
+        !has_nodes(search->registry, service->cluster))
+        search->found = instance;
+    return search->found == NULL;
+}
+
+/* A cluster without a configured name gets a new one when it restarts. Removes what <instance> was under the old name.
+ * Clusters that still have a node lose nothing, so that a client of one cluster cannot harm another. */
+static void remove_former(struct registry *registry, const struct instance *instance)
+{
+    const struct directory_query query = {.account = instance->service->account,
+                                          .name = instance->service->name};
+    struct former_search search = {.registry = registry, .id = instance->id};
+
+    directory_services(directory_of(registry), &query, look_for_former, &search);
+    if (search.found == NULL)
+        return;
+    if (search.found->service->instances.count == 1)
+        search.found->service->was_healthy = false; /* it has moved, and is not down */
+    remove_instance(registry, search.found);
+}
+
+/* An instance that has reconnected is at two nodes, until the old one notices. <changed> has the latest news. */
+static struct member *choose_member(const struct subject *subject, struct member *changed,
+                                    const struct member *current)
+{
+    struct member *chosen = NULL;
+
+    for (const struct holding *h = subject == NULL ? NULL : subject->holdings; h != NULL;
+         h = h->next) {
+        if (h->member == changed)
+            return changed;
+        if (chosen == NULL || h->member == current)
+            chosen = h->member;
+    }
+    return chosen;
+}
+
+static void instances_interest(struct registry *registry, struct member *member,
+                               const struct subject_name *name)
+{
+    struct service_name service = {.account = name->account, .cluster = name->cluster};
+    struct instance *instance;
+    struct bytes id;
+
+    if (!subjects_service(name->pattern, &service.name, &id))
+        return;
+    instance = directory_find(directory_of(registry), &service, id);
+    member = choose_member(subjects_find(&registry->subjects, name), member,
+                           instance == NULL ? NULL : instance->member);
+    if (instance == NULL && member != NULL)
+        add_instance(registry, member, &service, id);
+    if (instance == NULL || instance->member == member)
+        return;
+    if (member == NULL)
+        lose_instance(registry, instance);
+    else if (prepare_node(registry, member))
+        place_instance(registry, instance, member);
+    else
+        remove_instance(registry, instance);
+}
+
+/* --- asking ----------------------------------------------------------------------------------- */
+
+/* The answer follows, or the request ends at once. */
+static void on_client(void *arg, uint32_t tag, const struct request_client *client)
+{
+    struct instance *instance = arg;
+    struct instance_client *own = &instance->client;
+
+    (void)tag;
+    if (instance->may_not_answer && !client->is_denied)
+        instance->health = INSTANCE_OK; /* it stays healthy until this request has ended */
+    instance->may_not_answer = client->is_denied;
+    own->cid = client->cid;
+    snprintf(own->name, sizeof own->name, "%.*s", BYTES_ARG(client->name));
+    snprintf(own->ip, sizeof own->ip, "%.*s", BYTES_ARG(client->ip));
+    review_instance(instance->member->session->registry, instance);
+}
+
+/* <verb> is "STATS" or "INFO". NULL if there are too many requests, or memory runs out. */
+static struct request *send_request(struct registry *registry, struct instance *instance,
+                                    const char *verb, request_answered_fn *answered)
+{
+    char subject[SUBJECTS_WORD_MAX + 16];
+    int len = snprintf(subject, sizeof subject, "$SRV.%s.%.*s.%.*s", verb,
+                       BYTES_ARG(instance->service->name), BYTES_ARG(instance->id));
+    const struct request_text text = {.account = instance->service->account,
+                                      .subject = bytes_of(subject, (size_t)len),
+                                      .payload = "",
+                                      .introduced = strcmp(verb, "STATS") == 0 ? on_client : NULL};
+
+    if (!requests_send(registry, instance->member, &text, answered, instance, 0))
+        return NULL;
+    return registry->requests.newest;
+}
+
+static bool take_profile(struct instance *instance, struct bytes json)
+{
+    struct instance_profile profile;
+
+    if (!instance_profile_read(json, &profile))
+        return false;
+    free(instance->profile.memory);
+    instance->profile = profile;
+    return true;
+}
+
+static void on_info(void *arg, uint32_t tag, struct bytes json)
+{
+    struct instance *instance = arg;
+    struct registry *registry = instance->member->session->registry;
+
+    (void)tag;
+    set_request(instances_of(registry), instance, &instance->info_request, NULL);
+    if (!take_profile(instance, json))
+        return;
+    instance->needs_info = false;
+    review_instance(registry, instance);
+    (void)make_room(registry, 0, bytes_of("", 0));
+}
+
+/* Whether most requests since the oldest mark have failed. The first answer is judged by all its requests. */
+static bool fails_requests(const struct registry *registry, struct instance *instance)
+{
+    const struct instance_mark now = {instance->stats.requests, instance->stats.errors};
+    struct instance_mark *marks = instance->marks;
+    const struct instance_mark *last = &marks[INSTANCE_MARKS - 1];
+    bool is_first =
+        instance->marked_ns == 0 || now.requests < last->requests || now.errors < last->errors;
+    uint64_t requests = now.requests - (is_first ? 0 : marks[0].requests);
+    uint64_t errors = now.errors - (is_first ? 0 : marks[0].errors);
+
+    if (is_first || registry->now_ns >= instance->marked_ns + INSTANCES_INTERVAL_NS / 2) {
+        for (size_t i = 0; i < INSTANCE_MARKS; i++)
+            marks[i] = is_first || i + 1 == INSTANCE_MARKS ? now : marks[i + 1];
+        instance->marked_ns = registry->now_ns;
+    }
+    return errors >= INSTANCES_ERRORS_MIN && errors > requests / 2;
+}
+
+static void take_stats(struct registry *registry, struct instance *instance,
+                       const struct instance_stats *stats, struct bytes json)
+{
+    if (stats->profile_digest != instance->stats.profile_digest) {
+        instance->needs_info = true;
+        if (instance->profile.description.len == 0 &&
+            (stats->has_metadata || instance->profile.memory == NULL))
+            (void)take_profile(instance, json); /* until $SRV.INFO has answered */
+    }
+    free((char *)(uintptr_t)instance->stats.details.data);
+    instance->stats = *stats;
+    instance->health =
+        fails_requests(registry, instance) || stats->fails_check ? INSTANCE_FAILING : INSTANCE_OK;
+    if (instance->needs_info && instance->info_request == NULL)
+        set_request(instances_of(registry), instance, &instance->info_request,
+                    send_request(registry, instance, "INFO", on_info));
+}
+
+static void on_stats(void *arg, uint32_t tag, struct bytes json)
+{
+    struct instance *instance = arg;
+    const struct server_session *session = instance->member->session;
+    struct registry *registry = session->registry;
+    uint64_t due_ns = instance->request->due_ns;
+    bool is_first = instance->health == INSTANCE_NEW;
+    struct instance_stats stats;
+
+    (void)tag;
+    set_request(instances_of(registry), instance, &instance->request, NULL);
+    if (json.data == NULL && registry->now_ns > due_ns + REQUESTS_WAIT_NS / 2)
+        return; /* the daemon was suspended, and may not have read the answer yet */
+    instance->has_mute_node = may_move(instance) && session->heard_ns + REQUESTS_WAIT_NS < due_ns;
+    if (instance_stats_read(json, &stats))
+        take_stats(registry, instance, &stats, json);
+    else if (!instance->has_mute_node)
+        instance->health = INSTANCE_SILENT;
+    review_instance(registry, instance);
+    if (is_first && may_move(instance))
+        remove_former(registry, instance);
+    (void)make_room(registry, 0, bytes_of("", 0));
+}
+
+/* A PING follows the request: if the node does not answer that either, the silence is not the instance's fault. */
+static void ask_instance(struct registry *registry, struct instance *instance)
+{
+    struct member *member = instance->member;
+
+    set_due(instances_of(registry), instance, false);
+    if (member == NULL || instance->request != NULL)
+        return;
+    set_request(instances_of(registry), instance, &instance->request,
+                send_request(registry, instance, "STATS", on_stats));
+    if (!may_move(instance) || instance->node->pinged_ns == registry->now_ns)
+        return;
+    instance->node->pinged_ns = registry->now_ns;
+    server_session_send(member->session, bytes_of_str("PING\r\n"));
+}
+
+/* --- time ------------------------------------------------------------------------------------- */
+
+/* Without nodes, an instance has nowhere to come back to. So its time begins anew with the first node; otherwise the
+ * daemon would answer "no instances" after an outage, until the clients have reconnected. */
+static void on_moving_timer(struct registry *registry, struct instance *instance)
+{
+    uint64_t since_ns =
+        registry->member_count == 0 ? registry->now_ns : instances_of(registry)->first_join_ns;
+    uint64_t due_ns = since_ns + INSTANCES_MOVING_NS;
+
+    if (due_ns <= registry->now_ns ||
+        !timers_set(&instances_of(registry)->timers, &instance->timer, due_ns))
+        remove_instance(registry, instance);
+}
+
+static void on_instance_timer(struct registry *registry, struct instance *instance)
+{
+    uint64_t slot = bytes_digest(instance->id, bytes_digest(instance->service->name, 0)) %
+                    (INSTANCES_INTERVAL_NS / SLOT_NS);
+    uint64_t wait_ns =
+        INSTANCES_INTERVAL_NS - (registry->wall_ns + slot * SLOT_NS) % INSTANCES_INTERVAL_NS;
+
+    if (wait_ns < SLOT_NS)
+        wait_ns += INSTANCES_INTERVAL_NS; /* the two clocks differ a little */
+    if (instance->member == NULL)
+        on_moving_timer(registry, instance);
+    else if (timers_set(&instances_of(registry)->timers, &instance->timer,
+                        registry->now_ns + wait_ns))
+        set_due(instances_of(registry), instance, true);
+    else
+        remove_instance(registry, instance);
+}
+
+static bool may_ask(const struct instances *instances)
+{
+    return instances->turns.oldest != NULL && instances->asked < INSTANCES_ASKED_MAX;
+}
+
+static void instances_tick(struct registry *registry)
+{
+    struct instances *instances = instances_of(registry);
+    struct timer *timer;
+
+    while ((timer = timers_take_due(&instances->timers, registry->now_ns)) != NULL)
+        on_instance_timer(registry, (struct instance *)(void *)((char *)timer -
+                                                                offsetof(struct instance, timer)));
+    while ((timer = timers_take_due(&instances->service_timers, registry->now_ns)) != NULL)
+        on_service_timer(
+            registry, (struct service *)(void *)((char *)timer - offsetof(struct service, timer)));
+    while (may_ask(instances)) {
+        struct directory_account *account = instances->turns.oldest;
+
+        QUEUE_REMOVE(&instances->turns, account);
+        QUEUE_ADD(&instances->turns, account);
+        ask_instance(registry, account->due.oldest);
+    }
+    if (instances->settle_due_ns != 0 && instances->settle_due_ns <= registry->now_ns)
+        settle(registry);
+}
+
+static uint64_t instances_next_due(const struct registry *registry)
+{
+    const struct instances *instances = instances_of(registry);
+    uint64_t due_ns = timers_next_due(&instances->timers);
+
+    if (may_ask(instances))
+        return registry->now_ns;
+    if (timers_next_due(&instances->service_timers) < due_ns)
+        due_ns = timers_next_due(&instances->service_timers);
+    return instances->settle_due_ns != 0 && instances->settle_due_ns < due_ns
+               ? instances->settle_due_ns
+               : due_ns;
+}
+
+/* --- start and end ---------------------------------------------------------------------------- */
+
+void instances_init(struct instances *instances, struct registry *registry)
+{
+    *instances = (struct instances){.watcher = {.interest = instances_interest,
+                                                .joined = instances_member_joined,
+                                                .left = instances_member_left,
+                                                .changed = instances_member_changed,
+                                                .tick = instances_tick,
+                                                .next_due = instances_next_due}};
+    registry->watcher = &instances->watcher;
+}
+
+void instances_fini(struct registry *registry)
+{
+    struct directory *directory = directory_of(registry);
+
+    timers_fini(&instances_of(registry)->service_timers);
+    while (directory->services.count > 0) {
+        struct service *service = directory->services.items[directory->services.count - 1];
+
+        while (service->instances.count > 0)
+            free_instance(registry, service->instances.items[service->instances.count - 1]);
+        directory_remove_service(directory, service);
+    }
+    timers_fini(&instances_of(registry)->timers);
+    directory_fini(directory);
+}
+
+void instances_check(const struct registry *registry)
+{
+    const struct directory_list *services = &directory_of(registry)->services;
+    uint32_t asked = 0;
+
+    directory_check(directory_of(registry));
+    for (uint32_t at = 0; at < services->count; at++) {
+        const struct service *service = services->items[at];
+
+        assert(service->instances.count > 0 || timer_is_set(&service->timer));
+        for (uint32_t i = 0; i < service->instances.count; i++) {
+            const struct instance *instance = service->instances.items[i];
+
+            assert(instance->status == find_status(instance));
+            assert(instance->member != NULL || timer_is_set(&instance->timer));
+            asked += (uint32_t)((instance->request != NULL) + (instance->info_request != NULL));
+        }
+    }
+    assert(asked == instances_of(registry)->asked);
+}

@@ -1,0 +1,69 @@
+/* instances: finds the instances of services, asks them, and decides their status.
+ *
+ *     RS+ $G $SRV.PING.adder.42  -->  new  --$SRV.STATS.adder.42, every 4 s-->  ok, failing or silent
+ *     RS- $G $SRV.PING.adder.42  -->  removed; or moving for a while, if its node is gone or draining
+ *
+ * The results are in the directory (directory.h). The wall clock and the instance's ID decide when it is asked.
+ * So the requests are spread evenly, and all daemons see the same counters at the same time.
+ *
+ * Threads    The registry's thread.
+ * Limits     At DIRECTORY_BYTES_MAX, the account that has most gets no new instances, and loses some to make room for
+ *            others. The requests that wait for an answer are limited as below, and accounts take turns. */
+#ifndef NATTER_LOOKUPD_DISCOVERY_DIRECTORY_INSTANCES_H
+#define NATTER_LOOKUPD_DISCOVERY_DIRECTORY_INSTANCES_H
+
+#include "lookupd/discovery/directory/directory.h"
+#include "lookupd/registry/members/registry.h"
+
+#define INSTANCES_ASKED_MAX 8000
+#define INSTANCES_ASKED_OF_ACCOUNT_MAX 2000
+#define INSTANCES_INTERVAL_NS (4 * CLOCK_NS_A_SECOND)
+/* A client library subscribes to several subjects for a service. All of them exist after this time. */
+#define INSTANCES_DELAY_NS (100 * CLOCK_NS_A_MS)
+#define INSTANCES_MOVING_NS (10 * CLOCK_NS_A_SECOND)
+#define INSTANCES_ERRORS_MIN 3 /* fewer recent errors never make an instance fail */
+/* After the first node has registered, the others follow within this time: they try at least once a second. */
+#define INSTANCES_SETTLE_NS (1500 * CLOCK_NS_A_MS)
+#define INSTANCES_SETTLE_MAX_NS (4 * CLOCK_NS_A_SECOND) /* even if some instances are still new */
+/* A node that has another daemon of the same host name finds this one only at its next DNS lookup, within ten seconds.
+ * The daemon waits this long for nodes that the registered ones have routes to. */
+#define INSTANCES_LATE_NODES_NS (12 * CLOCK_NS_A_SECOND)
+#define INSTANCES_LASTING_NS                                                                       \
+    (30 * CLOCK_NS_A_SECOND) /* trouble that lasts so long is an incident */
+/* A service without any instance is down for this time. Then it counts as stopped on purpose, and is forgotten. */
+#define INSTANCES_MISSED_NS (600 * CLOCK_NS_A_SECOND)
+
+struct instances {
+    struct registry_watcher watcher; /* first */
+    struct directory directory;
+    bool is_passive;      /* asks no instance; the simulator does not expect these requests */
+    struct timers timers; /* of instances */
+    struct timers service_timers; /* of services that are down */
+    struct {
+        struct directory_account *oldest;
+        struct directory_account *newest;
+    } turns;        /* accounts that have an instance that is due, and may ask it */
+    uint32_t asked; /* requests without an answer, to all instances */
+    uint64_t first_join_ns;
+    uint64_t settle_end_ns; /* when to stop waiting for the answers of new instances */
+    uint64_t
+        settle_due_ns; /* when to see whether the directory is known; 0: it is, or there is no node */
+};
+
+/* Becomes the watcher of a registry that has no members yet. Call instances_fini() when it has none left. */
+void instances_init(struct instances *instances, struct registry *registry);
+void instances_fini(struct registry *registry);
+
+static inline struct instances *instances_of(const struct registry *registry)
+{
+    return (struct instances *)registry->watcher;
+}
+
+static inline struct directory *directory_of(const struct registry *registry)
+{
+    return &instances_of(registry)->directory;
+}
+
+void instances_check(const struct registry *registry);
+
+#endif

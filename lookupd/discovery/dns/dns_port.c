@@ -1,0 +1,330 @@
+#include "lookupd/discovery/dns/dns_port.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/list.h"
+#include "lib/base/log.h"
+#include "lib/net/acceptor.h"
+#include "lib/net/channel/channel.h"
+
+#include <errno.h>
+#include <stdalign.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define BATCH 16           /* UDP messages in one system call */
+#define FREE_PORT_TRIES 20 /* to find a port that is free for TCP and UDP */
+
+struct datagram {
+    struct sockaddr_storage peer;
+    /* the address that was asked */
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
+    struct iovec data;
+    char query[DNS_UDP_MAX];
+    char answer[DNS_UDP_MAX];
+};
+
+struct dns_client {
+    struct dns_client *older; /* by their last query */
+    struct dns_client *newer;
+    struct dns_port *port;
+    struct channel *channel;
+    bool is_dropped; /* to make room; it no longer counts */
+};
+
+struct dns_port {
+    struct dns dns;
+    struct acceptor acceptor;
+    struct channels channels;
+    struct dns_client *oldest;
+    struct dns_client *newest;
+    uint32_t client_count;
+    unsigned tcp_turn; /* of the loop, in which TCP queries have taken <tcp_ns> */
+    uint64_t tcp_ns;
+    ev_io udp[LISTENER_SOCKETS_MAX];
+    size_t udp_count;
+    struct datagram datagrams[BATCH];
+    char tcp_answer[NS_INT16SZ + NS_MAXMSG];
+};
+
+/* --- UDP -------------------------------------------------------------------------------------- */
+
+/* Turns the address that was asked into the sender of the answer, and leaves the interface to the routing table. The
+ * kernel refuses a broadcast address as the sender, so such queries get no answer. */
+static void answer_from_destination(struct msghdr *message)
+{
+    struct cmsghdr *control = CMSG_FIRSTHDR(message);
+    struct in6_pktinfo v6;
+    struct in_pktinfo v4;
+
+    if (control == NULL)
+        return;
+    if (control->cmsg_level == IPPROTO_IP) {
+        memcpy(&v4, CMSG_DATA(control), sizeof v4);
+        v4 = (struct in_pktinfo){.ipi_spec_dst = v4.ipi_addr};
+        memcpy(CMSG_DATA(control), &v4, sizeof v4);
+    } else {
+        memcpy(&v6, CMSG_DATA(control), sizeof v6);
+        if (!IN6_IS_ADDR_LINKLOCAL(&v6.ipi6_addr))
+            v6.ipi6_ifindex = 0;
+        memcpy(CMSG_DATA(control), &v6, sizeof v6);
+    }
+}
+
+/* Answers the queries of one system call. False if no more are waiting. */
+static bool answer_batch(struct dns_port *port, int fd)
+{
+    struct mmsghdr messages[BATCH];
+    unsigned answers = 0;
+    int count;
+
+    for (size_t i = 0; i < BATCH; i++) {
+        struct datagram *d = &port->datagrams[i];
+
+        d->data = (struct iovec){.iov_base = d->query, .iov_len = sizeof d->query};
+        messages[i].msg_hdr = (struct msghdr){.msg_name = &d->peer,
+                                              .msg_namelen = sizeof d->peer,
+                                              .msg_iov = &d->data,
+                                              .msg_iovlen = 1,
+                                              .msg_control = d->control,
+                                              .msg_controllen = sizeof d->control};
+    }
+    count = recvmmsg(fd, messages, BATCH, 0, NULL);
+    for (int i = 0; i < count; i++) {
+        struct datagram *d = &port->datagrams[i];
+        struct address_ip peer;
+
+        address_of_socket((struct sockaddr *)&d->peer, &peer);
+        d->data.iov_base = d->answer;
+        d->data.iov_len = dns_answer(&port->dns, bytes_of(d->query, messages[i].msg_len), peer.ip,
+                                     DNS_UDP, d->answer);
+        answer_from_destination(&messages[i].msg_hdr);
+        if (d->data.iov_len > 0)
+            messages[answers++] = messages[i];
+    }
+    /* An answer that cannot be sent is skipped, and the client asks again. */
+    for (unsigned at = 0; at < answers;) {
+        int sent = sendmmsg(fd, messages + at, answers - at, 0);
+
+        at += sent > 0 ? (unsigned)sent : 1;
+    }
+    return count == BATCH;
+}
+
+static void on_datagrams(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    uint64_t end_ns = clock_now_ns() + DNS_PORT_NS_A_TURN;
+
+    (void)loop;
+    (void)events;
+    while (answer_batch(watcher->data, watcher->fd) && clock_now_ns() < end_ns)
+        continue;
+}
+
+/* Opens a UDP socket with the address and port of a TCP socket. -1 with errno set after a failure. */
+static int open_udp_like(int tcp_fd)
+{
+    struct sockaddr_storage address = {0};
+    socklen_t len = sizeof address;
+    int is_v6_only = 0;
+    socklen_t size = sizeof is_v6_only;
+    const int on = 1;
+    int error_number;
+    bool is_ready;
+    int fd;
+
+    if (getsockname(tcp_fd, (struct sockaddr *)&address, &len) != 0)
+        return -1;
+    fd = socket(address.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return -1;
+    if (address.ss_family == AF_INET) {
+        is_ready = setsockopt(fd, IPPROTO_IP, IP_PKTINFO, &on, sizeof on) == 0;
+    } else {
+        is_ready = getsockopt(tcp_fd, IPPROTO_IPV6, IPV6_V6ONLY, &is_v6_only, &size) == 0 &&
+                   setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &is_v6_only, size) == 0 &&
+                   setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof on) == 0;
+    }
+    if (is_ready && bind(fd, (struct sockaddr *)&address, len) == 0)
+        return fd;
+    error_number = errno;
+    close(fd);
+    errno = error_number;
+    return -1;
+}
+
+/* --- TCP -------------------------------------------------------------------------------------- */
+
+/* Answers one query. Each message has its length before it (RFC 7766). */
+static size_t on_input(void *arg, struct channel *channel, struct bytes in)
+{
+    struct dns_client *client = arg;
+    struct dns_port *port = client->port;
+    uint64_t begin_ns = clock_now_ns();
+    struct buffer prefix;
+    size_t query_len;
+    size_t len;
+
+    if (in.len < NS_INT16SZ)
+        return 0;
+    query_len = (size_t)(unsigned char)in.data[0] << 8 | (unsigned char)in.data[1];
+    if (in.len < NS_INT16SZ + query_len)
+        return 0;
+    if (port->tcp_turn != ev_iteration(port->channels.loop)) {
+        port->tcp_turn = ev_iteration(port->channels.loop);
+        port->tcp_ns = 0;
+    }
+    channel_yield(channel);
+    if (port->tcp_ns >= DNS_PORT_NS_A_TURN)
+        return 0;
+    len = dns_answer(&port->dns, bytes_of(in.data + NS_INT16SZ, query_len),
+                     channel_peer(channel)->ip, DNS_TCP, port->tcp_answer + NS_INT16SZ);
+    port->tcp_ns += clock_now_ns() - begin_ns;
+    if (len == 0) {
+        channel_close(channel);
+        return 0;
+    }
+    prefix = buffer_over(port->tcp_answer, NS_INT16SZ);
+    dns_put_16(&prefix, len);
+    channel_write(channel, bytes_of(port->tcp_answer, NS_INT16SZ + len));
+    channel_set_deadline(channel, DNS_PORT_IDLE_SECONDS);
+    QUEUE_REMOVE(port, client);
+    QUEUE_ADD(port, client);
+    return NS_INT16SZ + query_len;
+}
+
+static void on_closed(void *arg, struct channel *channel, enum channel_end end)
+{
+    struct dns_client *client = arg;
+
+    (void)channel;
+    (void)end;
+    QUEUE_REMOVE(client->port, client);
+    client->port->client_count -= !client->is_dropped;
+    free(client);
+}
+
+/* Dropped clients stay on the list until the end of the turn. */
+static void drop_oldest(struct dns_port *port)
+{
+    struct dns_client *client = port->oldest;
+
+    while (client->is_dropped)
+        client = client->newer;
+    client->is_dropped = true;
+    port->client_count--;
+    channel_abort(client->channel);
+}
+
+static void accept_client(void *arg, const struct listener_accepted *accepted)
+{
+    static const struct channel_handler handler = {.input = on_input, .closed = on_closed};
+    struct dns_port *port = arg;
+    struct dns_client *client = calloc(1, sizeof *client);
+
+    if (client == NULL) {
+        close(accepted->fd);
+        return;
+    }
+    client->channel =
+        channel_open(&port->channels, accepted->fd, &accepted->peer, &handler, client);
+    if (client->channel == NULL) {
+        free(client);
+        return;
+    }
+    if (port->client_count == DNS_PORT_CONNECTIONS_MAX)
+        drop_oldest(port);
+    client->port = port;
+    QUEUE_ADD(port, client);
+    port->client_count++;
+    channel_set_deadline(client->channel, DNS_PORT_IDLE_SECONDS);
+}
+
+/* --- opening and closing ---------------------------------------------------------------------- */
+
+static void close_sockets(struct dns_port *port)
+{
+    while (port->udp_count > 0) {
+        ev_io *watcher = &port->udp[--port->udp_count];
+
+        ev_io_stop(port->channels.loop, watcher);
+        close(watcher->fd);
+    }
+    acceptor_close(&port->acceptor);
+}
+
+static bool open_sockets(struct dns_port *port, const char *host, int number,
+                         struct net_error *error)
+{
+    if (!acceptor_listen(&port->acceptor, port->channels.loop, host, number, error))
+        return false;
+    while (port->udp_count < listener_count(port->acceptor.listener)) {
+        ev_io *watcher = &port->udp[port->udp_count];
+        int fd = open_udp_like(listener_fd(port->acceptor.listener, port->udp_count));
+
+        if (fd < 0) {
+            net_error_set(error, "cannot use UDP port %u: %s", dns_port_number(port),
+                          strerror(errno));
+            close_sockets(port);
+            return false;
+        }
+        ev_io_init(watcher, on_datagrams, fd, EV_READ);
+        watcher->data = port;
+        ev_io_start(port->channels.loop, watcher);
+        port->udp_count++;
+    }
+    return true;
+}
+
+struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
+                               const struct dns_options *options, const char *host, int number)
+{
+    static const struct channel_limits limits = {.input_max = NS_INT16SZ + DNS_UDP_MAX,
+                                                 .output_high = DNS_UDP_MAX,
+                                                 .output_max = (size_t)2 * NS_MAXMSG,
+                                                 .write_seconds = DNS_PORT_IDLE_SECONDS,
+                                                 .close_seconds = DNS_PORT_IDLE_SECONDS};
+    struct dns_port *port = calloc(1, sizeof *port);
+    int tries = number == ADDRESS_PORT_ANY ? FREE_PORT_TRIES : 1;
+    struct net_error error;
+    bool is_open = false;
+
+    net_error_set(&error, "out of memory");
+    if (port != NULL)
+        channels_init(&port->channels, loop, &limits);
+    while (port != NULL && !is_open && tries-- > 0)
+        is_open = open_sockets(port, host, number, &error);
+    if (!is_open) {
+        log_event(LOG_ERROR, "dns.failed", "reason=\"%s\"", error.text);
+        dns_port_close(port);
+        return NULL;
+    }
+    dns_init(&port->dns, registry, options);
+    acceptor_serve(&port->acceptor, accept_client, port);
+    acceptor_reserve_files(&port->acceptor);
+    log_event(LOG_INFO, "dns.open", "host=%s port=%u", host, dns_port_number(port));
+    return port;
+}
+
+void dns_port_set_options(struct dns_port *port, const struct dns_options *options)
+{
+    if (port != NULL)
+        dns_set_options(&port->dns, options);
+}
+
+unsigned dns_port_number(const struct dns_port *port)
+{
+    return port == NULL ? 0 : listener_port(port->acceptor.listener);
+}
+
+void dns_port_close(struct dns_port *port)
+{
+    if (port == NULL)
+        return;
+    close_sockets(port);
+    channels_fini(&port->channels);
+    for (struct dns_client *client = port->oldest, *next; client != NULL; client = next) {
+        next = client->newer;
+        free(client);
+    }
+    free(port);
+}

@@ -1,0 +1,35 @@
+/* dns_port: the daemon's DNS port, for UDP and TCP.
+ *
+ * It only moves queries to dns.h, and answers back. A UDP answer comes from the address that was asked, also if
+ * the port is open on all addresses.
+ *
+ * Ownership  Owns its sockets and connections. The registry must outlive it, and so must the texts of the options
+ *            until they are replaced.
+ * Threads    The loop's thread, which is also the registry's.
+ * Limits     Each UDP socket, and all TCP connections together, get about DNS_PORT_NS_A_TURN of each turn of the loop.
+ *            The kernel drops UDP queries that find no room meanwhile. Beyond DNS_PORT_CONNECTIONS_MAX, the connection
+ *            that has been idle for longest is closed. A connection ends after DNS_PORT_IDLE_SECONDS without a whole
+ *            query, and after anything that is no query of at most DNS_UDP_MAX bytes. */
+#ifndef NATTER_LOOKUPD_DISCOVERY_DNS_DNS_PORT_H
+#define NATTER_LOOKUPD_DISCOVERY_DNS_DNS_PORT_H
+
+#include "lookupd/discovery/dns/dns.h"
+
+#include <ev.h>
+
+#define DNS_PORT_NS_A_TURN (UINT64_C(500) * 1000)
+#define DNS_PORT_CONNECTIONS_MAX 256
+#define DNS_PORT_IDLE_SECONDS 10.0
+
+struct dns_port;
+
+/* <host> and <number> are those of acceptor_listen(). NULL after a failure, which has been logged. */
+struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
+                               const struct dns_options *options, const char *host, int number);
+
+/* These accept NULL for a closed port, whose number is 0. */
+void dns_port_set_options(struct dns_port *port, const struct dns_options *options);
+unsigned dns_port_number(const struct dns_port *port);
+void dns_port_close(struct dns_port *port);
+
+#endif

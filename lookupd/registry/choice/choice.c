@@ -1,0 +1,146 @@
+#include "lookupd/registry/choice/choice.h"
+
+#include "lookupd/registry/choice/client_url.h"
+#include "lookupd/registry/members/member.h"
+#include "lookupd/registry/members/server_session.h"
+
+#include <assert.h>
+
+/* Clusters compared when looking for the largest one. Nodes of further clusters are not counted. */
+#define CLUSTERS_MAX 64
+
+struct cluster {
+    const struct member *first; /* any of its nodes */
+    uint32_t count;
+};
+
+/* --- which cluster ---------------------------------------------------------------------------- */
+
+static void count_cluster_node(struct cluster clusters[CLUSTERS_MAX], size_t *count,
+                               const struct member *m)
+{
+    size_t i = 0;
+
+    while (i < *count && !member_may_meet(clusters[i].first, m))
+        i++;
+    if (i == CLUSTERS_MAX)
+        return;
+    if (i == *count)
+        clusters[(*count)++] = (struct cluster){.first = m};
+    clusters[i].count++;
+}
+
+static bool is_larger(const struct cluster *a, const struct cluster *b)
+{
+    if (a->count != b->count)
+        return a->count > b->count;
+    return strcmp(member_cluster(a->first), member_cluster(b->first)) < 0;
+}
+
+/* A node of the largest cluster, or NULL if there are no nodes. Draining nodes count, too. */
+static const struct member *find_largest_cluster(const struct registry *registry)
+{
+    struct cluster clusters[CLUSTERS_MAX];
+    size_t count = 0;
+    size_t largest = 0;
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next)
+        count_cluster_node(clusters, &count, m);
+    for (size_t i = 1; i < count; i++) {
+        if (is_larger(&clusters[i], &clusters[largest]))
+            largest = i;
+    }
+    return count == 0 ? NULL : clusters[largest].first;
+}
+
+/* --- which nodes ------------------------------------------------------------------------------ */
+
+struct candidate {
+    struct member *member;
+    bool is_near;
+    uint64_t load;
+    uint64_t chance;
+};
+
+static bool is_better(const struct candidate *a, const struct candidate *b)
+{
+    if (a->is_near != b->is_near)
+        return a->is_near;
+    if (a->load != b->load)
+        return a->load < b->load;
+    return a->chance < b->chance;
+}
+
+static bool is_reachable(const struct member *member, bool by_websocket)
+{
+    const char *one;
+
+    return client_url_gather(client_urls_of(&member->info, by_websocket), &one, 0, 1) == 1;
+}
+
+bool choice_is_open(const struct registry *registry, const struct member *member)
+{
+    return !member->session->is_closing && !member->info.unready &&
+           member_state(registry, member) == MEMBER_UP;
+}
+
+/* <like> is a node of the wanted cluster, or NULL if <wish> names the cluster. */
+static bool is_eligible(const struct registry *registry, const struct choice_request *wish,
+                        const struct member *like, const struct member *member)
+{
+    if (like != NULL ? !member_may_meet(like, member)
+                     : !bytes_equal_str(wish->cluster, member_cluster(member)))
+        return false;
+    return choice_is_open(registry, member) && is_reachable(member, wish->websocket) &&
+           (!wish->http || member->info.ws_http);
+}
+
+/* Inserts <added> into the sorted array <best> of at most <max> nodes. Returns the new count. */
+static size_t insert_candidate(struct candidate best[CHOICE_MAX], size_t count, size_t max,
+                               const struct candidate *added)
+{
+    size_t at;
+
+    if (count == max && !is_better(added, &best[max - 1]))
+        return count;
+    at = count < max ? count++ : max - 1;
+    for (; at > 0 && is_better(added, &best[at - 1]); at--)
+        best[at] = best[at - 1];
+    best[at] = *added;
+    return count;
+}
+
+size_t choice_make(struct registry *registry, const struct choice_request *wish, bool is_taken,
+                   struct member *best[CHOICE_MAX])
+{
+    const struct member *like = wish->cluster.len == 0 ? find_largest_cluster(registry) : NULL;
+    const size_t count_max = wish->count;
+    struct candidate candidates[CHOICE_MAX];
+    size_t count = 0;
+
+    assert(count_max > 0 && count_max <= CHOICE_MAX);
+    for (struct member *m = registry->members; m != NULL; m = m->next) {
+        struct candidate candidate = {
+            .member = m,
+            .is_near = wish->zone.len > 0 && bytes_equal_str(wish->zone, m->zone),
+            .load = member_expected_connections(m),
+            .chance = random_next(&registry->random),
+        };
+
+        if (is_eligible(registry, wish, like, m))
+            count = insert_candidate(candidates, count, count_max, &candidate);
+    }
+    for (size_t i = 0; i < count; i++)
+        best[i] = candidates[i].member;
+    if (is_taken && count > 0)
+        best[0]->sent_clients++;
+    return count;
+}
+
+void choice_take_back(struct member *member)
+{
+    if (member->sent_clients > 0)
+        member->sent_clients--;
+    else if (member->connecting_clients > 0)
+        member->connecting_clients--;
+}

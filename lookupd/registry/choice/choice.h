@@ -1,0 +1,40 @@
+/* choice: picks the best nodes for a client.
+ *
+ * Nodes in the client's zone come first, then the least loaded ones. The load is the number of
+ * connections in the node's last load report, plus the clients sent there since. Equal nodes are
+ * ordered at random, so many clients asking at once spread evenly. Nodes that are draining or
+ * tombstoned, or that name no usable client URL (client_url.h), are never picked.
+ *
+ * If the request names no cluster, the cluster with the most nodes is used, and the first by
+ * name among equals. That choice does not depend on the load, so clients always end up in the
+ * same cluster.
+ *
+ * Threads   The registry's thread.
+ * Memory    Allocates nothing. Each call looks at every member once. */
+#ifndef NATTER_LOOKUPD_REGISTRY_CHOICE_CHOICE_H
+#define NATTER_LOOKUPD_REGISTRY_CHOICE_CHOICE_H
+
+#include "lookupd/registry/members/registry.h"
+
+#define CHOICE_MAX 64
+
+struct choice_request {
+    struct bytes zone;    /* empty: unknown */
+    struct bytes cluster; /* empty: the largest cluster */
+    bool websocket;       /* the client needs a WebSocket URL */
+    bool http;            /* and it must serve HTTP */
+    size_t count;         /* nodes to return at most, up to CHOICE_MAX */
+};
+
+/* Fills <best> with the best nodes, best first, and returns their number. If <is_taken> is set,
+ * the first node counts as having received one more client. */
+size_t choice_make(struct registry *registry, const struct choice_request *wish, bool is_taken,
+                   struct member *best[CHOICE_MAX]);
+
+/* Whether clients may be sent to this node: it is ready, and not closing, draining or tombstoned. */
+bool choice_is_open(const struct registry *registry, const struct member *member);
+
+/* Undoes one client counted by choice_make(): that client will not connect to this node. */
+void choice_take_back(struct member *member);
+
+#endif

@@ -1,0 +1,72 @@
+#include "lookupd/registry/choice/client_url.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#define PORT_MAX 65535
+
+/* Letters, digits and the other characters of host names and IPv4 addresses. */
+static bool is_host_character(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' ||
+           c == '-' || c == '_';
+}
+
+/* "[::1]", a host name or an IPv4 address. */
+static bool is_host(struct bytes host)
+{
+    bool is_v6 = host.len > 2 && host.data[0] == '[' && host.data[host.len - 1] == ']';
+
+    if (is_v6)
+        host = bytes_of(host.data + 1, host.len - 2);
+    for (size_t i = 0; i < host.len; i++) {
+        if (!is_host_character(host.data[i]) &&
+            !(is_v6 && (host.data[i] == ':' || host.data[i] == '%')))
+            return false;
+    }
+    return host.len > 0;
+}
+
+bool client_url_is_usable(const char *url)
+{
+    struct bytes text = bytes_of(url, strnlen(url, CLIENT_URL_MAX + 1));
+    uint64_t port = 0;
+    size_t host_len = text.len;
+
+    if (text.len > CLIENT_URL_MAX)
+        return false;
+    while (host_len > 0 && url[host_len - 1] != ':')
+        host_len--;
+    return host_len > 0 && is_host(bytes_of(url, host_len - 1)) &&
+           bytes_to_u64(bytes_after(text, host_len), PORT_MAX, &port) && port > 0;
+}
+
+size_t client_url_gather(const struct server_urls *urls, const char **out, size_t count, size_t max)
+{
+    for (size_t i = 0; i < urls->count && i < CLIENT_URLS_LOOKED_AT && count < max; i++) {
+        if (client_url_is_usable(urls->items[i]))
+            out[count++] = urls->items[i];
+    }
+    return count;
+}
+
+struct bytes client_url_split(const char *url, uint16_t *port)
+{
+    const char *colon = strrchr(url, ':');
+    size_t brackets = url[0] == '[' ? 1 : 0;
+    uint64_t number = 0;
+
+    assert(colon != NULL);
+    (void)bytes_to_u64(bytes_of_str(colon + 1), PORT_MAX, &number);
+    *port = (uint16_t)number;
+    return bytes_of(url + brackets, (size_t)(colon - url) - 2 * brackets);
+}
+
+void client_url_respell(const char *url, char out[CLIENT_URL_MAX + 2])
+{
+    const char *colon = strrchr(url, ':');
+
+    assert(colon != NULL);
+    snprintf(out, CLIENT_URL_MAX + 2, "%.*s:0%s", (int)(colon - url), url, colon + 1);
+}

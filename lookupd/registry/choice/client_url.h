@@ -1,0 +1,38 @@
+/* client_url: checks the client URLs that a node advertises.
+ *
+ * These URLs are passed on to clients unchanged, and at least one official client crashes on a
+ * URL without a ':'. So every URL that is not a plain "host:port" is ignored.
+ *
+ * Threads   Any. Allocates nothing. */
+#ifndef NATTER_LOOKUPD_REGISTRY_CHOICE_CLIENT_URL_H
+#define NATTER_LOOKUPD_REGISTRY_CHOICE_CLIENT_URL_H
+
+#include "lib/nats/server_info.h"
+
+#define CLIENT_URL_MAX 262       /* bytes: a host name of 255, brackets, and a port */
+#define CLIENT_URLS_LOOKED_AT 64 /* of one node; any further URLs are ignored */
+
+/* The URLs that a node advertises for plain NATS or for WebSocket. */
+static inline const struct server_urls *client_urls_of(const struct server_info *info,
+                                                       bool by_websocket)
+{
+    return by_websocket ? &info->ws_connect_urls : &info->connect_urls;
+}
+
+/* Whether <url> is "host:port" and at most CLIENT_URL_MAX bytes long, so that clients can read
+ * it. */
+bool client_url_is_usable(const char *url);
+
+/* Appends the usable URLs of <urls> to <out>, which already holds <count> URLs and has room for
+ * <max>. Returns the new count. The texts belong to the node's INFO and live as long as it does. */
+size_t client_url_gather(const struct server_urls *urls, const char **out, size_t count,
+                         size_t max);
+
+/* Returns the host of a usable URL, without brackets, and sets *port. The result points into <url>. */
+struct bytes client_url_split(const char *url, uint16_t *port);
+
+/* Writes a usable URL with a zero before its port. It leads to the same node, but clients that compare texts take it
+ * for another server. */
+void client_url_respell(const char *url, char out[CLIENT_URL_MAX + 2]);
+
+#endif

@@ -1,0 +1,272 @@
+/* feature: what a module may ask of the broker. protocol.h has the functions for the clients of a protocol.
+ *
+ * Shards, accounts, clients, subscriptions and links are opaque. A module reads them through small structs of facts.
+ *
+ * Ownership  A pointer to one of them, and the texts of its facts, are valid until the callback returns, unless a
+ *            function says otherwise.
+ * Threads    That of the shard that is passed, or that owns the client. Links belong to the home shard. */
+#ifndef NATTER_NODE_BROKER_API_FEATURE_H
+#define NATTER_NODE_BROKER_API_FEATURE_H
+
+#include "lib/nats/interest.h"
+#include "lib/nats/loss.h"
+#include "lib/nats/server_event.h"
+#include "lib/nats/server_info.h"
+#include "node/broker/api/account_lock.h"
+#include "node/broker/api/deadline.h"
+#include "node/broker/api/module.h"
+#include "node/broker/api/task.h"
+
+struct message_format;
+struct permissions;
+struct random;
+struct user;
+
+/* The shard that owns the links, and answers requests in the system account. */
+#define SHARD_HOME 0
+#define SHARDS_MAX 64 /* plans store sets of shards in 64 bits */
+
+/* --- shards ----------------------------------------------------------------------------------- */
+
+struct shard_view {
+    const struct options *options;
+    const char *server_id;
+    struct account *system_account; /* NULL: the node has none */
+    struct ev_loop *loop;           /* for a module's own sockets; NULL in tests */
+    struct timers *timers;          /* only for the timer of a struct deadline */
+    uint64_t now_ns;                /* the clock of these timers */
+    uint64_t wall_ns;               /* since 1970 */
+    uint64_t used_shards;           /* that may have clients; one bit each */
+    unsigned index;
+    bool has_clients; /* on any shard */
+    bool has_routes;
+    bool is_lame_duck;
+    bool is_leaving; /* in lame duck mode, or drained */
+    bool is_joining; /* only on the home shard: the cluster has not admitted the node yet */
+    uint64_t joining_since_ns;
+    struct random *random; /* its numbers reveal its state, so peers must not see them */
+};
+
+struct shard_view shard_view(struct shard *shard);
+
+/* Any shard: describes this node, with the next number and the current time. The name of the cluster is copied to
+ * <cluster>, because it can change. */
+struct event_source broker_event_source(const struct shard *shard,
+                                        char cluster[SERVER_INFO_NAME_MAX + 1]);
+
+/* Returns the module's state in the node. All shards get the same. */
+void *module_state(const struct shard *shard, unsigned slot);
+
+/* Lets the home shard end a turn soon, if due_ns() of a module then returns 0. */
+void shard_wake_home(struct shard *shard);
+
+/* Counts work, in items that were visited. True if the step is over, and other connections must have their turn. */
+#define STEP_VISITS_AN_OPERATION 16
+bool shard_count_work(struct shard *shard, uint64_t visits);
+
+/* Lets <account> pay for the shard's work from now on; NULL: nobody. Returns the previous payer. */
+struct account *shard_set_payer(struct shard *shard, struct account *account);
+
+/* Counts messages that the module has handled. The payer is not charged for the time that they ordinarily take. */
+void shard_count_messages(struct shard *shard, uint64_t count, uint64_t bytes);
+
+/* Only in turn_end(): ends the step, and begins one with a deadline of its own. <payer> may be NULL. */
+void shard_begin_step(struct shard *shard, struct account *payer);
+
+/* Charges the payer for a whole step if that has ended after many <visits>, each too short to be measured. */
+void shard_charge_search(struct shard *shard, uint64_t visits);
+
+/* --- accounts --------------------------------------------------------------------------------- */
+
+struct account_view {
+    struct account_lock *lock; /* of its subscriptions */
+    const char *name;
+    _Atomic(void *) *states; /* by slot; NULL while the module does not use the account */
+};
+
+/* Any shard. */
+struct account_view account_view(const struct account *account);
+
+/* An account that has been unused for the option account_idle_time is freed, unless it is in the configuration. That
+ * happens only between two turns of all shards. So a pointer from accounts_find() or accounts_take() is valid until
+ * the caller's turn ends, or as long as a connection of the account exists. To keep it longer, hold the account, and
+ * release it later. Holds are counted. Hold on a shard; release on any thread. */
+void account_hold(struct account *account);
+void account_release(struct account *account);
+
+/* Returns NULL if the node has no such account. */
+struct account *shard_find_account(const struct shard *shard, struct bytes name);
+
+/* Counts memory for the account, or takes it back if <bytes> is negative. Any shard. For messages that wait, <holder>
+ * is the caller's shard; otherwise it is NULL. */
+void account_charge(struct account *account, struct shard *holder, int64_t bytes);
+
+/* --- losses and traces ------------------------------------------------------------------------ */
+
+struct lost {
+    enum loss reason;
+    uint64_t count;
+    struct account *account; /* NULL: unknown */
+    /* for the log */
+    struct bytes subject;    /* empty: unknown, or several */
+    const struct peer *peer; /* the connection that the reason is about; NULL: none */
+    uint64_t cid;            /* instead of <peer>, if that has been freed */
+};
+
+/* Counts messages for the node and their account, logs "message.lost", and sets shard->last_loss. Does nothing if
+ * <count> is 0. A message that is only traced was not to be delivered, so it only sets shard->last_loss. */
+void lost_count(struct shard *shard, const struct lost *lost);
+
+/* Publishes a copy of a lost message to <subject>, with the headers of the option "unrouted". It may reach another
+ * queue, so a message that is such a copy gets no second one. Not within a delivery. */
+void unrouted_publish_dead_letter(struct shard *shard, const struct lost *lost,
+                                  const struct event *message, struct bytes subject);
+
+/* Gives back a reference from message_trace_ref(). The last one publishes the trace. Not within a delivery. */
+void tracing_release(struct shard *shard, struct message_trace *trace);
+
+/* --- the node's own messages ------------------------------------------------------------------ */
+
+/* The servers that learn of a subscription. Others may send its messages for the sake of other subscribers. */
+enum announcement { ANNOUNCE_TO_ALL, ANNOUNCE_TO_NODES, ANNOUNCE_TO_NOBODY };
+
+/* A subscription of the node itself. Monitoring neither lists nor counts it. It does not get the node's own messages,
+ * nor responses from other accounts. Those in one account must not overlap, and should be few: each new plan
+ * compares its subject with all. The module owns the struct and its texts, and keeps them constant while subscribed. */
+struct node_subscription {
+    struct shard *shard;
+    struct account *account; /* it stays until node_unsubscribe() */
+    const char *pattern;
+    /* NULL: none. In a queue group, the node gets a message if another server chooses it, or if a client finds no other
+     * member. Only on the home shard, and in the system account. */
+    const char *queue;
+    enum announcement announcement;
+    /* Runs on <shard>, within a delivery: it may send tasks and set timers, but must not publish. False: the node does
+     * not count as a receiver. */
+    bool (*on_message)(struct node_subscription *sub, const struct event *message);
+    /* the broker sets the rest, which begins as zeros */
+    bool is_subscribed;
+    struct node_subscription *next, **back;
+};
+
+/* Both run on sub->shard, or while no shard runs. The first returns false when out of memory. The second does nothing
+ * if <sub> is not subscribed. */
+bool node_subscribe(struct node_subscription *sub);
+void node_unsubscribe(struct node_subscription *sub);
+
+/* Publishes a message as the node itself. It slows down no publisher, and is no request to another account. Returns
+ * the bytes that wait for the fastest receiver, as far as this shard knows them; SIZE_MAX if there is no receiver. */
+size_t delivery_publish_own(struct shard *shard, struct account *account,
+                            const struct event *event);
+
+struct receivers_view {
+    bool has_any;        /* false also when out of memory */
+    bool has_queue;      /* a queue group is among them */
+    uint32_t node_count; /* of other nodes with plain subscribers; 0 if a leaf node has some, too */
+    uint64_t links_sum;  /* of the cids of their links: it changes when these do */
+};
+
+/* Looks who would get such a message. */
+struct receivers_view delivery_find_receivers(struct shard *shard, struct account *account,
+                                              struct bytes subject);
+
+/* --- clients ---------------------------------------------------------------------------------- */
+
+struct client_view {
+    struct shard *shard; /* it may change between two turns */
+    struct account *account;
+    const struct user *user;               /* NULL before its login, or without any users */
+    const struct permissions *permissions; /* NULL: it may do anything */
+    uint64_t cid;
+    const char *ip;
+    uint16_t port;
+    bool is_closing;
+};
+
+struct client_view client_view(struct client *client);
+
+/* By the slot of a feature; NULL while that does not use the client. */
+void **client_states(const struct client *client);
+
+/* Returns NULL if the client has left, or is on another shard. */
+struct client *shard_find_client(const struct shard *shard, uint64_t cid);
+
+/* Closes the client at the end of the turn, and tells it why. Later calls have no effect. */
+void client_close(struct client *client, enum status why);
+
+/* Returns the index of its shard. Any shard may ask, if it knows that the client exists. */
+unsigned client_shard_index(const struct client *client);
+
+/* --- the subscriptions of clients ------------------------------------------------------------- */
+
+struct subscription_view {
+    struct client *client;
+    struct bytes pattern;
+    struct bytes sid;
+    struct bytes group;
+    uint64_t cid; /* this and the rest are those of its client */
+    const struct permissions *permissions;
+    bool gets_replies; /* its messages have their reply subjects */
+};
+
+/* Any shard, while the account is locked. */
+struct subscription_view subscription_view(const struct subscription *sub);
+
+/* The callbacks run while the account is locked. */
+struct subscriber_search {
+    const struct message_format *format; /* only clients with this one are found, on all shards */
+    struct bytes subject;                /* their exact pattern; empty: any, in several parts */
+    /* False skips the rest of the part. */
+    bool (*on_client)(struct subscriber_search *search, const struct subscription *sub);
+    /* Gets the link to another node whose clients have the pattern, too. May be NULL. */
+    void (*on_node)(struct subscriber_search *search, uint64_t cid);
+    uint64_t visits;           /* in the last part: see shard_count_work() */
+    uint64_t visits_max;       /* ends a part; 0: no limit */
+    struct interest_walk walk; /* begins as zeros */
+};
+
+/* Searches one part, and returns whether another follows. Any shard. */
+bool account_search(struct account *account, struct subscriber_search *search);
+
+/* Whether its clients wait because of heavy work. Any shard. */
+bool account_is_throttled(struct account *account, uint64_t now_ns);
+
+/* --- links to other nodes --------------------------------------------------------------------- */
+
+struct link_view {
+    struct shard *shard;
+    const struct server_info *info;
+    const char *name;
+    void **states; /* by slot; NULL at first. Free them in link_closed() */
+    uint64_t cid;
+    bool is_behind; /* its output has reached half of its limit */
+};
+
+struct link_view link_view(struct link *link);
+
+/* Returns the first link to another node if <after> is NULL, and otherwise the next. NULL at the end. */
+struct link *link_next(const struct shard *home, struct link *after);
+
+/* Returns NULL if no link to another node has this cid any more. */
+struct link *shard_find_link(const struct shard *home, uint64_t cid);
+
+/* Whether cluster.permissions let a message to <subject> come in, or go out. A pattern counts as a subject, as in
+ * nats-server. Any shard. */
+bool route_permissions_import(const struct shard *shard, const struct account *account,
+                              struct bytes subject);
+bool route_permissions_export(const struct shard *shard, const struct account *account,
+                              struct bytes subject);
+
+/* Sends "MOD <name of the module> <words><rest>" for on_line() at the other node, which ignores it if it lacks the
+ * module. The line must have no line break. False if the link closes, or does not lead to a natter node. */
+bool link_send_line(struct link *link, unsigned slot, const char *words, struct bytes rest);
+
+/* Sends "MMSG <account> <subject> <name of the module> <words> [reply] <sizes>" and the payload for on_link_message(),
+ * in order with the account's other messages. The other node must have sent a line of the module. Hold no lock.
+ *   STATUS_MORE    much waits for the link, or it closes: try again later
+ *   STATUS_DENIED  by cluster.permissions
+ *   STATUS_OUT_OF_MEMORY */
+enum status link_send_message(struct link *link, unsigned slot, struct account *account,
+                              struct bytes words, const struct event *message);
+
+#endif

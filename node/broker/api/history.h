@@ -1,0 +1,56 @@
+/* history: lets the client of a protocol catch up with kept messages, and wait until its own messages are stored.
+ *
+ *     client_resume_after(), client_subscribe()..., client_catch_up()
+ *         -->  [NOTICE_RESET, last values], [NOTICE_GAP], kept messages, NOTICE_LIVE
+ *
+ * Its kept messages have an id (format.h), which covers all its subscriptions. The protocol needs notify().
+ *
+ * A NATS client subscribes to CATCH_UP_SUBJECT, or to CATCH_UP_PREFIX and an id. It receives ids as reply subjects of
+ * the second form. docs/reference/protocol.md describes that.
+ *
+ * Threads    The client's shard. */
+#ifndef NATTER_NODE_BROKER_API_HISTORY_H
+#define NATTER_NODE_BROKER_API_HISTORY_H
+
+#include "node/broker/api/module.h"
+
+#define CATCH_UP_SUBJECT "$SYS.CATCH_UP"
+#define CATCH_UP_PREFIX CATCH_UP_SUBJECT "."
+#define EVENT_ID_MAX 600 /* letters, digits, '-' and '_' */
+
+static inline bool catch_up_is_subject(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str(CATCH_UP_PREFIX)) ||
+           bytes_equal_str(subject, CATCH_UP_SUBJECT);
+}
+
+/* <id> is the last one that the client has had, or empty. An invalid one causes NOTICE_GAP. Closes the client if memory
+ * runs out. */
+void client_resume_after(struct client *client, struct bytes id);
+
+/* Call it next. Of the kept messages that are older than <recent_ns>, the client gets only the <last> of each account;
+ * UINT64_MAX: all. Unless <until> is NULL, it wants nothing live: it gets each last value, and the kept messages that
+ * this id covers. Any other text stands for the present. The protocol must then close it at NOTICE_LIVE. Closes the
+ * client if memory runs out. */
+void client_limit_history(struct client *client, uint64_t last, uint64_t recent_ns,
+                          const char *until);
+
+/* Lets the client hold a value that ends with its clients, as if it had published <body> again. False if the subject
+ * has another value, or one that should be renewed, or if the client may not publish there. */
+bool client_hold_value(struct client *client, struct bytes subject, struct bytes body);
+
+/* Its subscriptions are complete. NOTICE_LIVE follows their confirmation and their stored messages, also if no subject
+ * has a history. */
+void client_catch_up(struct client *client);
+
+/* The next two need a protocol with <takes_requests>. They concern the messages that were delivered since their last
+ * result: see client_confirm_messages(). */
+
+/* Returns the name of a limit that has kept one of them out of the store, or NULL. */
+const char *client_take_refusal(struct client *client);
+
+/* True if the other nodes have those that were stored, apart from nodes that are a second late. It then appends an id
+ * that covers the kept ones to <id>, if there are any. Otherwise the client sleeps, and must ask again. */
+bool client_await_stored(struct client *client, struct buffer *id);
+
+#endif

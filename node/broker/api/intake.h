@@ -1,0 +1,76 @@
+/* intake: a feature takes the messages of a queue group, and chooses their members itself.
+ *
+ *     publisher --> on_intake(), home shard --> note_send() --> on_note(), the member's shard --> note_deliver()
+ *
+ * Plans treat an intake as the member that gets a message if no other can. module.h has the callbacks.
+ *
+ * Threads    The home shard, unless a function says otherwise. "Locked" refers to account_view().lock. */
+#ifndef NATTER_NODE_BROKER_API_INTAKE_H
+#define NATTER_NODE_BROKER_API_INTAKE_H
+
+#include "lib/nats/parser.h"
+#include "node/broker/api/feature.h"
+
+#define INTAKES_MAX 64 /* that match one subject */
+
+/* The feature owns the struct and its texts. Open intakes of one group must not overlap. */
+struct intake {
+    struct shard *home;
+    struct account *account;
+    struct bytes pattern;
+    struct bytes group;
+    unsigned slot;
+    struct subscription *sub; /* the broker's; NULL while the intake is closed */
+};
+
+/* Other servers know only of an announced intake. */
+enum intake_state { INTAKE_CLOSED, INTAKE_HIDDEN, INTAKE_ANNOUNCED };
+
+/* Also call it when the answer of stands_in_for() changes. The account is locked for writing. False when out of memory;
+ * closing cannot fail. */
+bool intake_set(struct intake *intake, enum intake_state state);
+
+/* Delivers a message to one member of <group>, as if another server had rerouted it. False if there is none. */
+bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
+                               const struct event *message);
+
+/* --- the members of queue groups -------------------------------------------------------------- */
+
+/* Calls on_member() again for all of them. The account is locked for writing. */
+void account_review_members(struct account *account);
+
+/* Whether the client's permissions allow it to receive messages with this subject. It may have subscribed to a pattern
+ * of which only a part is denied. Any shard, while the account is locked. */
+bool client_may_receive(const struct subscription *sub, struct bytes subject);
+
+/* Returns a hash of the name and origin of its user, or 0 if it has none. Its shard, or while the account is locked. */
+uint32_t client_user_hash(const struct client *client);
+
+/* --- notes ------------------------------------------------------------------------------------ */
+
+/* A note goes to another shard in order with the messages of its account, and needs no allocation. Use a task (task.h)
+ * unless that matters. Each text but the payload must fit into a control line. */
+struct note {
+    struct account *account;
+    unsigned slot;
+    unsigned from; /* the index of the sending shard; the broker sets it */
+    unsigned kind; /* this and the next two are the feature's */
+    uint32_t detail;
+    uint64_t id;
+    uint64_t cid; /* this and the next two name a subscription */
+    struct bytes sid;
+    struct bytes group;
+    struct event message;
+    struct message_trace *trace; /* NULL: that of the shard's current message, if it has one */
+};
+
+/* Calls on_note() on shard <to> with a copy; at once if that is the caller's shard. Any shard. When out of memory, it
+ * counts the note as a lost message. */
+void note_send(struct shard *shard, unsigned to, struct note *note);
+
+/* Within on_note(): gives the message to the subscription that the note names, by the rules for any subscriber.
+ *   STATUS_DENIED       there is no such subscription on this shard, or it may not receive the subject
+ *   STATUS_PEER_CLOSED  it takes no more messages */
+enum status note_deliver(struct shard *shard, const struct note *note);
+
+#endif

@@ -1,0 +1,275 @@
+/* store: how one feature keeps messages, and gives them to later subscribers and to other servers.
+ *
+ *     a batch enters the node --> put() --> subscribers, other shards (check()), links (with its stamp)
+ *     a client subscribes     --> subscribed(), refill() --> subscription_send_stored()
+ *     LVSYNC, LVAL            --> on_line(), on_entry()
+ *
+ * Only messages to the patterns of account_set_stored() reach the feature, so others pay nothing. It gets no requests
+ * and no answers: see delivery/storable.h.
+ *
+ * Threads    That of the shard or client that is passed. Links belong to the home shard. Functions that are "safe" take
+ *            no lock and close nobody, so the feature may call them under a lock of its own. */
+#ifndef NATTER_NODE_BROKER_API_STORE_H
+#define NATTER_NODE_BROKER_API_STORE_H
+
+#include "lib/nats/headers.h"
+#include "lib/nats/subject_transform.h"
+#include "node/broker/api/history.h"
+#include "node/broker/api/protocol.h"
+
+struct stream_import;
+
+#define LAST_VALUE_REQUEST_SUBJECT "$SYS.REQ.LAST_VALUE"
+
+/* Interest in exactly this subject asks for all messages with the retain flag. Permissions apply to the subjects of
+ * these messages, and not to this interest. */
+#define INTEREST_RETAINED "$MQTT.natter.retained"
+
+static inline bool interest_is_for_retained(struct bytes pattern)
+{
+    return bytes_equal(pattern, bytes_of(INTEREST_RETAINED, sizeof INTEREST_RETAINED - 1));
+}
+
+/* The broker carries a stamp with its batch, to other shards and servers. A leaf connection carries only the version:
+ *
+ *     LVER count version [run previous time person] */
+struct stamp {
+    uint64_t version_ns; /* 0: the batch has no stamp */
+    uint64_t time_ns;
+    uint64_t previous_ns; /* the time of the message before it in its run */
+    uint32_t run;         /* 0: there is only a version */
+    uint64_t person;      /* a digest of the publisher, if that is a person; otherwise 0 */
+};
+
+#define STAMP_NS_MAX (UINT64_C(1) << 62) /* so that sums cannot overflow */
+
+/* Returns the stamp of message <index> of a batch. */
+static inline struct stamp stamp_of_message(struct stamp stamp, uint64_t index)
+{
+    if (stamp.version_ns != 0 && index > 0) {
+        stamp.version_ns += index;
+        stamp.time_ns += index;
+        stamp.previous_ns = stamp.time_ns - 1;
+    }
+    return stamp;
+}
+
+/* Messages to one subject that have just entered the node: see delivery_message(). */
+struct arrival {
+    struct account *account;
+    struct bytes subject;
+    uint32_t count;
+    struct client *client; /* the publisher; NULL: none on this node */
+    struct link *link;     /* that has brought them, or NULL */
+    bool is_retained;
+    bool enters_cluster; /* other nodes get them from this one */
+    bool is_awaited;     /* the client will call client_await_stored() */
+    struct stamp stamp;  /* as it has come; put() completes it */
+
+    /* results */
+    uint64_t number;     /* grows with each change of a store on this node; 0: no rule applies */
+    const char *refusal; /* the limit that keeps them out of the store, or NULL */
+    bool is_kept;        /* readers get them from flush() */
+    bool has_lost;       /* another value stays, so subscribers need repeat() */
+};
+
+enum freshness {
+    FRESHNESS_CURRENT,
+    FRESHNESS_OLD,  /* a later change is on its way to this shard */
+    FRESHNESS_LOST, /* none is, so subscribers need repeat() */
+    FRESHNESS_ENDED /* the same: the value has ended, and its notice may have come first */
+};
+
+/* The runtime sets the members, except for the last one. */
+struct store_settings {
+    int64_t retained_count_max; /* of each account; -1: no limit; 0: the node retains nothing */
+    int64_t retained_bytes_max;
+    _Atomic uint64_t memory_bytes; /* the budget of the node; 0: it has none */
+    _Atomic bool is_memory_short;
+    _Atomic bool wants_trim; /* the feature has freed much memory */
+};
+
+enum link_event {
+    LINK_OPENED,
+    LINK_CLOSED,          /* it may come within any function that sends */
+    LINK_HAS_ROOM,        /* see link_wait_for_room() */
+    LINK_HAS_PERMISSIONS, /* other ones than before */
+    LINK_WAS_LIMITED /* a rate limit has dropped a message with a stamp from a leaf connection */
+};
+
+/* None may be NULL. */
+struct store_callbacks {
+    /* The account has new <options>. <retains>: it may have retained messages. The thread of the home shard, which may
+     * not exist yet. False when out of memory. */
+    bool (*configure)(void *state, struct store_settings *settings, struct account *account,
+                      const struct auth_account *options, bool retains);
+    /* Whether a message to <pattern> may be stored without the retain flag. Any shard. */
+    bool (*overlaps)(const struct account *account, struct bytes pattern);
+    /* Whether a rule with ends_with_client matches <subject>. Any shard. */
+    bool (*is_presence)(const struct account *account, struct bytes subject);
+    /* Adds its figures to a page about <account>; NULL: about the node. The home shard. */
+    void (*put_figures)(const void *state, const struct account *account, struct page *page);
+
+    /* --- messages. The first two run within a delivery; the others after it, and may publish --- */
+
+    void (*put)(struct shard *shard, struct arrival *arrival);
+    /* Another shard has sent the messages of the change <number>, and this one is about to deliver them. */
+    enum freshness (*check)(struct shard *shard, struct account *account, struct bytes subject,
+                            uint64_t number);
+    void (*repeat)(struct shard *shard, struct account *account, struct bytes subject);
+    /* The home shard has seen a kept batch, wherever that has entered. */
+    void (*flush)(struct shard *home, struct account *account);
+
+    /* --- clients. False means a lack of memory in the first four --- */
+
+    /* A plain subscription is new, or wants its stored messages again. Sends nothing yet. */
+    bool (*subscribed)(struct subscription *sub, bool is_repeated);
+    /* A request to LAST_VALUE_REQUEST_SUBJECT for <pattern>, which may be any bytes. <inbox> gets the answers. */
+    bool (*request)(struct subscription *inbox, struct bytes reply, struct bytes pattern);
+    /* The client becomes a reader. <last_id> may be any bytes, or NULL. <sid> is for client_notify(). */
+    bool (*begin_reader)(struct client *client, const struct bytes *last_id, struct bytes sid);
+    /* These two: see history.h. */
+    bool (*limit_reader)(struct client *client, uint64_t last, uint64_t recent_ns,
+                         const char *until);
+    bool (*hold)(struct client *client, struct bytes subject, struct bytes body);
+    void (*start_reader)(struct client *client); /* its subscriptions are complete */
+    void (*end_reader)(struct client *client, struct bytes sid); /* if it has this sid */
+    /* Whether the client must not get kept messages of <account> on their ordinary way. Within a delivery. */
+    bool (*is_reader)(struct client *client, const struct account *account);
+    /* Whether it gets a batch of STORED_FOR_READERS, whose last message has <number> and <reply>. <is_slow>: its rule
+     * of slow_subscribers would let messages wait. Within a delivery. */
+    bool (*reader_takes)(struct client *client, const struct account *account, uint64_t number,
+                         struct bytes reply, bool is_slow);
+    /* Sends stored messages while client_has_room(). Returns the nanoseconds after which it wants to go on, or
+     * UINT64_MAX. The broker also calls it after each write. */
+    uint64_t (*refill)(struct client *client);
+    /* <sub> is NULL if the client closes. */
+    void (*forget)(struct client *client, const struct subscription *sub);
+    void (*moved)(struct client *client); /* perhaps to another shard */
+    size_t (*client_bytes)(const struct client *client);
+    const char *(*take_refusal)(struct client *client); /* these two: see history.h */
+    bool (*await)(struct client *client, struct buffer *id);
+
+    /* --- routes and leaf connections. An error closes the link --- */
+
+    void (*on_link)(struct link *link, enum link_event event);
+    /* A leaf connection had no room for messages with this stamp. Within a delivery. */
+    void (*on_drop)(struct link *link, const struct account *account, const struct stamp *stamp);
+    /* "LVSYNC account words", and "LVAL account subject words sizes" with the words in entry->args. */
+    enum status (*on_line)(struct link *link, struct bytes account, struct bytes words);
+    enum status (*on_entry)(struct link *link, struct bytes account, const struct event *entry);
+};
+
+/* For the broker: the table of the one module that has it, or NULL; and the slot of that module. */
+extern const struct store_callbacks *store_callbacks;
+extern unsigned store_slot;
+
+/* --- accounts and messages -------------------------------------------------------------------- */
+
+/* Subscribes the node to copies of these patterns, and then ends those of the last call. False when out of memory;
+ * nothing has changed then. Only within configure(). */
+bool account_set_stored(struct account *account, const struct bytes *patterns, uint32_t count);
+
+/* Whether an authority (authority.h) is still loading this account. <begins>: it should do so now. The home shard. */
+bool account_is_loading(struct shard *home, const char *name, bool begins);
+
+/* Whether messages to this subject are never stored. Safe. */
+bool storable_is_inbox(struct bytes subject);
+
+/* Only within put(). Safe. */
+struct event delivery_message(const struct shard *shard, uint32_t index);
+
+enum {
+    /* Only for those that reader_takes(); each message has the next number. */
+    STORED_FOR_READERS = 1,
+    STORED_KEPT = 2,     /* not for readers */
+    STORED_RETAINED = 4, /* only for those that take retained messages */
+    STORED_NOTICE = 8,   /* a value has ended */
+    STORED_ON_THIS_SHARD = 16
+};
+
+/* Delivers messages to one subject to the plain subscriptions of this node's clients. It slows down no publisher.
+ * Other shards drop a value or a notice unless check() finds its <number> current. Not within a delivery. */
+void delivery_publish_stored(struct shard *shard, struct account *account, unsigned flags,
+                             uint64_t number, const struct event *messages, uint32_t count);
+
+/* --- clients ---------------------------------------------------------------------------------- */
+
+/* A plain subscription, as its own account sees it, or one from which it imports. */
+struct feed {
+    struct subscription *sub;
+    struct account *account;
+    struct bytes pattern;
+    const struct stream_import *imported; /* NULL: the client's own account */
+    bool takes_retained;
+};
+
+/* Visits the feeds of <sub>, or of the whole client if that is NULL, until visit() returns true. Returns whether it
+ * has. Leaves out subscriptions that have had their maximum. Safe. */
+bool client_find_feed(struct client *client, struct subscription *sub,
+                      bool (*visit)(const struct feed *feed, void *arg), void *arg);
+
+/* Tells the feeds of one subscription apart, also after a reload. Safe. */
+uint64_t feed_id(const struct feed *feed);
+
+/* Returns <subject> as the client knows it, perhaps in <out>. It is empty if permissions or the client's filter reject
+ * it. Adds the work of that filter to *visits. Safe. */
+struct bytes feed_subject(const struct feed *feed, struct bytes subject,
+                          char out[TRANSFORM_RESULT_MAX], uint64_t *visits);
+
+/* Lets the live messages of <sub> wait until as many releases. It never gets those of the changes up to <number>, which
+ * may be on their way from another shard. False when out of memory. */
+bool subscription_hold(struct subscription *sub, uint64_t number);
+void subscription_release(struct subscription *sub);
+
+/* These two only within refill(). <added> are further headers, or NULL. Safe. */
+bool client_has_room(const struct client *client);
+void subscription_send_stored(struct subscription *sub, struct outgoing message,
+                              const struct headers_field *added);
+
+/* Gives a client's subscription one message, in its format. The caller has checked the permission. Frees <sub> at its
+ * maximum, so no batch may be pending. Closes a slow consumer. False if nothing was sent: the client is closing, or
+ * <sub> had its maximum before. */
+bool subscription_deliver(struct subscription *sub, const struct outgoing *message);
+
+/* These two need a reader. The first lets refill() run in the next turn. <id> may be empty. */
+void client_ask_for_refill(struct client *client);
+void client_notify(struct client *client, struct bytes sid, enum notice notice, struct bytes id);
+
+/* --- links ------------------------------------------------------------------------------------ */
+
+struct store_link_view {
+    struct shard *shard;
+    struct account *account; /* of a leaf connection; NULL: a route */
+    void **state;            /* NULL at first */
+    const char *name;
+    uint64_t cid;
+    size_t payload_max;   /* of the other side */
+    size_t portion_bytes; /* to send at LINK_HAS_ROOM */
+    bool has_store;       /* the other side knows these lines */
+    bool has_headers;
+    bool is_upstream;    /* it is a node or a hub */
+    bool is_trusted;     /* it is a node, or a hub that this node has dialled */
+    bool is_restricted;  /* it is a node, and one of the two has cluster.permissions */
+    bool lacks_interest; /* a leaf connection has yet to send some interest of this node */
+};
+
+/* Safe. Also for the link of an arrival, on its shard. */
+struct store_link_view store_link_view(struct link *link);
+
+/* Sends whole lines. They are never dropped, and may overtake messages. Closes the link if <text> has failed. */
+void link_send_text(struct link *link, const struct buffer *text);
+void link_close(struct link *link, enum status why);
+
+/* False if the link has no output. Otherwise one LINK_HAS_ROOM follows. On a link that is always full, the feature gets
+ * every other turn. */
+bool link_wait_for_room(struct link *link);
+
+/* Whether a message to <subject> could go out (safe), or come in under that name. */
+bool link_may_send(struct link *link, const struct account *account, struct bytes subject);
+bool link_may_take(struct link *link, const struct account *account, struct bytes subject);
+
+/* Charges an entry to the rate limit that drops the link's messages. False if it exceeds that limit. Hold no lock. */
+bool link_pay(struct link *link, size_t bytes);
+
+#endif

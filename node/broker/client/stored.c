@@ -1,0 +1,251 @@
+#include "node/broker/client/stored.h"
+
+#include "node/broker/account/stream_import.h"
+#include "node/broker/client/client_protocol.h"
+#include "node/broker/client/subscriber.h"
+#include "node/broker/client/waiting.h"
+#include "node/config/permissions.h"
+
+#include <stdio.h>
+
+/* --- subscriptions ---------------------------------------------------------------------------- */
+
+static bool takes_retained(const struct peer *p)
+{
+    return p->kind->format != NULL && p->kind->format->skips_retained != NULL;
+}
+
+static bool takes_stored(const struct peer *p)
+{
+    return p->kind->format == NULL || !p->kind->format->is_live_only;
+}
+
+bool stored_reaches(const struct subscription *sub, bool is_retained)
+{
+    if (!is_retained)
+        return takes_stored(sub->peer);
+    return takes_retained(sub->peer) && !sub->peer->kind->format->skips_retained(sub);
+}
+
+bool stored_subscribe(struct subscription *sub, bool is_repeated)
+{
+    const struct client *c = client_of(sub->peer);
+
+    return store_callbacks == NULL || !takes_stored(sub->peer) ||
+           (c->account->states[store_slot] == NULL && table_count(&c->stream_imports) == 0) ||
+           store_callbacks->subscribed(sub, is_repeated);
+}
+
+void stored_forget(struct client *c, const struct subscription *sub)
+{
+    if (stored_knows(c))
+        store_callbacks->forget(c, sub);
+    if (sub == NULL)
+        timers_cancel(&c->waiting->shard->timers, &c->waiting->portion.deadline.timer);
+}
+
+bool subscription_hold(struct subscription *sub, uint64_t number)
+{
+    return waiting_hold(client_of(sub->peer), sub,
+                        sub->peer->shard->shard_messages.count > 1 ? number : 0);
+}
+
+void subscription_release(struct subscription *sub)
+{
+    waiting_release(client_of(sub->peer), sub);
+}
+
+/* --- feeds ------------------------------------------------------------------------------------ */
+
+struct feed_search {
+    struct feed feed;
+    bool (*visit)(const struct feed *feed, void *arg);
+    void *arg;
+};
+
+static bool visit_import(const struct stream_import *imported, void *arg)
+{
+    struct feed_search *search = arg;
+
+    search->feed.account = imported->account;
+    search->feed.pattern = subscription_pattern(imported->sub);
+    search->feed.imported = imported;
+    return search->visit(&search->feed, search->arg);
+}
+
+static bool visit_feeds(struct client *c, struct subscription *sub, struct feed_search *search)
+{
+    search->feed = (struct feed){.sub = sub,
+                                 .account = c->account,
+                                 .pattern = subscription_pattern(sub),
+                                 .takes_retained = takes_retained(&c->peer)};
+    return subscription_is_plain(sub) && !subscription_is_exhausted(sub) &&
+           (search->visit(&search->feed, search->arg) ||
+            stream_import_find(&c->stream_imports, sub, visit_import, search) != NULL);
+}
+
+bool client_find_feed(struct client *c, struct subscription *sub,
+                      bool (*visit)(const struct feed *feed, void *arg), void *arg)
+{
+    struct feed_search search = {.visit = visit, .arg = arg};
+
+    if (sub != NULL)
+        return visit_feeds(c, sub, &search);
+    for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;) {
+        if (visit_feeds(c, sub, &search))
+            return true;
+    }
+    return false;
+}
+
+uint64_t feed_id(const struct feed *feed)
+{
+    return feed->imported == NULL ? 0 : stream_import_id(feed->imported);
+}
+
+struct bytes feed_subject(const struct feed *feed, struct bytes subject,
+                          char out[TRANSFORM_RESULT_MAX], uint64_t *visits)
+{
+    struct peer *p = feed->sub->peer;
+    const struct permissions *permissions = client_of(p)->login.permissions;
+    const struct message_format *format = p->kind->format;
+    struct bytes name = stream_import_subject(feed->imported, subject, out);
+    uint64_t steps = 0;
+
+    if (name.len > 0 && permissions != NULL &&
+        !permissions_may_receive(permissions, name, bytes_of("", 0)))
+        name.len = 0;
+    if (name.len > 0 && format != NULL && format->filter != NULL &&
+        format->filter(p->shard->options, feed->sub, name, &steps) != FILTER_ACCEPTS)
+        name.len = 0;
+    *visits += steps / FILTER_STEPS_A_VISIT;
+    return name;
+}
+
+/* --- portions --------------------------------------------------------------------------------- */
+
+static void on_portion_due(struct deadline *deadline, uint64_t now_ns)
+{
+    (void)now_ns;
+    peer_refill(&((struct stored_portion *)deadline)->client->peer, REFILL_SOME);
+}
+
+static void refill_in(struct client *c, uint64_t wait_ns)
+{
+    struct stored_portion *portion = &c->waiting->portion;
+    struct shard *shard = c->peer.shard;
+
+    portion->deadline.act = on_portion_due;
+    portion->client = c;
+    if (!timers_set(&shard->timers, &portion->deadline.timer, shard->now_ns + wait_ns + 1))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+void client_ask_for_refill(struct client *c)
+{
+    refill_in(c, 0);
+}
+
+void stored_follow_client(struct client *c)
+{
+    struct waiting *w = c->waiting;
+
+    if (w->shard == c->peer.shard || !timer_is_set(&w->portion.deadline.timer))
+        return;
+    timers_cancel(&w->shard->timers, &w->portion.deadline.timer);
+    refill_in(c, 0);
+}
+
+bool client_has_room(const struct client *c)
+{
+    const struct stored_portion *portion = &c->waiting->portion;
+
+    return c->peer.outbox.pending < portion->pending_max && portion->ending == NULL &&
+           !portion->has_failed && !c->peer.is_closing;
+}
+
+void subscription_send_stored(struct subscription *sub, struct outgoing message,
+                              const struct headers_field *added)
+{
+    struct client *c = client_of(sub->peer);
+    struct stored_portion *portion = &c->waiting->portion;
+    bool ended_soon = subscription_ends_soon(sub);
+
+    if (subscription_is_exhausted(sub) || portion->has_failed)
+        return;
+    message.is_stored = true;
+    portion->has_failed = !subscriber_send(sub, &message, c->peer.headers ? added : NULL);
+    portion->mark = waiting_mark_outbox(c);
+    if (subscription_is_exhausted(sub) || ended_soon != subscription_ends_soon(sub))
+        portion->ending = sub;
+}
+
+/* Stored messages get their share of an outbox that others keep full. */
+static size_t find_portion_end(const struct client *c)
+{
+    size_t half = (size_t)c->peer.shard->options->max_pending / 2;
+    size_t end = STORED_READY_BYTES;
+
+    if (c->peer.outbox.pending >= end && waiting_portion_is_due(c, c->waiting->portion.mark))
+        end += c->peer.outbox.pending;
+    return end < half ? end : half;
+}
+
+void stored_refill(struct client *c)
+{
+    struct stored_portion *portion = &c->waiting->portion;
+    struct shard *shard = c->peer.shard;
+    uint64_t throttled_ns;
+    uint64_t wait_ns;
+
+    if (!stored_knows(c) || c->peer.is_closing)
+        return;
+    throttled_ns = work_budget_throttled_ns(&c->account->work_budget, shard->now_ns);
+    portion->pending_max = throttled_ns > 0 ? 0 : find_portion_end(c);
+    do {
+        portion->ending = NULL;
+        wait_ns = store_callbacks->refill(c);
+        if (portion->ending != NULL)
+            subscriber_note_delivered(portion->ending, false);
+    } while (portion->ending != NULL && stored_knows(c) && !shard->step.is_over);
+    if (portion->has_failed)
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    else if (wait_ns != UINT64_MAX && c->peer.outbox.pending == 0 && !c->peer.is_closing)
+        refill_in(c, wait_ns + throttled_ns);
+}
+
+/* --- readers ---------------------------------------------------------------------------------- */
+
+bool stored_begin_reader(struct client *c, const struct bytes *last_id, struct bytes sid)
+{
+    c->is_new_reader = true;
+    return store_callbacks == NULL ||
+           (waiting_begin(c) && store_callbacks->begin_reader(c, last_id, sid));
+}
+
+void stored_start_reader(struct client *c)
+{
+    if (!c->is_new_reader)
+        return;
+    c->is_new_reader = false;
+    if (store_callbacks == NULL)
+        client_notify(c, bytes_of("", 0), NOTICE_LIVE, bytes_of("", 0));
+    else if (stored_knows(c))
+        store_callbacks->start_reader(c);
+}
+
+void client_notify(struct client *c, struct bytes sid, enum notice notice, struct bytes id)
+{
+    const char *word = notice_name(notice);
+    char line[EVENT_ID_MAX + 64];
+
+    if (c->peer.kind->format != NULL) {
+        client_protocols[c->port_kind].notify(c, notice, id);
+        return;
+    }
+    snprintf(line, sizeof line, "%s%.*s %zu\r\n%s\r\n", id.len > 0 ? " " CATCH_UP_PREFIX : "",
+             BYTES_ARG(id), strlen(word), word);
+    peer_send(&c->peer, bytes_of_str("MSG " CATCH_UP_SUBJECT " "));
+    peer_send(&c->peer, sid);
+    peer_send(&c->peer, bytes_of_str(line));
+}

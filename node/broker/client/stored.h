@@ -1,0 +1,38 @@
+/* stored: lets the store (api/store.h) send to a client in portions, as fast as the client reads.
+ *
+ * Threads    The client's shard. */
+#ifndef NATTER_NODE_BROKER_CLIENT_STORED_H
+#define NATTER_NODE_BROKER_CLIENT_STORED_H
+
+#include "node/broker/api/store.h"
+#include "node/broker/client/client.h"
+
+/* Stored messages move to the outbox until it has this many bytes. If it never has fewer, they come in portions of this
+ * size. */
+#define STORED_READY_BYTES ((size_t)64 << 10)
+
+/* Whether the store has a state in the client. */
+static inline bool stored_knows(const struct client *c)
+{
+    return store_callbacks != NULL && c->states[store_slot] != NULL;
+}
+
+/* Whether <sub> gets values and notices from the store while it exists. */
+bool stored_reaches(const struct subscription *sub, bool is_retained);
+
+/* These call the store if there is one: see struct store_callbacks. False when out of memory. */
+bool stored_subscribe(struct subscription *sub, bool is_repeated);
+bool stored_begin_reader(struct client *c, const struct bytes *last_id, struct bytes sid);
+void stored_start_reader(struct client *c);
+void stored_forget(struct client *c, const struct subscription *sub);
+
+/* The rest needs c->waiting. */
+
+/* Sends the next portion. Removes subscriptions that reach their maximum, so no batch may be pending. May close the
+ * client. */
+void stored_refill(struct client *c);
+
+/* Call it before waiting_follow_client(). */
+void stored_follow_client(struct client *c);
+
+#endif

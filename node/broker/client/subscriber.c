@@ -1,0 +1,133 @@
+#include "node/broker/client/subscriber.h"
+
+#include "lib/base/array.h"
+#include "lib/nats/headers.h"
+#include "node/broker/client/client.h"
+#include "node/broker/shard/lost.h"
+
+bool subscriber_set_any_form(const struct subscription *sub, struct form *form)
+{
+    const struct message_format *format = sub->peer->kind->format;
+    struct renderer *r = &sub->peer->shard->renderer;
+    struct bytes subject = r->message.subject;
+    struct bytes sid = subscription_sid(sub);
+
+    if (!array_grow(&r->prefix, &r->prefix_cap,
+                    batch_prefix_len(subject, sid) + FORMAT_PREFIX_EXTRA, 1))
+        return false;
+    if (format == NULL) {
+        form->prefix = batch_write_prefix(subject, sid, r->prefix);
+        form->sid_len = sid.len;
+    } else if (format->write == NULL && format->write_head == NULL) {
+        r->prefix[0] = 'H'; /* messages without headers skip it */
+        form->prefix = bytes_of(r->prefix, 1 + format->write_prefix(sub, subject, r->prefix + 1));
+        form->reply_cut = BATCH_WHOLE_REPLY;
+    } else {
+        r->format = format;
+        r->sub = sub;
+        r->message.variant = subscriber_variant(sub);
+        form->renderer = r;
+        form->shape = format->write != NULL ? FORM_WHOLE : FORM_FRAMED;
+        if (form->shape == FORM_FRAMED)
+            form->prefix = bytes_of(r->prefix, format->write_prefix(sub, subject, r->prefix));
+    }
+    return true;
+}
+
+static size_t line_room(const struct outgoing *message)
+{
+    return batch_tail_room(&(struct event){.reply = message->reply});
+}
+
+/* The sizes need the length of the headers, so these are first written behind the room of the line. */
+static struct message write_tail(const struct outgoing *message, const struct headers_field *added,
+                                 char *out)
+{
+    char *behind = out + line_room(message);
+    struct bytes headers = message->headers;
+    struct message m = {.tail = out, .reply_len = (uint16_t)message->reply.len};
+
+    if (added != NULL)
+        headers = bytes_of(behind, (size_t)(headers_prepend(headers, added, behind) - behind));
+    m.header_len = (uint32_t)headers.len;
+    m.size = (uint32_t)(headers.len + message->payload.len);
+    out = batch_write_sizes(message->reply, m.header_len > 0, m.header_len, m.size, out);
+    if (headers.len > 0)
+        memmove(out, headers.data, headers.len);
+    if (message->payload.len > 0)
+        memcpy(out + headers.len, message->payload.data, message->payload.len);
+    m.tail_len = (uint32_t)((char *)mempcpy(out + m.size, "\r\n", 2) - m.tail);
+    return m;
+}
+
+static bool send_batch_of_one(struct subscription *sub, const struct outgoing *message,
+                              struct batch *batch)
+{
+    struct peer *p = sub->peer;
+    struct form form = {.headers = p->headers};
+    struct selection one = batch_select_all(batch, &form);
+
+    p->shard->renderer.message = *message;
+    if (!subscriber_set_form(&p->shard->renderer, sub, &form))
+        return false;
+    if (!batch_fits(&form, batch->messages)) {
+        lost_count_one(p, LOSS_TOO_LARGE, client_of(p)->account, message->subject);
+        return true;
+    }
+    return batch_render(batch, &p->shard->writer, &form, &one) &&
+           subscriber_append(sub, &message->subject, batch, &one);
+}
+
+bool subscriber_send(struct subscription *sub, const struct outgoing *message,
+                     const struct headers_field *added)
+{
+    size_t room =
+        line_room(message) + message->payload.len +
+        (added == NULL ? message->headers.len : headers_prepend_room(message->headers, added));
+    struct writer *writer = &sub->peer->shard->writer;
+    char small[BATCH_SHARE_BYTES];
+    char *tail = room <= sizeof small ? small : writer_reserve(writer, room);
+    struct message m;
+    struct piece pieces[2];
+    struct batch batch = {.messages = &m, .pieces = pieces};
+    bool is_sent;
+
+    if (tail == NULL)
+        return false;
+    m = write_tail(message, added, tail);
+    batch_add(&batch, &m);
+    if (tail != small) { /* it is not copied again */
+        writer_commit(writer, m.tail_len);
+        batch.holder = writer->block;
+        block_ref(batch.holder);
+    }
+    is_sent = send_batch_of_one(sub, message, &batch);
+    batch_drop_pieces(&batch);
+    if (batch.holder != NULL)
+        block_unref(batch.holder);
+    return is_sent;
+}
+
+void subscriber_note_delivered(struct subscription *sub, bool ended_soon)
+{
+    if (subscription_is_exhausted(sub))
+        client_drop_subscription(client_of(sub->peer), sub);
+    else if (!ended_soon && subscription_ends_soon(sub))
+        client_touch_subscription(client_of(sub->peer), sub);
+}
+
+bool subscription_deliver(struct subscription *sub, const struct outgoing *message)
+{
+    struct peer *p = sub->peer;
+    bool ended_soon = subscription_ends_soon(sub);
+
+    if (peer_is_ending(p) || subscription_is_exhausted(sub))
+        return false;
+    if (!subscriber_send(sub, message, NULL)) {
+        peer_close(p, STATUS_OUT_OF_MEMORY);
+        return false;
+    }
+    subscriber_note_delivered(sub, ended_soon);
+    subscriber_close_if_slow(p);
+    return true;
+}

@@ -1,0 +1,282 @@
+#include "node/broker/api/feature.h"
+
+#include "node/broker/client/client.h"
+#include "node/broker/client/subscriber.h"
+#include "node/broker/cluster/cluster.h"
+#include "node/broker/cluster/interest_sync.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/shard.h"
+#include "node/config/auth_read.h"
+
+/* --- shards ----------------------------------------------------------------------------------- */
+
+struct shard_view shard_view(struct shard *shard)
+{
+    const struct cluster *cluster = shard->index == SHARD_HOME ? shard->broker->cluster : NULL;
+    bool is_joining = cluster != NULL && !cluster->admission.is_ready;
+
+    return (struct shard_view){
+        .options = shard->options,
+        .system_account = !shard->broker->has_system ? NULL : &shard->broker->system,
+        .loop = shard->loop,
+        .server_id = shard->broker->server_id,
+        .timers = &shard->timers,
+        .now_ns = shard->now_ns,
+        .wall_ns = broker_wall_ns(shard),
+        .used_shards = shard->broker->used_shards,
+        .has_clients = shard->broker->connections > 0,
+        .index = shard->index,
+        .has_routes = shard->broker->has_routes,
+        .is_lame_duck = shard->broker->is_lame_duck,
+        .is_leaving = broker_is_leaving(shard->broker),
+        .is_joining = is_joining,
+        .joining_since_ns = is_joining ? cluster->admission.wait_until_ns - ADMISSION_WAIT_NS : 0,
+        .random = &shard->random};
+}
+
+void *module_state(const struct shard *shard, unsigned slot)
+{
+    return shard->broker->states[slot];
+}
+
+void shard_wake_home(struct shard *shard)
+{
+    shard->has_new_interest = true;
+}
+
+bool shard_count_work(struct shard *shard, uint64_t visits)
+{
+    return step_is_over(shard, visits);
+}
+
+struct account *shard_set_payer(struct shard *shard, struct account *account)
+{
+    return step_set_payer(shard, account);
+}
+
+void task_send(struct shard *from, struct task *task, unsigned to)
+{
+    from->callbacks.post(from, task, to);
+}
+
+void task_work(struct shard *from, struct slow_task *slow)
+{
+    from->callbacks.work(from, slow);
+}
+
+void shard_count_messages(struct shard *shard, uint64_t count, uint64_t bytes)
+{
+    shard->step.ordinary_ns += step_ordinary_ns(count, bytes);
+}
+
+void shard_begin_step(struct shard *shard, struct account *payer)
+{
+    step_end(shard);
+    step_set_payer(shard, payer);
+    shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
+}
+
+void shard_charge_search(struct shard *shard, uint64_t visits)
+{
+    if (shard->step.is_over && shard->step.payer != NULL && visits > STEP_ORDINARY_VISITS_MAX &&
+        shard->now_ns < atomic_load(&shard->broker->shared_until_ns))
+        step_charge(shard, shard->step.payer, STEP_NS);
+}
+
+/* --- accounts --------------------------------------------------------------------------------- */
+
+struct account_view account_view(const struct account *constant)
+{
+    struct account *account = (struct account *)constant;
+
+    return (struct account_view){
+        .lock = &account->lock, .name = account->name, .states = account->states};
+}
+
+struct account *shard_find_account(const struct shard *shard, struct bytes name)
+{
+    return accounts_find(&shard->broker->accounts, name);
+}
+
+/* --- the node's own messages ------------------------------------------------------------------ */
+
+bool node_subscribe(struct node_subscription *sub)
+{
+    if (!account_add_node_subscription(sub))
+        return false;
+    account_hold(sub->account);
+    sub->shard->has_new_interest = true;
+    return true;
+}
+
+void node_unsubscribe(struct node_subscription *sub)
+{
+    if (!sub->is_subscribed)
+        return;
+    account_remove_node_subscription(sub);
+    account_release(sub->account);
+    sub->shard->has_new_interest = true;
+}
+
+void account_charge(struct account *account, struct shard *holder, int64_t bytes)
+{
+    atomic_fetch_add(&account->module_bytes, (uint64_t)bytes);
+    if (holder != NULL)
+        holder->waiting_bytes += (uint64_t)bytes;
+}
+
+bool auth_can_store(void)
+{
+    MODULES_WITH (entry, store)
+        return true;
+    return false;
+}
+
+void auth_read_module_option(struct auth_reading *r, const struct conf_value *value,
+                             struct auth_account *account)
+{
+    const struct module_entry *entry = modules;
+
+    while (entry->name != NULL && !auth_is_key(value, entry->name))
+        entry++;
+    if (entry->name != NULL && entry->module->read_account != NULL)
+        entry->module->read_account(r, value, account);
+    else if (entry->module == &module_absent && !value->used_as_variable) {
+        auth_report(r, value->key_place, "%s: this natter-node was built without that module",
+                    entry->name);
+    } else {
+        auth_error_at_key(r, value);
+    }
+}
+
+/* --- clients ---------------------------------------------------------------------------------- */
+
+struct client_view client_view(struct client *c)
+{
+    return (struct client_view){.shard = c->peer.shard,
+                                .account = c->account,
+                                .user = c->login.user,
+                                .permissions = c->login.permissions,
+                                .cid = c->peer.cid,
+                                .ip = c->peer.ip,
+                                .port = c->peer.port,
+                                .is_closing = c->peer.is_closing};
+}
+
+void **client_states(const struct client *c)
+{
+    return (void **)c->states;
+}
+
+struct client *shard_find_client(const struct shard *shard, uint64_t cid)
+{
+    struct peer *p = shard_find(shard, cid);
+
+    return p == NULL ? NULL : client_of(p);
+}
+
+void client_close(struct client *c, enum status why)
+{
+    peer_close(&c->peer, why);
+}
+
+unsigned client_shard_index(const struct client *c)
+{
+    return c->peer.shard->index;
+}
+
+/* --- links to other nodes --------------------------------------------------------------------- */
+
+struct link_view link_view(struct link *link)
+{
+    struct peer *p = &link->peer;
+
+    return (struct link_view){.shard = p->shard,
+                              .info = &route_of(p)->info,
+                              .name = route_name(route_of(p)),
+                              .states = link->states,
+                              .cid = p->cid,
+                              .is_behind = p->outbox.pending > link_pending_max(p) / 2};
+}
+
+struct link *link_next(const struct shard *home, struct link *after)
+{
+    const struct cluster *cluster = home->broker->cluster;
+    struct route *route;
+
+    if (cluster == NULL)
+        return NULL;
+    route = after == NULL ? cluster->routes : route_of(&after->peer)->next;
+    while (route != NULL && !cluster_has_node(route))
+        route = route->next;
+    return route == NULL ? NULL : &route->link;
+}
+
+struct link *shard_find_link(const struct shard *home, uint64_t cid)
+{
+    struct peer *p = shard_find(home, cid);
+
+    return p != NULL && route_of(p) != NULL && cluster_has_node(route_of(p)) ? link_of(p) : NULL;
+}
+
+bool link_send_line(struct link *link, unsigned slot, const char *words, struct bytes rest)
+{
+    struct peer *p = &link->peer;
+    const char *parts[] = {"MOD ", modules[slot].name, " ", words};
+
+    if (!cluster_has_node(route_of(p)) || !route_is_natter(route_of(p)))
+        return false;
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        peer_send(p, bytes_of_str(parts[i]));
+    if (rest.len > 0)
+        peer_send(p, rest);
+    peer_send(p, bytes_of_str("\r\n"));
+    return !p->is_closing;
+}
+
+/* A module keeps its messages while so much waits for the link. */
+#define LINK_BUSY_BYTES ((size_t)1 << 20)
+
+enum status link_send_message(struct link *link, unsigned slot, struct account *account,
+                              struct bytes words, const struct event *message)
+{
+    const struct bytes parts[] = {bytes_of_str("MMSG"), account_name(account), message->subject,
+                                  bytes_of_str(modules[slot].name), words};
+    size_t room = batch_tail_room(message);
+    struct peer *p = &link->peer;
+    struct writer *writer = &p->shard->writer;
+    struct route *route = route_of(p);
+    struct event e = *message;
+    struct outbox *outbox;
+    struct buffer line;
+    struct piece piece;
+    char *text;
+
+    interest_sync_changes(route->cluster); /* the response may need it at once */
+    outbox = p->is_closing ? NULL : route_queue_outbox(&route->queue, p, account);
+    if (outbox == NULL || outbox->pending > LINK_BUSY_BYTES ||
+        outbox->pending > link_messages_max(link) / 2)
+        return STATUS_MORE;
+    if (!route_permissions_export(p->shard, account, e.subject))
+        return STATUS_DENIED;
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        room += parts[i].len + 1;
+    if ((text = writer_reserve(writer, room)) == NULL)
+        return STATUS_OUT_OF_MEMORY;
+    line = buffer_over(text, room);
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        buffer_put(&line, parts[i]);
+        buffer_put_str(&line, " ");
+    }
+    e.has_headers = true; /* always two sizes */
+    piece = (struct piece){.block = writer->block,
+                           .data = text,
+                           .len = line.len + batch_write_tail(&e, text + line.len)};
+    if (!peer_append_messages(p, outbox, &(struct batch){.pieces = &piece, .piece_count = 1},
+                              &(struct selection){.count = 1, .payload_bytes = e.payload.len}))
+        return STATUS_OUT_OF_MEMORY;
+    writer_commit(writer, piece.len);
+    route_queue_added(&route->queue, p, outbox, piece.len);
+    peer_mark_dirty(p);
+    return STATUS_OK;
+}

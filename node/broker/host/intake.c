@@ -1,0 +1,119 @@
+#include "node/broker/api/intake.h"
+
+#include "lib/nats/subject.h"
+#include "node/broker/client/subscriber.h"
+#include "node/broker/delivery/delivery.h"
+
+#include <stdlib.h>
+
+static const struct peer_kind intake_kind = {.name = "intake"};
+static const struct interest_source one_member = {.members = 1};
+
+static bool open_intake(struct intake *intake)
+{
+    struct intake_peer *owner = malloc(sizeof *owner);
+    struct subscription *sub;
+
+    if (owner == NULL)
+        return false;
+    *owner = (struct intake_peer){{.kind = &intake_kind, .shard = intake->home}, intake};
+    sub = subscription_new(&owner->peer, &(struct subscription_request){.pattern = intake->pattern,
+                                                                        .queue = intake->group});
+    if (sub == NULL || account_add_from(intake->account, sub, &one_member) != STATUS_OK) {
+        subscription_free(sub);
+        free(owner);
+        return false;
+    }
+    intake->sub = sub;
+    return true;
+}
+
+bool intake_set(struct intake *intake, enum intake_state state)
+{
+    if (state != INTAKE_CLOSED) {
+        if (intake->sub == NULL && !open_intake(intake))
+            return false;
+        interest_touch(&intake->account->interest, &intake->sub->entry);
+        return account_set_announced(intake->account, intake->sub, state == INTAKE_ANNOUNCED);
+    }
+    if (intake->sub != NULL) {
+        account_remove_from(intake->account, intake->sub, &one_member);
+        free(intake->sub->peer);
+        subscription_free(intake->sub);
+        intake->sub = NULL;
+    }
+    return true;
+}
+
+bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
+                               const struct event *message)
+{
+    struct source from = {.account = account, .kind = SOURCE_ROUTE_REROUTED, .queues = group};
+
+    return delivery_publish_at_once(home, &from, message, NULL) > 0;
+}
+
+static bool review_member(struct interest_entry *entry, void *account)
+{
+    struct subscription *sub = subscription_of(entry);
+    bool is_silent = subscription_has_sid(sub) && client_of(sub->peer)->is_silent;
+
+    if (is_silent)
+        account_count_silent(account, sub, false);
+    account_note_member(account, sub, true);
+    if (is_silent)
+        account_count_silent(account, sub, true);
+    return true;
+}
+
+void account_review_members(struct account *account)
+{
+    interest_each(&account->interest, review_member, account);
+}
+
+uint32_t client_user_hash(const struct client *c)
+{
+    struct bytes name = bytes_of_str(login_user_name(&c->login));
+
+    return name.len == 0
+               ? 0
+               : bytes_hash(name) + 31 * bytes_hash(bytes_of_str(login_user_origin(&c->login)));
+}
+
+void note_send(struct shard *shard, unsigned to, struct note *note)
+{
+    struct message_trace *current = shard->trace;
+
+    note->from = shard->index;
+    if (note->trace == NULL)
+        note->trace = current;
+    shard->trace = note->trace;
+    if (to == shard->index)
+        modules[note->slot].module->on_note(shard, note);
+    else
+        shard_messages_send_note(shard, to, note);
+    shard->trace = current;
+}
+
+enum status note_deliver(struct shard *shard, const struct note *note)
+{
+    struct client *c = shard_find_client(shard, note->cid);
+    struct subscription *sub = c == NULL ? NULL : client_find_subscription(c, note->sid);
+    const struct event *e = &note->message;
+    struct outgoing message = {.subject = e->subject,
+                               .reply = e->reply,
+                               .headers = bytes_of(e->payload.data, e->header_len),
+                               .payload = bytes_after(e->payload, e->header_len)};
+
+    if (sub == NULL || c->account != note->account ||
+        !bytes_equal(subscription_queue(sub), note->group) ||
+        !subject_matches(subscription_pattern(sub), e->subject) ||
+        !client_may_receive(sub, e->subject))
+        return STATUS_DENIED;
+    if (c->is_finishing || peer_is_ending(&c->peer))
+        return STATUS_PEER_CLOSED;
+    shard->last_loss = LOSS_NONE;
+    if (shard->trace != NULL) /* first, since its last message frees <sub> */
+        tracing_note_subscriber(shard, sub, e->subject);
+    return subscription_deliver(sub, &message) ? STATUS_OK : STATUS_PEER_CLOSED;
+}

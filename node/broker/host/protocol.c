@@ -1,0 +1,545 @@
+#include "node/broker/host/protocol.h"
+
+#include "lib/nats/subject.h"
+#include "lib/nats/trace_headers.h"
+#include "node/broker/api/history.h"
+#include "node/broker/client/client_auth.h"
+#include "node/broker/client/client_protocol.h"
+#include "node/broker/client/stored.h"
+#include "node/broker/client/waiting.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/session/client_session.h"
+#include "node/broker/session/held_pongs.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
+
+#include <stdlib.h>
+
+static const struct protocol *protocol_of(const struct client *c)
+{
+    return &client_protocols[c->port_kind];
+}
+
+/* --- a client --------------------------------------------------------------------------------- */
+
+void *client_state(const struct client *c)
+{
+    return (void *)(c + 1);
+}
+
+struct session_view session_view(const struct client *c)
+{
+    return (struct session_view){.options = c->peer.shard->options,
+                                 .name = client_kind.name_of(&c->peer),
+                                 .control_line_max = c->peer.limits.control_line_max,
+                                 .payload_max = c->peer.limits.payload_max,
+                                 .subscription_count = table_count(&c->subs),
+                                 .expires_ns =
+                                     c->peer.expires_ns == 0 ? UINT64_MAX : c->peer.expires_ns,
+                                 .pending_bytes = c->peer.outbox.pending,
+                                 .is_admitted = c->login.is_admitted,
+                                 .is_logged_in = c->is_logged_in,
+                                 .is_encrypted = c->peer.tls_version != NULL,
+                                 .has_certificate = c->login.certificate != NULL};
+}
+
+void client_send(struct client *c, struct bytes text)
+{
+    peer_send(&c->peer, text);
+}
+
+void client_reject(struct client *c, enum status why)
+{
+    delivery_flush(c->peer.shard);
+    peer_close_in_order(&c->peer, why);
+}
+
+/* Traces on other shards read the name while they have locked an account. */
+bool client_set_label(struct client *c, enum client_label label, struct bytes text)
+{
+    char **fields[] = {&c->connect.name, &c->connect.lang, &c->connect.version};
+    char *before = *fields[label];
+    char *copy = text.len == 0 ? NULL : bytes_dup(text);
+    bool is_shared = client_subscription_count(c) > 0;
+
+    if (is_shared)
+        client_lock(c);
+    *fields[label] = copy;
+    if (is_shared)
+        client_unlock(c);
+    free(before);
+    return text.len == 0 || copy != NULL;
+}
+
+void client_set_format_flag(struct client *c, bool *flag, bool value)
+{
+    if (*flag == value)
+        return;
+    if (c->waiting != NULL)
+        waiting_flush_all(c);
+    client_lock(c);
+    *flag = value;
+    client_unlock(c);
+    client_regroup(&c->peer);
+}
+
+/* --- its input -------------------------------------------------------------------------------- */
+
+bool client_goes_on(struct client *c)
+{
+    if (c->peer.shard->step.is_over && c->login.is_admitted)
+        client_session_yield(c);
+    return !peer_is_ending(&c->peer) && !peer_is_waiting(&c->peer);
+}
+
+void client_begin_operation(struct client *c)
+{
+    delivery_flush(c->peer.shard);
+    step_count_operation(c->peer.shard);
+}
+
+void client_sleep(struct client *c, uint64_t wait_ns)
+{
+    if (!peer_wait_until(&c->peer, WAIT_OPERATION, c->peer.shard->now_ns + wait_ns))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+void client_wake(struct client *c)
+{
+    if ((c->peer.waits & WAIT_OPERATION) != 0)
+        client_sleep(c, 0);
+}
+
+void client_hand_over(struct client *c)
+{
+    c->hands_over = true;
+    peer_close(&c->peer, STATUS_PEER_CLOSED);
+}
+
+static void protocol_info_changed(struct peer *p)
+{
+    struct client *c = client_of(p);
+
+    if (protocol_of(c)->notify != NULL &&
+        (c->must_move || broker_asks_to_move(p->shard->broker, p->cid)))
+        protocol_of(c)->notify(c, NOTICE_MOVE, bytes_of("", 0));
+}
+
+/* --- login ------------------------------------------------------------------------------------ */
+
+static void begin_check(struct client *c, const struct login_request *request)
+{
+    struct login *login = &c->login;
+    enum status st = STATUS_OK;
+
+    c->is_logging_in = true;
+    c->had_credentials = login->has_credentials;
+    c->is_other_user = login->has_failed = false;
+    login->may_retry = request->may_retry;
+    if (login->is_turned_away)
+        st = STATUS_TOO_MANY_CONNECTIONS;
+    else if (protocol_of(c)->takes_requests && atomic_load(&c->peer.shard->broker->is_joining))
+        st = STATUS_NOT_JOINED;
+    else if (!login_is_required(&c->peer))
+        st = request->needs_user ? login_refuse(&c->peer) : STATUS_OK;
+    else if (protocol_of(c)->takes_requests)
+        st = client_auth_take_request(c, request);
+    else if (request->user.data != NULL || request->password.data != NULL)
+        st =
+            client_auth_set_credentials(c, request->user, request->password, request->may_be_token);
+    if (st == STATUS_OK)
+        st = login_check(&c->peer);
+    if (st != STATUS_OK && !(st == STATUS_NOT_AUTHORIZED && login->may_retry))
+        peer_refuse(&c->peer, st);
+}
+
+static enum status end_check(struct client *c)
+{
+    struct login *login = &c->login;
+
+    if (login->verification == NULL || !login->has_task) /* a task still needs the secrets */
+        connect_forget_secrets(&c->connect);
+    if (c->peer.is_closing)
+        return STATUS_PEER_CLOSED;
+    if (login->verification != NULL)
+        return STATUS_MORE;
+    c->is_logging_in = false;
+    if (login->is_admitted && !login->has_failed && !c->is_other_user)
+        return STATUS_OK;
+    login->has_credentials = c->had_credentials;
+    if (!login->is_admitted)
+        login_expect_connect(&c->peer);
+    return login->has_failed ? STATUS_NOT_AUTHORIZED : STATUS_DENIED;
+}
+
+enum status client_login(struct client *c, const struct login_request *request)
+{
+    struct peer *p = &c->peer;
+    enum status st;
+
+    if (!c->is_logging_in && !(request->is_implied && c->login.is_admitted))
+        begin_check(c, request);
+    st = c->is_logging_in ? end_check(c) : STATUS_OK;
+    if (st != STATUS_OK)
+        return st;
+    c->login.has_failed = false;
+    step_set_payer(p->shard, c->account);
+    client_note_login(c);
+    protocol_info_changed(p);
+    if (protocol_of(c)->logs_in_first) {
+        keepalive_expect(p, 0);
+        keepalive_ping_at(p, p->shard->now_ns + p->kind->ping_rules(p).interval_ns);
+    }
+    return STATUS_OK;
+}
+
+/* --- subscriptions ---------------------------------------------------------------------------- */
+
+uint32_t subscription_flags(const struct subscription *sub)
+{
+    uint32_t flags;
+
+    memcpy(&flags, sub->text + subscription_extra(sub), sizeof flags);
+    return flags;
+}
+
+static enum status add_subscription(struct client *c, const struct subscribing *request)
+{
+    uint32_t planned = request->check_count == 0 ? 0 : request->check_count - 1;
+    struct subscription_request added = {
+        .pattern = request->pattern,
+        .sid = request->sid,
+        .queue = request->queue.len == 0 ? bytes_of("", 0) : request->queue,
+        .extra_bytes = protocol_of(c)->has_subscription_flags ? sizeof request->flags : 0,
+        .skips_stored = request->skips_stored};
+    enum status st;
+
+    if (!c->login.is_admitted)
+        return STATUS_DENIED;
+    if (c->is_new_reader && catch_up_is_subject(added.pattern))
+        return STATUS_BAD_SUBJECT;
+    if (added.pattern.len + added.queue.len > c->peer.limits.control_line_max ||
+        added.sid.len > UINT16_MAX || subject_token_count(added.pattern) > INTEREST_TOKENS_MAX)
+        return STATUS_LINE_TOO_LONG;
+    st = client_session_check_subscription(c, added.pattern, added.queue,
+                                           client_subscription_count(c) + planned);
+    return st != STATUS_OK || request->check_count > 0 ? st : client_add_subscription(c, &added);
+}
+
+enum status client_subscribe(struct client *c, const struct subscribing *request)
+{
+    struct subscription *old = client_find_subscription(c, request->sid);
+    enum status st = STATUS_OK;
+
+    c->peer.active_ns = c->peer.shard->now_ns;
+    if (old == NULL)
+        st = add_subscription(c, request);
+    else if (!request->skips_stored && request->check_count == 0)
+        st = stored_subscribe(old, true) ? STATUS_OK : STATUS_OUT_OF_MEMORY;
+    if (st == STATUS_OUT_OF_MEMORY)
+        peer_close(&c->peer, st);
+    else if (st != STATUS_OK && !(st == STATUS_DENIED && request->is_optional))
+        peer_log_refusal(&c->peer, st);
+    if (st != STATUS_OK && c->peer.kind->explain != NULL)
+        peer_explain(&c->peer, st);
+    if (st != STATUS_OK || request->check_count > 0)
+        return st;
+    if (protocol_of(c)->has_subscription_flags) {
+        struct subscription *sub = client_find_subscription(c, request->sid);
+
+        if (old != NULL && subscription_flags(old) != request->flags)
+            client_touch_subscription(c, old);
+        memcpy(sub->text + subscription_extra(sub), &request->flags, sizeof request->flags);
+    }
+    if (request->may_skip_echo)
+        c->peer.echo = false;
+    if (protocol_of(c)->confirms_subscriptions || held_pongs_confirms(c))
+        held_pongs_hold_output(c);
+    return STATUS_OK;
+}
+
+static struct subscription *find_unfinished(const struct client *c)
+{
+    return c->waiting == NULL ? NULL : c->waiting->unsubscribed;
+}
+
+bool client_unsubscribe(struct client *c, struct subscription *sub)
+{
+    c->peer.active_ns = c->peer.shard->now_ns;
+    client_limit_subscription(c, sub, 0);
+    return find_unfinished(c) == NULL;
+}
+
+struct subscription *client_next_subscription(const struct client *c, uint32_t *at)
+{
+    return find_unfinished(c) != NULL ? find_unfinished(c) : table_next(&c->subs, at);
+}
+
+void client_catch_up(struct client *c)
+{
+    held_pongs_answer(c);
+    protocol_info_changed(&c->peer);
+}
+
+/* --- messages --------------------------------------------------------------------------------- */
+
+void client_lose(struct client *c, enum loss reason)
+{
+    lost_count_one(&c->peer, reason, c->account, bytes_of("", 0));
+}
+
+void client_confirm_messages(struct client *c)
+{
+    delivery_flush(c->peer.shard);
+    c->peer.shard->confirms = true;
+}
+
+static void end_copies(struct shard *shard)
+{
+    struct protocol_input *input = &shard->delivery->input;
+
+    if (input->copies == NULL)
+        return;
+    delivery_flush(shard);
+    block_unref(input->copies);
+    *input = (struct protocol_input){.holder = input->holder};
+}
+
+char *client_reserve_subject(struct client *c, const struct event *message, size_t bytes_max)
+{
+    struct shard *shard = c->peer.shard;
+    struct protocol_input *input = &shard->delivery->input;
+    size_t len = bytes_max + 1 + (message->tail.len > 0 ? 0 : batch_tail_room(message));
+
+    if (input->room_bytes >= len)
+        return input->room;
+    end_copies(shard);
+    input->copies =
+        len <= BLOCK_BYTES ? block_take(&shard->blocks) : block_take_sized(&shard->blocks, len);
+    if (input->copies == NULL) {
+        client_lose(c, LOSS_OUT_OF_MEMORY);
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+        return NULL;
+    }
+    input->room = input->copies->data;
+    input->room_bytes = input->copies->capacity;
+    return input->room;
+}
+
+/* Completes the copy that begins with the subject, as a NATS client would have sent it. */
+static void copy_tail(struct protocol_input *input, struct event *e)
+{
+    char *at = input->room + e->subject.len;
+
+    *at++ = ' ';
+    e->tail = bytes_of(at, batch_write_tail(e, at));
+    input->room = at + e->tail.len;
+    input->room_bytes -= e->subject.len + 1 + e->tail.len;
+}
+
+static struct published refuse_message(struct client *c, enum status st, enum loss loss,
+                                       struct bytes subject)
+{
+    lost_count_one(&c->peer, loss, c->account, subject);
+    return (struct published){.status = st, .loss = loss};
+}
+
+struct published client_publish(struct client *c, struct event *e, unsigned flags)
+{
+    struct delivery *d = c->peer.shard->delivery;
+    struct block *holder = d->input.holder;
+
+    if (e->subject.len + e->reply.len > c->peer.limits.control_line_max)
+        return refuse_message(c, STATUS_LINE_TOO_LONG, LOSS_TOO_LARGE, bytes_of("", 0));
+    if (e->payload.len > c->peer.limits.payload_max)
+        return refuse_message(c, STATUS_PAYLOAD_TOO_LARGE, LOSS_TOO_LARGE, e->subject);
+    if (!c->login.is_admitted)
+        return refuse_message(c, STATUS_OK, LOSS_PUBLISH_DENIED, e->subject);
+    if (e->has_headers && !c->peer.headers)
+        return (struct published){.status = STATUS_HEADERS_NOT_NEGOTIATED, .loss = LOSS_NONE};
+    if (e->has_headers && trace_headers_are_in(bytes_of(e->payload.data, e->header_len)))
+        e->kind = EVENT_TRACED;
+    else if (e->tail.len == 0 && e->subject.data == d->input.room) {
+        copy_tail(&d->input, e);
+        holder = d->input.copies;
+    }
+    if (holder != d->batch.holder) /* a batch has its messages in one block */
+        delivery_flush(d->shard);
+    return client_session_publish(c, e, holder, flags);
+}
+
+/* --- the functions of a peer ------------------------------------------------------------------ */
+
+static uint64_t silence_of(const struct client *c)
+{
+    return c->is_logged_in && protocol_of(c)->silence_ns != NULL ? protocol_of(c)->silence_ns(c)
+                                                                 : 0;
+}
+
+static struct ping_rules protocol_ping_rules(const struct peer *p)
+{
+    struct ping_rules rules = client_kind.ping_rules(p);
+    uint64_t silence_ns = silence_of((const struct client *)p);
+
+    rules.must_speak = silence_ns > 0;
+    if (rules.must_speak)
+        rules.interval_ns = silence_ns;
+    return rules;
+}
+
+/* Moves the timer before the next operation of a punctual client could come after it, so it never fires. */
+static void renew_silence(struct client *c)
+{
+    struct peer *p = &c->peer;
+    uint64_t silence_ns = silence_of(c);
+
+    if (silence_ns == 0 || p->final_reads > 0 || p->ping_due_ns >= p->heard_ns + silence_ns / 6 * 5)
+        return;
+    keepalive_ping_at(p, p->heard_ns + silence_ns);
+    if (p->confirmed_msgs != p->out_msgs) /* otherwise the timer would do it */
+        keepalive_ask_tcp(p);
+}
+
+static size_t protocol_input(struct peer *p, struct bytes in, struct block *holder)
+{
+    struct client *c = client_of(p);
+    size_t taken;
+
+    renew_silence(c);
+    if (c->is_logged_in || !protocol_of(c)->logs_in_first)
+        client_session_begin_input(c);
+    p->shard->delivery->input.holder = holder;
+    taken = protocol_of(c)->input(c, in);
+    p->shard->delivery->input.holder = NULL;
+    end_copies(p->shard);
+    client_session_end_input(c);
+    return taken;
+}
+
+static size_t protocol_need(const struct peer *p, struct bytes rest)
+{
+    const struct client *c = (const struct client *)p;
+
+    return protocol_of(c)->need == NULL ? rest.len + 1 : protocol_of(c)->need(c, rest);
+}
+
+static void protocol_send_error(struct peer *p, enum status st)
+{
+    struct client *c = client_of(p);
+
+    if (st == STATUS_NOT_AUTHORIZED && c->login.has_expired && protocol_of(c)->takes_requests)
+        st = STATUS_AUTH_EXPIRED;
+    if (st == STATUS_DENIED && c->is_logging_in)
+        c->is_other_user = true;
+    else if (protocol_of(c)->send_error != NULL)
+        protocol_of(c)->send_error(c, st);
+}
+
+static void protocol_explain(struct peer *p, const char *reason)
+{
+    protocol_of(client_of(p))->explain(client_of(p), reason);
+}
+
+static void protocol_regroup(struct peer *p)
+{
+    client_regroup(p);
+    protocol_of(client_of(p))->moved(client_of(p));
+}
+
+static void protocol_ping(struct peer *p)
+{
+    protocol_of(client_of(p))->notify(client_of(p), NOTICE_IDLE, bytes_of("", 0));
+}
+
+static void protocol_resumed(struct peer *p)
+{
+    struct client *c = client_of(p);
+    struct account *payer;
+
+    if (protocol_of(c)->resumed == NULL)
+        return;
+    payer = step_set_payer(p->shard, c->account);
+    protocol_of(c)->resumed(c);
+    end_copies(p->shard);
+    client_session_end_input(c);
+    step_set_payer(p->shard, payer);
+}
+
+static void expect_login(struct client *c)
+{
+    if (protocol_of(c)->logs_in_first && !c->is_logged_in && !c->is_logging_in &&
+        c->peer.admit_due_ns == 0 && c->peer.shard->options->auth != NULL)
+        login_expect_connect(&c->peer);
+}
+
+static void protocol_options_changed(struct peer *p)
+{
+    client_kind.options_changed(p);
+    expect_login(client_of(p));
+}
+
+static void protocol_free(struct peer *p)
+{
+    struct client *c = client_of(p);
+    struct shard *shard = p->shard;
+    struct account *payer = step_set_payer(shard, c->is_logged_in ? c->account : NULL);
+    uint64_t msgs_before = p->in_msgs;
+    uint64_t bytes_before = p->in_bytes;
+
+    if (protocol_of(c)->end != NULL)
+        protocol_of(c)->end(c, p->is_closing ? p->status : STATUS_OK);
+    delivery_flush(shard);
+    end_copies(shard);
+    step_set_payer(shard, payer);
+    shard->stats.in_msgs += p->in_msgs - msgs_before;
+    shard->stats.in_bytes += p->in_bytes - bytes_before;
+    shard->delivery->results.receiver_shards = 0; /* a will slows down no publisher */
+    shard->delivery->results.least_pending = SIZE_MAX;
+    client_kind.free(p);
+}
+
+static struct peer_kind kinds[PORT_KINDS];
+
+/* Runs before main(), after client_protocol.c has made its table. */
+__attribute__((constructor)) static void make_kinds(void)
+{
+    for (unsigned kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        const struct protocol *protocol = &client_protocols[kind];
+        struct peer_kind *own = &kinds[kind];
+
+        *own = client_kind;
+        own->extra_bytes = protocol->state_bytes;
+        own->format = protocol->format;
+        own->input = protocol_input;
+        own->need = protocol_need;
+        own->options_changed = protocol_options_changed;
+        own->send_error = protocol_send_error;
+        own->ping_rules = protocol_ping_rules;
+        own->resumed = protocol_resumed;
+        own->free = protocol_free;
+        own->writable = held_pongs_writable;
+        own->explain = protocol->explain == NULL ? NULL : protocol_explain;
+        own->regroup = protocol->moved == NULL ? client_regroup : protocol_regroup;
+        own->ping = protocol->notify == NULL ? NULL : protocol_ping;
+        own->info_changed = protocol->notify == NULL ? NULL : protocol_info_changed;
+    }
+}
+
+struct client *protocol_begin_client(const struct peer_setup *setup)
+{
+    struct peer_setup with_kind = *setup;
+    struct client *c;
+
+    with_kind.kind = client_protocol_is_module(setup->port_kind) ? &kinds[setup->port_kind] : NULL;
+    c = client_session_begin(&with_kind);
+    if (c != NULL && with_kind.kind != NULL) {
+        c->verbose = c->pedantic = false;
+        c->no_responders = protocol_of(c)->notify != NULL;
+        c->connect.headers =
+            protocol_of(c)->format != NULL && protocol_of(c)->format->write != NULL;
+        client_options_changed(&c->peer);
+        client_set_checked(c);
+        expect_login(c);
+    }
+    return c;
+}

@@ -1,0 +1,145 @@
+/* Implements api/store.h and api/history.h, together with delivery/storable.c and client/stored.c. */
+#include "node/broker/api/store.h"
+
+#include "node/broker/client/client.h"
+#include "node/broker/client/stored.h"
+#include "node/broker/client/waiting.h"
+#include "node/broker/cluster/route.h"
+#include "node/broker/cluster/route_permissions.h"
+#include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/leafnode/leaf.h"
+#include "node/broker/login/login_rate_limit.h"
+#include "node/broker/shard/shard.h"
+#include "node/config/authority.h"
+#include "node/config/permissions.h"
+
+const struct store_callbacks *store_callbacks;
+unsigned store_slot;
+
+__attribute__((constructor)) static void find_store(void)
+{
+    MODULES_WITH (entry, store) {
+        store_callbacks = entry->module->store;
+        store_slot = (unsigned)(entry - modules);
+    }
+}
+
+bool account_is_loading(struct shard *home, const char *name, bool begins)
+{
+    const struct auth *auth = home->options->auth;
+
+    if (!auth_is_external(auth))
+        return false;
+    if (begins)
+        auth->authority->load(home, name);
+    return auth->authority->is_loading(home, name);
+}
+
+/* --- the clients of protocols ----------------------------------------------------------------- */
+
+void client_resume_after(struct client *c, struct bytes id)
+{
+    if (!stored_begin_reader(c, id.len > 0 ? &id : NULL, bytes_of("", 0)))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+void client_limit_history(struct client *c, uint64_t last, uint64_t recent_ns, const char *until)
+{
+    if (stored_knows(c) && (last != UINT64_MAX || until != NULL) &&
+        !store_callbacks->limit_reader(c, last, recent_ns, until))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+bool client_hold_value(struct client *c, struct bytes subject, struct bytes body)
+{
+    const struct permissions *p = c->login.permissions;
+
+    return store_callbacks != NULL && (p == NULL || permissions_may_publish(p, subject)) &&
+           waiting_begin(c) && store_callbacks->hold(c, subject, body);
+}
+
+const char *client_take_refusal(struct client *c)
+{
+    return stored_knows(c) ? store_callbacks->take_refusal(c) : NULL;
+}
+
+bool client_await_stored(struct client *c, struct buffer *id)
+{
+    return !stored_knows(c) || store_callbacks->await(c, id);
+}
+
+/* --- links ------------------------------------------------------------------------------------ */
+
+struct store_link_view store_link_view(struct link *link)
+{
+    struct peer *p = &link->peer;
+    const struct leaf *leaf = leaf_of(p);
+
+    return (struct store_link_view){
+        .shard = p->shard,
+        .account = link->account,
+        .state = &link->states[store_slot],
+        .name = p->kind->name_of(p),
+        .cid = p->cid,
+        .payload_max = link->sent_payload_max,
+        .portion_bytes = link_portion_bytes(link),
+        .has_store = link->store.is_known,
+        .has_headers = p->headers,
+        .is_upstream = leaf == NULL || leaf->is_hub,
+        .is_trusted = leaf == NULL || (leaf->is_hub && link->is_dialled),
+        .is_restricted = leaf == NULL && route_permissions_concern(p->shard, route_of(p)),
+        .lacks_interest = leaf != NULL && leaf_is_behind(leaf)};
+}
+
+void link_close(struct link *link, enum status why)
+{
+    peer_close(&link->peer, why);
+}
+
+void link_send_text(struct link *link, const struct buffer *text)
+{
+    if (text->has_failed) {
+        link_close(link, STATUS_OUT_OF_MEMORY);
+    } else if (text->len > 0) {
+        peer_send(&link->peer, buffer_bytes(text));
+        peer_mark_dirty(&link->peer);
+    }
+}
+
+bool link_wait_for_room(struct link *link)
+{
+    link->store.wants_room = link->peer.outbox.pending > 0;
+    return link->store.wants_room;
+}
+
+bool link_may_send(struct link *link, const struct account *account, struct bytes subject)
+{
+    const struct leaf *leaf = leaf_of(&link->peer);
+
+    return leaf == NULL ? route_permissions_export(link->peer.shard, account, subject)
+                        : leaf_rules_check(leaf, LEAF_OUTWARD, subject) == LEAF_CROSSES;
+}
+
+bool link_may_take(struct link *link, const struct account *account, struct bytes subject)
+{
+    const struct leaf *leaf = leaf_of(&link->peer);
+    const struct mappings *mappings = atomic_load(&account->mappings);
+    const struct mapped *mapped;
+
+    if (leaf == NULL)
+        return route_permissions_import(link->peer.shard, account, subject);
+    if (leaf_rules_check(leaf, LEAF_INWARD, subject) != LEAF_CROSSES)
+        return false;
+    if (mappings == NULL)
+        return true;
+    mapped = subject_mapping_apply(link->peer.shard, mappings, subject);
+    return mapped != NULL && mapped->outcome == MAPPING_UNCHANGED;
+}
+
+bool link_pay(struct link *link, size_t bytes)
+{
+    const struct leaf *leaf = leaf_of(&link->peer);
+
+    return leaf == NULL || !leaf->login.has_dropping_limit ||
+           login_rate_limit_spend(&link->peer, bytes);
+}

@@ -1,3 +1,0 @@
-file(GLOB sources CONFIGURE_DEPENDS *.c)
-add_library(natter_redis_session STATIC ${sources})
-target_link_libraries(natter_redis_session PUBLIC natter_flags natter_session natter_redis)

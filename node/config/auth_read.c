@@ -1,0 +1,656 @@
+#include "node/config/auth_read.h"
+
+#include "lib/base/array.h"
+#include "lib/base/clock.h"
+#include "lib/login/password.h"
+#include "node/config/key_rules.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+#define TIMEOUT_MAX_SECONDS (365 * 24 * 3600.0)
+#define TIMEOUT_ADVISED_SECONDS 60.0
+
+#define PROXY_ADVICE "remove it, and let a firewall admit only the proxy to the port"
+
+/* --- helpers for all blocks ------------------------------------------------------------------ */
+
+void auth_error(struct auth_reading *r, const struct conf_value *value, const char *what,
+                const char *expected)
+{
+    auth_report(r, value->place, "%.100s: expected %s, but got %s", what, expected,
+                conf_kind_name(value->kind));
+}
+
+const struct conf_value *auth_first_field(struct auth_reading *r, const struct conf_value *map,
+                                          const char *what)
+{
+    if (map->kind != CONF_MAP)
+        auth_error(r, map, what, "a map");
+    return map->kind == CONF_MAP ? map->first : NULL;
+}
+
+const struct conf_value *auth_first_item(struct auth_reading *r, const struct conf_value *array,
+                                         const char *what)
+{
+    if (array->kind != CONF_ARRAY)
+        auth_error(r, array, what, "an array");
+    return array->kind == CONF_ARRAY ? array->first : NULL;
+}
+
+bool auth_is_key(const struct conf_value *value, const char *names)
+{
+    struct bytes rest = bytes_of_str(names);
+    struct bytes name;
+
+    while (bytes_take_word(&rest, &name)) {
+        if (bytes_equal_nocase(name, value->key))
+            return true;
+    }
+    return false;
+}
+
+void auth_error_at_key(struct auth_reading *r, const struct conf_value *value)
+{
+    if (!value->used_as_variable)
+        auth_report(r, value->key_place, "unknown field \"%.200s\"", conf_shown_key(value));
+}
+
+void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *known)
+{
+    if (!value->used_as_variable)
+        auth_report(r, value->key_place, "unknown field \"%.200s\"; expected %s",
+                    conf_shown_key(value), known);
+}
+
+bool auth_read_flag(struct auth_reading *r, const struct conf_value *value)
+{
+    if (value->kind != CONF_BOOL)
+        auth_error(r, value, value->key, "true or false");
+    return value->kind == CONF_BOOL && value->boolean;
+}
+
+int64_t auth_read_count(struct auth_reading *r, const struct conf_value *value, int64_t max)
+{
+    if (value->kind == CONF_INTEGER && value->integer >= 1 && value->integer <= max)
+        return value->integer;
+    auth_report(r, value->place, "%s: expected a number from 1 to %lld%s", value->key,
+                (long long)max, value->kind == CONF_STRING ? ", without quotes" : "");
+    return 0;
+}
+
+/* Reads the text as it was written, because the configuration language takes 1m for a million. */
+int64_t auth_duration_ns(const struct conf_value *value)
+{
+    struct bytes text =
+        conf_is_text(value) ? bytes_of(value->text, value->text_len) : bytes_of("", 0);
+    uint64_t seconds;
+    int64_t ns;
+
+    if (bytes_to_u64(text, UINT32_MAX, &seconds))
+        return (int64_t)(seconds * CLOCK_NS_A_SECOND);
+    return conf_parse_duration(text, &ns) ? ns : 0;
+}
+
+/* Whether a value is false or "disabled". */
+static bool is_false(const struct conf_value *value)
+{
+    return (value->kind == CONF_BOOL && !value->boolean) ||
+           (value->kind == CONF_STRING && strcasecmp(value->text, "disabled") == 0);
+}
+
+bool auth_is_on(const struct conf_value *value)
+{
+    const struct conf_value *enabled = value->kind == CONF_MAP ? conf_find(value, "enabled") : NULL;
+
+    if (value->kind == CONF_MAP)
+        return enabled == NULL || auth_is_on(enabled);
+    return !is_false(value);
+}
+
+void auth_error_missing(struct auth_reading *r, const struct conf_value *value, const char *instead)
+{
+    if (!is_false(value))
+        auth_report(r, value->key_place, "%.100s: not supported by natter-node: %s", value->key,
+                    instead);
+}
+
+void auth_ignore(struct auth_reading *r, const struct conf_value *value)
+{
+    if (!is_false(value))
+        auth_warn(r, value->key_place, "%.100s has no effect in natter-node", value->key);
+}
+
+const char *auth_text(struct auth_reading *r, const struct conf_value *value, const char *what)
+{
+    if (!conf_is_text(value)) {
+        auth_error(r, value, what, "a string");
+        return NULL;
+    }
+    if (strlen(value->text) != value->text_len) {
+        auth_report(r, value->place, "%s: expected a text without NUL bytes", what);
+        return NULL;
+    }
+    return auth_keep(r, value->text);
+}
+
+void auth_read_text(struct auth_reading *r, const struct conf_value *value, const char **out)
+{
+    const char *text = auth_text(r, value, value->key);
+
+    if (text != NULL)
+        *out = text;
+}
+
+/* Permissions have several names ("permissions", "permission"). Reject a second one: it is unclear which should
+ * apply. */
+static void read_permissions(struct auth_reading *r, const struct conf_value *value,
+                             const struct permissions **out)
+{
+    if (*out != NULL) {
+        auth_report(r, value->key_place, "%s: they are given already, under another name",
+                    value->key);
+    } else {
+        *out = permissions_read(r, value);
+    }
+}
+
+/* --- a user ---------------------------------------------------------------------------------- */
+
+unsigned user_connection_type(const char *name)
+{
+    static const struct {
+        const char *name;
+        enum connection_type type;
+    } types[] = {{"STANDARD", CONNECTION_STANDARD}, {"WEBSOCKET", CONNECTION_WEBSOCKET},
+                 {"LEAFNODE", CONNECTION_LEAFNODE}, {"LEAFNODE_WS", CONNECTION_LEAFNODE_WEBSOCKET},
+                 {"MQTT", CONNECTION_MQTT},         {"MQTT_WS", CONNECTION_MQTT_WEBSOCKET},
+                 {"IN_PROCESS", CONNECTION_OTHER},  {"HTTP", CONNECTION_HTTP},
+                 {"REDIS", CONNECTION_REDIS}};
+
+    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+        if (strcasecmp(types[i].name, name) == 0)
+            return types[i].type;
+    }
+    return 0;
+}
+
+static void read_connection_types(struct auth_reading *r, const struct conf_value *list,
+                                  struct user *user)
+{
+    CONF_EACH (value, list) {
+        const char *text = auth_text(r, value, "allowed_connection_types");
+        unsigned type = text == NULL ? 0 : user_connection_type(text);
+
+        user->connection_types |= type;
+        if (text != NULL && type == 0)
+            auth_report(r, value->place, "unknown connection type");
+    }
+}
+
+/* Reads the user's rate limit. */
+static void read_user_limits(struct auth_reading *r, const struct conf_value *block,
+                             struct user *user)
+{
+    for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
+         value = value->next) {
+        if (!rate_limit_is_key(value))
+            auth_error_at_key(r, value);
+    }
+    user->rate_limit = rate_limit_read(r, block);
+}
+
+static uint8_t read_confirms(struct auth_reading *r, const struct conf_value *value)
+{
+    return auth_read_flag(r, value) ? CONFIRMS_ON : CONFIRMS_OFF;
+}
+
+void auth_read_user_field(struct auth_reading *r, const struct conf_value *value, struct user *user)
+{
+    if (auth_is_key(value, "user username"))
+        auth_read_text(r, value, &user->name);
+    else if (auth_is_key(value, "pass password"))
+        auth_read_text(r, value, &user->password);
+    else if (auth_is_key(value, "nkey"))
+        auth_read_text(r, value, &user->nkey);
+    else if (auth_is_key(value, "permissions permission authorization"))
+        read_permissions(r, value, &user->permissions);
+    else if (auth_is_key(value, "allowed_connection_types connection_types clients"))
+        read_connection_types(r, value, user);
+    else if (auth_is_key(value, "limits"))
+        read_user_limits(r, value, user);
+    else if (auth_is_key(value, "slow_subscribers"))
+        user->slow_rules.of[SLOW_OF_USER] = slow_rules_read(r, value);
+    else if (auth_is_key(value, "confirm_subscriptions"))
+        user->confirms = read_confirms(r, value);
+    else if (auth_is_key(value, "proxy_required"))
+        auth_error_missing(r, value, PROXY_ADVICE);
+    else
+        auth_error_at_key(r, value);
+}
+
+void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password)
+{
+    if (password_is_hash(password) && password_is_damaged(password))
+        auth_report(r, place, "damaged bcrypt hash: no password matches it; create a new one");
+}
+
+void auth_warn_of_open_user(struct auth_reading *r, struct conf_place place)
+{
+    auth_warn(r, place, "this user has no password: the name is enough to log in");
+}
+
+static void check_user(struct auth_reading *r, struct user *user)
+{
+    bool has_nkey = user->nkey[0] != '\0';
+    bool has_name = user->name[0] != '\0';
+    bool has_password = user->password[0] != '\0';
+
+    if (has_nkey && !nkey_decode(NKEY_USER, bytes_of_str(user->nkey), user->key))
+        auth_report(r, user->place, "Not a valid public nkey for a user: U and 55 letters");
+    else if (has_nkey && (has_name || has_password))
+        auth_report(r, user->place, "a user with an nkey has no name and no password");
+    else if (!has_nkey && !has_name)
+        auth_report(r, user->place, "User entry requires a user");
+    else if (!has_nkey && !has_password && !auth_maps_any_certificate(r->auth))
+        auth_warn_of_open_user(r, user->place);
+    if (user->connection_types == CONNECTION_OTHER) {
+        auth_warn(r, user->place,
+                  "this user cannot log in: natter-node has only the connection types STANDARD, "
+                  "WEBSOCKET, HTTP, REDIS, MQTT, MQTT_WS, LEAFNODE and LEAFNODE_WS");
+    }
+    if (strlen(user->name) > AUTH_USER_NAME_MAX)
+        auth_report(r, user->place, "expected a user's name of up to %d bytes", AUTH_USER_NAME_MAX);
+    auth_check_hash(r, user->place, user->password);
+}
+
+static void add_user(struct auth_reading *r, struct user *user)
+{
+    struct auth *auth = r->auth;
+
+    check_user(r, user);
+    if (auth->user_count == AUTH_USERS_MAX)
+        auth_report(r, user->place, "there are more than %d users", AUTH_USERS_MAX);
+    else if (!array_grow(&auth->users, &r->user_cap, auth->user_count + 1, sizeof *auth->users))
+        auth_report(r, user->place, "out of memory");
+    else
+        auth->users[auth->user_count++] = *user;
+}
+
+typedef void user_field_fn(struct auth_reading *r, const struct conf_value *value,
+                           struct user *user);
+
+static void read_users(struct auth_reading *r, const struct conf_value *list, const char *account,
+                       user_field_fn *read_field)
+{
+    r->has_users = true;
+    for (const struct conf_value *map = auth_first_item(r, list, list->key); map != NULL;
+         map = map->next) {
+        struct user user = {
+            .name = "", .password = "", .nkey = "", .account = account, .place = map->place};
+
+        if (map->kind != CONF_MAP) {
+            auth_error(r, map, "users", "a map for each user");
+            continue;
+        }
+        for (const struct conf_value *value = map->first; value != NULL; value = value->next)
+            read_field(r, value, &user);
+        add_user(r, &user);
+    }
+}
+
+/* --- users of leaf nodes --------------------------------------------------------------------- */
+
+static const char *text_or_empty(const char *text)
+{
+    return text == NULL ? "" : text;
+}
+
+void auth_read_leaf_user(struct auth_reading *r, const struct auth_leaf_sources *sources)
+{
+    struct user user = {.name = text_or_empty(auth_keep(r, sources->user)),
+                        .password = text_or_empty(auth_keep(r, sources->password)),
+                        .nkey = text_or_empty(auth_keep(r, sources->nkey)),
+                        .account = auth_keep(r, sources->account),
+                        .place = sources->place};
+
+    add_user(r, &user);
+}
+
+static void read_leaf_user_field(struct auth_reading *r, const struct conf_value *value,
+                                 struct user *user)
+{
+    if (auth_is_key(value, "account"))
+        auth_read_text(r, value, &user->account);
+    else if (auth_is_key(
+                 value,
+                 "user username pass password nkey permissions permission proxy_required limits"))
+        auth_read_user_field(r, value, user);
+    else
+        auth_error_at_key(r, value);
+}
+
+void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources *sources)
+{
+    read_users(r, sources->users, auth_keep(r, sources->account), read_leaf_user_field);
+}
+
+/* Gives <permissions> to users without their own, starting at index <first>. */
+static void apply_default_permissions(struct auth_reading *r, size_t first,
+                                      const struct permissions *permissions)
+{
+    for (size_t i = first; i < r->auth->user_count; i++) {
+        if (r->auth->users[i].permissions == NULL)
+            r->auth->users[i].permissions = permissions;
+    }
+}
+
+/* Gives an account's confirm_subscriptions to its issuers and users, which start at index <first>. */
+static void apply_confirms(struct auth_reading *r, size_t first, const char *account,
+                           uint8_t confirms)
+{
+    for (size_t i = first; i < r->auth->user_count; i++) {
+        if (r->auth->users[i].confirms == CONFIRMS_UNSET)
+            r->auth->users[i].confirms = confirms;
+    }
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next) {
+        if (issuer->user.confirms == CONFIRMS_UNSET && strcmp(issuer->user.account, account) == 0)
+            issuer->user.confirms = confirms;
+    }
+}
+
+/* --- authorization --------------------------------------------------------------------------- */
+
+static void read_timeout(struct auth_reading *r, const struct conf_value *value)
+{
+    double seconds = value->kind == CONF_FLOAT ? value->number : (double)value->integer;
+    int64_t ns = 0;
+    bool is_number = value->kind == CONF_INTEGER || value->kind == CONF_FLOAT;
+    bool is_text =
+        value->kind == CONF_STRING && conf_parse_duration(bytes_of_str(value->text), &ns);
+
+    if (is_text)
+        seconds = (double)ns / (double)CLOCK_NS_A_SECOND;
+    if ((!is_number && !is_text) || seconds < 0 || seconds > TIMEOUT_MAX_SECONDS) {
+        auth_report(r, value->place, "timeout: expected seconds, up to %.0f of them",
+                    TIMEOUT_MAX_SECONDS);
+        return;
+    }
+    if (seconds > TIMEOUT_ADVISED_SECONDS) {
+        auth_warn(r, value->place,
+                  "timeout: %.0f seconds are long; a duration needs quotes, such as \"1m\"",
+                  seconds);
+    }
+    if (seconds > 0) {
+        r->auth->timeout_ns = (int64_t)(seconds * (double)CLOCK_NS_A_SECOND);
+    }
+}
+
+/* Ignores the value if credentials were given on the command line. */
+static void read_secret(struct auth_reading *r, const struct conf_value *value, const char **out,
+                        bool has_flags)
+{
+    const char *ignored;
+
+    r->place = value->place;
+    auth_read_text(r, value, has_flags ? &ignored : out);
+}
+
+void auth_read_authorization(struct auth_reading *r, const struct conf_value *block, bool has_flags)
+{
+    const struct permissions *defaults = NULL;
+
+    for (const struct conf_value *value = auth_first_field(r, block, "authorization");
+         value != NULL; value = value->next) {
+        if (auth_is_key(value, "user username"))
+            read_secret(r, value, &r->user, has_flags);
+        else if (auth_is_key(value, "pass password"))
+            read_secret(r, value, &r->password, has_flags);
+        else if (auth_is_key(value, "token"))
+            read_secret(r, value, &r->auth->token, has_flags);
+        else if (auth_is_key(value, "timeout"))
+            read_timeout(r, value);
+        else if (auth_is_key(value, "users"))
+            read_users(r, value, AUTH_GLOBAL_ACCOUNT, auth_read_user_field);
+        else if (auth_is_key(value, "tokens"))
+            tokens_read(r, value);
+        else if (auth_is_key(value, "confirm_subscriptions"))
+            r->auth->sole.confirms = read_confirms(r, value);
+        else if (auth_is_key(value, "default_permissions default_permission permissions"))
+            read_permissions(r, value, &defaults);
+        else if (auth_is_key(value, "auth_callout auth_hook")) {
+            r->callout = is_false(value) ? NULL : value;
+        } else if (auth_is_key(value, "proxy_required")) {
+            auth_error_missing(r, value, PROXY_ADVICE);
+        } else if (!auth_is_key(value,
+                                "limits")) { /* for the global account: see auth_read_global() */
+            auth_error_at_key(r, value);
+        }
+    }
+    apply_default_permissions(r, 0, defaults);
+    apply_confirms(r, 0, AUTH_GLOBAL_ACCOUNT, r->auth->sole.confirms);
+    r->auth->sole.permissions = defaults;
+}
+
+/* --- accounts -------------------------------------------------------------------------------- */
+
+void auth_read_limit(struct auth_reading *r, const struct conf_value *value, int64_t *out)
+{
+    if (value->kind != CONF_INTEGER || value->integer < -1)
+        auth_error(r, value, value->key, "a number, or -1 for no limit");
+    else
+        *out = value->integer;
+}
+
+static void read_limits(struct auth_reading *r, const struct conf_value *block,
+                        struct auth_account *account)
+{
+    for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
+         value = value->next) {
+        if (auth_is_key(value, "max_connections max_conn"))
+            auth_read_limit(r, value, &account->max_connections);
+        else if (auth_is_key(value, "max_subscriptions max_subs"))
+            auth_read_limit(r, value, &account->max_subscriptions);
+        else if (auth_is_key(value, "max_payload max_pay"))
+            auth_read_limit(r, value, &account->max_payload);
+        else if (auth_is_key(value, "max_leafnodes max_leafs"))
+            auth_read_limit(r, value, &account->max_leafnodes);
+        else if (auth_is_key(value, "max_last_values"))
+            auth_read_limit(r, value, &account->last_value.max_count);
+        else if (auth_is_key(value, "max_last_value_bytes"))
+            auth_read_limit(r, value, &account->last_value.max_bytes);
+        else if (auth_is_key(value, "max_last_value_age"))
+            last_value_read_age(r, value, &account->last_value.max_age_ns);
+        else if (!rate_limit_is_key(value))
+            auth_error_at_key(r, value);
+    }
+    account->rate_limit = rate_limit_read(r, block);
+}
+
+/* The route protocol sends names as one word, so they cannot contain spaces. */
+static bool check_account_name(struct auth_reading *r, struct conf_place place, const char *name)
+{
+    size_t len = strlen(name);
+
+    if (strcmp(name, AUTH_GLOBAL_ACCOUNT) == 0) {
+        auth_report(r, place, "\"%s\" is a reserved account", name);
+        return false;
+    }
+    if (len == 0 || len > AUTH_ACCOUNT_NAME_MAX || !bytes_is_word(bytes_of_str(name))) {
+        auth_report(r, place, "expected an account name of up to %d bytes, without spaces",
+                    AUTH_ACCOUNT_NAME_MAX);
+        return false;
+    }
+    return true;
+}
+
+static bool reserve_account(struct auth_reading *r, struct conf_place place)
+{
+    struct auth *auth = r->auth;
+
+    if (auth->account_count == AUTH_ACCOUNTS_MAX) {
+        auth_report(r, place, "there are more than %d accounts", AUTH_ACCOUNTS_MAX);
+        return false;
+    }
+    if (!array_grow(&auth->accounts, &r->account_cap, auth->account_count + 1,
+                    sizeof *auth->accounts)) {
+        auth_report(r, place, "out of memory");
+        return false;
+    }
+    return true;
+}
+
+/* Moves the account into r->auth, or frees what it owns after reporting an error. */
+static void add_account(struct auth_reading *r, const struct auth_account *account,
+                        struct conf_place place)
+{
+    if (reserve_account(r, place)) {
+        r->auth->accounts[r->auth->account_count++] = *account;
+        return;
+    }
+    mappings_free(account->mappings);
+    mappings_free(account->unrouted);
+    free(account->last_value.rules);
+    for (unsigned slot = 0; slot < FEATURES_MAX; slot++)
+        free(account->of_modules[slot]);
+}
+
+struct auth_account auth_account_without_limits(const char *name)
+{
+    return (struct auth_account){.name = name,
+                                 .max_connections = -1,
+                                 .max_subscriptions = -1,
+                                 .max_payload = -1,
+                                 .max_leafnodes = -1,
+                                 .last_value = {.max_count = LAST_VALUE_COUNT_DEFAULT,
+                                                .max_bytes = LAST_VALUE_BYTES_DEFAULT,
+                                                .max_age_ns = -1}};
+}
+
+/* See auth_read_jetstream(). */
+static void read_use_of_jetstream(struct auth_reading *r, const struct conf_value *value,
+                                  struct auth_account *account)
+{
+    account->uses_jetstream = auth_is_on(value);
+    if (account->uses_jetstream && !r->is_in_cluster)
+        auth_warn(r, value->key_place,
+                  "jetstream has no effect without a cluster: natter-node stores nothing itself");
+}
+
+struct auth_account *auth_add_account(struct auth_reading *r, const char *name)
+{
+    struct auth_account account = auth_account_without_limits(name);
+    size_t before = r->auth->account_count;
+
+    add_account(r, &account, (struct conf_place){0});
+    return r->auth->account_count == before ? NULL : &r->auth->accounts[before];
+}
+
+static void read_account(struct auth_reading *r, const struct conf_value *block)
+{
+    struct auth_account account = auth_account_without_limits(block->key);
+    const struct permissions *defaults = NULL;
+    const struct slow_rule_list *slow_rules = NULL;
+    uint8_t confirms = CONFIRMS_UNSET;
+    size_t first = r->auth->user_count;
+
+    if (block->used_as_variable)
+        return;
+    if (block->kind != CONF_MAP) {
+        auth_error(r, block, conf_shown_key(block), "a map");
+        return;
+    }
+    if (!check_account_name(r, block->key_place, block->key))
+        return;
+    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "queue_groups"))
+            key_rules_read(r, value, &account.key_rules);
+    }
+    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "users"))
+            read_users(r, value, auth_keep(r, block->key), auth_read_user_field);
+        else if (auth_is_key(value, "default_permissions default_permission permissions"))
+            read_permissions(r, value, &defaults);
+        else if (auth_is_key(value, "limits"))
+            read_limits(r, value, &account);
+        else if (auth_is_key(value, "mappings maps"))
+            mappings_read(r, value, &account.mappings);
+        else if (auth_is_key(value, "unrouted"))
+            mappings_read(r, value, &account.unrouted);
+        else if (auth_is_key(value, "last_value"))
+            last_value_read(r, value, &account.last_value);
+        else if (auth_is_key(value, "slow_subscribers"))
+            slow_rules = slow_rules_read(r, value);
+        else if (auth_is_key(value, "confirm_subscriptions"))
+            confirms = read_confirms(r, value);
+        else if (auth_is_key(value, "jetstream"))
+            read_use_of_jetstream(r, value, &account);
+        else if (auth_is_key(value, "msg_trace trace_dest"))
+            auth_ignore(r, value);
+        else if (!auth_is_key(value, "imports exports nkey queue_groups")) /* see imports_read() */
+            auth_read_module_option(r, value, &account);
+    }
+    apply_default_permissions(r, first, defaults);
+    apply_confirms(r, first, block->key, confirms);
+    for (size_t i = first; i < r->auth->user_count; i++)
+        r->auth->users[i].slow_rules.of[SLOW_OF_ACCOUNT] = slow_rules;
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next) {
+        if (strcmp(issuer->user.account, block->key) == 0)
+            issuer->user.slow_rules.of[SLOW_OF_ACCOUNT] = slow_rules;
+    }
+    add_account(r, &account, block->key_place);
+}
+
+static void read_account_name(struct auth_reading *r, const struct conf_value *value)
+{
+    const char *name = auth_text(r, value, "accounts");
+    struct auth_account account = auth_account_without_limits(name);
+
+    if (name != NULL && check_account_name(r, value->place, name))
+        add_account(r, &account, value->place);
+}
+
+void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
+{
+    if (block->kind != CONF_MAP && block->kind != CONF_ARRAY) {
+        auth_error(r, block, "accounts", "a map");
+        return;
+    }
+    for (const struct conf_value *member = block->first; member != NULL; member = member->next) {
+        if (block->kind == CONF_MAP)
+            read_account(r, member);
+        else
+            read_account_name(r, member);
+    }
+}
+
+void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,
+                      const struct conf_value *limits)
+{
+    const struct conf_value *any = sources->mappings != NULL   ? sources->mappings
+                                   : sources->unrouted != NULL ? sources->unrouted
+
+                                   : sources->queue_groups != NULL ? sources->queue_groups
+                                   : sources->last_value != NULL   ? sources->last_value
+                                                                   : limits;
+    struct auth_account account = auth_account_without_limits(AUTH_GLOBAL_ACCOUNT);
+
+    if (sources->mappings != NULL)
+        mappings_read(r, sources->mappings, &account.mappings);
+    if (sources->unrouted != NULL)
+        mappings_read(r, sources->unrouted, &account.unrouted);
+    if (sources->last_value != NULL)
+        last_value_read(r, sources->last_value, &account.last_value);
+    if (sources->queue_groups != NULL)
+        key_rules_read(r, sources->queue_groups, &account.key_rules);
+    if (limits != NULL)
+        read_limits(r, limits, &account);
+    for (unsigned slot = 0; slot < FEATURES_MAX; slot++) {
+        if (sources->of_modules[slot] != NULL) {
+            any = sources->of_modules[slot];
+            auth_read_module_option(r, any, &account);
+        }
+    }
+    if (any != NULL)
+        add_account(r, &account, any->place);
+}

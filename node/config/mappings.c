@@ -1,0 +1,429 @@
+#include "node/config/mappings.h"
+
+#include "lib/base/table.h"
+#include "lib/json/page.h"
+#include "lib/nats/subject.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PERCENT_MAX 100
+
+struct destination {
+    struct subject_transform *transform;
+    struct bytes subject; /* as configured */
+    struct bytes cluster; /* the list it belongs to; empty: the general one */
+    uint32_t from;        /* chosen if a random number from 0 to 99 is at least this, */
+    uint32_t below;       /* and less than this */
+    bool is_steady;       /* always chosen, and gives the same result for the same subject */
+};
+
+/* One source and its destinations. */
+struct mapping {
+    struct bytes source;
+    struct bytes prefix; /* literal start of all matching subjects: a quick first check */
+    bool names_source; /* the source is also a destination: drop the messages that a list leaves */
+    bool drops_all;
+    bool has_clusters; /* some destinations are for one cluster only */
+    size_t count;
+    struct destination destinations[];
+};
+
+struct mappings {
+    struct table literals;
+    struct mapping **patterns; /* most specific first */
+    size_t pattern_count;
+    enum transform_rules rules;
+};
+
+/* --- creation -------------------------------------------------------------------------------- */
+
+struct mappings *mappings_new(void)
+{
+    struct mappings *m = calloc(1, sizeof *m);
+
+    if (m != NULL)
+        table_init(&m->literals);
+    return m;
+}
+
+void mappings_let_drop_tails(struct mappings *mappings)
+{
+    mappings->rules = TRANSFORM_MAY_DROP_TAIL;
+}
+
+static void mapping_free(struct mapping *mapping)
+{
+    if (mapping == NULL)
+        return;
+    for (size_t i = 0; i < mapping->count; i++)
+        subject_transform_free(mapping->destinations[i].transform);
+    free(mapping);
+}
+
+void mappings_free(struct mappings *mappings)
+{
+    struct mapping *mapping;
+
+    if (mappings == NULL)
+        return;
+    for (uint32_t at = 0; (mapping = table_next(&mappings->literals, &at)) != NULL;)
+        mapping_free(mapping);
+    table_fini(&mappings->literals);
+    for (size_t i = 0; i < mappings->pattern_count; i++)
+        mapping_free(mappings->patterns[i]);
+    free(mappings->patterns);
+    free(mappings);
+}
+
+size_t mappings_count(const struct mappings *mappings)
+{
+    return table_count(&mappings->literals) + mappings->pattern_count;
+}
+
+bool mappings_next_source(const struct mappings *mappings, uint32_t *at, struct bytes *source)
+{
+    uint32_t slots = table_slots(&mappings->literals);
+    const struct mapping *mapping = *at < slots ? table_next(&mappings->literals, at) : NULL;
+
+    if (mapping == NULL) {
+        if (*at < slots)
+            *at = slots;
+        if (*at - slots >= mappings->pattern_count)
+            return false;
+        mapping = mappings->patterns[(*at)++ - slots];
+    }
+    *source = mapping->source;
+    return true;
+}
+
+static bool set_refusal(struct transform_error *refusal, const char *text)
+{
+    snprintf(refusal->text, sizeof refusal->text, "%s", text);
+    return false;
+}
+
+/* --- adding a mapping ------------------------------------------------------------------------ */
+
+/* Sums the weights up to <destinations[last]>, in the list that it belongs to. */
+static int64_t total_weight(const struct mapping_destination *destinations, size_t last)
+{
+    int64_t total = 0;
+
+    for (size_t i = 0; i <= last; i++) {
+        if (bytes_equal(destinations[i].cluster, destinations[last].cluster))
+            total += destinations[i].weight;
+    }
+    return total;
+}
+
+static bool is_repeated(const struct mapping_destination *destinations, size_t last)
+{
+    for (size_t i = 0; i < last; i++) {
+        if (bytes_equal(destinations[i].subject, destinations[last].subject))
+            return true;
+    }
+    return false;
+}
+
+static bool check_weights(const struct mapping_destination *destinations, size_t count,
+                          struct transform_error *refusal)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (destinations[i].weight < 0 || destinations[i].weight > PERCENT_MAX)
+            return set_refusal(refusal, "individual weights need to be <= 100");
+        if (total_weight(destinations, i) > PERCENT_MAX)
+            return set_refusal(refusal, "total weight needs to be <= 100");
+    }
+    return true;
+}
+
+static bool check_destinations(const struct mapping_destination *destinations, size_t count,
+                               struct transform_error *refusal)
+{
+    if (count > MAPPINGS_DESTINATIONS_MAX)
+        return set_refusal(refusal, "too many destinations");
+    for (size_t i = 0; i < count; i++) {
+        if (is_repeated(destinations, i)) {
+            snprintf(refusal->text, sizeof refusal->text, "duplicate entry for \"%.*s\"",
+                     destinations[i].subject.len > 200 ? 200 : (int)destinations[i].subject.len,
+                     destinations[i].subject.data);
+            return false;
+        }
+    }
+    return check_weights(destinations, count, refusal);
+}
+
+/* The part of a pattern before its first wildcard. */
+static struct bytes literal_prefix(struct bytes pattern)
+{
+    struct bytes rest = pattern;
+    struct bytes token;
+
+    while (subject_next_token(&rest, &token)) {
+        if (subject_is_star(token) || subject_is_tail(token))
+            return bytes_of(pattern.data, (size_t)(token.data - pattern.data));
+    }
+    return pattern;
+}
+
+/* Size of the strings that a mapping copies. */
+static size_t text_bytes(struct bytes source, const struct mapping_destination *destinations,
+                         size_t count)
+{
+    size_t sum = source.len + 1;
+
+    for (size_t i = 0; i < count; i++)
+        sum += destinations[i].subject.len + destinations[i].cluster.len + 2;
+    return sum;
+}
+
+static struct bytes copy_text(char **at, struct bytes text)
+{
+    struct bytes copy = bytes_of(*at, text.len);
+
+    if (text.len > 0)
+        memcpy(*at, text.data, text.len);
+    *at += text.len + 1; /* the memory is zeroed, so a NUL follows */
+    return copy;
+}
+
+static struct mapping *mapping_new(enum transform_rules rules, struct bytes source,
+                                   const struct mapping_destination *destinations, size_t count,
+                                   struct transform_error *refusal)
+{
+    size_t size = sizeof(struct mapping) + count * sizeof(struct destination);
+    struct mapping *mapping = calloc(1, size + text_bytes(source, destinations, count));
+    char *texts;
+
+    if (mapping == NULL) {
+        set_refusal(refusal, "out of memory");
+        return NULL;
+    }
+    texts = (char *)mapping + size;
+    mapping->source = copy_text(&texts, source);
+    mapping->prefix = literal_prefix(mapping->source);
+    for (size_t i = 0; i < count; i++) {
+        const struct mapping_destination *given = &destinations[i];
+        struct subject_transform *transform =
+            subject_transform_new(source, given->subject, rules, refusal);
+        uint32_t below;
+
+        if (transform == NULL) {
+            mapping_free(mapping);
+            return NULL;
+        }
+        below = (uint32_t)total_weight(destinations, i);
+        mapping->names_source |= bytes_equal(given->subject, source);
+        mapping->has_clusters |= given->cluster.len > 0;
+        mapping->destinations[mapping->count++] =
+            (struct destination){.transform = transform,
+                                 .subject = copy_text(&texts, given->subject),
+                                 .cluster = copy_text(&texts, given->cluster),
+                                 .from = below - (uint32_t)given->weight,
+                                 .below = below,
+                                 .is_steady = given->weight == PERCENT_MAX &&
+                                              subject_transform_is_deterministic(transform)};
+    }
+    return mapping;
+}
+
+static bool is_source(const void *item, const void *key)
+{
+    return bytes_equal(((const struct mapping *)item)->source, *(const struct bytes *)key);
+}
+
+static bool add_literal(struct mappings *m, struct mapping *mapping)
+{
+    uint32_t hash = bytes_hash(mapping->source);
+    struct mapping *old = table_find(&m->literals, hash, is_source, &mapping->source);
+
+    if (old == NULL)
+        return table_add(&m->literals, hash, mapping);
+    table_replace(&m->literals, hash, old, mapping);
+    mapping_free(old);
+    return true;
+}
+
+/* Rates the next token: -1 for none, 0 for a literal, 1 for "*", 2 for ">". */
+static int token_generality(struct bytes *rest)
+{
+    struct bytes token;
+
+    if (!subject_next_token(rest, &token))
+        return -1;
+    if (subject_is_tail(token))
+        return 2;
+    return subject_is_star(token);
+}
+
+static bool is_more_specific(struct bytes a, struct bytes b)
+{
+    int a_generality;
+    int b_generality;
+
+    do {
+        a_generality = token_generality(&a);
+        b_generality = token_generality(&b);
+    } while (a_generality == b_generality && a_generality >= 0);
+    return a_generality < b_generality;
+}
+
+static bool add_pattern(struct mappings *m, struct mapping *mapping)
+{
+    struct mapping **patterns;
+    size_t at = 0;
+
+    for (size_t i = 0; i < m->pattern_count; i++) {
+        if (bytes_equal(m->patterns[i]->source, mapping->source)) {
+            mapping_free(m->patterns[i]);
+            m->patterns[i] = mapping;
+            return true;
+        }
+    }
+    patterns = realloc(m->patterns, (m->pattern_count + 1) * sizeof(struct mapping *));
+    if (patterns == NULL)
+        return false;
+    m->patterns = patterns;
+    while (at < m->pattern_count && !is_more_specific(mapping->source, patterns[at]->source))
+        at++;
+    memmove(patterns + at + 1, patterns + at, (m->pattern_count - at) * sizeof(struct mapping *));
+    patterns[at] = mapping;
+    m->pattern_count++;
+    return true;
+}
+
+/* Frees <mapping> when out of memory. */
+static bool insert_mapping(struct mappings *m, struct mapping *mapping)
+{
+    if (subject_has_wildcard(mapping->source) ? add_pattern(m, mapping) : add_literal(m, mapping))
+        return true;
+    mapping_free(mapping);
+    return false;
+}
+
+bool mappings_add(struct mappings *mappings, struct bytes source,
+                  const struct mapping_destination *destinations, size_t count,
+                  struct transform_error *refusal)
+{
+    struct mapping *mapping;
+
+    if (subject_check_subscription(source) != STATUS_OK)
+        return set_refusal(refusal, "invalid subject");
+    if (mappings_count(mappings) >= MAPPINGS_MAX)
+        return set_refusal(refusal, "too many mappings");
+    if (!check_destinations(destinations, count, refusal))
+        return false;
+    mapping = mapping_new(mappings->rules, source, destinations, count, refusal);
+    return mapping != NULL &&
+           (insert_mapping(mappings, mapping) || set_refusal(refusal, "out of memory"));
+}
+
+bool mappings_refuse(struct mappings *mappings, struct bytes source)
+{
+    struct transform_error refusal;
+    struct mapping *mapping = mapping_new(mappings->rules, source, NULL, 0, &refusal);
+
+    if (mapping != NULL)
+        mapping->drops_all = true;
+    return mapping != NULL && insert_mapping(mappings, mapping);
+}
+
+/* --- applying -------------------------------------------------------------------------------- */
+
+/* Returns the cluster whose list applies: <cluster> if it has one, or an empty name for the general list. */
+static struct bytes select_cluster_list(const struct mapping *mapping, struct bytes cluster)
+{
+    for (size_t i = 0; mapping->has_clusters && i < mapping->count; i++) {
+        if (bytes_equal(mapping->destinations[i].cluster, cluster))
+            return cluster;
+    }
+    return bytes_of(NULL, 0);
+}
+
+static struct mapped apply_destination(const struct destination *destination,
+                                       const struct mapping_request *request, char *out)
+{
+    struct mapped mapped = {.outcome = MAPPING_CHANGED, .is_steady = destination->is_steady};
+
+    if (subject_transform_apply(destination->transform, request->subject, request->chance, out,
+                                TRANSFORM_RESULT_MAX, &mapped.subject) != TRANSFORM_DONE)
+        mapped.outcome = MAPPING_DROPPED;
+    return mapped;
+}
+
+/* Chooses a destination by weight, and maps the subject to it. */
+static struct mapped apply_mapping(const struct mapping *mapping,
+                                   const struct mapping_request *request, char *out)
+{
+    struct bytes list = select_cluster_list(mapping, request->cluster);
+    uint32_t number = request->chance != NULL ? random_below(request->chance, PERCENT_MAX) : 0;
+    bool is_empty = true;
+    uint32_t total = 0;
+
+    for (size_t i = 0; i < mapping->count; i++) {
+        const struct destination *destination = &mapping->destinations[i];
+
+        if (!bytes_equal(destination->cluster, list))
+            continue;
+        if (number >= destination->from && number < destination->below)
+            return apply_destination(destination, request, out);
+        is_empty = false;
+        total = destination->below;
+    }
+    return (struct mapped){.outcome = mapping->drops_all || (mapping->names_source && !is_empty)
+                                          ? MAPPING_DROPPED
+                                          : MAPPING_UNCHANGED,
+                           .is_steady = total == 0};
+}
+
+struct mapped mappings_apply(const struct mappings *mappings, const struct mapping_request *request,
+                             char out[TRANSFORM_RESULT_MAX])
+{
+    struct bytes subject = request->subject;
+    const struct mapping *mapping = NULL;
+
+    if (table_count(&mappings->literals) > 0)
+        mapping = table_find(&mappings->literals, bytes_hash(subject), is_source, &subject);
+    for (size_t i = 0; mapping == NULL && i < mappings->pattern_count; i++) {
+        const struct mapping *pattern = mappings->patterns[i];
+
+        if (bytes_start_with(subject, pattern->prefix) && subject_matches(pattern->source, subject))
+            mapping = pattern;
+    }
+    if (mapping == NULL)
+        return (struct mapped){.outcome = MAPPING_UNCHANGED, .is_steady = true};
+    return apply_mapping(mapping, request, out);
+}
+
+/* --- showing --------------------------------------------------------------------------------- */
+
+static void put_mapping(const struct mapping *mapping, struct page *page)
+{
+    page_open(page, mapping->source.data, '[');
+    for (size_t i = 0; i < mapping->count; i++) {
+        const struct destination *to = &mapping->destinations[i];
+
+        page_open(page, NULL, '{');
+        page_str_if(page, "cluster", &to->cluster.data);
+        page_text(page, "subject", to->subject);
+        page_number(page, "weight", to->below - to->from);
+        page_close(page, '}');
+    }
+    page_close(page, ']');
+}
+
+void mappings_put(const struct mappings *mappings, struct page *page)
+{
+    const struct mapping *mapping;
+
+    if (mappings == NULL || mappings_count(mappings) == 0)
+        return;
+    page_open(page, "mappings", '{');
+    for (uint32_t at = 0; (mapping = table_next(&mappings->literals, &at)) != NULL;)
+        put_mapping(mapping, page);
+    for (size_t i = 0; i < mappings->pattern_count; i++)
+        put_mapping(mappings->patterns[i], page);
+    page_close(page, '}');
+}

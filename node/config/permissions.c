@@ -1,0 +1,252 @@
+#include "node/config/permissions.h"
+
+#include "lib/nats/server_info.h"
+#include "lib/nats/subject.h"
+
+#include <stdlib.h>
+
+static bool is_inbox(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str("_INBOX."));
+}
+
+static bool is_special(struct bytes subject)
+{
+    return subject.len > 0 && (subject.data[0] == '$' || subject.data[0] == '_');
+}
+
+/* Whether an entry of "allow" counts for <subject>. */
+static bool may_apply(const struct permissions *p, const struct permission_entry *entry,
+                      struct bytes subject)
+{
+    return !p->is_personal || !is_special(subject) || is_special(entry->subject);
+}
+
+static const struct permission_entry *find_match(const struct permission_list *list,
+                                                 struct bytes subject)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        if (subject_matches(list->entries[i].subject, subject))
+            return &list->entries[i];
+    }
+    return NULL;
+}
+
+const struct permission_entry *permissions_find_publish_denial(const struct permissions *p,
+                                                               struct bytes subject)
+{
+    return find_match(&p->publish_deny, subject);
+}
+
+bool permissions_may_publish(const struct permissions *p, struct bytes subject)
+{
+    subject = subject_without_gateway(subject);
+    if (permissions_find_publish_denial(p, subject) != NULL)
+        return false;
+    if (p->answers_only)
+        return false;
+    for (size_t i = 0; i < p->publish_allow.count; i++) {
+        const struct permission_entry *entry = &p->publish_allow.entries[i];
+
+        if (subject_matches(entry->subject, subject) && may_apply(p, entry, subject))
+            return true;
+    }
+    return p->publish_allow.count == 0;
+}
+
+bool permissions_deny_by_name(const struct permissions *p, struct bytes subject)
+{
+    for (size_t i = 0; i < p->publish_deny.count; i++) {
+        struct bytes denied = p->publish_deny.entries[i].subject;
+
+        if (!bytes_equal_str(denied, ">") && subject_matches(denied, subject))
+            return true;
+    }
+    return false;
+}
+
+/* Whether any subject that <pattern> matches may be allowed. This may wrongly be true if several
+ * "deny" entries only together cover the pattern. */
+static bool allows_part_of(const struct permission_list *allow, const struct permission_list *deny,
+                           struct bytes pattern)
+{
+    bool is_allowed = allow->count == 0;
+
+    for (size_t i = 0; i < allow->count && !is_allowed; i++)
+        is_allowed =
+            allow->entries[i].queue.len == 0 && subject_overlap(allow->entries[i].subject, pattern);
+    for (size_t i = 0; i < deny->count && is_allowed; i++)
+        is_allowed =
+            deny->entries[i].queue.len > 0 || !subject_covers(deny->entries[i].subject, pattern);
+    return is_allowed;
+}
+
+bool permissions_may_publish_some(const struct permissions *p, struct bytes pattern)
+{
+    return allows_part_of(&p->publish_allow, &p->publish_deny, pattern);
+}
+
+/* --- subscriptions --------------------------------------------------------------------------- */
+
+static bool matches_queue(const struct permission_entry *entry, struct bytes queue)
+{
+    return queue.len > 0 && entry->queue.len > 0 && subject_matches(entry->queue, queue);
+}
+
+/* Entries with a queue group take precedence: if any of them covers the pattern, one of them must match this group. */
+static bool is_allowed(const struct permissions *p, struct bytes pattern, struct bytes queue)
+{
+    const struct permission_list *list = &p->subscribe_allow;
+    bool has_plain = false;
+    bool has_queue = false;
+
+    for (size_t i = 0; i < list->count; i++) {
+        const struct permission_entry *entry = &list->entries[i];
+
+        if (!subject_covers(entry->subject, pattern) || !may_apply(p, entry, pattern))
+            continue;
+        if (matches_queue(entry, queue))
+            return true;
+        has_plain |= entry->queue.len == 0;
+        has_queue |= entry->queue.len > 0;
+    }
+    return has_plain && (queue.len == 0 || (!has_queue && !p->is_personal));
+}
+
+/* An entry without a queue group applies to all groups. Queue names with an empty token match no
+ * pattern, so every entry applies to them. */
+static bool denial_applies_to(const struct permission_entry *entry, struct bytes queue)
+{
+    return entry->queue.len == 0 || matches_queue(entry, queue) ||
+           (queue.len > 0 && !subject_is_matchable(queue));
+}
+
+static enum subscribe_verdict check_denied(const struct permission_list *list, struct bytes pattern,
+                                           struct bytes queue)
+{
+    enum subscribe_verdict verdict = SUBSCRIBE_ALLOWED;
+
+    for (size_t i = 0; i < list->count; i++) {
+        const struct permission_entry *entry = &list->entries[i];
+
+        if (!denial_applies_to(entry, queue))
+            continue;
+        if (subject_covers(entry->subject, pattern))
+            return SUBSCRIBE_DENIED;
+        if (subject_overlap(entry->subject, pattern))
+            verdict = SUBSCRIBE_FILTERED;
+    }
+    return verdict;
+}
+
+/* Its second token is the daemon's id, which is no secret. */
+static bool is_inbox_of_lookupd(struct bytes pattern)
+{
+    return subject_covers(bytes_of_str("_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"), pattern);
+}
+
+static bool is_allowed_for_person(const struct permissions *p, struct bytes pattern,
+                                  struct bytes queue)
+{
+    if (!is_inbox(pattern))
+        return is_allowed(p, pattern, queue);
+    return permissions_name_inbox(pattern) && !is_inbox_of_lookupd(pattern) &&
+           ((p->has_any_inbox && queue.len == 0) || is_allowed(p, pattern, queue));
+}
+
+bool permissions_name_inbox(struct bytes pattern)
+{
+    return bytes_skip(&pattern, "_INBOX.") &&
+           !subject_has_wildcard(bytes_take_until(&pattern, '.'));
+}
+
+bool permissions_list_inboxes(const struct permissions *p)
+{
+    for (size_t i = 0; p != NULL && i < p->subscribe_allow.count; i++) {
+        if (is_inbox(p->subscribe_allow.entries[i].subject))
+            return true;
+    }
+    return false;
+}
+
+enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, struct bytes pattern,
+                                                 struct bytes queue)
+{
+    if (p->is_personal ? !is_allowed_for_person(p, pattern, queue)
+                       : p->subscribe_allow.count > 0 && !is_allowed(p, pattern, queue))
+        return SUBSCRIBE_DENIED;
+    return check_denied(&p->subscribe_deny, pattern, queue);
+}
+
+const struct permission_entry *permissions_find_receive_denial(const struct permissions *p,
+                                                               struct bytes subject,
+                                                               struct bytes queue)
+{
+    for (size_t i = 0; i < p->subscribe_deny.count; i++) {
+        const struct permission_entry *entry = &p->subscribe_deny.entries[i];
+
+        if (denial_applies_to(entry, queue) && subject_matches(entry->subject, subject))
+            return entry;
+    }
+    return NULL;
+}
+
+bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
+{
+    return permissions_find_receive_denial(p, subject_without_gateway(subject), queue) == NULL &&
+           (!p->is_personal || !is_special(subject) || is_allowed_for_person(p, subject, queue));
+}
+
+bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
+                             struct bytes subject, struct bytes queue)
+{
+    return permissions_may_receive(p, subject, queue) &&
+           (!p->is_personal || !is_inbox(subject) || is_inbox(pattern));
+}
+
+bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue)
+{
+    if (p == NULL)
+        return true;
+    if (is_special(pattern) || pattern.data[0] == '*' || pattern.data[0] == '>')
+        return !p->is_personal && p->subscribe_deny.count == 0;
+    return check_denied(&p->subscribe_deny, pattern, queue) == SUBSCRIBE_ALLOWED;
+}
+
+static bool is_same_list(const struct permission_list *a, const struct permission_list *b)
+{
+    bool is_same = a->count == b->count;
+
+    for (uint32_t i = 0; i < a->count && is_same; i++)
+        is_same = bytes_equal(a->entries[i].subject, b->entries[i].subject) &&
+                  bytes_equal(a->entries[i].queue, b->entries[i].queue);
+    return is_same;
+}
+
+bool permissions_have_same_lists(const struct permissions *a, const struct permissions *b)
+{
+    static const struct permissions none;
+
+    if (a == b)
+        return true;
+    a = a == NULL ? &none : a;
+    b = b == NULL ? &none : b;
+    return a->answers_only == b->answers_only && a->is_personal == b->is_personal &&
+           a->has_any_inbox == b->has_any_inbox &&
+           permissions_hide_replies(a) == permissions_hide_replies(b) &&
+           is_same_list(&a->publish_allow, &b->publish_allow) &&
+           is_same_list(&a->publish_deny, &b->publish_deny) &&
+           is_same_list(&a->subscribe_allow, &b->subscribe_allow) &&
+           is_same_list(&a->subscribe_deny, &b->subscribe_deny);
+}
+
+void permissions_free(struct permissions *p)
+{
+    if (p == NULL)
+        return;
+    free(p->publish_allow.entries);
+    free(p->publish_deny.entries);
+    free(p->subscribe_allow.entries);
+    free(p->subscribe_deny.entries);
+    free(p);
+}

@@ -1,0 +1,129 @@
+/* permissions: which subjects a user may publish and subscribe to.
+ *
+ * Lists of allowed and denied subjects, as in the configuration. An empty "allow" list allows everything;
+ * "deny" wins over "allow". An entry for subscriptions may name a queue group after its subject ("orders.>
+ * workers", with wildcards if needed). It then applies only to subscriptions in such a group.
+ *
+ * A subscription is allowed if one entry covers every subject that it matches. If only some of these subjects
+ * are denied, the subscription is accepted, and the denied messages are not delivered to it.
+ *
+ * A message whose subject has the prefix of a gateway is judged without it: see subject_without_gateway().
+ *
+ * A person with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
+ *   - An empty "allow" list allows nothing.
+ *   - Subjects that begin with '$' or '_' need an entry that begins so, too. A wildcard does not stand for their start.
+ *   - A queue group needs an entry that names it. Otherwise a person could take the messages of a service.
+ *   - An inbox needs a subscription with a literal second token, which clients choose at random. That token is a
+ *     secret, so only a person with allow_responses sees reply subjects.
+ *
+ * Ownership  Owns its lists. Strings belong to struct auth.
+ * Threads    Constant once read. Any thread may read.
+ * Cost       One comparison for each entry, so callers cache the answers (permission_cache.h). */
+#ifndef NATTER_NODE_CONFIG_PERMISSIONS_H
+#define NATTER_NODE_CONFIG_PERMISSIONS_H
+
+#include "lib/base/bytes.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Entries in one list. Longer lists are a configuration error. */
+#define PERMISSION_ENTRIES_MAX 4096
+
+struct permission_entry {
+    struct bytes subject;
+    struct bytes queue; /* empty: applies with and without a queue group */
+};
+
+struct permission_list {
+    struct permission_entry *entries;
+    uint32_t count;
+    uint32_t cap;
+};
+
+struct permissions {
+    struct permission_list publish_allow;
+    struct permission_list publish_deny;
+    struct permission_list subscribe_allow;
+    struct permission_list subscribe_deny;
+    bool answers_only;  /* may only publish responses: <publish_allow> is ignored */
+    bool is_personal;   /* the stricter rules apply */
+    bool has_any_inbox; /* inboxes need no entry of "allow" */
+
+    /* allow_responses: the user may publish to the reply subject of a message it has received, unless
+     * permissions_deny_by_name() is true for it. */
+    bool has_responses;
+    int64_t responses_max;        /* responses to each message; -1: no limit */
+    int64_t responses_expires_ns; /* time to respond; negative: no limit */
+
+    struct permissions *next; /* for struct auth */
+};
+
+enum subscribe_verdict {
+    SUBSCRIBE_DENIED,
+    SUBSCRIBE_ALLOWED,
+    SUBSCRIBE_FILTERED /* allowed, but some messages are denied: see permissions_may_receive() */
+};
+
+bool permissions_may_publish(const struct permissions *p, struct bytes subject);
+
+/* For routes and leaf connections: whether any subject that <pattern> matches may be published or received. Ignores
+ * entries that name a queue group. */
+bool permissions_may_publish_some(const struct permissions *p, struct bytes pattern);
+
+/* Whether publishing to <subject> is denied by an entry other than a bare ">". Such entries apply
+ * to responses, too. A bare ">" does not: with allow_responses it means "nothing but responses". */
+bool permissions_deny_by_name(const struct permissions *p, struct bytes subject);
+
+/* <queue> is empty for a plain subscription. */
+enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, struct bytes pattern,
+                                                 struct bytes queue);
+
+/* Whether a message to <subject> may be delivered to an allowed subscription in <queue>. */
+bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue);
+
+/* The same for a subscription to <pattern>, which decides about a person's inboxes. */
+bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
+                             struct bytes subject, struct bytes queue);
+
+/* Whether that is certain for every subject that <pattern> matches. <pattern> must not be empty; <p> may be NULL. */
+bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue);
+
+/* Whether messages arrive without their reply subjects. <p> may be NULL. */
+static inline bool permissions_hide_replies(const struct permissions *p)
+{
+    return p != NULL && p->is_personal && !p->has_responses;
+}
+
+/* Whether <pattern> is below "_INBOX.", and has a literal second token. */
+bool permissions_name_inbox(struct bytes pattern);
+
+/* Whether an entry allows subscriptions below "_INBOX." by name. <p> may be NULL. */
+bool permissions_list_inboxes(const struct permissions *p);
+
+/* Return the entry of "deny" that forbids publishing or receiving the message, or NULL. */
+const struct permission_entry *permissions_find_publish_denial(const struct permissions *p,
+                                                               struct bytes subject);
+const struct permission_entry *permissions_find_receive_denial(const struct permissions *p,
+                                                               struct bytes subject,
+                                                               struct bytes queue);
+
+/* Whether both have the same lists, in the same order. Ignores the limits of responses. Either may be NULL. */
+bool permissions_have_same_lists(const struct permissions *a, const struct permissions *b);
+
+/* --- building them, from the configuration or from a token --- */
+
+/* Reads "subject", or also "subject queue" if <may_have_queue>. The entry points into <text>. False if invalid. */
+bool permission_entry_parse(struct permission_entry *entry, struct bytes text, bool may_have_queue);
+
+/* False when out of memory. The caller observes PERMISSION_ENTRIES_MAX. */
+bool permission_list_add(struct permission_list *list, const struct permission_entry *entry);
+
+/* Call it when the lists are complete: without "allow", the user may then publish only responses. 0 selects the
+ * defaults, one response in two minutes. Negative numbers mean no limit. */
+void permissions_allow_responses(struct permissions *p, int64_t max, int64_t expires_ns);
+
+void permissions_free(struct permissions *p);
+
+#endif

@@ -1,0 +1,164 @@
+#include "lib/base/array.h"
+#include "lib/base/clock.h"
+#include "lib/nats/subject.h"
+#include "node/config/auth_read.h"
+
+#include <stdlib.h>
+
+#define EXPIRES_DEFAULT_NS ((int64_t)(120 * CLOCK_NS_A_SECOND))
+
+/* --- subject lists --------------------------------------------------------------------------- */
+
+bool permission_list_add(struct permission_list *list, const struct permission_entry *entry)
+{
+    if (!array_grow(&list->entries, &list->cap, list->count + 1, sizeof *list->entries))
+        return false;
+    list->entries[list->count++] = *entry;
+    return true;
+}
+
+bool permission_entry_parse(struct permission_entry *entry, struct bytes text, bool may_have_queue)
+{
+    struct bytes more;
+
+    bytes_take_word(&text, &entry->subject);
+    bytes_take_word(&text, &entry->queue);
+    return subject_check_subscription(entry->subject) == STATUS_OK &&
+           !bytes_take_word(&text, &more) &&
+           (entry->queue.len == 0 ||
+            (may_have_queue && subject_check_subscription(entry->queue) == STATUS_OK));
+}
+
+static void read_entry(struct auth_reading *r, const struct conf_value *value,
+                       struct permission_list *list, bool may_have_queue)
+{
+    struct permission_entry entry;
+    const char *text;
+
+    if (!conf_is_text(value)) {
+        auth_error(r, value, "permissions", "a subject");
+        return;
+    }
+    text = auth_text(r, value, "permissions");
+    if (text == NULL)
+        return;
+    auth_check_spelling(r, value->place, text, r->is_in_tokens ? auth_report : auth_warn);
+    if (!permission_entry_parse(&entry, bytes_of_str(text), may_have_queue)) {
+        auth_report(r, value->place, "subject \"%.200s\" is not a valid subject", text);
+    } else if (list->count == PERMISSION_ENTRIES_MAX) {
+        auth_report(r, value->place, "permissions: there are more than %d entries",
+                    PERMISSION_ENTRIES_MAX);
+    } else if (!permission_list_add(list, &entry)) {
+        auth_report(r, value->place, "out of memory");
+    }
+}
+
+static void read_list(struct auth_reading *r, const struct conf_value *value,
+                      struct permission_list *list, bool may_have_queue)
+{
+    CONF_EACH (member, value)
+        read_entry(r, member, list, may_have_queue);
+}
+
+/* Reads a plain list of allowed subjects, or a map with "allow" and "deny". */
+static void read_allow_and_deny(struct auth_reading *r, const struct conf_value *value,
+                                struct permission_list *allow, struct permission_list *deny,
+                                bool may_have_queue)
+{
+    if (value->kind != CONF_MAP) {
+        read_list(r, value, allow, may_have_queue);
+        return;
+    }
+    for (const struct conf_value *member = value->first; member != NULL; member = member->next) {
+        if (auth_is_key(member, "allow"))
+            read_list(r, member, allow, may_have_queue);
+        else if (auth_is_key(member, "deny"))
+            read_list(r, member, deny, may_have_queue);
+        else
+            auth_error_at_key(r, member);
+    }
+}
+
+/* --- responses ------------------------------------------------------------------------------- */
+
+void permissions_allow_responses(struct permissions *p, int64_t max, int64_t expires_ns)
+{
+    p->has_responses = true;
+    p->responses_max = max == 0 ? 1 : max < 0 ? -1 : max;
+    p->responses_expires_ns = expires_ns == 0 ? EXPIRES_DEFAULT_NS : expires_ns;
+    p->answers_only = p->publish_allow.count == 0;
+}
+
+static void read_responses_max(struct auth_reading *r, const struct conf_value *value,
+                               struct permissions *p)
+{
+    if (value->kind != CONF_INTEGER)
+        auth_error(r, value, "max", "an integer");
+    else
+        p->responses_max = value->integer;
+}
+
+static void read_responses_expires(struct auth_reading *r, const struct conf_value *value,
+                                   struct permissions *p)
+{
+    if (value->kind != CONF_STRING ||
+        !conf_parse_duration(bytes_of_str(value->text), &p->responses_expires_ns))
+        auth_error(r, value, "expires", "a duration such as \"1m\"");
+}
+
+static void read_responses(struct auth_reading *r, const struct conf_value *value,
+                           struct permissions *p)
+{
+    if (value->kind != CONF_BOOL && value->kind != CONF_MAP) {
+        auth_error(r, value, "allow_responses", "true, false or a map");
+        return;
+    }
+    p->has_responses = value->kind == CONF_MAP || value->boolean;
+    p->responses_max = p->responses_expires_ns = 0;
+    for (const struct conf_value *m = value->first; m != NULL; m = m->next) {
+        if (auth_is_key(m, "max max_msgs max_messages max_responses"))
+            read_responses_max(r, m, p);
+        else if (auth_is_key(m, "expires expiration ttl"))
+            read_responses_expires(r, m, p);
+        else
+            auth_error_at_key(r, m);
+    }
+}
+
+/* --- the permissions block ------------------------------------------------------------------- */
+
+static void read_block(struct auth_reading *r, const struct conf_value *block,
+                       struct permissions *p)
+{
+    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "publish pub import"))
+            read_allow_and_deny(r, value, &p->publish_allow, &p->publish_deny, false);
+        else if (auth_is_key(value, "subscribe sub export"))
+            read_allow_and_deny(r, value, &p->subscribe_allow, &p->subscribe_deny, true);
+        else if (auth_is_key(value, "allow_responses publish_allow_responses"))
+            read_responses(r, value, p);
+        else
+            auth_error_at_key(r, value);
+    }
+    if (p->has_responses)
+        permissions_allow_responses(p, p->responses_max, p->responses_expires_ns);
+}
+
+const struct permissions *permissions_read(struct auth_reading *r, const struct conf_value *block)
+{
+    struct permissions *p;
+
+    if (block->kind != CONF_MAP) {
+        auth_error(r, block, block->key, "a map");
+        return NULL;
+    }
+    p = calloc(1, sizeof *p);
+    if (p == NULL) {
+        auth_report(r, block->place, "out of memory");
+        return NULL;
+    }
+    p->next = r->auth->permissions;
+    r->auth->permissions = p;
+    read_block(r, block, p);
+    return p;
+}

@@ -1,0 +1,43 @@
+/* templates: makes the permissions of one person from the templates of an issuer and the claims of a token.
+ *
+ *     "team.{{teams}}.>"  with  {"teams":["red","a.b"]}  -->  "team.red.>", "team.a~2Eb.>"
+ *
+ * A claim is a text, an integer, or a list of these. It never becomes more than a part of one token of a subject: dots,
+ * wildcards, blanks, control bytes and '%' are written as %XX, and so are '$' and '_' at the start of a subject.
+ * A claim without such a value gives no entry of "allow", and is an error in "deny". Internal to node/config.
+ *
+ * Threads    Any.
+ * Limits     TEMPLATES_ENTRIES_MAX and TEMPLATES_BYTES_MAX for all lists together. */
+#ifndef NATTER_NODE_CONFIG_TEMPLATES_H
+#define NATTER_NODE_CONFIG_TEMPLATES_H
+
+#include "lib/base/buffer.h"
+#include "lib/json/read.h"
+#include "node/config/tokens.h"
+
+#define TEMPLATES_ENTRIES_MAX 1024
+#define TEMPLATES_BYTES_MAX ((size_t)64 << 10)
+
+/* The lists of struct permissions. */
+enum { PUBLISH_ALLOW, PUBLISH_DENY, SUBSCRIBE_ALLOW, SUBSCRIBE_DENY, TEMPLATES_LISTS };
+
+struct expansion {
+    const json_t *claims;
+    json_t *used; /* an object; gets each claim that was needed, or null, under its whole name */
+    struct buffer text; /* the entries of one list after the other, each ended by NUL */
+    uint32_t counts[TEMPLATES_LISTS];
+    uint32_t steps;
+    const char *error; /* why the token must be refused; or NULL */
+};
+
+/* Returns the first entry with a stray brace, or with two claims in one token: "{{a}}-{{b}}" could be the same for
+ * two people. NULL: there is none. */
+const struct permission_entry *templates_find_invalid(const struct permissions *templates);
+
+/* Fills <e>, of which the caller has set <claims>, <used> and <text>. A later call can take <used> as its claims. */
+void templates_expand(const struct token_issuer *issuer, struct expansion *e);
+
+/* Returns the claim with this name, which may be a path such as "realm.roles". NULL: none. */
+json_t *templates_find_claim(const json_t *object, struct bytes path);
+
+#endif

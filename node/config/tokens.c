@@ -1,0 +1,426 @@
+#include "node/config/tokens.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/utf8.h"
+#include "node/config/auth.h"
+#include "node/config/templates.h"
+#include "node/config/token_keys.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define SWEEP_PEOPLE_MIN 64
+#define INTEGER_TEXT_SIZE 24
+
+struct person {
+    struct rate_limit rate_limit;
+    struct person_usage usage;
+    char name[];
+};
+
+struct token_user {
+    struct user_owner owner; /* first */
+    struct user user;
+    struct permissions permissions;
+    struct token_issuer *issuer;
+    struct person *person;  /* NULL: it has not entered yet */
+    uint32_t subscriptions; /* its part of the person's */
+    enum connection_type type;
+    const char *claims;                /* JSON: those that the templates have used */
+    struct permission_entry entries[]; /* followed by their texts, the name and the claims */
+};
+
+static struct token_user *token_user_of(const struct user *user)
+{
+    return user != NULL && user->kind == AUTH_JWT ? (struct token_user *)user->owner : NULL;
+}
+
+/* --- people ---------------------------------------------------------------------------------- */
+
+static int32_t limit_for(const struct user *user, int64_t configured, int32_t of_people)
+{
+    if (configured == TOKEN_LIMIT_DEFAULT)
+        return user->is_person ? of_people : -1;
+    return configured > INT32_MAX ? INT32_MAX : (int32_t)configured;
+}
+
+static bool has_name(const void *item, const void *name)
+{
+    return strcmp(((const struct person *)item)->name, name) == 0;
+}
+
+/* A person without connections stays until its rate limit has recovered, or connecting again would reset that. */
+static void sweep_people(struct people *people, uint64_t now_ns)
+{
+    uint32_t slots = table_slots(&people->by_name);
+    struct person *person;
+
+    for (uint32_t at = 0; (person = table_next(&people->by_name, &at)) != NULL;) {
+        if (atomic_load(&person->usage.connections) > 0 ||
+            atomic_load(&person->rate_limit.messages.full_at_ns) > now_ns ||
+            atomic_load(&person->rate_limit.bytes.full_at_ns) > now_ns)
+            continue;
+        table_remove(&people->by_name, bytes_hash(bytes_of_str(person->name)), person);
+        free(person);
+        if (table_slots(&people->by_name) != slots)
+            at = 0;
+        slots = table_slots(&people->by_name);
+    }
+    people->swept_count = table_count(&people->by_name);
+}
+
+static struct person *add_person(struct token_issuer *issuer, struct bytes name, uint64_t now_ns)
+{
+    struct people *people = &issuer->people;
+    struct person *person = calloc(1, sizeof *person + name.len + 1);
+
+    if (table_count(&people->by_name) >= 2 * people->swept_count + SWEEP_PEOPLE_MIN)
+        sweep_people(people, now_ns);
+    if (person == NULL || !table_add(&people->by_name, bytes_hash(name), person)) {
+        free(person);
+        return NULL;
+    }
+    memcpy(person->name, name.data, name.len);
+    if (issuer->user.rate_limit != NULL)
+        person->rate_limit = *issuer->user.rate_limit; /* which is never used itself */
+    return person;
+}
+
+enum status tokens_enter(const struct user *user, const struct user *replaced, uint64_t now_ns)
+{
+    struct token_user *t = token_user_of(user);
+    const struct token_user *before = token_user_of(replaced);
+    int64_t max = limit_for(user, t->issuer->limits.connections, PERSON_CONNECTIONS);
+    struct bytes name = bytes_of_str(user->name);
+    struct person *person;
+
+    if (t->person != NULL)
+        return STATUS_OK;
+    person = table_find(&t->issuer->people.by_name, bytes_hash(name), has_name, user->name);
+    if (person == NULL && (person = add_person(t->issuer, name, now_ns)) == NULL)
+        return STATUS_OUT_OF_MEMORY;
+    if (max >= 0 && atomic_load(&person->usage.connections) >= max &&
+        (before == NULL || !has_name(person, replaced->name) ||
+         !tokens_is_same_issuer(before->issuer, t->issuer)))
+        return STATUS_TOO_MANY_CONNECTIONS;
+    atomic_fetch_add(&person->usage.connections, 1);
+    t->person = person;
+    t->user.usage = &person->usage;
+    if (user->rate_limit != NULL)
+        t->user.rate_limit = &person->rate_limit;
+    return STATUS_OK;
+}
+
+void tokens_count_subscriptions(const struct user *user, uint32_t count)
+{
+    struct token_user *t = token_user_of(user);
+
+    if (t == NULL || user->usage == NULL)
+        return;
+    atomic_fetch_add(&user->usage->subscriptions, count - t->subscriptions);
+    t->subscriptions = count;
+}
+
+uint32_t tokens_other_subscriptions(const struct user *user)
+{
+    const struct token_user *t = token_user_of(user);
+
+    return t == NULL || user->usage == NULL
+               ? 0
+               : atomic_load(&user->usage->subscriptions) - t->subscriptions;
+}
+
+/* --- users ----------------------------------------------------------------------------------- */
+
+static void free_user(struct user_owner *owner)
+{
+    struct token_user *t = (struct token_user *)owner;
+
+    tokens_count_subscriptions(&t->user, 0);
+    if (t->person != NULL)
+        atomic_fetch_sub(&t->person->usage.connections, 1);
+    user_unref(&t->issuer->user);
+    free(t);
+}
+
+/* Points the lists to the entries in <text>. */
+static void fill_lists(struct token_user *t, const struct expansion *e, const char *text)
+{
+    struct permissions *p = &t->permissions;
+    struct permission_list *lists[] = {&p->publish_allow, &p->publish_deny, &p->subscribe_allow,
+                                       &p->subscribe_deny};
+    struct permission_entry *entry = t->entries;
+
+    for (int index = 0; index < TEMPLATES_LISTS; index++) {
+        *lists[index] = (struct permission_list){.entries = entry, .count = e->counts[index]};
+        for (uint32_t i = 0; i < e->counts[index]; i++, entry++, text += strlen(text) + 1) {
+            struct bytes rest = bytes_of_str(text);
+
+            bytes_take_word(&rest, &entry->subject);
+            bytes_take_word(&rest, &entry->queue);
+        }
+    }
+}
+
+/* An empty list must allow nothing. A leaf node serves many clients, so it has no rules for a person's inboxes. */
+static void restrict_permissions(struct token_user *t)
+{
+    static struct permission_entry everything = {.subject = {">", 1}, .queue = {"", 0}};
+    struct permissions *p = &t->permissions;
+
+    p->answers_only = p->publish_allow.count == 0;
+    p->is_personal = (t->type & (CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET)) == 0;
+    p->has_any_inbox = p->is_personal && !p->has_responses && !permissions_list_inboxes(p) &&
+                       !permissions_list_inboxes(t->issuer->user.permissions);
+    if (!p->is_personal && p->subscribe_allow.count == 0)
+        p->subscribe_deny = (struct permission_list){.entries = &everything, .count = 1};
+}
+
+static void set_limits(struct user *user, const struct token_limits *limits)
+{
+    user->is_person &= user->permissions->is_personal;
+    user->has_limits = true;
+    user->max_subscriptions = limit_for(user, limits->subscriptions, PERSON_SUBSCRIPTIONS);
+    user->max_payload = limit_for(user, limits->payload_bytes, PERSON_PAYLOAD_BYTES);
+    user->max_subject = limit_for(user, limits->subject_bytes, PERSON_SUBJECT_BYTES);
+}
+
+/* Clients remove the blanks around the value of a header, also those of Unicode. */
+static bool fits_header(const char *name)
+{
+    struct bytes rest = bytes_of_str(name);
+    bool fits = utf8_is_printable(rest);
+
+    for (uint32_t c; fits && rest.len > 0;) {
+        bool is_first = rest.data == name;
+
+        rest = bytes_after(rest, utf8_read(rest, &c));
+        fits = !(is_first || rest.len == 0) ||
+               !(c == ' ' || c == 0xa0 || c == 0x1680 || (c >= 0x2000 && c <= 0x200a) ||
+                 c == 0x202f || c == 0x205f || c == 0x3000);
+    }
+    return fits;
+}
+
+/* NULL when out of memory. */
+static struct token_user *new_user(const struct token_login *login, struct expansion *e,
+                                   const char *name)
+{
+    size_t count = (size_t)e->counts[0] + e->counts[1] + e->counts[2] + e->counts[3];
+    size_t name_size = strlen(name) + 1;
+    size_t claims_len = json_dumpb(e->used, NULL, 0, JSON_COMPACT);
+    struct token_user *t = calloc(1, sizeof *t + count * sizeof *t->entries + e->text.len +
+                                         name_size + claims_len + 1);
+    char *text;
+
+    if (t == NULL)
+        return NULL;
+    text = memcpy(t->entries + count, buffer_bytes(&e->text).data, e->text.len);
+    *t = (struct token_user){.owner = {.references = 1, .free = free_user},
+                             .user = *user_ref(&login->issuer->user),
+                             .issuer = login->issuer,
+                             .type = login->type,
+                             .claims = text + e->text.len + name_size};
+    json_dumpb(e->used, text + e->text.len + name_size, claims_len, JSON_COMPACT);
+    if (t->user.permissions != NULL)
+        t->permissions = *t->user.permissions;
+    fill_lists(t, e, text);
+    restrict_permissions(t);
+    t->user.owner = &t->owner;
+    t->user.name = memcpy(text + e->text.len, name, name_size);
+    t->user.permissions = &t->permissions;
+    set_limits(&t->user, &login->issuer->limits);
+    return t;
+}
+
+/* Without a token, <claims> are those that a user has kept. Nobody knows the others. */
+static struct token_user *issue_user(const struct token_login *login, const json_t *claims,
+                                     const char *name, const char **reason)
+{
+    struct expansion e = {.claims = claims, .used = json_object()};
+    struct token_user *t = NULL;
+    const char *key;
+    const json_t *value;
+
+    buffer_init(&e.text, TEMPLATES_BYTES_MAX);
+    templates_expand(login->issuer, &e);
+    json_object_foreach(e.used, key, value)
+    {
+        if (login->token == NULL && json_object_get(claims, key) == NULL)
+            e.error = "a claim was not kept";
+    }
+    json_object_del(e.used, login->issuer->name_claim); /* it is kept as the name */
+    if (login->issuer->user.names_sender && !fits_header(name))
+        e.error = "sender_header: the name has control characters, or blanks at an end";
+    if (e.error == NULL)
+        t = new_user(login, &e, name);
+    if (t == NULL)
+        *reason = e.error != NULL ? e.error : "out of memory";
+    json_decref(e.used);
+    buffer_fini(&e.text);
+    return t;
+}
+
+const struct token_issuer *tokens_issuer_of(const struct user *user)
+{
+    return token_user_of(user)->issuer;
+}
+
+bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b)
+{
+    const struct required_claim *x = a->required;
+    const struct required_claim *y = b->required;
+
+    while (x != NULL && y != NULL && text_equal(x->name, y->name) &&
+           text_equal(x->value, y->value)) {
+        x = x->next;
+        y = y->next;
+    }
+    return x == NULL && y == NULL && text_equal(a->issuer, b->issuer) &&
+           text_equal(a->audience, b->audience);
+}
+
+/* Whether <other> cannot fit a token for which <chosen> was the first that fitted. */
+static bool is_ruled_out(const struct token_issuer *other, const struct token_issuer *chosen)
+{
+    for (const struct token_issuer *tried = chosen->previous; tried != NULL;
+         tried = tried->previous) {
+        if (tokens_is_same_issuer(tried, other))
+            return true;
+    }
+    return other->issuer != NULL && chosen->issuer != NULL &&
+           !text_equal(other->issuer, chosen->issuer);
+}
+
+/* A user never moves to another entry, because the keys of that entry have not checked its token. */
+const struct user *tokens_renew(const struct auth *auth, const struct user *user)
+{
+    const struct token_user *before = token_user_of(user);
+    struct token_login login = {.issuer = auth->issuers, .type = before->type};
+    struct token_user *t;
+    const char *reason;
+    json_t *claims;
+
+    while (login.issuer != NULL && is_ruled_out(login.issuer, before->issuer))
+        login.issuer = login.issuer->next;
+    if (login.issuer == before->issuer)
+        return user_ref(user);
+    if (login.issuer == NULL || !tokens_is_same_issuer(login.issuer, before->issuer) ||
+        !text_equal(login.issuer->name_claim, before->issuer->name_claim))
+        return NULL;
+    claims = json_read(bytes_of_str(before->claims));
+    t = json_object_set_new(claims, login.issuer->name_claim, json_string(user->name)) != 0
+            ? NULL
+            : issue_user(&login, claims, user->name, &reason);
+    json_decref(claims);
+    if (t == NULL)
+        return NULL;
+    t->user.expires_wall_ns = user->expires_wall_ns;
+    return &t->user;
+}
+
+/* --- tokens ---------------------------------------------------------------------------------- */
+
+/* "" if it is neither a text nor an integer. */
+static const char *text_of_claim(const json_t *claim, char room[INTEGER_TEXT_SIZE])
+{
+    if (!json_is_integer(claim))
+        return json_is_string(claim) ? json_string_value(claim) : "";
+    snprintf(room, INTEGER_TEXT_SIZE, "%lld", (long long)json_integer_value(claim));
+    return room;
+}
+
+/* Only scopes are split into words (RFC 8693, 4.2). Otherwise the group "former admin" would count as "admin". */
+static bool has_value(const json_t *claim, const struct required_claim *required)
+{
+    char room[INTEGER_TEXT_SIZE];
+    struct bytes text = bytes_of_str(text_of_claim(claim, room));
+    bool has_words = text_equal(required->name, "scope") || text_equal(required->name, "scp");
+    bool has = bytes_equal_str(text, required->value);
+
+    if (json_is_boolean(claim))
+        return text_equal(json_is_true(claim) ? "true" : "false", required->value);
+    while (!has && has_words && text.len > 0)
+        has = bytes_equal_str(bytes_take_until(&text, ' '), required->value);
+    return has;
+}
+
+static bool has_claims(const struct jwt *jwt, const struct required_claim *required)
+{
+    bool has = true;
+
+    for (; has && required != NULL; required = required->next) {
+        const json_t *claim = templates_find_claim(jwt->claims, bytes_of_str(required->name));
+
+        has = has_value(claim, required);
+        for (size_t i = 0; !has && i < json_array_size(claim); i++)
+            has = has_value(json_array_get(claim, i), required);
+    }
+    return has;
+}
+
+struct token_issuer *tokens_find_issuer(const struct auth *auth, const char *token,
+                                        const char **reason)
+{
+    struct token_issuer *issuer = auth->issuers;
+    enum jwt_result result;
+    struct jwt jwt;
+
+    if (issuer == NULL || token == NULL)
+        return NULL;
+    result = jwt_parse(&jwt, bytes_of_str(token));
+    if (result != JWT_OK)
+        issuer = NULL;
+    for (; issuer != NULL; issuer = issuer->next) {
+        enum jwt_result misfit = !jwt_has_issuer(&jwt, issuer->issuer)       ? JWT_WRONG_ISSUER
+                                 : !jwt_has_audience(&jwt, issuer->audience) ? JWT_WRONG_AUDIENCE
+                                 : !has_claims(&jwt, issuer->required)       ? JWT_WRONG_CLAIM
+                                                                             : JWT_OK;
+
+        if (misfit == JWT_OK)
+            break;
+        result = misfit > result ? misfit : result; /* that of the entry that came closest */
+    }
+    jwt_fini(&jwt);
+    if (issuer == NULL)
+        *reason = jwt_result_text(result);
+    return issuer;
+}
+
+bool tokens_are_slow(const struct token_issuer *issuer)
+{
+    return issuer->keys->format != JWT_KEYS_SECRETS;
+}
+
+const struct user *tokens_log_in(const struct token_login *login, const char **reason)
+{
+    const struct token_issuer *issuer = login->issuer;
+    struct jwt jwt;
+    enum jwt_result result = jwt_parse(&jwt, bytes_of_str(login->token));
+    struct token_user *t = NULL;
+    char room[INTEGER_TEXT_SIZE];
+    const char *name =
+        text_of_claim(templates_find_claim(jwt.claims, bytes_of_str(issuer->name_claim)), room);
+
+    if (result == JWT_OK) {
+        result = jwt_check_claims(&jwt, issuer->issuer, issuer->audience,
+                                  (int64_t)(login->wall_ns / CLOCK_NS_A_SECOND));
+    }
+    if (result == JWT_OK || result == JWT_EXPIRED) {
+        enum jwt_result signature = token_keys_verify(issuer->keys, &jwt);
+
+        result = signature != JWT_OK ? signature : result;
+    }
+    if (result != JWT_OK)
+        *reason = jwt_result_text(result);
+    else if (name[0] == '\0' || strlen(name) > AUTH_USER_NAME_MAX)
+        *reason = "the claim sub (or name_claim) is missing, too long, or no text or integer";
+    else if (!user_allows_connection(&issuer->user, login->type))
+        *reason = "connection type is not allowed";
+    else
+        t = issue_user(login, jwt.claims, name, reason);
+    if (t != NULL)
+        t->user.expires_wall_ns = (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_A_SECOND;
+    jwt_fini(&jwt);
+    return t == NULL ? NULL : &t->user;
+}

@@ -1,0 +1,108 @@
+/* tokens: users that log in with a JWT of their application (authorization.tokens).
+ *
+ *     tokens_find_issuer()  -->  tokens_log_in()  -->  tokens_enter()  <--  tokens_renew(), after a reload
+ *
+ * Each connection gets a user, named by a claim. It keeps only the claims that its permissions come from
+ * (templates.h), never the token. The users with one issuer and one name are a person, and share its limits.
+ * docs/guides/tokens.md explains the settings.
+ *
+ * Ownership  struct auth owns the issuers, and these own their people. A user has a reference to its struct auth.
+ * Threads    Any, but one at a time in tokens_enter(): the caller does the locking.
+ * Memory     About 500 bytes for a user with five permissions. */
+#ifndef NATTER_NODE_CONFIG_TOKENS_H
+#define NATTER_NODE_CONFIG_TOKENS_H
+
+#include "lib/base/table.h"
+#include "lib/nats/status.h"
+#include "node/config/user.h"
+
+struct auth;
+
+struct people {
+    struct table by_name;
+    uint32_t swept_count; /* of those that the last sweep has left */
+};
+
+/* The limits of one person at this node. -1: none. */
+#define TOKEN_LIMIT_DEFAULT                                                                        \
+    (-2) /* the value below for people, and none for backends and leaf nodes */
+#define PERSON_CONNECTIONS 50
+#define PERSON_SUBSCRIPTIONS 1000
+#define PERSON_PAYLOAD_BYTES 65536
+#define PERSON_SUBJECT_BYTES 256
+struct token_limits {
+    int64_t connections;
+    int64_t subscriptions;
+    int64_t payload_bytes;
+    int64_t subject_bytes;
+};
+
+/* A claim must be or contain <value>. Integers, true and false are compared as their text. */
+struct required_claim {
+    const struct required_claim *next;
+    const char *name; /* or a path */
+    const char *value;
+};
+
+/* An entry of authorization.tokens. */
+struct token_issuer {
+    struct token_issuer *next;
+    const struct token_issuer *previous;
+    const char *issuer;                    /* the claim "iss"; NULL: any */
+    const char *audience;                  /* one of the claim "aud"; NULL: any */
+    const struct required_claim *required; /* all of them; NULL: none */
+    const char *name_claim;
+    struct token_keys *keys; /* token_keys.h */
+    /* The account and limits of each person. Its permissions, which may be NULL, are templates. */
+    struct user user;
+    const char *permissions_claim; /* NULL: tokens cannot bring permissions */
+    struct token_limits limits;
+    bool has_open_inboxes; /* some people in its account may choose any inbox */
+    struct people people;
+};
+
+/* A token and its connection. */
+struct token_login {
+    struct token_issuer *issuer;
+    const char *token;
+    enum connection_type type;
+    uint64_t wall_ns; /* since 1970 */
+    uint64_t now_ns;  /* when the login began, on the clock of the shard */
+};
+
+/* Returns the first issuer that the claims of <token> fit, without checking the signature. Otherwise returns NULL, and
+ * sets *reason if <auth> has issuers and <token> is not NULL. All reasons here are constant texts for the log. */
+struct token_issuer *tokens_find_issuer(const struct auth *auth, const char *token,
+                                        const char **reason);
+
+/* Whether its signatures take too long for a shard: those of public keys. */
+bool tokens_are_slow(const struct token_issuer *issuer);
+
+/* Checks the token. Returns a user with one reference, or NULL and a *reason. Only a token with the right signature
+ * gets the text of JWT_EXPIRED. */
+const struct user *tokens_log_in(const struct token_login *login, const char **reason);
+
+/* Returns <user>, who is of AUTH_JWT, with the settings that <auth> has for its issuer, and with a reference for the
+ * caller. NULL if it has to show its token again: the issuer is gone, needs a claim that was not kept, or now follows
+ * another one that the token may fit. */
+const struct user *tokens_renew(const struct auth *auth, const struct user *user);
+
+/* Lets a user of AUTH_JWT share the limits of its person, until it is freed. Call it before the connection takes the
+ * user. <replaced> is the connection's user so far, or NULL: the same person may always go on.
+ *   STATUS_TOO_MANY_CONNECTIONS, STATUS_OUT_OF_MEMORY */
+enum status tokens_enter(const struct user *user, const struct user *replaced, uint64_t now_ns);
+
+/* Notes that the connection of <user> now has <count> subscriptions. Call it on that connection's thread. Ignores NULL,
+ * and users without <usage>. */
+void tokens_count_subscriptions(const struct user *user, uint32_t count);
+
+/* Returns the subscriptions of its person's other connections; 0 for a user without <usage>. */
+uint32_t tokens_other_subscriptions(const struct user *user);
+
+/* <user> must be of AUTH_JWT. The result lives as long as the user. */
+const struct token_issuer *tokens_issuer_of(const struct user *user);
+
+/* Whether both have the same <issuer>, <audience> and <required>. */
+bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b);
+
+#endif

@@ -1,0 +1,197 @@
+#include "node/config/auth_read.h"
+#include "node/config/templates.h"
+#include "node/config/token_keys.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define LEAF_TYPES ((unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET))
+
+static void read_person_limits(struct auth_reading *r, const struct conf_value *block,
+                               struct token_issuer *issuer)
+{
+    for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
+         value = value->next) {
+        if (auth_is_key(value, "max_connections max_conn"))
+            auth_read_limit(r, value, &issuer->limits.connections);
+        else if (auth_is_key(value, "max_subscriptions max_subs"))
+            auth_read_limit(r, value, &issuer->limits.subscriptions);
+        else if (auth_is_key(value, "max_payload max_pay"))
+            auth_read_limit(r, value, &issuer->limits.payload_bytes);
+        else if (auth_is_key(value, "max_subject"))
+            auth_read_limit(r, value, &issuer->limits.subject_bytes);
+        else if (!rate_limit_is_key(value))
+            auth_error_at_key(r, value);
+    }
+    issuer->user.rate_limit = rate_limit_read(r, block);
+}
+
+/* An empty list or a repeated key would silently require less than it seems to. */
+static void read_required_claims(struct auth_reading *r, const struct conf_value *block,
+                                 struct token_issuer *issuer)
+{
+    for (const struct conf_value *claim = auth_first_field(r, block, "require"); claim != NULL;
+         claim = claim->next) {
+        if (claim->replaced != NULL || (claim->kind == CONF_ARRAY && claim->first == NULL))
+            auth_report(r, claim->place, "require: expected each claim once, with its values");
+        CONF_EACH (value, claim) {
+            struct required_claim *required = auth_allocate(r, sizeof *required);
+            const char *text = value->kind != CONF_BOOL ? value->text
+                               : value->boolean         ? "true"
+                                                        : "false";
+
+            if (text == NULL || text[0] == '\0') {
+                auth_error(r, value, "require", "a text with content, an integer, true or false");
+            } else if (required != NULL) {
+                *required = (struct required_claim){issuer->required, auth_keep(r, claim->key),
+                                                    auth_keep(r, text)};
+                issuer->required = required;
+            }
+        }
+    }
+}
+
+static void read_issuer_field(struct auth_reading *r, const struct conf_value *value,
+                              struct token_issuer *issuer)
+{
+    if (auth_is_key(value, "issuer"))
+        auth_read_text(r, value, &issuer->issuer);
+    else if (auth_is_key(value, "audience"))
+        auth_read_text(r, value, &issuer->audience);
+    else if (auth_is_key(value, "require"))
+        read_required_claims(r, value, issuer);
+    else if (auth_is_key(value, "name_claim"))
+        auth_read_text(r, value, &issuer->name_claim);
+    else if (auth_is_key(value, "account"))
+        auth_read_text(r, value, &issuer->user.account);
+    else if (auth_is_key(value, "permissions_claim"))
+        auth_read_text(r, value, &issuer->permissions_claim);
+    else if (auth_is_key(value, "backends"))
+        issuer->user.is_person = !auth_read_flag(r, value);
+    else if (auth_is_key(value, "sender_header"))
+        issuer->user.names_sender = auth_read_flag(r, value);
+    else if (auth_is_key(value, "limits"))
+        read_person_limits(r, value, issuer);
+    else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
+                                "confirm_subscriptions"))
+        auth_read_user_field(r, value, &issuer->user);
+    else if (!token_keys_is_key(value))
+        auth_error_at_key(r, value);
+}
+
+static void check_issuer(struct auth_reading *r, const struct token_issuer *issuer)
+{
+    const struct permissions *templates = issuer->user.permissions;
+    const struct permission_entry *invalid =
+        templates == NULL ? NULL : templates_find_invalid(templates);
+    struct conf_place place = issuer->user.place;
+
+    if (templates == NULL && issuer->permissions_claim == NULL)
+        auth_report(r, place, "tokens: expected permissions or permissions_claim");
+    if (invalid != NULL) {
+        auth_report(r, place,
+                    "tokens: \"%.200s\": expected at most one {{claim}} between two dots, "
+                    "without blanks or other braces",
+                    invalid->subject.data);
+    }
+    if (issuer->user.names_sender && (issuer->user.connection_types & LEAF_TYPES) != 0)
+        auth_report(r, place,
+                    "tokens: sender_header does not work for leaf nodes; give them another entry");
+    /* A provider signs tokens for other applications with the same keys. */
+    if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
+        (issuer->issuer == NULL || issuer->audience == NULL))
+        auth_report(r, place, "tokens: keys of a provider need an issuer and an audience");
+}
+
+static void read_issuer(struct auth_reading *r, const struct conf_value *map)
+{
+    struct token_issuer **end = &r->auth->issuers;
+    struct token_issuer *issuer = auth_allocate(r, sizeof *issuer);
+    char origin[1024];
+
+    if (issuer == NULL)
+        return;
+    *issuer = (struct token_issuer){.name_claim = "sub",
+                                    .limits = {TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT,
+                                               TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT},
+                                    .user = {.owner = &r->auth->owner,
+                                             .kind = AUTH_JWT,
+                                             .is_issued = true,
+                                             .is_person = true,
+                                             .name = "",
+                                             .password = "",
+                                             .nkey = "",
+                                             .account = AUTH_GLOBAL_ACCOUNT,
+                                             .place = map->place}};
+    for (const struct conf_value *value = map->first; value != NULL; value = value->next)
+        read_issuer_field(r, value, issuer);
+    snprintf(origin, sizeof origin, "token%s %s %s",
+             text_equal(issuer->name_claim, "sub") ? "" : issuer->name_claim,
+             issuer->issuer == NULL ? "" : issuer->issuer,
+             issuer->audience == NULL ? "" : issuer->audience);
+    issuer->user.origin = auth_keep(r, origin);
+    issuer->keys = token_keys_read(r, map);
+    check_issuer(r, issuer);
+    if (issuer->user.connection_types == 0)
+        issuer->user.connection_types = ~LEAF_TYPES;
+    for (; *end != NULL; end = &(*end)->next) {
+        if (tokens_is_same_issuer(*end, issuer) ||
+            ((*end)->required == NULL && text_equal((*end)->issuer, issuer->issuer) &&
+             text_equal((*end)->audience, issuer->audience)))
+            auth_report(r, map->place, "tokens: another entry before this one takes its tokens");
+        issuer->previous = *end;
+    }
+    *end = issuer;
+}
+
+static bool offers_any_inbox(const struct token_issuer *issuer)
+{
+    const struct permissions *p = issuer->user.permissions;
+
+    return (issuer->user.connection_types & ~LEAF_TYPES) != 0 &&
+           (p == NULL || (!p->has_responses && !permissions_list_inboxes(p)));
+}
+
+/* An inbox with a known name is not private in an account whose people may choose any inbox. */
+static void check_inboxes(struct auth_reading *r, struct token_issuer *issuer)
+{
+    const struct permissions *p = issuer->user.permissions;
+
+    for (const struct token_issuer *other = r->auth->issuers; other != NULL; other = other->next)
+        issuer->has_open_inboxes |=
+            offers_any_inbox(other) && strcmp(other->user.account, issuer->user.account) == 0;
+    for (uint32_t i = 0; issuer->has_open_inboxes && p != NULL && i < p->subscribe_allow.count;
+         i++) {
+        if (permissions_name_inbox(p->subscribe_allow.entries[i].subject)) {
+            auth_report(r, issuer->user.place,
+                        "tokens: people of another entry may subscribe to any inbox in this "
+                        "account. Use a prefix such as _INBOX_{{sub}}, or another account");
+        }
+    }
+}
+
+void tokens_read(struct auth_reading *r, const struct conf_value *list)
+{
+    r->is_in_tokens = true;
+    for (const struct conf_value *map = auth_first_item(r, list, "tokens"); map != NULL;
+         map = map->next) {
+        if (map->kind == CONF_MAP)
+            read_issuer(r, map);
+        else
+            auth_error(r, map, "tokens", "a map for each issuer");
+    }
+    r->is_in_tokens = false;
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next)
+        check_inboxes(r, issuer);
+}
+
+void tokens_free(struct token_issuer *first)
+{
+    for (; first != NULL; first = first->next) {
+        void *person;
+
+        for (uint32_t at = 0; (person = table_next(&first->people.by_name, &at)) != NULL;)
+            free(person);
+        table_fini(&first->people.by_name);
+    }
+}

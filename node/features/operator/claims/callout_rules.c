@@ -1,0 +1,224 @@
+#include "node/features/operator/claims/callout_rules.h"
+
+#include "lib/base/array.h"
+#include "node/config/auth_read.h"
+#include "node/features/operator/claims/nats_jwt.h"
+#include "node/features/operator/claims/operator.h"
+
+#include <stdlib.h>
+
+static const char inboxes[] = LOGIN_INBOX_PREFIX ">";
+
+bool callout_lists(const json_t *list, const char *text)
+{
+    for (size_t i = 0; text != NULL && i < json_array_size(list); i++) {
+        if (strcmp(json_string_value(json_array_get(list, i)), text) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool callout_decides(const struct auth *auth, const struct user *user, const char *name,
+                     enum connection_type type)
+{
+    const struct callout_rules *rules = callout_of(auth);
+
+    if (rules == NULL || (user != NULL && callout_is_service(rules, user)))
+        return false;
+    if (user == NULL)
+        return !callout_lists(rules->users, name);
+    return json_array_size(rules->accounts) == 0 || callout_lists(rules->accounts, user->account) ||
+           strcmp(user->account, AUTH_GLOBAL_ACCOUNT) == 0 ||
+           (type & (CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET)) != 0;
+}
+
+bool callout_is_exposed(const struct callout_rules *rules, const struct user *user)
+{
+    const struct permissions *p = user->permissions;
+
+    return rules != NULL && strcmp(user->account, rules->account) == 0 &&
+           !callout_is_service(rules, user) &&
+           (p == NULL || p->subscribe_deny.count == 0 ||
+            p->subscribe_deny.entries[p->subscribe_deny.count - 1].subject.data != inboxes);
+}
+
+static bool add_entries(struct permission_list *list, const struct permission_entry *entries,
+                        uint32_t count)
+{
+    if (!array_grow(&list->entries, &list->cap, list->count + count, sizeof *entries))
+        return false;
+    for (uint32_t i = 0; i < count; i++)
+        list->entries[list->count++] = entries[i];
+    return true;
+}
+
+bool callout_deny(struct permissions *permissions)
+{
+    const struct permission_entry denied[] = {{.subject = bytes_of_str(LOGIN_REQUEST_SUBJECT)},
+                                              {.subject = bytes_of_str(inboxes)}};
+
+    return add_entries(&permissions->publish_deny, denied, 2) &&
+           add_entries(&permissions->subscribe_deny, denied, 2);
+}
+
+/* --- the claim of an account ------------------------------------------------------------------ */
+
+static bool has_only_keys(const json_t *list, enum nkey_kind kind)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (!nkey_is_valid(kind, json_string_value(json_array_get(list, i))))
+            return false;
+    }
+    return true;
+}
+
+const char *callout_read_claim(struct callout_rules *rules, const json_t *claim, const char *key)
+{
+    const char *error = NULL;
+
+    *rules = (struct callout_rules){.account = key, .issuer = key};
+    rules->xkey = nats_jwt_text(claim, "xkey", &error);
+    rules->users = nats_jwt_texts(claim, "auth_users", &error);
+    rules->accounts = nats_jwt_texts(claim, "allowed_accounts", &error);
+    if (error != NULL)
+        return error;
+    if (json_array_size(rules->accounts) > 0 && json_array_size(rules->users) == 0)
+        return "authorization has allowed_accounts, but no auth_users";
+    if (has_only_keys(rules->users, NKEY_USER) &&
+        (has_only_keys(rules->accounts, NKEY_ACCOUNT) ||
+         (json_array_size(rules->accounts) == 1 && callout_lists(rules->accounts, "*"))) &&
+        (rules->xkey[0] == '\0' || nkey_is_valid(NKEY_CURVE, rules->xkey)))
+        return NULL;
+    return "authorization has a text that is no public key of the right kind";
+}
+
+/* --- the configuration ------------------------------------------------------------------------ */
+
+static void read_name(struct auth_reading *r, const struct conf_value *value, const char *what,
+                      const char **name)
+{
+    auth_read_text(r, value, name);
+    if (what != NULL && !auth_has_account(r->auth, *name))
+        auth_report(r, value->place, "auth_callout %s \"%.255s\" not found in configured accounts",
+                    what, *name);
+}
+
+/* <what> is NULL unless they are names of accounts. */
+static void read_names(struct auth_reading *r, const struct conf_value *list, const char *what,
+                       json_t *out)
+{
+    if (list->kind != CONF_ARRAY) {
+        auth_error(r, list, list->key, "an array");
+        return;
+    }
+    for (const struct conf_value *value = list->first; value != NULL; value = value->next) {
+        const char *name = AUTH_GLOBAL_ACCOUNT;
+
+        read_name(r, value, what, &name);
+        if (json_array_append_new(out, json_string_nocheck(name)) != 0)
+            auth_report(r, value->place, "out of memory");
+    }
+}
+
+static void read_key(struct auth_reading *r, const struct conf_value *value, enum nkey_kind kind,
+                     const char **key)
+{
+    auth_read_text(r, value, key);
+    if (!nkey_is_valid(kind, *key))
+        auth_report(r, value->place, "%s: expected a public key: %c and 55 letters", value->key,
+                    kind == NKEY_CURVE ? 'X' : 'A');
+}
+
+static bool copy_list(struct permission_list *list)
+{
+    struct permission_list shared = *list;
+
+    *list = (struct permission_list){0};
+    return shared.count == 0 || add_entries(list, shared.entries, shared.count);
+}
+
+/* Other users may share its permissions, so it gets a copy. */
+static void deny_to_user(struct auth_reading *r, struct user *user)
+{
+    struct permissions *p;
+    int copied = 0;
+
+    if (!callout_is_exposed(callout_of(r->auth), user))
+        return;
+    p = calloc(1, sizeof *p);
+    if (p != NULL) {
+        *p = user->permissions == NULL ? *p : *user->permissions;
+        copied = copy_list(&p->publish_allow) + copy_list(&p->publish_deny) +
+                 copy_list(&p->subscribe_allow) + copy_list(&p->subscribe_deny);
+        p->next = r->auth->permissions;
+        user->permissions = r->auth->permissions = p;
+    }
+    if (copied < 4 || !callout_deny(p))
+        auth_report(r, user->place, "out of memory");
+}
+
+/* Only a warning, since the service can also connect to another server. */
+static void check_service_user(struct auth_reading *r, struct conf_place place)
+{
+    const struct callout_rules *rules = callout_of(r->auth);
+
+    for (size_t i = 0; i <= r->auth->user_count; i++) {
+        const struct user *user = i < r->auth->user_count ? &r->auth->users[i] : &r->auth->sole;
+
+        if (callout_is_service(rules, user) && strcmp(user->account, rules->account) == 0)
+            return;
+    }
+    auth_warn(
+        r, place,
+        "auth_callout: none of auth_users is a user of the account \"%.255s\", so the service "
+        "cannot answer at this node; check auth_users and account",
+        rules->account);
+}
+
+void callout_read(struct auth_reading *r, const struct conf_value *block)
+{
+    struct callout_rules *rules = block->kind == CONF_MAP ? malloc(sizeof *rules) : NULL;
+
+    if (rules == NULL) {
+        auth_error(r, block, block->key, "a map");
+        return;
+    }
+    *rules = (struct callout_rules){AUTH_GLOBAL_ACCOUNT, "", "", json_array(), json_array()};
+    ((struct operator_rules *)r->auth->of_authority)->callout = rules;
+    r->auth->also_enters = "the auth callout decides";
+    if (r->auth->kind == AUTH_OPEN)
+        r->auth->kind = AUTH_USERS;
+    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "issuer"))
+            read_key(r, value, NKEY_ACCOUNT, &rules->issuer);
+        else if (auth_is_key(value, "xkey key"))
+            read_key(r, value, NKEY_CURVE, &rules->xkey);
+        else if (auth_is_key(value, "account acc"))
+            read_name(r, value, "account", &rules->account);
+        else if (auth_is_key(value, "auth_users users"))
+            read_names(r, value, NULL, rules->users);
+        else if (auth_is_key(value, "allowed_accounts"))
+            read_names(r, value, "allowed account", rules->accounts);
+        else
+            auth_error_at_key(r, value);
+    }
+    if (rules->issuer[0] == '\0' || json_array_size(rules->users) == 0)
+        auth_report(r, block->key_place, "Authorization callouts require %s to be specified",
+                    rules->issuer[0] == '\0' ? "an issuer" : "authorized users");
+    if (r->errors == 0)
+        check_service_user(r, block->key_place);
+    for (size_t i = 0; i < r->auth->user_count; i++)
+        deny_to_user(r, &r->auth->users[i]);
+    deny_to_user(r, &r->auth->sole);
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next)
+        deny_to_user(r, &issuer->user);
+}
+
+void callout_free(struct callout_rules *rules)
+{
+    if (rules == NULL)
+        return;
+    json_decref(rules->users);
+    json_decref(rules->accounts);
+    free(rules);
+}

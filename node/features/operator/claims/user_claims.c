@@ -1,0 +1,371 @@
+#include "node/features/operator/claims/user_claims.h"
+
+#include "lib/base/clock.h"
+#include "node/config/credentials.h"
+#include "node/features/operator/claims/operator.h"
+#include "node/features/operator/claims/user_rights.h"
+
+#include <sodium.h>
+#include <stdlib.h>
+
+/* Has a reference to each JSON value and user. Any of them may be NULL. */
+struct claimed_user {
+    struct user_owner owner; /* first */
+    struct user user;
+    struct user_labels facts;
+    struct granted granted;
+    const struct user
+        *origin; /* of a copy: owns the texts, and permissions other than the defaults */
+    const struct user *settings; /* keeps the configuration that <user.slow_rules> point into */
+    const struct user *defaults; /* that of its account, if it <uses_defaults> */
+    json_t *digest; /* of its signing key's scope; in <defaults>, of the default_permissions */
+    int64_t issued_s;
+    bool uses_defaults;
+    bool is_bearer;
+    char texts[]; /* its key, issuer, account and name */
+};
+
+/* --- signing keys ----------------------------------------------------------------------------- */
+
+/* An element of "signing_keys" is a key, or a scope with a key. */
+static const char *key_of(const json_t *signer)
+{
+    return json_string_value(json_is_object(signer) ? nats_jwt_member(signer, "key") : signer);
+}
+
+/* Whether <key> may sign users of <account>. *scope is [scope, digest], or NULL if the key has none. */
+static bool find_signer(const struct account_claims *account, const char *key, bool is_strict,
+                        json_t **scope)
+{
+    json_t *signer = json_object_get(account->signers, key);
+
+    *scope = NULL;
+    if (!is_strict && strcmp(key, account->key) == 0)
+        return true;
+    *scope = json_is_array(signer) ? signer : NULL;
+    return signer != NULL;
+}
+
+/* Each open connection compares its scope and defaults with those of a new token. Digests make that quick. Returns NULL
+ * when out of memory. */
+static json_t *new_digest(const json_t *value)
+{
+    char *text = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS);
+    unsigned char digest[crypto_hash_sha256_BYTES];
+
+    if (text == NULL)
+        return NULL;
+    crypto_hash_sha256(digest, (unsigned char *)text, strlen(text));
+    free(text);
+    return json_stringn_nocheck((char *)digest, sizeof digest);
+}
+
+static bool is_strict(const struct auth *auth, const struct account_claims *account)
+{
+    const json_t *strictness = json_object_get(trust_of(auth)->keys, account->issuer);
+
+    return json_is_true(strictness);
+}
+
+bool user_claims_is_signer(const struct account_claims *account, const char *key)
+{
+    json_t *scope;
+
+    return find_signer(account, key, false, &scope);
+}
+
+static const char *add_signer(struct account_claims *account, json_t *signer)
+{
+    const char *error = NULL;
+    struct user_rights rights;
+    json_t *entry = json_true();
+
+    if (!nkey_is_valid(NKEY_ACCOUNT, key_of(signer)))
+        return "a signing key is not the key of an account";
+    if (json_is_object(signer) && strcmp(nats_jwt_text(signer, "kind", &error), "user_scope") != 0)
+        return "a signing key has an unknown kind of scope";
+    error = user_rights_read(&rights, nats_jwt_member(signer, "template"), -1);
+    if (error != NULL)
+        return error;
+    if (json_is_object(signer))
+        entry = json_pack("[Oo]", signer, new_digest(signer));
+    return json_object_set_new(account->signers, key_of(signer), entry) == 0 ? NULL
+                                                                             : "out of memory";
+}
+
+/* --- users ------------------------------------------------------------------------------------ */
+
+static void free_user(struct user_owner *owner)
+{
+    struct claimed_user *u = (struct claimed_user *)owner;
+
+    granted_fini(&u->granted);
+    json_decref((json_t *)u->facts.tags);
+    json_decref(u->digest);
+    user_unref(u->defaults);
+    user_unref(u->settings);
+    user_unref(u->origin);
+    free(u);
+}
+
+const char *user_claims_read_account(struct account_claims *account)
+{
+    const char *error = NULL;
+    const json_t *signers = nats_jwt_list(account->nats, "signing_keys", &error);
+    struct claimed_user *u;
+
+    if (json_array_size(signers) > 0 && (account->signers = json_object()) == NULL)
+        return "out of memory";
+    for (size_t i = 0; i < json_array_size(signers); i++) {
+        const char *flaw = add_signer(account, json_array_get(signers, i));
+
+        error = flaw != NULL ? flaw : error;
+    }
+    if (account->default_permissions == NULL)
+        return error;
+    u = malloc(sizeof *u);
+    if (u == NULL)
+        return "out of memory";
+    *u = (struct claimed_user){.owner = {.references = 1, .free = free_user},
+                               .user.owner = &u->owner};
+    account->defaults = &u->user;
+    if (!user_rights_grant_defaults(account->default_permissions, &u->granted, &error))
+        return "out of memory";
+    u->user.permissions = u->granted.permissions;
+    if (u->user.permissions != NULL &&
+        (u->digest = new_digest(account->default_permissions)) == NULL)
+        return "out of memory";
+    if (u->user.permissions == NULL) { /* nsc writes empty ones into each token */
+        user_unref(account->defaults);
+        account->defaults = NULL;
+    }
+    return error;
+}
+
+/* Tools in the system account need every event and answer. */
+static const struct slow_rule_list *slow_rules_for(const struct auth *auth, const struct user *user)
+{
+    return auth_is_system_account(auth, user->account) ? NULL
+                                                       : auth->sole.slow_rules.of[SLOW_OF_NODE];
+}
+
+/* Call it when <u> has its other permissions. */
+static const char *hide_callout(struct claimed_user *u, const struct auth *auth,
+                                const struct account_claims *account)
+{
+    const char *flaw;
+
+    if (!callout_is_exposed(callout_rules_of(auth, account), &u->user))
+        return NULL;
+    if (u->defaults != NULL &&
+        !user_rights_grant_defaults(account->default_permissions, &u->granted, &flaw))
+        return "out of memory";
+    if (u->granted.permissions == NULL)
+        u->granted.permissions = calloc(1, sizeof *u->granted.permissions);
+    u->user.permissions = u->granted.permissions;
+    return u->user.permissions != NULL && callout_deny(u->granted.permissions) ? NULL
+                                                                               : "out of memory";
+}
+
+/* Gives <u> its first reference, and everything that can change while it is connected. */
+static void complete_user(struct claimed_user *u, const struct auth *auth,
+                          const struct account_claims *account)
+{
+    atomic_init(&u->owner.references, 1);
+    u->owner.free = free_user;
+    u->user.owner = &u->owner;
+    u->user.labels = &u->facts;
+    u->user.confirms = auth->sole.confirms;
+    u->user.slow_rules.of[SLOW_OF_NODE] = slow_rules_for(auth, &u->user);
+    u->settings = slow_rules_exist(&u->user.slow_rules) ? user_ref(&auth->sole) : NULL;
+    json_incref((json_t *)u->facts.tags);
+    json_incref(u->digest);
+    if (u->uses_defaults) {
+        u->defaults = user_ref(account->defaults);
+        u->user.permissions = u->defaults == NULL ? NULL : u->defaults->permissions;
+    }
+}
+
+static int32_t limit_of(int64_t claimed)
+{
+    return claimed < 0 || claimed > INT32_MAX ? -1 : (int32_t)claimed;
+}
+
+/* NULL when out of memory. */
+static struct claimed_user *new_user(const struct nats_jwt *jwt, const struct user_admission *how)
+{
+    bool keeps_name = how->is_from_callout && jwt->name[0] == '\0' && how->login_name != NULL;
+    const char *account = how->account == NULL ? jwt->audience : how->account->key;
+    const char *name = keeps_name ? how->login_name : jwt->name;
+    const char *texts[] = {jwt->subject, jwt->issuer, account, name};
+    struct claimed_user *u =
+        calloc(1, sizeof *u + 2 * (size_t)NKEY_TEXT_LEN + strlen(account) + strlen(name) + 4);
+    size_t at = 0;
+
+    if (u == NULL)
+        return NULL;
+    for (size_t i = 0; i < 4; i++) {
+        texts[i] = memcpy(u->texts + at, texts[i], strlen(texts[i]) + 1);
+        at += strlen(texts[i]) + 1;
+    }
+    u->user = (struct user){.kind = AUTH_EXTERNAL,
+                            .is_issued = true,
+                            .origin = how->is_from_callout ? "callout" : NULL,
+                            .name = how->is_from_callout ? texts[3] : "",
+                            .password = "",
+                            .nkey = texts[0],
+                            .account = texts[2]};
+    u->facts = (struct user_labels){.issuer_key = texts[1], .name = texts[3], .tags = jwt->tags};
+    u->issued_s = jwt->issued_s;
+    return u;
+}
+
+/* --- logging in ------------------------------------------------------------------------------- */
+
+const char *user_claims_read(struct user_claims *claims, const char *token, const char *nonce,
+                             const char *signature)
+{
+    const char *error = nats_jwt_read(&claims->jwt, bytes_of_str(token), NATS_JWT_USER);
+    uint8_t key[NKEY_BYTES];
+
+    claims->has_proof = error == NULL &&
+                        nkey_decode(NKEY_USER, bytes_of_str(claims->jwt.subject), key) &&
+                        nonce_is_signed(nonce, signature, key);
+    return error;
+}
+
+/* Replaces the token's <rights> by the template, if its signing key has a *scope. */
+static const char *check_account(const struct nats_jwt *jwt, const struct user_admission *at,
+                                 struct user_rights *rights, json_t **scope)
+{
+    const struct account_claims *account = at->account;
+
+    if (strcmp(nats_jwt_account(jwt), account->key) != 0)
+        return "the token is for another account";
+    if (!operator_admits_account(at->auth, account->key))
+        return "the account is not in resolver_pinned_accounts";
+    if (!operator_trusts(trust_of(at->auth), account->issuer))
+        return "no trusted key has signed the account";
+    if (!find_signer(account, jwt->issuer, is_strict(at->auth, account), scope))
+        return "the issuer is no signing key of the account";
+    if (*scope != NULL && !rights->is_empty)
+        return "the user of a scoped key has permissions or limits of its own";
+    if (*scope != NULL)
+        user_rights_read(rights, nats_jwt_member(json_array_get(*scope, 0), "template"), -1);
+    if (!account_claims_are_current(account, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND)))
+        return "the account has expired, or is not yet valid";
+    if (account->is_closed)
+        return "the revocations, limits or authorization of the account are unusable";
+    if (rights->is_bearer && account->disallows_bearer)
+        return "the account does not allow bearer tokens";
+    return nats_jwt_is_revoked(account->revocations, jwt->subject, jwt->issued_s)
+               ? "the user is revoked"
+               : NULL;
+}
+
+struct user *user_claims_admit(const struct user_claims *claims, const struct user_admission *at,
+                               const char **reason)
+{
+    const struct nats_jwt *jwt = &claims->jwt;
+    int64_t ends_s = jwt->expires_s == 0 ? 0 : jwt->expires_s + 1;
+    struct user_rights rights;
+    struct claimed_user *u;
+    json_t *scope = NULL;
+
+    *reason = user_rights_read(&rights, jwt->nats, jwt->version == 1 ? -1 : 0);
+    if (*reason == NULL && at->account != NULL)
+        *reason = check_account(jwt, at, &rights, &scope);
+    if (*reason == NULL)
+        *reason = nats_jwt_check_time(jwt, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND));
+    if (*reason == NULL && !claims->has_proof && !rights.is_bearer)
+        *reason = "missing or wrong signature of the nonce";
+    if (*reason != NULL || (*reason = user_rights_check(&rights, at, &ends_s)) != NULL)
+        return NULL;
+    if (at->is_from_callout && scope == NULL)
+        user_rights_read(&rights, jwt->nats, -1);
+    u = new_user(jwt, at);
+    if (u == NULL) {
+        *reason = "out of memory";
+        return NULL;
+    }
+    u->digest = json_array_get(scope, 1);
+    u->is_bearer = rights.is_bearer;
+    u->uses_defaults = at->account != NULL && !rights.has_permissions;
+    u->user.connection_types = rights.connection_types;
+    u->user.expires_wall_ns = (uint64_t)ends_s * CLOCK_NS_A_SECOND;
+    u->user.has_limits = at->account != NULL;
+    u->user.max_subscriptions = limit_of(rights.max_subscriptions);
+    u->user.max_payload = limit_of(rights.max_payload);
+    complete_user(u, at->auth, at->account);
+    if (!u->uses_defaults) {
+        *reason = user_rights_grant(&rights, scope == NULL ? NULL : jwt, at->account, &u->granted);
+        u->user.permissions = u->granted.permissions;
+    }
+    if (*reason == NULL && (*reason = hide_callout(u, at->auth, at->account)) == NULL)
+        return &u->user;
+    user_unref(&u->user);
+    return NULL;
+}
+
+/* --- open connections ------------------------------------------------------------------------- */
+
+static bool is_same_json(const json_t *a, const json_t *b)
+{
+    return a == b || json_equal(a, b);
+}
+
+static const json_t *digest_of(const struct user *defaults)
+{
+    return defaults == NULL ? NULL : ((const struct claimed_user *)defaults->owner)->digest;
+}
+
+/* NULL when out of memory. */
+static const struct user *renew_user(const struct claimed_user *before, const struct auth *auth,
+                                     const struct account_claims *account)
+{
+    struct claimed_user *u = malloc(sizeof *u);
+
+    if (u == NULL)
+        return NULL;
+    *u = (struct claimed_user){
+        .user = before->user,
+        .facts = before->facts,
+        .origin = user_ref(before->origin != NULL ? before->origin : &before->user),
+        .digest = before->digest,
+        .issued_s = before->issued_s,
+        .uses_defaults = before->uses_defaults,
+        .is_bearer = before->is_bearer};
+    complete_user(u, auth, account);
+    if (hide_callout(u, auth, account) == NULL)
+        return &u->user;
+    user_unref(&u->user);
+    return NULL;
+}
+
+enum status user_claims_judge(const struct user *user, const struct auth *auth,
+                              const struct account_claims *account, uint64_t wall_ns,
+                              const struct user **current)
+{
+    const struct claimed_user *u = (const struct claimed_user *)user->owner;
+    json_t *scope;
+
+    *current = NULL;
+    if (!account_claims_are_current(account, (int64_t)(wall_ns / CLOCK_NS_A_SECOND)))
+        return STATUS_ACCOUNT_EXPIRED;
+    if (nats_jwt_is_revoked(account->revocations, user->nkey, u->issued_s))
+        return STATUS_AUTH_REVOKED;
+    if ((u->is_bearer && account->disallows_bearer) || !operator_admits_account(auth, account->key))
+        return STATUS_NOT_AUTHORIZED;
+    if (account->is_closed ||
+        !find_signer(account, u->facts.issuer_key, is_strict(auth, account), &scope) ||
+        !is_same_json(json_array_get(scope, 1), u->digest) ||
+        callout_is_exposed(callout_rules_of(auth, account), user))
+        return STATUS_ACCOUNT_CHANGED;
+    if ((!u->uses_defaults || is_same_json(digest_of(u->defaults), digest_of(account->defaults))) &&
+        user->confirms == auth->sole.confirms &&
+        user->slow_rules.of[SLOW_OF_NODE] == slow_rules_for(auth, user))
+        *current = user_ref(user);
+    else
+        *current = renew_user(u, auth, account);
+    return *current == NULL ? STATUS_ACCOUNT_CHANGED : STATUS_OK;
+}

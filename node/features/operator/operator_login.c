@@ -1,0 +1,283 @@
+#include "node/features/operator/operator_login.h"
+
+#include "lib/base/secret.h"
+#include "lib/nats/connect.h"
+#include "node/features/operator/callout.h"
+#include "node/features/operator/claims/operator.h"
+#include "node/features/operator/operator_state.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum token_source { TOKEN_OF_CONNECT, TOKEN_OF_SENTINEL, TOKEN_OF_CALLOUT };
+
+struct operator_login {
+    struct slow_task slow; /* first */
+    struct account_waiter waiter;
+    uint64_t cid;
+    unsigned shard;
+    enum token_source source;
+    char *token;
+    char *signature; /* of the nonce; or NULL */
+    char nonce[LOGIN_NONCE_SIZE];
+    struct user_claims claims;
+    char key[NKEY_TEXT_LEN + 1]; /* of its account */
+    struct account *held;        /* the account that it has waited for; or NULL */
+    bool is_unjudged;            /* the node cannot tell whether its account exists */
+    char refusal[160];           /* for the log; or empty */
+};
+
+static void free_login(struct task *task)
+{
+    struct operator_login *l = (struct operator_login *)task;
+
+    if (l->held != NULL)
+        account_release(l->held);
+    user_claims_fini(&l->claims);
+    secret_free(l->token);
+    secret_free(l->signature);
+    free(l);
+}
+
+static void end_login(struct operator_login *l, struct shard *shard, enum status result,
+                      const struct user *user, const char *reason)
+{
+    login_answer(shard, l->cid, result, user, reason);
+    user_unref(user);
+    free_login(&l->slow.task);
+}
+
+/* Returns NULL, and ends the login, if the peer is gone or the login cannot go on. */
+static struct peer *find_peer(struct operator_login *l, struct shard *shard)
+{
+    if (l->slow.is_abandoned)
+        free_login(&l->slow.task);
+    else if (l->slow.is_refused)
+        end_login(l, shard, STATUS_NOT_JUDGED, NULL, NULL);
+    else
+        return shard_find(shard, l->cid);
+    return NULL;
+}
+
+/* --- the account is loaded -------------------------------------------------------------------- */
+
+struct user_admission operator_login_admission(struct peer *p, const struct account_claims *account,
+                                               bool is_from_callout)
+{
+    struct login_view login = login_view(p);
+
+    return (struct user_admission){.auth = shard_view(login.shard).options->auth,
+                                   .account = account,
+                                   .type = login.type,
+                                   .ip = login.ip,
+                                   .is_from_callout = is_from_callout,
+                                   .login_name = login.connect->user,
+                                   .wall_ns = shard_view(login.shard).wall_ns};
+}
+
+static void admit_to_account(struct operator_login *l, struct peer *p,
+                             const struct account_claims *account)
+{
+    struct user_admission at = operator_login_admission(p, account, l->source == TOKEN_OF_CALLOUT);
+    const struct callout_rules *callout = callout_rules_of(at.auth, account);
+    const char *reason = NULL;
+    struct user *user;
+
+    l->claims.has_proof |= l->source == TOKEN_OF_CALLOUT;
+    user = user_claims_admit(&l->claims, &at, &reason);
+    if (user != NULL && !at.is_from_callout && callout != NULL &&
+        !callout_is_service(callout, user)) {
+        if (l->source ==
+            TOKEN_OF_SENTINEL) { /* the service must not trust a token that has failed */
+            secret_free(login_view(p).connect->jwt);
+            ((struct connect_options *)login_view(p).connect)->jwt = NULL;
+        }
+        if (callout_begin(p, account->key, user) != STATUS_OK)
+            login_answer(login_view(p).shard, l->cid, STATUS_NOT_JUDGED, NULL, NULL);
+        user_unref(user);
+        free_login(&l->slow.task);
+        return;
+    }
+    end_login(l, login_view(p).shard, user != NULL ? STATUS_OK : STATUS_NOT_AUTHORIZED, user,
+              reason);
+}
+
+/* --- waiting for the account ------------------------------------------------------------------ */
+
+static void on_back_from_home(struct task *task, struct shard *shard)
+{
+    struct operator_login *l = (struct operator_login *)task;
+    struct peer *p = find_peer(l, shard);
+    const struct account_claims *account;
+    const char *reason;
+
+    if (p == NULL)
+        return;
+    account = current_claims_of(l->held);
+    if (account == NULL) {
+        reason = l->held == NULL ? l->refusal : "the account has ended";
+    } else {
+        reason = nats_jwt_peek(
+            &l->claims.jwt, bytes_of_str(l->token != NULL ? l->token : login_view(p).connect->jwt),
+            NATS_JWT_USER);
+    }
+    if (reason != NULL) {
+        end_login(l, shard, l->is_unjudged ? STATUS_NOT_JUDGED : STATUS_NOT_AUTHORIZED, NULL,
+                  reason);
+    } else {
+        admit_to_account(l, p, account);
+    }
+}
+
+static void on_account_loaded(struct account_waiter *waiter, struct loaded_account *entry,
+                              const char *reason)
+{
+    struct operator_login *l =
+        (struct operator_login *)((char *)waiter - offsetof(struct operator_login, waiter));
+
+    l->is_unjudged = entry->claims == NULL && loaded_accounts_is_outage(reason);
+    if (entry->claims != NULL)
+        account_hold(l->held = entry->account);
+    else
+        snprintf(l->refusal, sizeof l->refusal, "account %s: %s", entry->key, reason);
+    task_send(entry->all->home, &l->slow.task, l->shard);
+}
+
+static void on_at_home(struct task *task, struct shard *home)
+{
+    struct operator_login *l = (struct operator_login *)task;
+
+    task->done = on_back_from_home;
+    l->waiter.done = on_account_loaded;
+    if (!l->slow.is_abandoned &&
+        loaded_accounts_need(loaded_accounts_of(home), l->key, l->slow.network, &l->waiter))
+        return;
+    snprintf(l->refusal, sizeof l->refusal, "out of memory");
+    l->is_unjudged = nkey_is_valid(NKEY_ACCOUNT, l->key);
+    task_send(home, task, l->shard);
+}
+
+/* Anybody can make a login wait, and then disconnect. So it keeps nothing whose size the peer chooses: the token in
+ * CONNECT cannot change meanwhile, and is decoded again. */
+static void wait_for_account(struct operator_login *l, struct shard *shard)
+{
+    nats_jwt_fini(&l->claims.jwt);
+    l->claims.jwt = (struct nats_jwt){0};
+    if (l->source == TOKEN_OF_CONNECT) {
+        secret_free(l->token);
+        l->token = NULL;
+    }
+    l->slow.task.done = on_at_home;
+    task_send(shard, &l->slow.task, SHARD_HOME);
+}
+
+/* --- the token -------------------------------------------------------------------------------- */
+
+/* On the thread for signatures. */
+static void read_token(struct task *task)
+{
+    struct operator_login *l = (struct operator_login *)task;
+    const char *reason = user_claims_read(&l->claims, l->token, l->nonce, l->signature);
+
+    if (reason != NULL)
+        snprintf(l->refusal, sizeof l->refusal, "%s", reason);
+    else
+        snprintf(l->key, sizeof l->key, "%s", nats_jwt_account(&l->claims.jwt));
+    secret_free(l->signature);
+    l->signature = NULL;
+}
+
+static enum status begin_login(struct peer *p, const char *token, enum token_source source);
+
+static void on_token_read(struct task *task, struct shard *shard)
+{
+    struct operator_login *l = (struct operator_login *)task;
+    const struct auth *auth = shard_view(shard).options->auth;
+    const char *sentinel = l->source == TOKEN_OF_CONNECT ? trust_of(auth)->default_sentinel : NULL;
+    struct peer *p = find_peer(l, shard);
+    const struct account_claims *claims;
+    const char *reason;
+
+    if (p == NULL)
+        return;
+    if (l->key[0] == '\0' && sentinel != NULL &&
+        begin_login(p, sentinel, TOKEN_OF_SENTINEL) == STATUS_OK) {
+        free_login(task);
+        return;
+    }
+    reason = l->key[0] == '\0' ? l->refusal
+             : !operator_admits_account(auth, l->key)
+                 ? "the account is not in resolver_pinned_accounts"
+                 : nats_jwt_check_time(&l->claims.jwt,
+                                       (int64_t)(shard_view(shard).wall_ns / CLOCK_NS_A_SECOND));
+    claims = current_claims_of(shard_find_account(shard, bytes_of_str(l->key)));
+    if (reason != NULL)
+        end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, reason);
+    else if (claims != NULL)
+        admit_to_account(l, p, claims);
+    else
+        wait_for_account(l, shard);
+}
+
+static enum status begin_login(struct peer *p, const char *token, enum token_source source)
+{
+    const char *signature = source == TOKEN_OF_CALLOUT ? NULL : login_view(p).connect->sig;
+    struct operator_login *l = malloc(sizeof *l);
+
+    if (l == NULL)
+        return STATUS_NOT_JUDGED;
+    *l = (struct operator_login){
+        .slow = {.task = {.done = on_token_read, .discard = free_login}, .work = read_token},
+        .cid = login_view(p).cid,
+        .shard = shard_view(login_view(p).shard).index,
+        .source = source,
+        .token = bytes_dup(bytes_of_str(token)),
+        .signature = signature == NULL ? NULL : bytes_dup(bytes_of_str(signature))};
+    if (l->token == NULL || (signature != NULL && l->signature == NULL)) {
+        free_login(&l->slow.task);
+        return STATUS_NOT_JUDGED;
+    }
+    memcpy(l->nonce, login_view(p).nonce, sizeof l->nonce);
+    login_wait(p, &l->slow);
+    task_work(login_view(p).shard, &l->slow);
+    return STATUS_OK;
+}
+
+enum status operator_login_begin(struct peer *p, const struct user *by_default, const char **reason)
+{
+    struct login_view login = login_view(p);
+    const struct auth *auth = shard_view(login.shard).options->auth;
+
+    if (!auth_is_external(auth))
+        return callout_begin(p, callout_of(auth)->account, by_default);
+    if (login.connect->jwt != NULL)
+        return begin_login(p, login.connect->jwt, TOKEN_OF_CONNECT);
+    if (trust_of(auth)->default_sentinel != NULL)
+        return begin_login(p, trust_of(auth)->default_sentinel, TOKEN_OF_SENTINEL);
+    *reason = "CONNECT has no jwt";
+    return STATUS_NOT_AUTHORIZED;
+}
+
+enum status operator_login_issued(struct peer *p, const char *token)
+{
+    return begin_login(p, token, TOKEN_OF_CALLOUT);
+}
+
+enum status operator_login_renew(struct shard *shard, const struct user *user,
+                                 const struct user **current)
+{
+    const struct auth *auth = shard_view(shard).options->auth;
+    const struct loaded_account *entry =
+        loaded_account_of(shard_find_account(shard, bytes_of_str(user->account)));
+    const struct account_claims *claims = entry == NULL ? NULL : entry->current;
+
+    *current = NULL;
+    if (claims != NULL)
+        return user_claims_judge(user, auth, claims, shard_view(shard).wall_ns, current);
+    if (auth_is_external(auth))
+        return entry != NULL && entry->ending == STATUS_NOT_AUTHORIZED ? STATUS_NOT_AUTHORIZED
+                                                                       : STATUS_ACCOUNT_EXPIRED;
+    if (!callout_is_exposed(callout_of(auth), user))
+        *current = user_ref(auth_find_again(auth, user));
+    return *current != NULL ? STATUS_OK : STATUS_NOT_AUTHORIZED;
+}

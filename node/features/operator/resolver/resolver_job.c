@@ -1,0 +1,37 @@
+#include "node/features/operator/resolver/resolver_job.h"
+
+#include "lib/base/log.h"
+#include "node/features/operator/claims/account_claims.h"
+
+#include <stdio.h>
+
+const char *resolver_job_peek(struct resolver_job *job, struct bytes token, struct nats_jwt *jwt)
+{
+    const char *error = nats_jwt_peek(jwt, token, NATS_JWT_ACCOUNT);
+
+    if (error != NULL)
+        return error;
+    if (job->key[0] == '\0')
+        snprintf(job->key, sizeof job->key, "%s", jwt->subject);
+    if (strcmp(job->key, jwt->subject) != 0)
+        return "subject does not match jwt content";
+    if (operator_trusts(job->trust, jwt->issuer))
+        return NULL;
+    return strcmp(jwt->issuer, job->trust->key) == 0
+               ? "operator requires issuer to be a signing key"
+               : "the issuer of the account is not trusted";
+}
+
+bool resolver_job_read(struct resolver_job *job, struct bytes token)
+{
+    struct nats_jwt jwt;
+
+    job->error = resolver_job_peek(job, token, &jwt);
+    nats_jwt_fini(&jwt);
+    if (job->error != NULL || (job->claims = account_claims_read(token, &job->error)) == NULL)
+        return false;
+    if (job->claims->flaw != NULL)
+        log_ratelimited(LOG_WARN, "resolver.unusable", "account=%s reason=\"%s\"", job->key,
+                        job->claims->flaw);
+    return true;
+}

@@ -1,0 +1,197 @@
+/* Stamps and stores live messages, and finds out whether their subscribers would end with another value than the
+ * store. */
+#include "node/features/values/exchange.h"
+#include "node/features/values/guest.h"
+#include "node/features/values/news.h"
+
+#include <sodium.h>
+
+#define RENEWAL_PART 16 /* a new holder publishes a value again after this part of max_age */
+
+bool arrivals_believe(struct store *store, struct link *link, uint64_t time_ns)
+{
+    if (time_ns <= store->wall_ns + LEAF_AHEAD_NS_MAX ||
+        (time_ns <= store->wall_ns + AHEAD_NS_MAX && store_link_view(link).is_trusted))
+        return true;
+    log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu",
+                    store_link_view(link).name,
+                    (unsigned long long)((time_ns - store->wall_ns) / CLOCK_NS_A_SECOND));
+    store_report(store, "The clock of another server is far ahead. last_value.wrong_clock in the "
+                        "log names it. Use NTP.");
+    return false;
+}
+
+/* The same at all nodes. People may choose their names, and must not find one that uses the share of another. */
+static uint64_t digest_person(struct client *client)
+{
+    const struct user *user = client == NULL ? NULL : client_view(client).user;
+    uint64_t key[2] = {0};
+    uint64_t digest[2];
+
+    if (user == NULL || !user->is_person)
+        return 0;
+    key[0] = user->origin == NULL ? 0 : bytes_digest(bytes_of_str(user->origin), 0);
+    crypto_generichash((unsigned char *)digest, sizeof digest, (const unsigned char *)user->name,
+                       strlen(user->name), (unsigned char *)key, sizeof key);
+    return digest[0] % (STAMP_NS_MAX / 2) + 1;
+}
+
+/* Keeps the stamp of another node, and the version of another cluster. */
+static void complete_stamp(struct store *store, const struct rule *rule, struct arrival *arrival)
+{
+    struct stamp *stamp = &arrival->stamp;
+
+    if (stamp->version_ns == 0 || arrival->link == NULL ||
+        !arrivals_believe(store, arrival->link, max_of(stamp->version_ns, stamp->time_ns)))
+        *stamp = (struct stamp){.person = digest_person(arrival->client)};
+    if (stamp->run == 0 || stamp->time_ns < stamp->version_ns)
+        runs_stamp(store, rule_kind(rule) | (arrival->enters_cluster ? 0 : RUN_LOCAL),
+                   arrival->count, stamp);
+}
+
+/* Each node gives the message of a nats-server a version of its own. So <value>, which may be NULL, can lose here and
+ * win at another node. */
+static bool may_have_crossed(const struct store *store, const struct entry *value,
+                             const struct stamp *stamp)
+{
+    return value != NULL && (value->run & ~stamp->run & RUN_LOCAL) != 0 &&
+           value->version_ns == value->time_ns && entry_age_ns(value, store->now_ns) < LAG_NS;
+}
+
+/* At a node that stops, the new time would leave a hole. */
+void arrivals_mark_if_overdue(struct store *store, const struct stamp *added, bool is_refetched)
+{
+    const struct run *run = runs_find(&store->runs, added->run);
+    const struct entry *oldest;
+    struct stamp stamp = {0};
+
+    if (run == NULL || !run_is_kept(run->id) || added->time_ns > run->released_ns ||
+        store->node->is_stopping)
+        return;
+    /* A message that was fetched again and trimmed at once has been here before. */
+    oldest = entry_after(store->pinned->history, IN_HISTORY, entry_key_behind(0));
+    if (added->time_ns <= run->whole_ns &&
+        (!is_refetched || oldest == NULL || oldest->time_ns > added->time_ns))
+        return;
+    runs_stamp(store, RUN_KEPT, 1, &stamp);
+    runs_note_messages(store, &stamp, 1);
+    mark_add(store, store->pinned, stamp.run, stamp.time_ns);
+    news_add_message(store, NULL, &stamp);
+}
+
+/* Without a history, only the last message counts. Returns whether that is the value. */
+static bool add_messages(struct store *store, struct shard *shard, const struct rule *rule,
+                         struct arrival *arrival)
+{
+    struct addition a = {0};
+
+    for (uint32_t i = arrival->is_kept ? 0 : arrival->count - 1; i < arrival->count; i++) {
+        a = (struct addition){.message = delivery_message(shard, i),
+                              .stamp = stamp_of_message(arrival->stamp, i)};
+        if (run_is_kept(a.stamp.run))
+            news_add_message(store, arrival->is_kept ? &a.message : NULL, &a.stamp);
+        store_add(store, rule, &a);
+        if (a.is_new && arrival->is_kept)
+            arrivals_mark_if_overdue(store, &a.stamp, false);
+        if (a.refusal != NULL)
+            arrival->refusal = a.refusal;
+    }
+    runs_note_messages(store, &arrival->stamp, arrival->count);
+    return a.has_won;
+}
+
+/* The publisher holds the value, or will wait for the other nodes. */
+static void note_publisher(struct store *store, const struct rule *rule, struct arrival *arrival)
+{
+    struct member *m = arrival->client == NULL ? NULL : guest_join(arrival->client, store);
+
+    if (rule->grace_ns > 0 && store->pinned != NULL && arrival->refusal == NULL &&
+        !presence_note_message(store, store->pinned, m == NULL ? NULL : &m->holder))
+        arrival->refusal = "max_last_value_bytes";
+    if (m == NULL || !arrival->is_awaited)
+        return;
+    m->stored_ns = arrival->stamp.time_ns + arrival->count - 1;
+    m->has_kept |= arrival->is_kept;
+    if (arrival->refusal != NULL)
+        m->guest->refusal = arrival->refusal;
+}
+
+void arrivals_put(struct shard *shard, struct arrival *arrival)
+{
+    struct store *store = store_of(arrival->account);
+    const struct rule *rule;
+
+    store_write(store, shard);
+    rule = store_open_subject(store, arrival->subject, arrival->is_retained);
+    if (rule != NULL) {
+        struct subject *s = store->pinned;
+
+        complete_stamp(store, rule, arrival);
+        if (s != NULL && may_have_crossed(store, s->value, &arrival->stamp)) {
+            store->compares_again = true;
+            if (store->compare_ns == 0)
+                exchange_compare_later(store);
+        }
+        arrival->number = ++store->node->number;
+        arrival->is_kept = rule->keep > 0 && run_is_kept(arrival->stamp.run);
+        if (add_messages(store, shard, rule, arrival) && s != NULL) {
+            s->number = arrival->number;
+            atomic_store_explicit(&s->seen_shards, UINT64_C(1) << store->writer,
+                                  memory_order_relaxed);
+        } else {
+            arrival->has_lost = s != NULL && s->value != NULL;
+        }
+        if (rule->grace_ns > 0 || arrival->is_awaited)
+            note_publisher(store, rule, arrival);
+        store->must_wake |= store->confirmations.awaits_messages;
+    }
+    store_write_end(store, shard);
+    if (arrival->is_kept)
+        shard_count_work(shard, (uint64_t)arrival->count * STEP_VISITS_AN_OPERATION);
+}
+
+bool arrivals_hold(struct client *client, struct bytes subject, struct bytes body)
+{
+    struct client_view view = client_view(client);
+    struct store *store = store_of(view.account);
+    struct member *m = store == NULL ? NULL : guest_join(client, store);
+    struct subject *s;
+    bool is_held;
+
+    if (m == NULL)
+        return false;
+    store_write(store, view.shard);
+    s = subject_find(store, subject);
+    is_held = subject_has_value(s) && s->rule->grace_ns > 0 &&
+              bytes_equal(entry_body(s->value), body) &&
+              entry_age_ns(s->value, store->now_ns) < s->rule->max_age_ns / RENEWAL_PART &&
+              presence_hold(store, &m->holder, HOLDS_UP, s);
+    store_write_end(store, view.shard);
+    return is_held;
+}
+
+/* Messages from different shards overtake each other. The last one at this shard must be that of the value. */
+enum freshness arrivals_check(struct shard *shard, struct account *account, struct bytes subject,
+                              uint64_t number)
+{
+    unsigned index = shard_view(shard).index;
+    uint64_t bit = UINT64_C(1) << index;
+    enum freshness freshness = FRESHNESS_CURRENT;
+    struct store *store = store_of(account);
+    struct subject *s;
+
+    account_lock_read(&store->lock);
+    s = subject_find(store, subject);
+    if (s != NULL && s->value != NULL && number != s->number) {
+        freshness =
+            number > s->number || (s->seen_shards & bit) != 0 ? FRESHNESS_LOST : FRESHNESS_OLD;
+    } else if (s != NULL && s->value != NULL) {
+        s->seen_shards |= bit;
+    } else if (number < store->ended[index]) {
+        freshness = FRESHNESS_ENDED;
+    } else {
+        store->ended[index] = number;
+    }
+    account_lock_read_end(&store->lock);
+    return freshness;
+}

@@ -1,0 +1,365 @@
+/* Keeps the subjects, entries and marks of a store in their trees, and counts them: see store.h. */
+#include "node/features/values/store.h"
+
+#include <stdlib.h>
+
+#define MARK_BYTES (80 + SUBJECT_BYTES)
+
+struct share {
+    struct shelf shelf; /* first */
+    uint64_t person;
+};
+
+/* --- orders ----------------------------------------------------------------------------------- */
+
+int entry_key_compare(struct entry_key a, struct entry_key b)
+{
+    if (a.time_ns != b.time_ns)
+        return a.time_ns < b.time_ns ? -1 : 1;
+    if (a.run != b.run)
+        return a.run < b.run ? -1 : 1;
+    return a.subject < b.subject ? -1 : a.subject > b.subject;
+}
+
+struct tree_key {
+    struct entry_key key;
+    enum order order;
+};
+
+static int compare_entry(const void *key, const struct tree_node *node)
+{
+    const struct tree_key *k = key;
+
+    return entry_key_compare(k->key, entry_key_of((const struct entry *)(node - k->order)));
+}
+
+struct entry *entry_after(struct tree_node *root, enum order order, struct entry_key key)
+{
+    struct tree_node *node = tree_after(root, compare_entry, &(struct tree_key){key, order});
+
+    return node == NULL ? NULL : (struct entry *)(node - order);
+}
+
+struct entry *entry_before(struct tree_node *root, enum order order, struct entry_key key)
+{
+    struct tree_node *node = tree_before(root, compare_entry, &(struct tree_key){key, order});
+
+    return node == NULL ? NULL : (struct entry *)(node - order);
+}
+
+/* Adds <e> to a tree if <sign> is 1, and removes it if that is -1. */
+static void link_entry(struct tree_node **root, enum order order, struct entry *e, int sign)
+{
+    struct tree_key key = {entry_key_of(e), order};
+
+    if (sign > 0)
+        tree_add(root, &e->nodes[order], compare_entry, &key);
+    else
+        tree_remove(root, compare_entry, &key);
+}
+
+/* --- subjects --------------------------------------------------------------------------------- */
+
+int subject_compare(const void *name, const struct tree_node *node)
+{
+    const struct bytes *key = name;
+    const struct subject *s = (const struct subject *)node;
+    int order = memcmp(key->data, s->name, min_of(key->len, s->len));
+
+    return order != 0 ? order : (int)key->len - (int)s->len;
+}
+
+static bool has_name(const void *item, const void *name)
+{
+    return bytes_equal(subject_name(item), *(const struct bytes *)name);
+}
+
+struct subject *subject_find(const struct store *store, struct bytes name)
+{
+    return table_find(&store->by_name, bytes_hash(name), has_name, &name);
+}
+
+struct subject *subject_next(const struct store *store, struct subject_key *key)
+{
+    struct bytes name = bytes_of(key->text, key->len);
+    struct subject *s = (struct subject *)tree_after(store->subjects, subject_compare, &name);
+
+    if (s != NULL) {
+        key->len = s->len;
+        memcpy(key->text, s->name, s->len);
+    }
+    return s;
+}
+
+struct subject *subject_add(struct store *store, struct bytes name, struct rule *rule)
+{
+    struct subject *s = name.len > LAST_VALUE_SUBJECT_MAX ? NULL : calloc(1, sizeof *s + name.len);
+
+    if (s == NULL || !table_add(&store->by_name, bytes_hash(name), s)) {
+        free(s);
+        return NULL;
+    }
+    s->rule = rule;
+    s->len = (uint16_t)name.len;
+    memcpy(s->name, name.data, name.len);
+    tree_add(&store->subjects, &s->node, subject_compare, &name);
+    return s;
+}
+
+void subject_release(struct store *store, struct subject *s)
+{
+    struct bytes name = subject_name(s);
+
+    if (s == store->pinned || s->value != NULL || s->history != NULL || s->marks != NULL ||
+        s->held != NULL)
+        return;
+    table_remove(&store->by_name, bytes_hash(name), s);
+    tree_remove(&store->subjects, subject_compare, &name);
+    free(s);
+}
+
+/* --- shelves and shares ----------------------------------------------------------------------- */
+
+struct shelf *entry_shelf(const struct entry *e)
+{
+    return &e->subject->rule->shelves[e->is_kept || entry_body(e).len > 0 ? MESSAGES : DELETIONS];
+}
+
+/* The value pays for its subject. */
+uint64_t entry_bytes(const struct entry *e)
+{
+    return (uint64_t)ENTRY_BYTES + e->size +
+           (e->subject->value == e ? (uint64_t)SUBJECT_BYTES + e->subject->len : 0);
+}
+
+static bool is_share_of(const void *item, const void *person)
+{
+    return ((const struct share *)item)->person == *(const uint64_t *)person;
+}
+
+static uint32_t hash_person(uint64_t person)
+{
+    return bytes_hash(bytes_of((const char *)&person, sizeof person));
+}
+
+struct shelf *share_find(const struct table *shares, uint64_t person)
+{
+    return person == 0 ? NULL : table_find(shares, hash_person(person), is_share_of, &person);
+}
+
+struct shelf *share_get(struct table *shares, uint64_t person)
+{
+    struct share *share = (struct share *)share_find(shares, person);
+
+    if (share != NULL || person == 0)
+        return (struct shelf *)share;
+    share = calloc(1, sizeof *share);
+    if (share == NULL || !table_add(shares, hash_person(person), share)) {
+        free(share);
+        return NULL;
+    }
+    share->person = person;
+    return &share->shelf;
+}
+
+void share_release(struct table *shares, struct shelf *share)
+{
+    if (share->used.bytes > 0)
+        return;
+    table_remove(shares, hash_person(((struct share *)share)->person), share);
+    free(share);
+}
+
+void shares_free(struct table *shares)
+{
+    void *share;
+
+    for (uint32_t at = 0; (share = table_next(shares, &at)) != NULL;)
+        free(share);
+    table_fini(shares);
+}
+
+static void add_amount(struct amount *sum, uint64_t count, uint64_t bytes)
+{
+    sum->count += count;
+    sum->bytes += bytes;
+}
+
+/* Adds <e> to all sums if <sign> is 1, and takes it back if that is -1. */
+static void count_entry(struct store *store, const struct entry *e, int sign)
+{
+    const struct rule *rule = e->subject->rule;
+    struct shelf *share = share_find(&rule->shares, e->person);
+    uint64_t one = (uint64_t)(int64_t)sign;
+    uint64_t bytes = one * entry_bytes(e);
+
+    add_amount(&entry_shelf(e)->used, one, bytes);
+    if (share != NULL)
+        add_amount(&share->used, one, bytes);
+    if (!rule->is_retained)
+        add_amount(&store->used, one, bytes);
+    store->figures.bytes += bytes;
+    store->figures.kept += e->is_kept ? one : 0;
+    if (e->subject->value == e)
+        *(entry_body(e).len > 0 ? &store->figures.values : &store->figures.deletions) += one;
+}
+
+/* The same for the trees of its rule, too. */
+static void shelve(struct store *store, struct entry *e, int sign)
+{
+    struct rule *rule = e->subject->rule;
+    struct shelf *share = share_get(&rule->shares, e->person);
+
+    if (share == NULL)
+        e->person = 0;
+    count_entry(store, e, sign);
+    link_entry(&entry_shelf(e)->entries, IN_RULE, e, sign);
+    if (share == NULL)
+        return;
+    link_entry(&share->entries, IN_SHARE, e, sign);
+    share_release(&rule->shares, share);
+}
+
+static void shelve_subject(struct store *store, struct subject *s, int sign)
+{
+    for (struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(0)); e != NULL;
+         e = entry_after(s->history, IN_HISTORY, entry_key_of(e)))
+        shelve(store, e, sign);
+    if (s->value != NULL && !s->value->is_kept)
+        shelve(store, s->value, sign);
+}
+
+void subject_move(struct store *store, struct subject *s, struct rule *rule)
+{
+    shelve_subject(store, s, -1);
+    s->rule = rule;
+    shelve_subject(store, s, 1);
+}
+
+/* --- entries ---------------------------------------------------------------------------------- */
+
+void subject_drop_value(struct store *store, struct subject *s)
+{
+    struct entry *value = s->value;
+
+    if (value != NULL && value->is_kept) {
+        count_entry(store, value, -1);
+        s->value = NULL;
+        count_entry(store, value, 1);
+    } else if (value != NULL) {
+        entry_remove(store, value);
+    }
+}
+
+void entry_add(struct store *store, struct entry *e, bool is_value)
+{
+    struct subject *s = e->subject;
+
+    if (is_value) {
+        subject_drop_value(store, s);
+        s->value = e;
+    }
+    shelve(store, e, 1);
+    if (e->is_kept) {
+        link_entry(&s->history, IN_HISTORY, e, 1);
+        s->kept_count++;
+    }
+}
+
+void entry_remove(struct store *store, struct entry *e)
+{
+    struct subject *s = e->subject;
+
+    shelve(store, e, -1);
+    if (s->value == e)
+        s->value = NULL;
+    if (e->is_kept) {
+        link_entry(&s->history, IN_HISTORY, e, -1);
+        s->kept_count--;
+        mark_add(store, s, e->run, e->time_ns);
+    }
+    free(e);
+    subject_release(store, s);
+}
+
+void entries_free(struct store *store)
+{
+    struct subject *s;
+    struct entry *e;
+
+    for (uint32_t at = 0; (s = table_next(&store->by_name, &at)) != NULL;) {
+        if (s->value != NULL && !s->value->is_kept)
+            free(s->value);
+        while ((e = entry_after(s->history, IN_HISTORY, entry_key_behind(0))) != NULL) {
+            link_entry(&s->history, IN_HISTORY, e, -1);
+            free(e);
+        }
+        for (struct mark *mark = s->marks, *next; mark != NULL; mark = next) {
+            next = mark->next;
+            free(mark);
+        }
+        free(s->held);
+        free(s);
+    }
+    table_fini(&store->by_name);
+}
+
+/* --- marks ------------------------------------------------------------------------------------ */
+
+static int compare_mark(const void *key, const struct tree_node *node)
+{
+    uint64_t change = *(const uint64_t *)key;
+    const struct mark *mark = (const struct mark *)node;
+
+    return change < mark->change ? -1 : change > mark->change;
+}
+
+struct mark *mark_after(const struct store *store, uint64_t change)
+{
+    return (struct mark *)tree_after(store->marks, compare_mark, &change);
+}
+
+static void forget_subject(struct store *store, uint32_t id, uint64_t time_ns, uint64_t change)
+{
+    struct run *run = runs_find(&store->runs, id);
+
+    if (run != NULL)
+        runs_note_forgotten(run, time_ns, change);
+}
+
+void mark_add(struct store *store, struct subject *s, uint32_t run, uint64_t time_ns)
+{
+    struct mark *mark = s == NULL ? NULL : s->marks;
+
+    while (mark != NULL && mark->run != run)
+        mark = mark->next;
+    if (mark != NULL) {
+        tree_remove(&store->marks, compare_mark, &mark->change);
+    } else if (s != NULL && (mark = malloc(sizeof *mark)) != NULL) {
+        *mark = (struct mark){.next = s->marks, .subject = s, .run = run};
+        s->marks = mark;
+        store->mark_bytes += (uint64_t)MARK_BYTES + s->len;
+    } else {
+        forget_subject(store, run, time_ns, ++store->change);
+        return;
+    }
+    mark->time_ns = max_of(mark->time_ns, time_ns);
+    mark->made_ns = store->now_ns;
+    mark->change = ++store->change;
+    tree_add(&store->marks, &mark->node, compare_mark, &mark->change);
+}
+
+void mark_forget(struct store *store, struct mark *mark)
+{
+    struct subject *s = mark->subject;
+    struct mark **at = &s->marks;
+
+    while (*at != mark)
+        at = &(*at)->next;
+    *at = mark->next;
+    forget_subject(store, mark->run, mark->time_ns, mark->change);
+    tree_remove(&store->marks, compare_mark, &mark->change);
+    store->mark_bytes -= (uint64_t)MARK_BYTES + s->len;
+    free(mark);
+    subject_release(store, s);
+}

@@ -1,0 +1,666 @@
+#include "node/features/values/exchange.h"
+
+#include "node/config/auth.h"
+#include "node/features/values/confirm.h"
+#include "node/features/values/guest.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define TELL_NS CLOCK_NS_A_SECOND /* a store that has changed tells one node so often */
+/* A node that has not loaded the account is told so often. */
+#define REMIND_NS (10 * CLOCK_NS_A_SECOND)
+#define SILENT_NS CLOCK_NS_A_SECOND        /* then the next node is asked, too */
+#define COMPARE_NS (2 * CLOCK_NS_A_SECOND) /* after a server without runs has come or gone */
+#define PAUSE_NS CLOCK_NS_A_SECOND         /* before a leaf connection makes up for a loss */
+#define DOUBLINGS_MAX 6
+/* Instead of more, a leaf connection wants all values. */
+#define PATTERNS_BYTES_MAX ((size_t)8 << 10)
+#define NAME_SIZE 512
+
+/* --- lines ------------------------------------------------------------------------------------ */
+
+void exchange_begin_line(const struct exchange *x, const char *word, struct buffer *out)
+{
+    out->max = SIZE_MAX / 2;
+    buffer_printf(out, "LVSYNC %s %s", exchange_is_route(x) ? x->store->name : "-", word);
+}
+
+void exchange_send_line(const struct exchange *x, struct buffer *line)
+{
+    if (line->len > 0)
+        buffer_put_str(line, "\r\n");
+    if (x->partner->link != NULL)
+        link_send_text(x->partner->link, line);
+    buffer_fini(line);
+}
+
+/* Leaves out the run <except>. */
+static void write_rows(const struct store *store, uint64_t change, uint32_t except,
+                       struct buffer *out)
+{
+    for (uint32_t i = 0; i < store->runs.count; i++) {
+        if (store->runs.items[i].change > change && store->runs.items[i].id != except)
+            row_write(row_of(&store->runs.items[i]), out);
+    }
+}
+
+/* Names the runs that have grown since the last time. A leaf connection learns only whether there are rules. */
+static void write_have(struct exchange *x, const char *word, struct buffer *out)
+{
+    const struct store *store = x->store;
+
+    exchange_begin_line(x, word, out);
+    if (exchange_is_route(x) && store->digest != 0) {
+        buffer_printf(out, " %llu %u", (unsigned long long)store->digest, store->runs.own);
+        write_rows(store, x->told, 0, out);
+    } else {
+        buffer_printf(out, " %d 0", store->digest != 0);
+    }
+    x->told = store->change;
+    x->told_ns = store->now_ns;
+    x->must_tell = false;
+}
+
+static void write_want(struct exchange *x, struct buffer *out)
+{
+    const struct store *store = x->store;
+
+    x->must_ask = false;
+    x->is_asked = exchange_is_route(x);
+    x->ask_ns = store->now_ns;
+    exchange_begin_line(x, "WANT", out);
+    if (exchange_is_route(x)) {
+        buffer_printf(out, " %s %llu", x->wants_values ? "all" : "new",
+                      x->wants_history ? 0 : (unsigned long long)store->runs.horizon_ns);
+        write_rows(store, x->wants_history ? NEVER : 0, x->wanted_run, out);
+        buffer_put_str(out, store->retains ? " retained" : "");
+        buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
+        x->wants_values = false;
+        x->wanted_run = 0;
+        return;
+    }
+    for (const struct rule *rule = store->rules; rule != NULL && !rule->is_retired;
+         rule = rule->next)
+        buffer_printf(out, " %.*s",
+                      BYTES_ARG(out->len < PATTERNS_BYTES_MAX ? rule->pattern : bytes_of_str(">")));
+}
+
+/* After a greeting, both sides begin anew. */
+static void begin_anew(struct exchange *x)
+{
+    transfer_end(&x->transfer);
+    free(x->patterns);
+    x->patterns = NULL;
+    x->missed_ns = NEVER;
+    x->holds = (struct hold_cursor){0};
+    x->told = 0;
+    x->has_heard = x->must_ask = x->is_asked = false;
+    x->check_stage = CHECK_NONE;
+}
+
+/* --- the other side --------------------------------------------------------------------------- */
+
+bool exchange_is_equal(const struct exchange *x)
+{
+    return x->digest == x->store->digest && x->partner->link != NULL &&
+           !store_link_view(x->partner->link).is_restricted;
+}
+
+static bool has_rules(const struct exchange *x)
+{
+    return x->has_heard && x->digest != 0 && x->store->digest != 0;
+}
+
+bool exchange_knows_node(const struct store *store, uint32_t run)
+{
+    for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
+        if (x->node == (run & RUN_NODE_MASK))
+            return true;
+    }
+    return store->runs.own == (run & RUN_NODE_MASK);
+}
+
+/* A node with other rules may lack a part of a run. It stands in only for nodes that are gone. */
+struct run *exchange_accept_row(const struct exchange *x, const struct row *row)
+{
+    struct store *store = x->store;
+    uint32_t id = (uint32_t)row->id;
+
+    if ((id & RUN_LOCAL) != 0 || ((id & RUN_KIND_MASK) == RUN_RETAINED && !store->retains) ||
+        ((id & RUN_NODE_MASK) != x->node && !exchange_is_equal(x) &&
+         exchange_knows_node(store, id)) ||
+        !arrivals_believe(store, x->partner->link, row->passed_ns))
+        return NULL;
+    return runs_note_time(store, id, row->passed_ns);
+}
+
+void exchange_offer(struct exchange *x, uint64_t time_ns)
+{
+    if (x->patterns == NULL)
+        return;
+    if (x->missed_ns == NEVER)
+        x->offer_ns = x->store->now_ns + PAUSE_NS;
+    x->missed_ns = min_of(x->missed_ns, time_ns);
+    store_tend_in(x->store, PAUSE_NS);
+}
+
+/* Each further drop delays WANT, so an overloaded leaf node gets no additional work. */
+void exchange_ask_later(struct exchange *x)
+{
+    struct store *store = x->store;
+
+    if (!x->must_ask) {
+        x->doublings = store->now_ns < x->ask_ns + PAUSE_NS
+                           ? (unsigned)min_of(x->doublings + 1, DOUBLINGS_MAX)
+                           : 0;
+    }
+    x->must_ask = has_rules(x);
+    x->ask_ns = store->now_ns + (PAUSE_NS << x->doublings);
+    store_tend_in(store, PAUSE_NS);
+}
+
+void exchange_compare_later(struct store *store)
+{
+    store->compare_ns = store->now_ns + COMPARE_NS;
+    store->compares_again = true;
+    store_tend_in(store, COMPARE_NS);
+}
+
+/* --- what is due ------------------------------------------------------------------------------ */
+
+bool exchange_is_fetching(const struct store *store)
+{
+    for (const struct exchange *x = store->exchanges; x != NULL && store->digest != 0;
+         x = x->next) {
+        if (exchange_is_route(x) && (x->must_greet || !x->has_heard || x->must_ask || x->is_asked))
+            return true;
+    }
+    return false;
+}
+
+static void ask_all_nodes(struct store *store, bool for_values)
+{
+    for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
+        x->must_ask |= exchange_is_route(x) && has_rules(x);
+        x->wants_values |= for_values;
+    }
+}
+
+/* A hole that stays is asked of all nodes. If none of them moves the run, its messages are lost. */
+static void seek_holes(struct store *store)
+{
+    for (uint32_t i = 0; i < store->runs.count && store->digest != 0; i++) {
+        struct run *run = &store->runs.items[i];
+
+        if (run->known_ns > run->passed_ns)
+            store_tend_in(store, TICK_NS);
+        if (!run_is_stuck(run, store->now_ns))
+            continue;
+        if (!run->is_sought) {
+            run->is_sought = true;
+            ask_all_nodes(store, false);
+        } else if (!exchange_is_fetching(store)) {
+            log_ratelimited(LOG_WARN, "last_value.hole", "account=\"%s\" reason=\"%s\"",
+                            store->name, "no connected node has some stored messages");
+            if (run_is_kept(run->id))
+                store_report(store, "Kept messages are missing, and no connected node has them. "
+                                    "Readers have got a gap.");
+            runs_skip_holes(store, run);
+        }
+    }
+    if (store->compare_ns > store->now_ns) {
+        store_tend_in(store, store->compare_ns - store->now_ns);
+    } else if (store->compare_ns != 0) {
+        store->compare_ns = store->compares_again ? store->now_ns + LAG_NS : 0;
+        store->compares_again = false;
+        store_tend_in(store, LAG_NS);
+        ask_all_nodes(store, true);
+    }
+}
+
+/* Nodes are asked one after another, so each entry comes once. Those with equal rules come first. */
+static const struct exchange *choose_node_to_ask(struct store *store)
+{
+    const struct exchange *chosen = NULL;
+
+    for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
+        if (x->is_asked && store->now_ns < x->ask_ns + SILENT_NS)
+            return NULL;
+        if (exchange_is_route(x) && x->must_ask && !x->is_asked &&
+            (chosen == NULL || exchange_is_equal(x)))
+            chosen = x;
+    }
+    return chosen;
+}
+
+/* All nodes learn of a new run at once. Otherwise the one that has waited longest is told. */
+static void choose_nodes_to_tell(struct store *store, bool has_operator)
+{
+    struct exchange *chosen = NULL;
+    uint64_t change = 0;
+
+    for (uint32_t i = 0; i < store->runs.count; i++)
+        change = max_of(change, store->runs.items[i].change);
+    for (struct exchange *x = store->exchanges; x != NULL && store->digest != 0; x = x->next) {
+        if (exchange_is_route(x) && has_operator && x->digest == 0 && store->subjects != NULL) {
+            x->told = store->now_ns >= x->told_ns + REMIND_NS ? 0 : x->told;
+            store_tend_in(store, REMIND_NS);
+        }
+        if (!exchange_is_route(x) || x->told >= change)
+            continue;
+        x->must_tell |= store->told_count != store->runs.count;
+        if (chosen == NULL || x->told_ns < chosen->told_ns)
+            chosen = x;
+    }
+    store->told_count = store->runs.count;
+    if (chosen == NULL)
+        return;
+    if (store->now_ns >= store->tell_ns) {
+        chosen->must_tell = true;
+        store->tell_ns = store->now_ns + TELL_NS;
+    }
+    store_tend_in(store, store->tell_ns - store->now_ns);
+}
+
+/* Sends the next line that is due. Returns true if there was one. */
+static bool send_due_line(struct exchange *x, bool is_chosen)
+{
+    struct partner *partner = x->partner;
+    struct store *store = x->store;
+    struct buffer line = {0};
+    bool has_line = true;
+
+    store_write(store, partner->home);
+    if (x->must_greet || presence_has_outrun(store, partner->outward, &x->holds)) {
+        x->must_greet = false;
+        begin_anew(x);
+        write_have(x, "HAVE first", &line);
+    } else if (x->must_tell) {
+        write_have(x, "HAVE more", &line);
+    } else if (x->must_ask &&
+               (exchange_is_route(x) ? is_chosen
+                                     : store->now_ns >= x->ask_ns &&
+                                           !store_link_view(partner->link).lacks_interest)) {
+        write_want(x, &line);
+    } else {
+        has_line = false;
+        store_tend_in(store, x->must_ask ? TICK_NS : NEVER);
+        if (has_rules(x) && transfer_prepare(x) && !x->is_sending) {
+            x->is_sending = true;
+            QUEUE_ADD(partner, x);
+        }
+    }
+    store_write_end(store, partner->home);
+    if (has_line)
+        exchange_send_line(x, &line);
+    return has_line;
+}
+
+void exchange_tend(struct store *store, struct shard *home)
+{
+    const struct exchange *asked;
+
+    store_write(store, home);
+    for (struct exchange *x = store->exchanges; x != NULL && store->offered_ns != NEVER;
+         x = x->next)
+        exchange_offer(x, store->offered_ns);
+    store->offered_ns = NEVER;
+    seek_holes(store);
+    choose_nodes_to_tell(store, auth_is_external(shard_view(home).options->auth));
+    asked = choose_node_to_ask(store);
+    store_write_end(store, home);
+    for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
+        while (x->partner->link != NULL && send_due_line(x, x == asked))
+            continue;
+        if (x->partner->link != NULL && x->is_sending && !link_wait_for_room(x->partner->link))
+            transfer_send(x->partner);
+    }
+}
+
+/* --- lines of the other side ------------------------------------------------------------------ */
+
+static enum status on_have(struct exchange *x, struct bytes words)
+{
+    bool is_first = bytes_skip(&words, "first");
+    bool is_reply = !is_first && bytes_skip(&words, "reply");
+    struct store *store = x->store;
+    struct buffer reply = {0};
+    bool is_new;
+    struct row row;
+    uint64_t node;
+
+    if ((!is_first && !is_reply && !bytes_skip(&words, "more")) ||
+        !bytes_take_u64(&words, UINT64_MAX, &x->digest) ||
+        !bytes_take_u64(&words, UINT32_MAX, &node))
+        return STATUS_BAD_ARGUMENTS;
+    store_write(store, x->partner->home);
+    x->node = exchange_is_route(x) ? (uint32_t)node : 0;
+    if (is_first || x->digest == 0) {
+        begin_anew(x);
+        presence_leave(store, &x->holder, VALUE_NODE_LOST);
+    }
+    if (is_first)
+        write_have(x, "HAVE reply", &reply);
+    else if (x->digest == 0)
+        x->told = store->change;
+    is_new = !x->has_heard && (is_first || is_reply || x->digest == 0);
+    x->has_heard |= is_new;
+    x->may_lack_values = false;
+    if (is_new && has_rules(x)) {
+        x->must_ask = words.len > 0 || !exchange_is_route(x);
+        x->wants_values = true;
+        x->wants_history |= store->is_in_doubt && exchange_is_equal(x);
+    }
+    /* Its messages may have no stamps. */
+    if (is_new && exchange_is_route(x) && !exchange_is_equal(x))
+        exchange_compare_later(store);
+    while (exchange_is_route(x) && has_rules(x) && row_take(&words, &row)) {
+        struct run *run = exchange_accept_row(x, &row);
+
+        if (run != NULL && is_new) {
+            run->is_sought |= row.passed_ns > run->passed_ns;
+            run->is_folded &= (run->id & RUN_NODE_MASK) != x->node; /* it has not ended after all */
+        }
+        /* It can fill a hole that the others could not. */
+        if (run != NULL && row.whole_ns > run->whole_ns)
+            x->must_ask |= run->whole_ns < run->passed_ns || run->is_sought;
+    }
+    store_write_end(store, x->partner->home);
+    exchange_send_line(x, &reply);
+    if (is_new)
+        confirm_repeat_check(x);
+    return STATUS_OK;
+}
+
+/* From now on, each node with equal rules is asked once for everything. */
+static void begin_doubt(struct store *store)
+{
+    store->is_in_doubt = true;
+    for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
+        if (exchange_is_route(x) && has_rules(x) && exchange_is_equal(x))
+            x->must_ask = x->wants_history = true;
+    }
+}
+
+static enum status on_done(struct exchange *x, struct bytes words)
+{
+    struct store *store = x->store;
+    uint64_t horizon_ns;
+    struct row row;
+
+    if (!bytes_take_u64(&words, STAMP_NS_MAX, &horizon_ns))
+        return STATUS_BAD_ARGUMENTS;
+    store_write(store, x->partner->home);
+    while (row_take(&words, &row)) {
+        struct run *run = exchange_accept_row(x, &row);
+
+        if (run == NULL)
+            continue;
+        if (row.whole_ns > run->whole_ns && (run->id & RUN_NODE_MASK) != x->node &&
+            !exchange_is_equal(x))
+            begin_doubt(store);
+        if (run->whole_ns == run->passed_ns && row.passed_ns > max_of(row.whole_ns, run->passed_ns))
+            ask_all_nodes(store, true); /* another one may have a part of that hole */
+        runs_adopt(store, run, &row);
+    }
+    for (struct exchange *other = store->exchanges; other != NULL && x->wants_history;
+         other = other->next)
+        other->told = 0; /* this node has not called its runs whole meanwhile */
+    if (horizon_ns > store->runs.horizon_ns && horizon_ns <= store->runs.clock_ns)
+        runs_adopt_horizon(store, horizon_ns);
+    store_write_end(store, x->partner->home);
+    if (x->taken > 0) {
+        log_ratelimited(LOG_INFO, "last_values.received", "account=%s count=%llu peer=\"%s\"",
+                        store->name, (unsigned long long)x->taken,
+                        store_link_view(x->partner->link).name);
+    }
+    x->is_asked = false;
+    x->may_lack_values = true;
+    x->wants_history &= x->must_ask;
+    x->taken = 0;
+    return STATUS_OK;
+}
+
+/* Answers for an account without rules. With an operator, a node loads each account in which another one has runs. */
+static void answer_without_rules(struct partner *partner, struct bytes account, struct bytes words)
+{
+    struct values *node = module_state(partner->home, values_slot);
+    struct buffer line = {.max = SIZE_MAX / 2};
+    bool is_loading = false;
+    char name[NAME_SIZE];
+
+    snprintf(name, sizeof name, "%.*s", BYTES_ARG(account));
+    if (partner->account == NULL && !bytes_start_with(words, bytes_of_str("HOLD")))
+        is_loading =
+            account_is_loading(partner->home, name, memchr(words.data, ':', words.len) != NULL);
+    if (is_loading && shard_view(partner->home).is_joining)
+        buffer_put(&node->loading, bytes_of(name, strlen(name) + 1));
+    if (bytes_skip(&words, "HAVE first") || bytes_skip(&words, "WANT"))
+        buffer_printf(&line, "LVSYNC %s HAVE reply 0 0\r\n", name);
+    else if (bytes_skip(&words, "CHECK ") && (!is_loading || shard_view(partner->home).is_joining))
+        buffer_printf(&line, "LVSYNC %s GOT %.*s\r\n", name, BYTES_ARG(words));
+    link_send_text(partner->link, &line);
+    buffer_fini(&line);
+}
+
+static uint32_t hash_of(const struct store *store)
+{
+    return bytes_hash(bytes_of_str(store->name));
+}
+
+static bool is_exchange_of(const void *item, const void *store)
+{
+    return ((const struct exchange *)item)->store == store;
+}
+
+static struct exchange *find_exchange(const struct partner *partner, const struct store *store)
+{
+    return store == NULL ? NULL
+                         : table_find(&partner->exchanges, hash_of(store), is_exchange_of, store);
+}
+
+/* Returns NULL if the account has no rules. */
+static struct exchange *find_named(const struct partner *partner, struct bytes name)
+{
+    const struct store *store = store_of(
+        partner->account != NULL ? partner->account : shard_find_account(partner->home, name));
+
+    return store == NULL || store->digest == 0 ? NULL : find_exchange(partner, store);
+}
+
+enum status exchange_on_line(struct link *link, struct bytes account, struct bytes words)
+{
+    struct partner *partner = *store_link_view(link).state;
+    struct exchange *x = find_named(partner, account);
+
+    if (x == NULL) {
+        answer_without_rules(partner, account, words);
+        return STATUS_OK;
+    }
+    store_wake(x->store, partner->home);
+    if (x->must_greet) /* what is on its way was meant for the former rules */
+        send_due_line(x, false);
+    if (partner->link == NULL)
+        return STATUS_OK;
+    if (bytes_skip(&words, "HAVE "))
+        return on_have(x, words);
+    if (bytes_skip(&words, "HOLD "))
+        transfer_on_hold(x, words);
+    else if (x->has_heard && bytes_skip(&words, "WANT"))
+        return transfer_on_want(x, words);
+    else if (x->is_asked && bytes_skip(&words, "DONE "))
+        return on_done(x, words);
+    else if (exchange_is_route(x))
+        return confirm_on_line(x, words);
+    return STATUS_OK;
+}
+
+enum status exchange_on_entry(struct link *link, struct bytes account, const struct event *entry)
+{
+    struct exchange *x = find_named(*store_link_view(link).state, account);
+
+    return x == NULL ? STATUS_OK : transfer_on_entry(x, entry);
+}
+
+/* --- links and stores ------------------------------------------------------------------------- */
+
+/* Lets the exchange begin with a greeting. Returns NULL when out of memory. */
+static struct exchange *open_exchange(struct partner *partner, struct store *store)
+{
+    struct exchange *x = find_exchange(partner, store);
+
+    if (x != NULL) {
+        x->wants_history = true;
+    } else if ((x = calloc(1, sizeof *x)) != NULL &&
+               table_add(&partner->exchanges, hash_of(store), x)) {
+        x->partner = partner;
+        x->store = store;
+        LIST_ADD(&store->exchanges, x);
+    } else {
+        free(x);
+        return NULL;
+    }
+    x->must_greet = true;
+    return x;
+}
+
+/* Needs the lock. */
+static void free_exchange(struct exchange *x)
+{
+    begin_anew(x);
+    presence_leave(x->store, &x->holder, VALUE_NODE_LOST);
+    if (x->is_sending)
+        QUEUE_REMOVE(x->partner, x);
+    LIST_REMOVE(x);
+    free(x);
+}
+
+bool exchange_follow_rules(struct store *store)
+{
+    bool is_complete = true;
+
+    for (struct partner *p = store->node->partners; p != NULL; p = p->next) {
+        if (p->link != NULL && (p->account == NULL || p->account == store->account))
+            is_complete &= open_exchange(p, store) != NULL;
+    }
+    return is_complete;
+}
+
+void exchange_free_all(struct store *store)
+{
+    for (struct exchange *x = store->exchanges, *next; x != NULL; x = next) {
+        next = x->next;
+        table_remove(&x->partner->exchanges, hash_of(store), x);
+        free_exchange(x);
+    }
+}
+
+/* The last messages of that server may have reached only some nodes, or only a hub. */
+static void close_exchange(struct exchange *x)
+{
+    bool is_unfinished = x->must_ask || x->is_asked || x->may_lack_values;
+    struct shard *home = x->partner->home;
+    struct store *store = x->store;
+
+    store_write(store, home);
+    if (exchange_is_route(x) && x->digest != store->digest)
+        exchange_compare_later(store);
+    if (is_unfinished)
+        ask_all_nodes(store, true);
+    for (struct exchange *other = store->exchanges; other != NULL && exchange_is_route(x);
+         other = other->next) {
+        other->must_tell |= exchange_is_route(other) && other->told < store->change;
+        other->wants_history |= is_unfinished && x->wants_history;
+        if (is_unfinished)
+            other->wanted_run = x->node | RUN_VALUES;
+        if (!exchange_is_route(other) && other->partner->outward == HOLDS_UP)
+            exchange_ask_later(other);
+    }
+    free_exchange(x);
+    store_write_end(store, home);
+    store_wake(store, home);
+}
+
+void exchange_free_closed(struct values *node)
+{
+    node->has_closed_partners = false;
+    for (struct partner *p = node->partners, *next; p != NULL; p = next) {
+        struct exchange *x;
+
+        next = p->next;
+        if (p->link != NULL)
+            continue;
+        for (uint32_t at = 0; (x = table_next(&p->exchanges, &at)) != NULL;)
+            close_exchange(x);
+        table_fini(&p->exchanges);
+        LIST_REMOVE(p);
+        free(p);
+    }
+}
+
+/* Applies an event to one store that the link carries. <partner> is NULL for a server without a store. */
+static void follow_link(struct store *store, struct partner *partner, struct shard *home,
+                        enum link_event event)
+{
+    struct exchange *x;
+
+    if (partner == NULL || event == LINK_WAS_LIMITED) {
+        store_write(store, home);
+        if (partner == NULL)
+            exchange_compare_later(store);
+        else if ((x = find_exchange(partner, store)) != NULL)
+            exchange_ask_later(x);
+        store_write_end(store, home);
+    } else if (partner->link != NULL) {
+        store->is_in_doubt |= event == LINK_HAS_PERMISSIONS && partner->account == NULL;
+        x = open_exchange(partner, store);
+        /* At once, so that a new node knows all accounts before it is admitted. */
+        if (x != NULL)
+            send_due_line(x, false);
+        else
+            link_close(partner->link, STATUS_OUT_OF_MEMORY);
+    }
+}
+
+void exchange_on_link(struct link *link, enum link_event event)
+{
+    struct store_link_view view = store_link_view(link);
+    struct values *node = module_state(view.shard, values_slot);
+    struct partner *partner = *view.state;
+
+    if (event == LINK_OPENED && view.has_store) {
+        partner = *view.state = malloc(sizeof *partner);
+        if (partner == NULL) {
+            link_close(link, STATUS_OUT_OF_MEMORY);
+            return;
+        }
+        *partner = (struct partner){.link = link,
+                                    .home = view.shard,
+                                    .account = view.account,
+                                    .outward = view.is_upstream ? HOLDS_UP : HOLDS_DOWN};
+        LIST_ADD(&node->partners, partner);
+    }
+    if (partner != NULL && event == LINK_CLOSED) {
+        partner->link = NULL;
+        node->has_closed_partners = true;
+    } else if (partner != NULL && event == LINK_HAS_ROOM) {
+        transfer_send(partner);
+    } else if (partner != NULL || view.is_upstream) {
+        for (struct store *store = view.account == NULL ? node->stores : store_of(view.account);
+             store != NULL; store = view.account == NULL ? store->next : NULL)
+            follow_link(store, partner, view.shard, event);
+    }
+}
+
+void exchange_on_drop(struct link *link, const struct account *account, const struct stamp *stamp)
+{
+    const struct partner *partner = *store_link_view(link).state;
+    struct exchange *x = partner == NULL ? NULL : find_exchange(partner, store_of(account));
+
+    if (x == NULL)
+        return;
+    store_write(x->store, partner->home);
+    exchange_offer(x, stamp->time_ns);
+    store_write_end(x->store, partner->home);
+}

@@ -1,0 +1,341 @@
+#include "node/features/values/news.h"
+
+#include "node/features/values/event_id.h"
+
+#include <stdlib.h>
+
+#define RELEASED_MAX 128 /* messages at once */
+#define RELEASED_BYTES_MAX ((size_t)256 << 10)
+#define BATCHES_MIN 10 /* more than the messages of one arrival need */
+#define REPLY_MAX (sizeof CATCH_UP_PREFIX + EVENT_ID_MAX)
+
+const char *const value_end_names[] = {"expired", "evicted", "client_gone", "node_lost"};
+
+struct news {
+    struct tree_node node; /* first; in its run */
+    struct news *next;
+    uint64_t time_ns;
+    uint64_t number; /* of a notice */
+    uint32_t subject_len;
+    uint32_t size;
+    uint32_t header_len;
+    char text[]; /* subject, payload */
+};
+
+/* --- copies ----------------------------------------------------------------------------------- */
+
+/* <added> are further headers, or NULL. Returns NULL when out of memory. */
+static struct news *new_news(const struct event *message, const struct headers_field *added)
+{
+    struct bytes headers = bytes_of(message->payload.data, message->header_len);
+    struct bytes body = bytes_after(message->payload, headers.len);
+    size_t room = added == NULL ? headers.len : headers_prepend_room(headers, added);
+    struct news *n = malloc(sizeof *n + message->subject.len + room + body.len);
+    char *begin;
+    char *end;
+
+    if (n == NULL)
+        return NULL;
+    *n = (struct news){.subject_len = (uint32_t)message->subject.len};
+    begin = mempcpy(n->text, message->subject.data, message->subject.len);
+    end = added == NULL ? mempcpy(begin, headers.data, headers.len)
+                        : headers_prepend(headers, added, begin);
+    memcpy(end, body.data, body.len);
+    n->header_len = (uint32_t)(end - begin);
+    n->size = n->header_len + (uint32_t)body.len;
+    return n;
+}
+
+/* The same for a message that is marked as stored. <why> is NULL, unless the value has ended. */
+static struct news *new_stored(const struct event *message, uint64_t age_ns, const char *why)
+{
+    char age[BYTES_U64_MAX];
+    const struct headers_field added[] = {
+        {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, age_ns / CLOCK_NS_A_MS))},
+        {why == NULL ? NULL : LAST_VALUE_DELETED_HEADER, bytes_of_str(why == NULL ? "" : why)},
+        {NULL, {0}}};
+
+    return new_news(message, added);
+}
+
+static struct event event_of(const struct news *n)
+{
+    return (struct event){.subject = bytes_of(n->text, n->subject_len),
+                          .payload = bytes_of(n->text + n->subject_len, n->size),
+                          .header_len = n->header_len,
+                          .has_headers = n->header_len > 0};
+}
+
+static uint64_t bytes_of_news(const struct news *n)
+{
+    return sizeof *n + n->subject_len + n->size;
+}
+
+void news_free(struct news *first)
+{
+    for (struct news *next; first != NULL; first = next) {
+        next = first->next;
+        free(first);
+    }
+}
+
+static void publish_one(struct store *store, struct shard *shard, const struct news *n,
+                        unsigned flags)
+{
+    struct event message = event_of(n);
+
+    if (shard_view(shard).has_clients)
+        delivery_publish_stored(shard, store->account, flags, n->number, &message, 1);
+}
+
+/* --- values and notices ----------------------------------------------------------------------- */
+
+void news_publish_value(struct store *store, struct shard *shard, struct bytes subject,
+                        unsigned flags)
+{
+    struct shard_view view = shard_view(shard);
+    const struct rule *rule;
+    struct news *n = NULL;
+    struct subject *s;
+
+    if (!view.has_clients) /* a node that joins needs no plan for each value */
+        return;
+    account_lock_read(&store->lock);
+    s = subject_find(store, subject);
+    if (s != NULL && s->value != NULL) {
+        const struct entry *e = s->value;
+
+        n = new_stored(&(struct event){.subject = subject,
+                                       .payload = bytes_of(e->payload, e->size),
+                                       .header_len = e->header_len},
+                       entry_age_ns(e, view.now_ns),
+                       subject_has_value(s) ? NULL : LAST_VALUE_DELETED);
+        if (n != NULL && flags == 0)
+            n->number = s->number;
+        flags |= (e->is_kept ? STORED_KEPT : 0) | (s->rule->is_retained ? STORED_RETAINED : 0);
+        s->seen_shards |= UINT64_C(1) << view.index;
+    } else if (flags != 0 && (rule = rules_find(store, subject)) != NULL && !rule->is_retained) {
+        n = new_stored(&(struct event){.subject = subject, .payload = bytes_of("", 0)}, 0,
+                       value_end_names[VALUE_EVICTED]);
+        flags |= STORED_NOTICE;
+    }
+    account_lock_read_end(&store->lock);
+    if (n != NULL)
+        publish_one(store, shard, n, flags);
+    free(n);
+}
+
+void news_add_notice(struct store *store, struct bytes subject, enum value_end why)
+{
+    struct event empty = {.subject = subject, .payload = bytes_of("", 0)};
+    struct news *n =
+        store->news_bytes > NEWS_BYTES_MAX ? NULL : new_stored(&empty, 0, value_end_names[why]);
+
+    if (n == NULL) {
+        log_ratelimited(LOG_WARN, "last_value.notice_dropped", "account=\"%s\" subject=\"%.*s\"",
+                        store->name, BYTES_ARG(subject));
+        return;
+    }
+    n->number = ++store->node->number;
+    *(store->notices == NULL ? &store->notices : store->notices_end) = n;
+    store->notices_end = &n->next;
+    store->news_bytes += bytes_of_news(n);
+    store_tend_in(store, 0);
+}
+
+/* Ends the lock. A notice must not follow the message of a later value. */
+static void publish_notice(struct store *store, struct shard *home)
+{
+    struct news *n = store->notices;
+    bool is_outdated = subject_has_value(subject_find(store, event_of(n).subject));
+
+    store->notices = n->next;
+    store->ended[SHARD_HOME] = max_of(store->ended[SHARD_HOME], n->number);
+    store->news_bytes -= bytes_of_news(n);
+    store_write_end(store, home);
+    if (!is_outdated)
+        publish_one(store, home, n, STORED_NOTICE);
+    free(n);
+}
+
+/* --- kept messages ---------------------------------------------------------------------------- */
+
+static int compare_news(const void *key, const struct tree_node *node)
+{
+    uint64_t time_ns = *(const uint64_t *)key;
+    const struct news *n = (const struct news *)node;
+
+    return time_ns < n->time_ns ? -1 : time_ns > n->time_ns;
+}
+
+static struct news *news_after(const struct run *run, uint64_t time_ns)
+{
+    return (struct news *)tree_after(run->news, compare_news, &time_ns);
+}
+
+static void take_from_run(struct store *store, struct run *run, const struct news *n)
+{
+    tree_remove(&run->news, compare_news, &n->time_ns);
+    store->news_bytes -= bytes_of_news(n);
+}
+
+/* Half of the room is left for notices. */
+void news_add_message(struct store *store, const struct event *message, const struct stamp *stamp)
+{
+    struct run *run = runs_note_time(store, stamp->run, stamp->time_ns);
+    struct news *n = run == NULL ? NULL : news_after(run, stamp->time_ns - 1);
+
+    if (run == NULL || stamp->time_ns <= run->released_ns ||
+        (n != NULL && n->time_ns == stamp->time_ns))
+        return;
+    n = message == NULL || store->reader_count == 0 || store->news_bytes > NEWS_BYTES_MAX / 2
+            ? NULL
+            : new_news(message, NULL);
+    if (n == NULL) {
+        run->unlisted_ns = max_of(run->unlisted_ns, stamp->time_ns);
+        return;
+    }
+    n->time_ns = stamp->time_ns;
+    tree_add(&run->news, &n->node, compare_news, &n->time_ns);
+    store->news_bytes += bytes_of_news(n);
+}
+
+void news_drop(struct store *store, struct run *run, uint64_t time_ns)
+{
+    struct news *n;
+
+    while ((n = news_after(run, 0)) != NULL && n->time_ns <= time_ns) {
+        take_from_run(store, run, n);
+        free(n);
+    }
+}
+
+void news_release_all(struct store *store)
+{
+    for (uint32_t i = 0; i < store->runs.count; i++) {
+        struct run *run = &store->runs.items[i];
+
+        news_drop(store, run, run->passed_ns);
+        run->released_ns = run->passed_ns;
+    }
+}
+
+/* Returns the run whose message is next, or NULL. *next is its copy; NULL: readers must rewind. */
+static struct run *find_next(const struct store *store, struct news **next)
+{
+    struct run *earliest = NULL;
+
+    *next = NULL;
+    for (uint32_t i = 0; i < store->runs.count; i++) {
+        struct run *run = &store->runs.items[i];
+        struct news *n;
+
+        if (!run_is_kept(run->id) || run->released_ns == run->passed_ns)
+            continue;
+        n = news_after(run, 0);
+        if (n == NULL || n->time_ns > run->passed_ns || run->unlisted_ns > run->released_ns) {
+            *next = NULL;
+            return run;
+        }
+        if (*next == NULL || n->time_ns < (*next)->time_ns) {
+            *next = n;
+            earliest = run;
+        }
+    }
+    return earliest;
+}
+
+/* Ends the lock. The note has the horizon, and the points of what was released before. */
+static void rewind_readers(struct store *store, struct shard *home)
+{
+    struct point points[RUNS_MAX];
+    struct note note = {
+        .kind = NOTE_REWIND, .id = ++store->released, .cid = store->runs.horizon_ns};
+
+    for (uint32_t i = 0; i < store->runs.count; i++)
+        points[i] = (struct point){store->runs.items[i].released_ns, store->runs.items[i].id};
+    note.message.payload = bytes_of((const char *)points, store->runs.count * sizeof *points);
+    news_release_all(store);
+    store_write_end(store, home);
+    store_send_notes(store, home, shard_view(home).used_shards, note);
+}
+
+/* Ends the lock. Publishes <n>, and the messages to the same subject that follow it. */
+static void release_messages(struct store *store, struct shard *home, struct run *run,
+                             struct news *n)
+{
+    struct event messages[RELEASED_MAX];
+    char replies[RELEASED_MAX][REPLY_MAX];
+    uint64_t number = store->released + 1;
+    struct news *taken = NULL;
+    uint32_t count = 0;
+    size_t bytes = 0;
+
+    do {
+        struct buffer reply = buffer_over(replies[count], REPLY_MAX);
+
+        take_from_run(store, run, n);
+        run->released_ns = n->time_ns;
+        buffer_put_str(&reply, CATCH_UP_PREFIX);
+        event_id_write(store, NULL, &reply);
+        messages[count] = event_of(n);
+        messages[count++].reply = buffer_bytes(&reply);
+        bytes += n->size;
+        n->next = taken;
+        taken = n;
+        run = find_next(store, &n);
+    } while (n != NULL && count < RELEASED_MAX && bytes < RELEASED_BYTES_MAX &&
+             bytes_equal(event_of(n).subject, messages[0].subject));
+    store->released += count;
+    store->refreshes_left = NEWS_REFRESH_TURNS;
+    store_write_end(store, home);
+    shard_count_messages(home, count, bytes);
+    delivery_publish_stored(home, store->account, STORED_FOR_READERS, number, messages, count);
+    news_free(taken);
+}
+
+/* It does some work even if the step is over, so that publishers cannot get ahead. */
+void news_publish(struct store *store, struct shard *home, bool with_notices)
+{
+    for (uint32_t i = 0; i < BATCHES_MIN || !shard_count_work(home, STEP_VISITS_AN_OPERATION);
+         i++) {
+        struct news *n;
+        struct run *run;
+
+        store_write(store, home);
+        run = store->reader_count == 0 ? NULL : find_next(store, &n);
+        if (run != NULL && n != NULL) {
+            release_messages(store, home, run, n);
+        } else if (run != NULL) {
+            rewind_readers(store, home);
+        } else if (with_notices && store->notices != NULL) {
+            publish_notice(store, home);
+        } else {
+            store_write_end(store, home);
+            return;
+        }
+    }
+    store_wake(store, home);
+}
+
+void news_refresh_ids(struct store *store, struct shard *home)
+{
+    char text[EVENT_ID_MAX];
+    struct buffer id = buffer_over(text, sizeof text);
+    struct note note = {.kind = NOTE_ID};
+
+    store_write(store, home);
+    if (store->refreshes_left > 0 && store->now_ns >= store->refreshed_ns + CLOCK_NS_A_SECOND) {
+        store->refreshes_left--;
+        store->refreshed_ns = store->now_ns;
+        event_id_write(store, NULL, &id);
+        note.id = store->released;
+        note.detail = store->refresh_turn++ % NEWS_REFRESH_TURNS;
+    }
+    if (store->refreshes_left > 0)
+        store_tend_in(store, store->refreshed_ns + CLOCK_NS_A_SECOND - store->now_ns);
+    store_write_end(store, home);
+    note.message.payload = buffer_bytes(&id);
+    if (id.len > 0)
+        store_send_notes(store, home, shard_view(home).used_shards, note);
+}

@@ -1,0 +1,319 @@
+#include "node/features/values/presence.h"
+
+#include <stdlib.h>
+
+#define LINGER_NS (10 * CLOCK_NS_A_SECOND) /* so that slow links learn that a subject is free */
+#define HOLD_BYTES 24
+#define HOLDS_MEMORY_PART 8
+/* A person may use this part of the room. Holds can outlive their values, so they need a share of their own. */
+#define SHARE_PART 8
+
+/* A place in a tree. */
+struct place {
+    struct tree_node node; /* first */
+    uint64_t time_ns;
+    uint64_t change; /* 0: it is outside the tree */
+};
+
+/* A subject that has holders, or has had some lately, or whose value waits for one. */
+struct held {
+    struct place changed[HOLD_DIRECTIONS]; /* first */
+    struct place due;
+    struct subject *subject;
+    struct shelf *share; /* of the person whose value has begun it, or NULL */
+    uint32_t holders[HOLD_DIRECTIONS];
+    enum value_end why;
+    bool lingers; /* its grace time is over */
+};
+
+struct holder {
+    struct holder *next;           /* among those that have left */
+    enum hold_direction direction; /* HOLDS_UP counts in both */
+    enum value_end why;
+    uint32_t released;  /* for table_next(), after it has left */
+    struct table holds; /* struct held */
+};
+
+struct presence {
+    struct holder *left;
+    struct tree_node *changed[HOLD_DIRECTIONS];
+    struct tree_node *due;
+    uint64_t forgotten[HOLD_DIRECTIONS]; /* the latest change of a subject that was freed */
+    uint64_t bytes;
+    struct table shares;
+};
+
+/* --- subjects --------------------------------------------------------------------------------- */
+
+static int compare_place(const void *key, const struct tree_node *node)
+{
+    const struct place *a = key;
+    const struct place *b = (const struct place *)node;
+
+    if (a->time_ns != b->time_ns)
+        return a->time_ns < b->time_ns ? -1 : 1;
+    return a->change < b->change ? -1 : a->change > b->change;
+}
+
+static struct place *place_after(struct tree_node *root, uint64_t change)
+{
+    return (struct place *)tree_after(root, compare_place, &(struct place){.change = change});
+}
+
+static void leave_place(struct tree_node **root, struct place *place)
+{
+    if (place->change != 0)
+        tree_remove(root, compare_place, place);
+    place->change = 0;
+}
+
+static void take_place(struct store *store, struct tree_node **root, struct place *place,
+                       uint64_t time_ns)
+{
+    leave_place(root, place);
+    place->time_ns = time_ns;
+    place->change = ++store->change;
+    tree_add(root, &place->node, compare_place, place);
+}
+
+static uint64_t grace_of(const struct subject *s)
+{
+    return s->rule == NULL ? 0 : s->rule->grace_ns;
+}
+
+static void begin_wait(struct store *store, struct held *h, bool lingers)
+{
+    uint64_t wait_ns = lingers ? LINGER_NS : grace_of(h->subject);
+
+    h->lingers = lingers;
+    take_place(store, &store->presence->due, &h->due, store->now_ns + wait_ns);
+    store_tend_in(store, wait_ns);
+}
+
+static uint64_t room_of(const struct store *store)
+{
+    return min_of(store->max.bytes, values_memory(store->node, HOLDS_MEMORY_PART));
+}
+
+/* <share> may be NULL. */
+static bool has_room(const struct store *store, const struct shelf *share)
+{
+    return store->presence->bytes < room_of(store) &&
+           (share == NULL || share->used.bytes < room_of(store) / SHARE_PART);
+}
+
+/* Returns NULL if there is no room. */
+static struct held *get_held(struct store *store, struct subject *s)
+{
+    uint64_t person = s->value == NULL ? 0 : s->value->person;
+    struct presence *p = store->presence;
+    struct shelf *share;
+
+    if (p == NULL)
+        p = store->presence = calloc(1, sizeof *p);
+    if (s->held != NULL || p == NULL || p->bytes >= room_of(store))
+        return s->held;
+    share = share_get(&p->shares, person);
+    if (has_room(store, share))
+        s->held = calloc(1, sizeof *s->held);
+    if (s->held == NULL)
+        return NULL;
+    *s->held = (struct held){.subject = s, .share = share};
+    p->bytes += sizeof *s->held + s->len;
+    if (share != NULL)
+        share->used.bytes += sizeof *s->held + s->len;
+    begin_wait(store, s->held, false);
+    return s->held;
+}
+
+static void end_wait(struct store *store, struct held *h)
+{
+    struct presence *p = store->presence;
+    struct subject *s = h->subject;
+
+    leave_place(&p->due, &h->due);
+    if (grace_of(s) > 0 && subject_has_value(s))
+        store_end(store, s->value, h->why);
+    if (!h->lingers && h->changed[HOLDS_DOWN].change != 0) {
+        begin_wait(store, h, true);
+        return;
+    }
+    for (int d = 0; d < HOLD_DIRECTIONS; d++) {
+        p->forgotten[d] = max_of(p->forgotten[d], h->changed[d].change);
+        leave_place(&p->changed[d], &h->changed[d]);
+    }
+    p->bytes -= sizeof *h + s->len;
+    if (h->share != NULL) {
+        h->share->used.bytes -= sizeof *h + s->len;
+        share_release(&p->shares, h->share);
+    }
+    free(h);
+    s->held = NULL;
+    subject_release(store, s);
+}
+
+bool presence_is_held(const struct subject *s)
+{
+    return s != NULL && s->held != NULL && s->held->holders[HOLDS_DOWN] > 0;
+}
+
+/* --- holders ---------------------------------------------------------------------------------- */
+
+static bool is_same(const void *item, const void *key)
+{
+    return item == key;
+}
+
+/* Counts a hold that <holder> has begun or ended. */
+static void count_hold(struct store *store, const struct holder *holder, struct held *h,
+                       bool is_held)
+{
+    struct presence *p = store->presence;
+
+    p->bytes = is_held ? p->bytes + HOLD_BYTES : p->bytes - HOLD_BYTES;
+    if (h->share != NULL)
+        h->share->used.bytes += is_held ? HOLD_BYTES : -(uint64_t)HOLD_BYTES;
+    for (unsigned d = holder->direction; d < HOLD_DIRECTIONS; d++) {
+        if (is_held ? h->holders[d]++ > 0 : --h->holders[d] > 0)
+            continue;
+        take_place(store, &p->changed[d], &h->changed[d], 0);
+        store_tend_in(store, 0);
+    }
+    if (is_held)
+        leave_place(&p->due, &h->due);
+    else
+        h->why = holder->why;
+    if (h->holders[HOLDS_DOWN] == 0)
+        begin_wait(store, h, false);
+}
+
+bool presence_hold(struct store *store, struct holder **holder, enum hold_direction direction,
+                   struct subject *s)
+{
+    uint32_t hash = bytes_hash(subject_name(s));
+    struct held *h = get_held(store, s);
+
+    if (h != NULL && *holder == NULL)
+        *holder = calloc(1, sizeof **holder);
+    if (h != NULL && *holder != NULL) {
+        (*holder)->direction = direction;
+        if (table_find(&(*holder)->holds, hash, is_same, h) != NULL)
+            return true;
+        if (has_room(store, direction == HOLDS_UP ? h->share : NULL) &&
+            table_add(&(*holder)->holds, hash, h)) {
+            count_hold(store, *holder, h, true);
+            return true;
+        }
+    }
+    log_ratelimited(LOG_WARN, "last_value.not_held", "account=\"%s\" subject=\"%.*s\"", store->name,
+                    (int)min_of(s->len, 200), s->name);
+    return false;
+}
+
+void presence_release(struct store *store, struct holder *holder, struct subject *s,
+                      enum value_end why)
+{
+    if (holder == NULL || s->held == NULL ||
+        !table_remove(&holder->holds, bytes_hash(subject_name(s)), s->held))
+        return;
+    holder->why = why;
+    count_hold(store, holder, s->held, false);
+}
+
+void presence_leave(struct store *store, struct holder **holder, enum value_end why)
+{
+    if (*holder == NULL)
+        return;
+    (*holder)->why = why;
+    (*holder)->next = store->presence->left;
+    store->presence->left = *holder;
+    *holder = NULL;
+    store_tend_in(store, 0);
+}
+
+bool presence_note_message(struct store *store, struct subject *s, struct holder **holder)
+{
+    bool is_done = true;
+
+    if (!subject_has_value(s)) {
+        presence_release(store, holder == NULL ? NULL : *holder, s, VALUE_CLIENT_GONE);
+        return true;
+    }
+    if (holder != NULL)
+        is_done = presence_hold(store, holder, HOLDS_UP, s);
+    if (get_held(store, s) == NULL)
+        store_end(store, s->value, VALUE_EVICTED); /* otherwise it would stay for ever */
+    else if (!presence_is_held(s))
+        begin_wait(store, s->held, false);
+    return is_done;
+}
+
+static void free_left_holder(struct presence *p)
+{
+    struct holder *holder = p->left;
+
+    p->left = holder->next;
+    table_fini(&holder->holds);
+    free(holder);
+}
+
+bool presence_tend(struct store *store)
+{
+    struct presence *p = store->presence;
+    struct place *due = p == NULL ? NULL : place_after(p->due, 0);
+
+    if (p != NULL && p->left != NULL) {
+        struct held *h = table_next(&p->left->holds, &p->left->released);
+
+        if (h != NULL)
+            count_hold(store, p->left, h, false);
+        else
+            free_left_holder(p);
+        return true;
+    }
+    if (due == NULL)
+        return false;
+    if (due->time_ns > store->now_ns) {
+        store_tend_in(store, due->time_ns - store->now_ns);
+        return false;
+    }
+    end_wait(store, (struct held *)(due - HOLD_DIRECTIONS));
+    return true;
+}
+
+void presence_free(struct store *store)
+{
+    if (store->presence == NULL)
+        return;
+    while (store->presence->left != NULL)
+        free_left_holder(store->presence);
+    shares_free(&store->presence->shares);
+    free(store->presence);
+}
+
+/* --- for links -------------------------------------------------------------------------------- */
+
+bool presence_read(const struct store *store, enum hold_direction direction,
+                   struct hold_cursor *cursor, struct hold_change *change)
+{
+    const struct place *next = store->presence == NULL
+                                   ? NULL
+                                   : place_after(store->presence->changed[direction], cursor->told);
+    const struct held *h;
+
+    if (next == NULL)
+        return false;
+    h = (const struct held *)(next - direction);
+    if (cursor->told == 0)
+        cursor->begun = store->change;
+    cursor->told = next->change;
+    *change = (struct hold_change){h->subject, h->holders[direction] > 0, h->why};
+    return true;
+}
+
+bool presence_has_outrun(const struct store *store, enum hold_direction direction,
+                         const struct hold_cursor *cursor)
+{
+    return cursor->told != 0 &&
+           store->presence->forgotten[direction] > max_of(cursor->told, cursor->begun);
+}

@@ -1,0 +1,200 @@
+/* Applies the option last_value to a store: see store.h. */
+#include "node/features/values/presence.h"
+#include "node/features/values/scan.h"
+
+#include <stdlib.h>
+
+/* By default, a person may use this part of the limits of a rule, but no more than these bytes. */
+#define SHARE_PART 8
+#define SHARE_BYTES_MAX (UINT64_C(4) << 20)
+
+#define RULES_MAX (LAST_VALUE_RULES_MAX + 1) /* with the one for retained messages */
+_Static_assert(2 * RULES_MAX * SHELVES <= SCAN_MAX, "a scan covers current and retired rules");
+
+struct rule *rules_find(const struct store *store, struct bytes subject)
+{
+    for (struct rule *rule = store->rules; rule != NULL && !rule->is_retired; rule = rule->next) {
+        if (rule->is_retained || subject_matches(rule->pattern, subject))
+            return rule;
+    }
+    return NULL;
+}
+
+unsigned rules_overlapped(struct store *store, struct bytes pattern)
+{
+    unsigned kinds = 0;
+
+    if (store == NULL)
+        return 0;
+    account_lock_read(&store->lock);
+    for (const struct rule *rule = store->rules; rule != NULL && !rule->is_retired;
+         rule = rule->next) {
+        if (rule->is_retained ? rule->shelves[MESSAGES].entries != NULL
+                              : subject_overlap(rule->pattern, pattern))
+            kinds |= 1U << rule_kind(rule) | (rule->grace_ns > 0 ? RULES_WITH_PRESENCE : 0);
+    }
+    account_lock_read_end(&store->lock);
+    return kinds;
+}
+
+void rules_free(struct rule *first)
+{
+    for (struct rule *next; first != NULL; first = next) {
+        next = first->next;
+        shares_free(&first->shares);
+        free(first);
+    }
+}
+
+/* --- a reload --------------------------------------------------------------------------------- */
+
+/* Takes the rule with this pattern out of the store's list, or makes a new one. NULL when out of memory. */
+static struct rule *take_rule(struct store *store, struct bytes pattern)
+{
+    struct rule *rule;
+
+    for (struct rule **at = &store->rules; (rule = *at) != NULL; at = &rule->next) {
+        if (!rule->is_retired && bytes_equal(rule->pattern, pattern)) {
+            *at = rule->next;
+            return rule;
+        }
+    }
+    rule = calloc(1, sizeof *rule + pattern.len);
+    if (rule != NULL) {
+        rule->pattern = bytes_of(memcpy(rule->text, pattern.data, pattern.len), pattern.len);
+        rule->is_retained = interest_is_for_retained(pattern);
+    }
+    return rule;
+}
+
+/* A limit of -1 becomes the largest number. */
+static void set_limits(struct rule *rule, const struct last_value_rule *given,
+                       const struct last_value_option *option)
+{
+    struct amount max = {(uint64_t)given->max_count, (uint64_t)given->max_bytes};
+
+    rule->max = max;
+    rule->max_age_ns = (uint64_t)given->max_age_ns;
+    rule->grace_ns = given->ends_with_client ? (uint64_t)given->grace_ns : 0;
+    rule->keep = given->keep > 1 ? given->keep : 0;
+    if (!rule->is_retained) {
+        rule->max_age_ns = min_of(rule->max_age_ns, (uint64_t)option->max_age_ns);
+        max.count = min_of(max.count, (uint64_t)option->max_count);
+        max.bytes = min_of(max.bytes, (uint64_t)option->max_bytes);
+    }
+    rule->share_max = (struct amount){UINT64_MAX, (uint64_t)given->max_bytes_per_person};
+    if (given->max_bytes_per_person == 0)
+        rule->share_max = (struct amount){max_of(max.count / SHARE_PART, 1),
+                                          min_of(max.bytes / SHARE_PART, SHARE_BYTES_MAX)};
+}
+
+/* Puts the new rules first, and retires the others. False if some are missing for lack of memory. */
+static bool replace_rules(struct store *store, const struct last_value_option *option,
+                          const struct bytes *patterns, uint32_t count)
+{
+    const struct store_settings *settings = store->node->settings;
+    const struct last_value_rule for_retained = {.max_age_ns = -1,
+                                                 .max_count = settings->retained_count_max,
+                                                 .max_bytes = settings->retained_bytes_max};
+    struct rule *first = NULL;
+    struct rule **end = &first;
+    bool is_complete = true;
+
+    store->digest = count > 0;
+    store->retains = false;
+    for (uint32_t i = 0; i < count; i++) {
+        struct rule *rule = take_rule(store, patterns[i]);
+
+        is_complete &= rule != NULL;
+        if (rule == NULL)
+            continue;
+        set_limits(rule, i < option->rule_count ? &option->rules[i] : &for_retained, option);
+        store->retains |= rule->is_retained;
+        if (!rule->is_retained) {
+            store->digest = bytes_digest(rule->pattern, store->digest + 2 * (uint64_t)rule->keep +
+                                                            (rule->grace_ns > 0)) |
+                            1;
+        }
+        *end = rule;
+        end = &rule->next;
+    }
+    for (struct rule *rule = *end = store->rules; rule != NULL; rule = rule->next)
+        rule->is_retired = true;
+    store->rules = first;
+    if (option->rule_count > 0)
+        store->max = (struct amount){(uint64_t)option->max_count, (uint64_t)option->max_bytes};
+    return is_complete;
+}
+
+bool rules_apply(struct store *store, const struct last_value_option *option, bool retains,
+                 bool *has_changed)
+{
+    struct subject_key *reviewed = calloc(1, sizeof *reviewed);
+    struct bytes patterns[RULES_MAX];
+    uint64_t digest = store->digest;
+    bool has_retained = store->retains;
+    uint32_t count = 0;
+    bool is_complete;
+
+    for (; count < option->rule_count; count++)
+        patterns[count] = bytes_of_str(option->rules[count].pattern);
+    if (retains)
+        patterns[count++] = bytes_of_str(INTEREST_RETAINED);
+    if (reviewed == NULL || !account_set_stored(store->account, patterns, count)) {
+        free(reviewed);
+        return false;
+    }
+    account_lock_write(&store->lock);
+    /* A pattern that returns must not find its old values. */
+    while (rules_review_next(store))
+        continue;
+    is_complete = replace_rules(store, option, patterns, count);
+    *has_changed = store->digest != digest || store->retains != has_retained;
+    free(*has_changed ? store->reviewed : reviewed);
+    if (*has_changed)
+        store->reviewed = reviewed;
+    account_lock_write_end(&store->lock);
+    return is_complete;
+}
+
+void rules_review(struct store *store, struct subject *s)
+{
+    struct rule *rule = rules_find(store, subject_name(s));
+    struct entry *e;
+
+    if (rule == NULL || (rule->is_retained && rule != s->rule)) {
+        while ((e = s->value) != NULL ||
+               (e = entry_after(s->history, IN_HISTORY, entry_key_behind(0))) != NULL)
+            entry_remove(store, e);
+    }
+    if (rule != s->rule)
+        subject_move(store, s, rule);
+    if (rule == NULL)
+        return;
+    store_trim(store, s);
+    if (rule->grace_ns > 0 && s->held == NULL)
+        presence_note_message(store, s, NULL);
+}
+
+bool rules_review_next(struct store *store)
+{
+    struct rule **retired = &store->rules;
+    struct subject *s;
+
+    if (store->reviewed == NULL)
+        return false;
+    s = store->pinned = subject_next(store, store->reviewed);
+    if (s != NULL) {
+        rules_review(store, s);
+        store->pinned = NULL;
+        subject_release(store, s);
+        return true;
+    }
+    while (*retired != NULL && !(*retired)->is_retired)
+        retired = &(*retired)->next;
+    rules_free(*retired);
+    *retired = NULL;
+    free(store->reviewed);
+    store->reviewed = NULL;
+    return false;
+}

@@ -1,0 +1,485 @@
+/* Decides what a store takes, and what has to go: see store.h. */
+#include "node/features/values/store.h"
+
+#include "node/features/values/news.h"
+
+#include <stdlib.h>
+
+#define MARK_BYTES_MAX (UINT64_C(16) << 20) /* about 80,000 marks */
+#define MARK_NS (CLOCK_NS_A_SECOND * 24 * 3600)
+#define SMALL_MEMORY_PART 16 /* a store with less may grow while memory is short */
+/* New values of known subjects may exceed max_retained_bytes by this part. */
+#define REPLACING_PART 8
+#define EVICTIONS_MIN 64 /* that one message may cause; large ones may cause more */
+
+/* --- the lock --------------------------------------------------------------------------------- */
+
+void store_wake(struct store *store, struct shard *shard)
+{
+    struct values *node = store->node;
+
+    if (atomic_exchange(&store->is_woken, true))
+        return;
+    store->next_woken = node->woken;
+    while (!atomic_compare_exchange_weak(&node->woken, &store->next_woken, store))
+        continue;
+    if (shard != NULL)
+        shard_wake_home(shard);
+}
+
+void store_tend_in(struct store *store, uint64_t wait_ns)
+{
+    if (wait_ns == NEVER || store->now_ns + wait_ns >= store->due_ns)
+        return;
+    store->due_ns = store->now_ns + wait_ns;
+    store->must_wake |= !store->is_tended;
+}
+
+void store_write(struct store *store, struct shard *shard)
+{
+    struct shard_view view = shard_view(shard);
+
+    account_lock_write(&store->lock);
+    store->now_ns = max_of(store->now_ns, view.now_ns);
+    store->wall_ns = view.wall_ns;
+    store->writer = view.index;
+    runs_follow_clock(store, view.server_id);
+}
+
+void store_write_end(struct store *store, struct shard *shard)
+{
+    uint64_t growth = store->figures.bytes + store->mark_bytes - store->charged_bytes;
+    struct subject *pinned = store->pinned;
+    bool must_wake = store->must_wake;
+
+    store->pinned = NULL;
+    store->must_wake = false;
+    if (pinned != NULL)
+        subject_release(store, pinned);
+    if (growth != 0) {
+        store->charged_bytes += growth;
+        account_charge(store->account, NULL, (int64_t)growth);
+        store->node->bytes += growth;
+        must_wake |= store->node->bytes > values_memory(store->node, MEMORY_PART);
+    }
+    account_lock_write_end(&store->lock);
+    if (must_wake)
+        store_wake(store, shard);
+}
+
+void store_send_notes(struct store *store, struct shard *shard, uint64_t shards, struct note note)
+{
+    note.account = store->account;
+    note.slot = values_slot;
+    for (; shards != 0; shards &= shards - 1)
+        note_send(shard, (unsigned)__builtin_ctzll(shards), &note);
+}
+
+void store_report(struct store *store, const char *problem)
+{
+    store->node->problem_ns = store->now_ns;
+    store->node->problem = problem;
+}
+
+uint64_t values_memory(const struct values *node, uint64_t part)
+{
+    uint64_t bytes = atomic_load_explicit(&node->settings->memory_bytes, memory_order_relaxed);
+
+    return bytes == 0 ? UINT64_MAX : bytes / part;
+}
+
+/* --- removals --------------------------------------------------------------------------------- */
+
+static struct entry *oldest_of(const struct shelf *shelf, enum order order)
+{
+    return entry_after(shelf->entries, order, entry_key_behind(0));
+}
+
+void store_end(struct store *store, struct entry *e, enum value_end why)
+{
+    struct subject *s = e->subject;
+
+    if (s->value == e && subject_has_value(s) && !s->rule->is_retained && !s->rule->is_retired)
+        news_add_notice(store, subject_name(s), why);
+    entry_remove(store, e);
+}
+
+/* Returns the oldest kept message that is not the value, or NULL. */
+static struct entry *oldest_kept(const struct subject *s)
+{
+    struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(0));
+
+    return e != NULL && e == s->value ? entry_after(s->history, IN_HISTORY, entry_key_of(e)) : e;
+}
+
+void store_trim(struct store *store, struct subject *s)
+{
+    struct entry *e;
+
+    while (s->kept_count > s->rule->keep && (e = oldest_kept(s)) != NULL)
+        entry_remove(store, e);
+}
+
+/* Removes what precedes a rollup, whichever of the two has arrived first. */
+static void roll_up(struct store *store, const struct entry *added)
+{
+    struct subject *s = added->subject;
+    const struct entry *next = entry_after(s->history, IN_HISTORY, entry_key_of(added));
+    const struct entry *rollup = next != NULL && next->is_rollup ? next : added;
+    struct entry_key end = entry_key_of(rollup);
+    struct entry *e;
+
+    if (!rollup->is_rollup)
+        return;
+    while ((e = oldest_kept(s)) != NULL && entry_key_compare(entry_key_of(e), end) < 0)
+        entry_remove(store, e);
+}
+
+/* --- limits ----------------------------------------------------------------------------------- */
+
+static struct amount sum_of(struct amount a, struct amount b)
+{
+    return (struct amount){a.count + b.count, a.bytes + b.bytes};
+}
+
+/* Each returns the option that <used> exceeds, or NULL. */
+static const char *exceeded_in_account(const struct store *store, struct amount used)
+{
+    if (used.count > store->max.count)
+        return "max_last_values";
+    return used.bytes > store->max.bytes ? "max_last_value_bytes" : NULL;
+}
+
+static const char *exceeded_in_rule(const struct rule *rule, struct amount used)
+{
+    if (used.count > rule->max.count)
+        return rule->is_retained ? "max_retained" : "max_messages";
+    if (used.bytes > rule->max.bytes)
+        return rule->is_retained ? "max_retained_bytes" : "max_bytes";
+    return NULL;
+}
+
+static const char share_limit[] = "max_bytes_per_person";
+
+static const char *exceeded_in_share(const struct rule *rule, struct amount used)
+{
+    return used.count > rule->share_max.count || used.bytes > rule->share_max.bytes ? share_limit
+                                                                                    : NULL;
+}
+
+/* False if <e> is NULL. */
+static bool evict(struct store *store, struct entry *e, const char *limit)
+{
+    if (e == NULL)
+        return false;
+    log_ratelimited(LOG_WARN, "last_value.evicted", "account=\"%s\" subject=\"%.*s\" limit=%s",
+                    store->name, BYTES_ARG(subject_name(e->subject)), limit);
+    if (limit != share_limit && entry_body(e).len > 0)
+        e->subject->rule->evicted_ns = max_of(e->subject->rule->evicted_ns, e->version_ns);
+    store->figures.evicted++;
+    store_end(store, e, VALUE_EVICTED);
+    return true;
+}
+
+/* Deletions go first. Values that end with their clients never go. */
+static struct entry *victim_in_rule(const struct rule *rule)
+{
+    bool takes_messages = rule->shelves[DELETIONS].entries == NULL && rule->grace_ns == 0;
+
+    return oldest_of(&rule->shelves[takes_messages ? MESSAGES : DELETIONS], IN_RULE);
+}
+
+/* The rule that uses most gives way. */
+static struct entry *victim_in_account(const struct store *store, bool spares_retained)
+{
+    const struct rule *largest = NULL;
+    uint64_t most = 0;
+
+    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
+        struct amount used = rule->shelves[MESSAGES].used;
+        uint64_t size = store->used.count > store->max.count ? used.count : used.bytes;
+
+        if (rule->is_retained && spares_retained)
+            continue;
+        if (rule->shelves[DELETIONS].entries != NULL)
+            return victim_in_rule(rule);
+        if (rule->grace_ns == 0 && size > most) {
+            largest = rule;
+            most = size;
+        }
+    }
+    return largest == NULL ? NULL : victim_in_rule(largest);
+}
+
+bool store_give_way(struct store *store)
+{
+    struct mark *mark = mark_after(store, 0);
+
+    if (mark == NULL || store->mark_bytes < store->figures.bytes / SMALL_MEMORY_PART)
+        return evict(store, victim_in_account(store, false), "max_memory");
+    mark_forget(store, mark);
+    return true;
+}
+
+/* Removes one thing for the narrowest limit that is exceeded. False if there is no need, or nothing that may go. */
+static bool make_room(struct store *store, const struct rule *rule, uint64_t person)
+{
+    const struct shelf *share = rule->grace_ns > 0 ? NULL : share_find(&rule->shares, person);
+    const char *limit;
+
+    if (share != NULL && exceeded_in_share(rule, share->used) != NULL)
+        return evict(store, oldest_of(share, IN_SHARE), share_limit);
+    if (store->mark_bytes > MARK_BYTES_MAX) {
+        mark_forget(store, mark_after(store, 0));
+        return true;
+    }
+    limit =
+        exceeded_in_rule(rule, sum_of(rule->shelves[MESSAGES].used, rule->shelves[DELETIONS].used));
+    if (limit != NULL && !rule->is_retained)
+        return evict(store, victim_in_rule(rule), limit);
+    limit = exceeded_in_account(store, store->used);
+    return limit != NULL && evict(store, victim_in_account(store, true), limit);
+}
+
+/* The home shard evicts from the largest store. So others are refused only if it does not keep up. */
+static bool lacks_memory(const struct store *store, uint64_t bytes)
+{
+    const struct values *node = store->node;
+    uint64_t small = values_memory(node, SMALL_MEMORY_PART);
+
+    return bytes > values_memory(node, MEMORY_PART) ||
+           (store->figures.bytes + bytes > small &&
+            (node->settings->is_memory_short ||
+             node->bytes > values_memory(node, MEMORY_PART) + small));
+}
+
+/* Returns the limit that <e> exceeds together with all that cannot make room for it, or NULL. */
+static const char *find_refusal(const struct store *store, const struct entry *e)
+{
+    const struct rule *rule = e->subject->rule;
+    const struct entry *old = e->is_kept ? NULL : e->subject->value;
+    const struct shelf *share = share_find(&rule->shares, e->person);
+    struct amount size = {1, entry_bytes(e) + SUBJECT_BYTES + e->subject->len};
+    bool replaces = old != NULL && entry_shelf(old) == entry_shelf(e);
+    struct amount growth = replaces ? (struct amount){0, size.bytes - entry_bytes(old)} : size;
+    struct amount in_rule = sum_of(entry_shelf(e)->used, growth);
+    struct amount in_account = size;
+    struct amount in_share = size;
+    const char *limit;
+
+    if (old != NULL && e->size <= old->size && (replaces || !rule->is_retained))
+        return NULL;
+    if (lacks_memory(store, size.bytes))
+        return "max_memory";
+    if (rule->is_retained) {
+        return exceeded_in_rule(
+            rule, replaces ? (struct amount){0, in_rule.bytes - in_rule.bytes / REPLACING_PART}
+                           : in_rule);
+    }
+    if (rule->grace_ns == 0 || entry_body(e).len == 0) {
+        in_rule = size;
+    } else {
+        in_account = growth;
+        if (share != NULL)
+            in_share = sum_of(share->used, replaces && old->person == e->person ? growth : size);
+    }
+    if (entry_body(e).len > 0 && exceeded_in_account(store, sum_of(store->used, size)) != NULL) {
+        for (const struct rule *r = store->rules; r != NULL; r = r->next)
+            in_account =
+                r->grace_ns == 0 ? in_account : sum_of(in_account, r->shelves[MESSAGES].used);
+    }
+    limit = e->person == 0 ? NULL : exceeded_in_share(rule, in_share);
+    limit = limit != NULL ? limit : exceeded_in_rule(rule, in_rule);
+    return limit != NULL ? limit : exceeded_in_account(store, in_account);
+}
+
+/* Whether something of this age has expired. Otherwise the store is tended when it does. */
+static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
+{
+    if (age_ns < max_ns && max_ns != NEVER)
+        store_tend_in(store, max_of(max_ns - age_ns, TICK_NS));
+    return age_ns >= max_ns;
+}
+
+bool store_clean(struct store *store)
+{
+    struct mark *mark = mark_after(store, 0);
+
+    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
+        for (int i = 0; i < SHELVES; i++) {
+            struct entry *e = oldest_of(&rule->shelves[i], IN_RULE);
+
+            if (e != NULL && has_expired(store, entry_age_ns(e, store->now_ns),
+                                         i == MESSAGES ? rule->max_age_ns : DELETION_NS)) {
+                store_end(store, e, VALUE_EXPIRED);
+                return true;
+            }
+        }
+        if (make_room(store, rule, 0))
+            return true;
+    }
+    if (mark == NULL ||
+        !has_expired(store, store->now_ns - mark->made_ns, store->digest == 0 ? 0 : MARK_NS))
+        return false;
+    mark_forget(store, mark);
+    return true;
+}
+
+/* --- additions -------------------------------------------------------------------------------- */
+
+struct rule *store_open_subject(struct store *store, struct bytes name, bool is_retained)
+{
+    struct subject *s = store->pinned = subject_find(store, name);
+    struct rule *rule;
+
+    if (s != NULL && store->reviewed != NULL)
+        rules_review(store, s);
+    rule = s != NULL ? s->rule : rules_find(store, name);
+    if (rule == NULL || (rule->is_retained && !is_retained))
+        return NULL;
+    if (s == NULL)
+        store->pinned = subject_add(store, name, rule);
+    return rule;
+}
+
+/* Bodies break a tie, since stamps differ between clusters. */
+int store_compare(const struct store *store, const struct subject *s, uint64_t version_ns,
+                  struct bytes body)
+{
+    const struct entry *value = s == NULL ? NULL : s->value;
+
+    /* A value is ahead of the clock if that was corrected since. */
+    if (value == NULL || value->version_ns > store->runs.clock_ns)
+        return 1;
+    if (version_ns != value->version_ns)
+        return version_ns < value->version_ns ? -1 : 1;
+    if (body.len != entry_body(value).len)
+        return body.len < entry_body(value).len ? -1 : 1;
+    return memcmp(body.data, entry_body(value).data, body.len);
+}
+
+static bool asks_for_rollup(struct bytes headers)
+{
+    struct bytes line;
+    struct bytes name;
+    struct bytes value;
+
+    if (headers.len == 0 || !headers_mention(headers, ROLLUP_HEADER))
+        return false;
+    while (headers_take_line(&headers, &line)) {
+        if (headers_split(line, &name, &value) && bytes_equal_nocase(name, ROLLUP_HEADER))
+            return bytes_equal_str(value, "sub");
+    }
+    return false;
+}
+
+/* Makes the headers well-formed, and leaves out those that the node adds. NULL when out of memory. */
+static struct entry *new_entry(const struct store *store, const struct addition *a, bool is_kept)
+{
+    static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER,
+                                          LAST_VALUE_DELETED_HEADER, NULL};
+    struct bytes body = bytes_after(a->message.payload, a->message.header_len);
+    bool is_bare = body.len == 0 && !is_kept;
+    struct bytes headers = bytes_of(a->message.payload.data, is_bare ? 0 : a->message.header_len);
+    char *cleaned = headers.len == 0 ? NULL : malloc(headers_clean_room(headers));
+    struct entry *e;
+
+    if (cleaned == NULL && headers.len > 0)
+        return NULL;
+    if (cleaned != NULL)
+        headers = bytes_of(cleaned, headers_clean(headers, dropped, cleaned));
+    e = malloc(sizeof *e + headers.len + body.len);
+    if (e != NULL) {
+        *e = (struct entry){.subject = store->pinned,
+                            .time_ns = a->stamp.time_ns,
+                            .version_ns = a->stamp.version_ns,
+                            .born_ns = store->now_ns - a->age_ns,
+                            .run = a->stamp.run,
+                            .person = is_bare ? 0 : a->stamp.person,
+                            .size = (uint32_t)(headers.len + body.len),
+                            .header_len = headers.len & (UINT32_MAX >> 2),
+                            .is_kept = is_kept,
+                            .is_rollup = is_kept && asks_for_rollup(headers)};
+        memcpy(mempcpy(e->payload, headers.data, headers.len), body.data, body.len);
+    }
+    free(cleaned);
+    return e;
+}
+
+/* A subject then has no value, and never an older one. Only a held value stays. */
+static void refuse_addition(struct store *store, const struct rule *rule, struct addition *a)
+{
+    struct subject *s = store->pinned;
+    struct bytes name = a->message.subject;
+    bool ends_value = rule->grace_ns == 0 && a->has_won && a->refusal != share_limit;
+
+    store->figures.refused++;
+    log_ratelimited(LOG_WARN, "last_value.refused",
+                    "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->name,
+                    (int)min_of(name.len, 200), name.data, a->message.payload.len, a->refusal);
+    if (a->refusal != share_limit && (s != NULL || a->stamp.person == 0))
+        store_report(store, "Messages were delivered, but not stored. last_value.refused in the "
+                            "log names the limit.");
+    if (run_is_kept(a->stamp.run) && name.len <= LAST_VALUE_SUBJECT_MAX)
+        mark_add(store, s, a->stamp.run, a->stamp.time_ns);
+    /* Otherwise subscribers would show a value that the store does not have. */
+    if (subject_has_value(s) ? ends_value && !rule->is_retained : rule->grace_ns > 0)
+        news_add_notice(store, name, VALUE_EVICTED);
+    if (ends_value && s != NULL)
+        subject_drop_value(store, s);
+    a->has_won = false;
+}
+
+/* Returns the entry of <s> that has this key, or NULL. */
+static struct entry *find_same(const struct subject *s, struct entry_key key)
+{
+    struct entry *e =
+        entry_after(s->history, IN_HISTORY, (struct entry_key){key.time_ns, key.run, 0});
+
+    if (e != NULL && entry_key_compare(entry_key_of(e), key) == 0)
+        return e;
+    return s->value != NULL && entry_key_compare(entry_key_of(s->value), key) == 0 ? s->value
+                                                                                   : NULL;
+}
+
+void store_add(struct store *store, const struct rule *rule, struct addition *a)
+{
+    struct subject *s = store->pinned;
+    struct entry_key key = {a->stamp.time_ns, a->stamp.run, (uintptr_t)s};
+    bool is_kept = rule->keep > 0 && run_is_kept(key.run);
+    int order = store_compare(store, s, a->stamp.version_ns,
+                              bytes_after(a->message.payload, a->message.header_len));
+    uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
+    struct entry *e;
+
+    if (s == NULL) {
+        a->refusal =
+            a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long" : "out_of_memory";
+        refuse_addition(store, rule, a);
+        return;
+    }
+    if (run_is_kept(key.run) && !is_kept) /* a reader may come from a node with other rules */
+        mark_add(store, s, key.run, key.time_ns);
+    e = find_same(s, key);
+    a->has_won = e != NULL ? e == s->value
+                           : order > 0 || (order == 0 && s->value != NULL &&
+                                           entry_key_compare(key, entry_key_of(s->value)) > 0);
+    if (e != NULL || (!a->has_won && !is_kept))
+        return;
+    e = new_entry(store, a, is_kept);
+    a->refusal = e == NULL ? "out_of_memory" : find_refusal(store, e);
+    if (a->refusal != NULL) {
+        free(e);
+        refuse_addition(store, rule, a);
+        return;
+    }
+    a->is_new = true;
+    s->via = a->has_won ? a->via : s->via;
+    entry_add(store, e, a->has_won);
+    if (is_kept)
+        roll_up(store, e);
+    store_trim(store, s);
+    while (evictions-- > 0 && make_room(store, rule, a->stamp.person))
+        continue;
+    store_tend_in(store, TICK_NS);
+}

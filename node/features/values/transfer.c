@@ -1,0 +1,490 @@
+/* Sends entries, marks and holds to another server, and takes those of that server: see exchange.h.
+ *
+ *     LVAL account subject kind version age run time person header-size size
+ *
+ * The kind is "message", "retained", or "gone" for a mark. The run is 0 for a value that is only compared: one of a
+ * local run, or any on a leaf connection. If it wins, it gets a new stamp. */
+#include "node/features/values/exchange.h"
+#include "node/features/values/guest.h"
+#include "node/features/values/news.h"
+#include "node/features/values/scan.h"
+
+#include <stdlib.h>
+
+#define VISITS_MAX 1000 /* of one portion */
+/* If a transfer meets more marks, they change faster than they are sent. */
+#define MARKS_MAX 250000
+#define WANT_BYTES_MAX ((size_t)16 << 10) /* on a leaf connection */
+
+struct portion {
+    struct store_link_view link;
+    struct buffer out;
+    uint64_t visits;
+};
+
+/* --- beginning and end ------------------------------------------------------------------------ */
+
+void transfer_end(struct transfer *transfer)
+{
+    position_clear(&transfer->has);
+    free(transfer->done);
+    *transfer = (struct transfer){0};
+}
+
+static void begin_transfer(struct exchange *x, uint64_t start_ns)
+{
+    x->transfer.is_running = true;
+    x->transfer.after = entry_key_behind(start_ns);
+    x->transfer.until_ns = x->store->runs.newest_ns;
+    x->transfer.marked = exchange_is_route(x) && start_ns != NEVER ? 0 : NEVER;
+}
+
+/* Whether the runs may cover messages that this node has yet to fetch, because its rules have changed. */
+static bool is_refetching(const struct store *store)
+{
+    for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
+        if (exchange_is_route(x) && x->wants_history &&
+            (!x->has_heard || x->must_ask || x->is_asked))
+            return true;
+    }
+    return false;
+}
+
+/* The last line has the runs as they are now, since entries that arrive later may be left out. */
+static enum status begin_for_node(struct exchange *x, struct bytes words)
+{
+    bool wants_retained = headers_mention(words, "retained");
+    bool wants_values = bytes_skip(&words, " all");
+    const struct runs *runs = &x->store->runs;
+    struct position *has = &x->transfer.has;
+    bool is_unsure = is_refetching(x->store);
+    struct buffer done = {.max = SIZE_MAX / 2};
+    struct row row;
+
+    if ((!wants_values && !bytes_skip(&words, " new")) ||
+        !bytes_take_u64(&words, STAMP_NS_MAX, &has->all_ns))
+        return STATUS_BAD_ARGUMENTS;
+    if (headers_mention(words, "joining"))
+        x->checked_ns = CHECK_OF_JOINING;
+    if (!position_align(has, runs))
+        return STATUS_OUT_OF_MEMORY;
+    while (row_take(&words, &row)) {
+        const struct run *run = runs_find(runs, (uint32_t)row.id);
+
+        if (run != NULL)
+            has->points[run - runs->items].time_ns =
+                wants_values || run->whole_ns > row.whole_ns ? row.whole_ns : row.passed_ns;
+    }
+    buffer_put_u64(&done, runs->horizon_ns);
+    for (uint32_t i = 0; i < runs->count; i++) {
+        struct run run = runs->items[i];
+
+        run.whole_ns = is_unsure ? 0 : run.whole_ns;
+        if (((run.id & RUN_LOCAL) != 0 && !wants_values) ||
+            ((run.id & RUN_KIND_MASK) == RUN_RETAINED && !wants_retained))
+            has->points[i].time_ns = NEVER;
+        else
+            row_write(row_of(&run), &done);
+    }
+    x->transfer.done = buffer_finish(&done);
+    if (x->transfer.done == NULL)
+        return STATUS_OUT_OF_MEMORY;
+    begin_transfer(x, position_start(has, runs, false, NULL));
+    return STATUS_OK;
+}
+
+/* A message that is delivered right now may still miss the new interest. So the latest values go once more. */
+static enum status begin_for_leaf(struct exchange *x, struct bytes patterns)
+{
+    uint64_t wall_ns = x->store->wall_ns;
+
+    if (patterns.len > WANT_BYTES_MAX)
+        return STATUS_BAD_ARGUMENTS;
+    free(x->patterns);
+    x->patterns = bytes_dup(patterns);
+    if (x->patterns == NULL)
+        return STATUS_OUT_OF_MEMORY;
+    begin_transfer(x, 0);
+    exchange_offer(x, wall_ns - min_of(wall_ns, UNSURE_NS));
+    return STATUS_OK;
+}
+
+enum status transfer_on_want(struct exchange *x, struct bytes words)
+{
+    enum status st;
+
+    transfer_end(&x->transfer);
+    store_write(x->store, x->partner->home);
+    st = exchange_is_route(x) ? begin_for_node(x, words) : begin_for_leaf(x, words);
+    store_write_end(x->store, x->partner->home);
+    return st;
+}
+
+bool transfer_prepare(struct exchange *x)
+{
+    struct store *store = x->store;
+    struct hold_cursor holds = x->holds;
+    struct hold_change change;
+
+    if (x->missed_ns != NEVER && (x->transfer.is_running || store->now_ns < x->offer_ns)) {
+        store_tend_in(store, TICK_NS);
+    } else if (x->missed_ns != NEVER) {
+        begin_transfer(x, x->missed_ns - min_of(x->missed_ns, 1));
+        x->missed_ns = NEVER;
+    }
+    return x->transfer.is_running || presence_read(store, x->partner->outward, &holds, &change);
+}
+
+/* --- sending ---------------------------------------------------------------------------------- */
+
+static bool has_room(struct portion *p)
+{
+    return p->out.len < p->link.portion_bytes && p->visits++ < VISITS_MAX;
+}
+
+enum { VERSION, AGE, RUN, TIME, PERSON, WORDS, HEADER_SIZE = WORDS, SIZE, NUMBERS };
+
+static void write_line(const struct exchange *x, struct portion *p, const struct subject *s,
+                       const char *kind, const uint64_t numbers[NUMBERS], struct bytes payload)
+{
+    if (!link_may_send(x->partner->link, x->store->account, subject_name(s)))
+        return;
+    buffer_printf(&p->out, "LVAL %s %.*s %s", exchange_is_route(x) ? x->store->name : "-",
+                  BYTES_ARG(subject_name(s)), kind);
+    for (int i = 0; i < NUMBERS; i++) {
+        buffer_put_str(&p->out, " ");
+        buffer_put_u64(&p->out, numbers[i]);
+    }
+    buffer_put_str(&p->out, "\r\n");
+    buffer_put(&p->out, payload);
+    buffer_put_str(&p->out, "\r\n");
+}
+
+static void write_mark(const struct exchange *x, struct portion *p, const struct subject *s,
+                       uint32_t run, uint64_t time_ns)
+{
+    if (exchange_is_route(x) && (run & RUN_LOCAL) == 0)
+        write_line(x, p, s, "gone", (const uint64_t[NUMBERS]){[RUN] = run, [TIME] = time_ns},
+                   bytes_of("", 0));
+}
+
+static void write_entry(const struct exchange *x, struct portion *p, const struct entry *e)
+{
+    struct bytes payload = p->link.has_headers ? bytes_of(e->payload, e->size) : entry_body(e);
+    uint64_t numbers[NUMBERS] = {
+        [VERSION] = e->version_ns,
+        [AGE] = min_of(entry_age_ns(e, shard_view(p->link.shard).now_ns), STAMP_NS_MAX),
+        [HEADER_SIZE] = payload.len - entry_body(e).len,
+        [SIZE] = payload.len};
+
+    if (exchange_is_route(x) && (e->run & RUN_LOCAL) == 0) {
+        numbers[RUN] = e->run;
+        numbers[TIME] = e->time_ns;
+        numbers[PERSON] = e->person;
+    } else if (e != e->subject->value) {
+        return;
+    }
+    if (payload.len <= p->link.payload_max) {
+        write_line(x, p, e->subject, e->subject->rule->is_retained ? "retained" : "message",
+                   numbers, payload);
+    } else if (e->is_kept) {
+        write_mark(x, p, e->subject, e->run, e->time_ns);
+    }
+}
+
+/* Each of these three returns true if it has written all. */
+static bool write_holds(struct exchange *x, struct portion *p)
+{
+    struct hold_change change;
+
+    while (has_room(p) && !presence_has_outrun(x->store, x->partner->outward, &x->holds)) {
+        if (!presence_read(x->store, x->partner->outward, &x->holds, &change))
+            return true;
+        if (!link_may_send(x->partner->link, x->store->account, subject_name(change.subject)))
+            continue;
+        exchange_begin_line(x, "HOLD", &p->out);
+        buffer_printf(&p->out, " %.*s %s\r\n", BYTES_ARG(subject_name(change.subject)),
+                      change.is_held ? "yes" : value_end_names[change.why]);
+        if (change.is_held && change.subject->value != NULL)
+            write_entry(x, p, change.subject->value);
+    }
+    p->visits = VISITS_MAX;
+    return false;
+}
+
+static bool is_wanted(const struct exchange *x, struct portion *p, const struct entry *e)
+{
+    const struct subject *s = e->subject;
+    struct bytes pattern;
+
+    if (exchange_is_route(x))
+        return e->time_ns > position_time(&x->transfer.has, e->run);
+    for (struct bytes rest = bytes_of_str(x->patterns);
+         s->via != (uint32_t)p->link.cid && bytes_take_word(&rest, &pattern); p->visits++) {
+        if (interest_is_for_retained(pattern) ? s->rule->is_retained
+                                              : subject_matches(pattern, subject_name(s)))
+            return true;
+    }
+    return false;
+}
+
+static bool write_entries(struct exchange *x, struct portion *p)
+{
+    struct transfer *t = &x->transfer;
+    const struct entry *e;
+    struct scan scan;
+
+    scan_init(&scan, x->store, SCAN_ALL, true);
+    scan_begin(&scan, t->after, SCAN_FORWARD);
+    for (; (e = scan_next(&scan)) != NULL && e->time_ns <= t->until_ns;
+         t->after = entry_key_of(e)) {
+        if (!has_room(p))
+            return false;
+        if (is_wanted(x, p, e))
+            write_entry(x, p, e);
+    }
+    return true;
+}
+
+/* Marks come last, so they include the entries that were removed before their turn. */
+static bool write_marks(struct exchange *x, struct portion *p)
+{
+    struct transfer *t = &x->transfer;
+
+    for (const struct mark *mark; (mark = mark_after(x->store, t->marked)) != NULL;
+         t->marked = mark->change) {
+        if (!has_room(p))
+            return false;
+        if (++t->mark_count > MARKS_MAX)
+            break;
+        if (mark->time_ns > position_time(&t->has, mark->run))
+            write_mark(x, p, mark->subject, mark->run, mark->time_ns);
+    }
+    return true;
+}
+
+/* Marks that were not sent count as forgotten. */
+static void write_done(const struct exchange *x, struct portion *p)
+{
+    struct bytes words = bytes_of_str(x->transfer.done);
+
+    exchange_begin_line(x, "DONE ", &p->out);
+    buffer_put(&p->out, bytes_take_until(&words, ' '));
+    for (struct row row; row_take(&words, &row);) {
+        const struct run *run = runs_find(&x->store->runs, (uint32_t)row.id);
+        bool has_all = run != NULL && x->transfer.mark_count <= MARKS_MAX;
+
+        row.forgotten_ns = min_of(row.passed_ns, has_all ? run->forgotten_ns : NEVER);
+        row_write(row, &p->out);
+    }
+    buffer_put_str(&p->out, "\r\n");
+    if (x->checked_ns == CHECK_OF_JOINING)
+        buffer_printf(&p->out, "LVSYNC %s CHECK %d\r\n", x->store->name, CHECK_OF_JOINING);
+}
+
+/* The other side takes a value that ends with its client only after the hold. */
+static bool write_exchange(struct exchange *x, struct portion *p)
+{
+    if (!x->has_heard || x->digest == 0)
+        return true;
+    if (!write_holds(x, p) ||
+        (x->transfer.is_running && !(write_entries(x, p) && write_marks(x, p))))
+        return false;
+    if (x->transfer.done != NULL)
+        write_done(x, p);
+    transfer_end(&x->transfer);
+    return true;
+}
+
+void transfer_send(struct partner *partner)
+{
+    struct portion p = {.link = store_link_view(partner->link), .out.max = SIZE_MAX / 2};
+    struct exchange *x;
+
+    while ((x = partner->oldest) != NULL && has_room(&p)) {
+        QUEUE_REMOVE(partner, x);
+        account_lock_read(&x->store->lock);
+        x->is_sending = !write_exchange(x, &p);
+        account_lock_read_end(&x->store->lock);
+        if (x->is_sending)
+            QUEUE_ADD(partner, x);
+    }
+    shard_count_work(partner->home, p.visits);
+    link_send_text(partner->link, &p.out);
+    buffer_fini(&p.out);
+    if (x != NULL && partner->link != NULL && !link_wait_for_room(partner->link))
+        store_wake(x->store, partner->home);
+}
+
+/* --- receiving -------------------------------------------------------------------------------- */
+
+static bool may_take(const struct exchange *x, struct bytes subject)
+{
+    return subject_is_matchable(subject) && !storable_is_inbox(subject) &&
+           link_may_take(x->partner->link, x->store->account, subject);
+}
+
+void transfer_on_hold(struct exchange *x, struct bytes words)
+{
+    struct bytes subject = bytes_take_until(&words, ' ');
+    bool is_held = bytes_equal_str(words, "yes");
+    struct store *store = x->store;
+    const struct rule *rule;
+
+    if (is_held ? !may_take(x, subject) : !subject_is_matchable(subject))
+        return;
+    store_write(store, x->partner->home);
+    rule = store_open_subject(store, subject, false);
+    if (store->pinned != NULL && !is_held) {
+        presence_release(store, x->holder, store->pinned,
+                         bytes_equal_str(words, value_end_names[VALUE_NODE_LOST])
+                             ? VALUE_NODE_LOST
+                             : VALUE_CLIENT_GONE);
+    } else if (store->pinned != NULL && rule != NULL && rule->grace_ns > 0) {
+        presence_hold(store, &x->holder, x->partner->outward == HOLDS_UP ? HOLDS_DOWN : HOLDS_UP,
+                      store->pinned);
+    }
+    store_write_end(store, x->partner->home);
+}
+
+/* Whether a value without a run beats that of the pinned subject.
+ *
+ * Each node gives the message of a nats-server a version of its own. So between nodes, an equal body is the same
+ * message, and a value that has just arrived live is at least as good as any other. */
+static bool wins_comparison(const struct exchange *x, const struct addition *a)
+{
+    struct bytes body = bytes_after(a->message.payload, a->message.header_len);
+    struct store *store = x->store;
+    const struct subject *s = store->pinned;
+
+    if (store_compare(store, s, a->stamp.version_ns, body) <= 0)
+        return false;
+    if (!exchange_is_route(x) || s == NULL || s->value == NULL)
+        return true;
+    if (bytes_equal(body, entry_body(s->value)))
+        return false;
+    exchange_compare_later(store); /* the other node may just be behind */
+    return s->via != 0 || entry_age_ns(s->value, store->now_ns) >= UNSURE_NS;
+}
+
+/* Stamps such a value. Readers get a gap, since the messages before it are unknown. */
+static void enter_value(const struct exchange *x, const struct rule *rule, struct addition *a)
+{
+    struct store *store = x->store;
+    uint64_t version_ns = a->stamp.version_ns;
+
+    runs_stamp(store, rule_kind(rule) | (x->partner->outward == HOLDS_UP ? RUN_LOCAL : 0), 2,
+               &a->stamp);
+    runs_note_messages(store, &a->stamp, 2);
+    if (rule->keep > 0)
+        mark_add(store, store->pinned, a->stamp.run, a->stamp.time_ns);
+    a->stamp.time_ns++;
+    a->stamp.version_ns = version_ns;
+    if (rule->keep > 0)
+        news_add_message(store, NULL, &a->stamp);
+}
+
+/* Whether this node would have removed the entry by now, or has done so. */
+static bool is_obsolete(const struct store *store, const struct rule *rule,
+                        const struct addition *a)
+{
+    const struct run *run = runs_find(&store->runs, a->stamp.run);
+
+    if (a->message.payload.len == a->message.header_len && rule->keep == 0)
+        return a->age_ns >= DELETION_NS;
+    if (rule->grace_ns > 0 && !presence_is_held(store->pinned))
+        return true;
+    if (a->stamp.version_ns <= rule->evicted_ns &&
+        (run == NULL ? !subject_has_value(store->pinned) : a->stamp.time_ns <= run->whole_ns))
+        return true;
+    /* An expired value must still end an older one. */
+    return a->age_ns >= rule->max_age_ns && !subject_has_value(store->pinned);
+}
+
+/* Returns whether subscribers must get the subject's value. */
+static bool take_entry(struct exchange *x, const struct rule *rule, struct addition *a,
+                       bool is_mark)
+{
+    struct store *store = x->store;
+    struct subject *s = store->pinned;
+    bool had_value = subject_has_value(s);
+
+    if (a->stamp.run != 0)
+        runs_note_time(store, a->stamp.run, a->stamp.time_ns);
+    if (is_mark || is_obsolete(store, rule, a)) {
+        if (run_is_kept(a->stamp.run))
+            mark_add(store, s, a->stamp.run, a->stamp.time_ns);
+        return false;
+    }
+    if (a->stamp.run == 0 && !wins_comparison(x, a))
+        return false;
+    if (a->stamp.run == 0)
+        enter_value(x, rule, a);
+    store_add(store, rule, a);
+    if (a->is_new && a->age_ns < rule->max_age_ns)
+        arrivals_mark_if_overdue(store, &a->stamp, x->wants_history);
+    x->taken += a->is_new;
+    store->figures.fetched += a->is_new;
+    if (!a->is_new || !a->has_won)
+        return false;
+    store->offered_ns = min_of(store->offered_ns, a->stamp.time_ns);
+    if (!had_value && !subject_has_value(s))
+        return false; /* with a new number, other shards would drop the earlier deletion */
+    s->number = ++store->node->number;
+    s->seen_shards = 0;
+    return true;
+}
+
+/* Values that cannot win are free. Otherwise the same ones would use up the limit each time. */
+static bool passes_rate_limit(struct exchange *x, const struct addition *a)
+{
+    struct store *store = x->store;
+    struct shard *home = x->partner->home;
+    int order;
+
+    account_lock_read(&store->lock);
+    order = store_compare(store, subject_find(store, a->message.subject), a->stamp.version_ns,
+                          bytes_after(a->message.payload, a->message.header_len));
+    account_lock_read_end(&store->lock);
+    if (order <= 0 || link_pay(x->partner->link, a->message.payload.len))
+        return order > 0;
+    store_write(store, home);
+    exchange_ask_later(x);
+    store_write_end(store, home);
+    return false;
+}
+
+enum status transfer_on_entry(struct exchange *x, const struct event *entry)
+{
+    struct addition a = {.message = *entry, .via = (uint32_t)store_link_view(x->partner->link).cid};
+    struct bytes words = bytes_trim(entry->args);
+    struct bytes kind = bytes_take_until(&words, ' ');
+    struct shard *home = x->partner->home;
+    struct store *store = x->store;
+    const struct rule *rule;
+    uint64_t n[WORDS];
+    bool is_news;
+
+    for (int i = 0; i < WORDS; i++) {
+        if (!bytes_take_u64(&words, i == RUN ? UINT32_MAX : STAMP_NS_MAX, &n[i]))
+            return STATUS_BAD_ARGUMENTS;
+    }
+    a.age_ns = n[AGE];
+    if (exchange_is_route(x) && n[TIME] > 0 && n[TIME] >= n[VERSION])
+        a.stamp = (struct stamp){.time_ns = n[TIME], .run = (uint32_t)n[RUN], .person = n[PERSON]};
+    a.stamp.version_ns = max_of(n[VERSION], 1);
+    if (!may_take(x, entry->subject) || (!exchange_is_route(x) && !passes_rate_limit(x, &a)))
+        return STATUS_OK;
+    store_write(store, home);
+    if (x->is_asked)
+        x->ask_ns = store->now_ns;
+    if (!arrivals_believe(store, x->partner->link, max_of(a.stamp.version_ns, a.stamp.time_ns)))
+        a.stamp =
+            (struct stamp){.version_ns = store->wall_ns - min_of(store->wall_ns, a.age_ns) + 1};
+    rule = store_open_subject(store, entry->subject, bytes_equal_str(kind, "retained"));
+    is_news = rule != NULL && take_entry(x, rule, &a, bytes_equal_str(kind, "gone"));
+    store_write_end(store, home);
+    if (is_news)
+        news_publish_value(store, home, entry->subject, 0);
+    return STATUS_OK;
+}

@@ -1,0 +1,410 @@
+/* The tables of the module, the life of stores, their work without traffic, and their figures. */
+#include "lib/base/metrics.h"
+#include "lib/json/page.h"
+#include "node/config/auth.h"
+#include "node/features/values/confirm.h"
+#include "node/features/values/event_id.h"
+#include "node/features/values/guest.h"
+#include "node/features/values/news.h"
+
+#include <stdlib.h>
+
+#define PROBLEM_NS (60 * CLOCK_NS_A_SECOND)
+#define TRIM_BYTES_MIN (UINT64_C(8) << 20) /* less is not worth returning to the system */
+
+/* --- stores ----------------------------------------------------------------------------------- */
+
+/* Its timer is always set, so moving that cannot fail. Returns NULL when out of memory. */
+static struct store *new_store(struct values *node, struct account *account)
+{
+    struct account_view view = account_view(account);
+    struct store *store = calloc(1, sizeof *store);
+
+    if (store == NULL || !timers_set(&node->timers, &store->timer, NEVER)) {
+        free(store);
+        return NULL;
+    }
+    store->node = node;
+    store->account = account;
+    store->name = view.name;
+    store->lock.callbacks = view.lock->callbacks;
+    store->offered_ns = NEVER;
+    LIST_ADD(&node->stores, store);
+    view.states[values_slot] = store;
+    return store;
+}
+
+static bool configure_store(void *state, struct store_settings *settings, struct account *account,
+                            const struct auth_account *options, bool retains)
+{
+    const struct last_value_option *option = &options->last_value;
+    struct store *store = store_of(account);
+    struct values *node = state;
+    bool is_new = store == NULL;
+    bool has_changed = false;
+    bool is_complete;
+
+    node->settings = settings;
+    node->loading.max = SIZE_MAX / 2;
+    retains = retains && settings->retained_count_max != 0 && !option->retains_nothing;
+    if (is_new && option->rule_count == 0 && !retains)
+        return true;
+    if (is_new && (store = new_store(node, account)) == NULL)
+        return false;
+    is_complete = rules_apply(store, option, retains, &has_changed);
+    store->is_in_doubt |= has_changed && !is_new;
+    store_wake(store, NULL);
+    return (!has_changed || exchange_follow_rules(store)) && is_complete;
+}
+
+/* Those that were woken earlier come first. */
+static void take_woken(struct values *node, uint64_t now_ns)
+{
+    for (struct store *store = atomic_exchange(&node->woken, NULL), *next; store != NULL;
+         store = next) {
+        next = store->next_woken;
+        store->is_woken = false;
+        timers_set(&node->timers, &store->timer, min_of(store->timer.due_ns, now_ns));
+    }
+}
+
+static enum account_use find_use(const void *state)
+{
+    struct store *store = (struct store *)state;
+    bool is_empty;
+
+    account_lock_read(&store->lock);
+    is_empty = store->subjects == NULL && store->notices == NULL;
+    account_lock_read_end(&store->lock);
+    if (!is_empty)
+        return ACCOUNT_IN_USE;
+    return store->digest != 0 ? ACCOUNT_HAS_RULES : ACCOUNT_UNUSED;
+}
+
+static void free_store(void *state)
+{
+    struct store *store = state;
+    struct values *node = store->node;
+
+    take_woken(node, 0);
+    timers_cancel(&node->timers, &store->timer);
+    node->freed.evicted += store->figures.evicted;
+    node->freed.refused += store->figures.refused;
+    node->freed.fetched += store->figures.fetched;
+    exchange_free_all(store);
+    presence_free(store);
+    entries_free(store);
+    rules_free(store->rules);
+    runs_free(store);
+    news_free(store->notices);
+    LIST_REMOVE(store);
+    account_view(store->account).states[values_slot] = NULL;
+    free(store->reviewed);
+    free(store);
+}
+
+static void free_node(void *state)
+{
+    struct values *node = state;
+
+    exchange_free_closed(node);
+    timers_fini(&node->timers);
+    buffer_fini(&node->loading);
+}
+
+/* --- work without traffic --------------------------------------------------------------------- */
+
+/* Each part says when it needs the next turn. Values end only as fast as their notices go out. */
+static void tend_store(struct store *store, struct shard *home)
+{
+    store_write(store, home);
+    store->due_ns = NEVER;
+    store->is_tended = true;
+    while (rules_review_next(store) || presence_tend(store) || store_clean(store)) {
+        if (shard_count_work(home, STEP_VISITS_AN_OPERATION) ||
+            (store->notices != NULL && store->news_bytes > NEWS_BYTES_MAX / 2)) {
+            store_tend_in(store, CLOCK_NS_A_MS);
+            break;
+        }
+    }
+    event_id_fold_runs(store);
+    store_write_end(store, home);
+
+    shard_begin_step(home, NULL);
+    exchange_tend(store, home);
+    news_publish(store, home, true);
+    news_refresh_ids(store, home);
+    confirm_tend(store, home);
+
+    store_write(store, home);
+    store->is_tended = false;
+    timers_set(&store->node->timers, &store->timer, max_of(store->due_ns, store->now_ns + 1));
+    store_write_end(store, home);
+}
+
+/* The largest store gives way. Freed entries stay resident, so the runtime has to trim the heap. */
+static void limit_memory(struct values *node, struct shard *home)
+{
+    uint64_t excess = node->bytes - min_of(node->bytes, values_memory(node, MEMORY_PART));
+    struct store *largest = node->stores;
+
+    node->peak_bytes = max_of(node->peak_bytes, node->bytes);
+    if (node->peak_bytes >= TRIM_BYTES_MIN &&
+        (node->bytes <= node->peak_bytes / 2 || node->settings->is_memory_short)) {
+        node->peak_bytes = node->bytes;
+        node->settings->wants_trim = true;
+    }
+    if ((int64_t)excess <= 0)
+        return;
+    for (struct store *store = largest; store != NULL; store = store->next)
+        largest = store->charged_bytes > largest->charged_bytes ? store : largest;
+    store_write(largest, home);
+    while (largest->figures.bytes + largest->mark_bytes + excess > largest->charged_bytes &&
+           store_give_way(largest) && !shard_count_work(home, STEP_VISITS_AN_OPERATION))
+        continue;
+    store_write_end(largest, home);
+}
+
+static uint64_t find_due_ns(const struct shard *shard, bool is_home)
+{
+    const struct values *node = module_state(shard, values_slot);
+
+    if (node->woken != NULL || (is_home && node->has_closed_partners))
+        return 0;
+    return is_home && node->stores != NULL ? timers_next_due(&node->timers) : NEVER;
+}
+
+#define STORES_A_TURN 32
+
+static void tend_stores(struct shard *home)
+{
+    struct values *node = module_state(home, values_slot);
+    uint64_t now_ns;
+
+    if (node->has_closed_partners)
+        exchange_free_closed(node);
+    if (node->stores == NULL)
+        return;
+    now_ns = shard_view(home).now_ns;
+    if (find_due_ns(home, true) > now_ns && node->bytes <= values_memory(node, MEMORY_PART))
+        return;
+    shard_begin_step(home, NULL);
+    limit_memory(node, home);
+    take_woken(node, now_ns);
+    for (int i = 0; i < STORES_A_TURN && timers_next_due(&node->timers) <= now_ns; i++) {
+        tend_store((struct store *)node->timers.heap[0], home);
+        if (shard_count_work(home, STEP_VISITS_AN_OPERATION))
+            break;
+    }
+    shard_begin_step(home, NULL);
+}
+
+/* --- health and figures ----------------------------------------------------------------------- */
+
+static const char *find_unreadiness(const struct shard *home)
+{
+    struct values *node = module_state(home, values_slot);
+    bool is_fetching = false;
+
+    if (!shard_view((struct shard *)home).is_joining)
+        return NULL;
+    while (node->loading.len > 0 && !is_fetching) {
+        const char *name = buffer_bytes(&node->loading).data;
+
+        is_fetching = account_is_loading((struct shard *)home, name, false);
+        if (!is_fetching)
+            buffer_take(&node->loading, strlen(name) + 1);
+    }
+    for (const struct store *store = node->stores; store != NULL && !is_fetching;
+         store = store->next)
+        is_fetching = exchange_is_fetching(store);
+    return is_fetching ? "the node is starting: it receives the last values of the other nodes"
+                       : NULL;
+}
+
+/* A node that stops first confirms all its messages. */
+static bool hand_over(struct shard *home, enum drain_stage stage)
+{
+    struct values *node = module_state(home, values_slot);
+    bool is_done = true;
+
+    if (stage != DRAIN_NODE)
+        return true;
+    for (struct store *store = node->stores; store != NULL; store = store->next) {
+        if (!node->is_stopping && store->charged_bytes > 0) {
+            store->confirmations.is_wanted = true;
+            confirm_tend(store, home);
+        }
+        is_done &= !store->confirmations.is_wanted && store->confirmations.checked_ns == 0;
+    }
+    node->is_stopping = true;
+    return is_done;
+}
+
+static const char *find_problem(const struct shard *home)
+{
+    const struct values *node = module_state(home, values_slot);
+
+    return shard_view((struct shard *)home).now_ns < node->problem_ns + PROBLEM_NS ? node->problem
+                                                                                   : NULL;
+}
+
+#define FIGURE(field, name, type, help)                                                            \
+    {                                                                                              \
+        #field,                                                                                    \
+        {                                                                                          \
+            "natter_" name, type, help, offsetof(struct figures, field)                            \
+        }                                                                                          \
+    }
+
+static const struct figure {
+    const char *key;
+    struct metric metric;
+} figures[] = {
+    FIGURE(values, "last_values", "gauge", "Subjects that have a last value."),
+    FIGURE(deletions, "last_value_deletions", "gauge",
+           "Deletions of last values that are remembered."),
+    FIGURE(bytes, "last_value_bytes", "gauge",
+           "Memory for last values, kept messages and deletions."),
+    FIGURE(evicted, "last_values_evicted_total", "counter",
+           "Stored messages that were evicted at a limit."),
+    FIGURE(refused, "last_values_refused_total", "counter", "Messages that could not be stored."),
+    FIGURE(kept, "kept_messages", "gauge", "Messages in the histories of subjects with keep."),
+    FIGURE(fetched, "last_values_fetched_total", "counter",
+           "Stored messages that came from the store of another server."),
+};
+
+#define FIGURES (sizeof figures / sizeof figures[0])
+
+static uint64_t read_figure(struct store *store, const struct figure *figure)
+{
+    uint64_t value;
+
+    account_lock_read(&store->lock);
+    value = metrics_read(&figure->metric, &store->figures);
+    account_lock_read_end(&store->lock);
+    return value;
+}
+
+static void put_figures(const void *state, const struct account *account, struct page *page)
+{
+    const struct values *node = state;
+    uint64_t sums[FIGURES];
+    bool has_any = false;
+
+    for (size_t i = 0; i < FIGURES; i++) {
+        sums[i] = account == NULL ? metrics_read(&figures[i].metric, &node->freed) : 0;
+        for (struct store *store = account == NULL ? node->stores : store_of(account);
+             store != NULL; store = account == NULL ? store->next : NULL)
+            sums[i] += read_figure(store, &figures[i]);
+        has_any |= sums[i] > 0;
+    }
+    if (!has_any)
+        return;
+    page_open(page, "last_values", '{');
+    for (size_t i = 0; i < FIGURES; i++)
+        page_number(page, figures[i].key, sums[i]);
+    page_close(page, '}');
+}
+
+static void put_metrics(const struct shard *home, struct buffer *out)
+{
+    static const char *const causes[GAP_CAUSES] = {"removed", "hole", "unknown_id", "forgotten",
+                                                   "id_too_long"};
+    const struct values *node = module_state(home, values_slot);
+
+    for (const struct figure *f = figures; f < figures + FIGURES; f++) {
+        metrics_put_head(out, f->metric.name, f->metric.type, f->metric.help);
+        for (struct store *store = node->stores; store != NULL; store = store->next) {
+            if (store->digest == 0)
+                continue;
+            buffer_put_str(out, f->metric.name);
+            metrics_put_label(out, "{account=", store->name);
+            buffer_printf(out, "} %llu\n", (unsigned long long)read_figure(store, f));
+        }
+    }
+    metrics_put_head(out, "natter_gaps_total", "counter",
+                     "Gaps that readers of kept messages have got, by cause.");
+    for (int i = 0; i < GAP_CAUSES; i++)
+        buffer_printf(out, "natter_gaps_total{cause=\"%s\"} %llu\n", causes[i],
+                      (unsigned long long)node->gaps[i]);
+    metrics_put_single(out, "natter_confirmations_late_total", "counter",
+                       "Times that another node did not confirm stored messages within a second.",
+                       node->skipped_nodes);
+}
+
+/* --- the tables ------------------------------------------------------------------------------- */
+
+static bool overlaps(const struct account *account, struct bytes pattern)
+{
+    return (rules_overlapped(store_of(account), pattern) & ~(1U << RUN_RETAINED)) != 0;
+}
+
+static bool is_presence(const struct account *account, struct bytes subject)
+{
+    return (rules_overlapped(store_of(account), subject) & RULES_WITH_PRESENCE) != 0;
+}
+
+static void repeat_value(struct shard *shard, struct account *account, struct bytes subject)
+{
+    news_publish_value(store_of(account), shard, subject, STORED_ON_THIS_SHARD);
+}
+
+static void flush_news(struct shard *home, struct account *account)
+{
+    news_publish(store_of(account), home, false);
+}
+
+static void on_note(struct shard *shard, const struct note *note)
+{
+    if (note->kind == NOTE_REWIND || note->kind == NOTE_ID)
+        reader_on_note(store_of(note->account), shard, note);
+    else
+        confirm_on_note(store_of(note->account), shard, note);
+}
+
+static const struct store_callbacks callbacks = {
+    .configure = configure_store,
+    .overlaps = overlaps,
+    .is_presence = is_presence,
+    .put_figures = put_figures,
+    .put = arrivals_put,
+    .check = arrivals_check,
+    .repeat = repeat_value,
+    .flush = flush_news,
+    .subscribed = replay_begin,
+    .request = replay_request,
+    .begin_reader = reader_begin,
+    .limit_reader = reader_limit,
+    .hold = arrivals_hold,
+    .start_reader = reader_start,
+    .end_reader = reader_end_sid,
+    .is_reader = reader_reads,
+    .reader_takes = reader_takes,
+    .refill = guest_refill,
+    .forget = guest_forget,
+    .moved = guest_moved,
+    .client_bytes = guest_bytes,
+    .take_refusal = confirm_take_refusal,
+    .await = confirm_await,
+    .on_link = exchange_on_link,
+    .on_drop = exchange_on_drop,
+    .on_line = exchange_on_line,
+    .on_entry = exchange_on_entry,
+};
+
+const struct module values_module = {
+    .state_bytes = sizeof(struct values),
+    .fini = free_node,
+    .turn_end = tend_stores,
+    .due_ns = find_due_ns,
+    .account_use = find_use,
+    .account_freed = free_store,
+    .client_freed = guest_free,
+    .on_note = on_note,
+    .store = &callbacks,
+    .unready = find_unreadiness,
+    .drain = hand_over,
+    .problem = find_problem,
+    .put_metrics = put_metrics,
+};

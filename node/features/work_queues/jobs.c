@@ -1,0 +1,268 @@
+/* The jobs that wait, and their losses: see queue.h. */
+#include "lib/base/list.h"
+#include "lib/base/poison.h"
+#include "lib/nats/headers.h"
+#include "node/features/work_queues/queue.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* All jobs up to this size take as much, and are used again. So they need no allocation. */
+#define SMALL_JOB_BYTES 256
+#define SPARE_JOBS_MAX 1024
+
+static size_t job_bytes(size_t text_len)
+{
+    size_t bytes = sizeof(struct job) + text_len;
+
+    return bytes < SMALL_JOB_BYTES ? SMALL_JOB_BYTES : bytes;
+}
+
+static size_t bytes_of_job(const struct job *job)
+{
+    return job_bytes((size_t)job->subject_len + job->reply_len + job->size);
+}
+
+static struct lost count_loss(struct work_queue *q, enum loss reason, struct bytes subject)
+{
+    struct lost lost = {
+        .reason = reason, .count = 1, .account = q->intake.account, .subject = subject};
+
+    q->stats.lost[reason]++;
+    lost_count(q->intake.home, &lost);
+    return lost;
+}
+
+struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns)
+{
+    struct work_account *all = q->owned_by;
+    size_t bytes = job_bytes(e->subject.len + e->reply.len + e->payload.len);
+    struct job *job = bytes == SMALL_JOB_BYTES ? all->spare : NULL;
+
+    if (job != NULL) {
+        all->spare = job->newer;
+        all->spare_count--;
+        UNPOISON(job, SMALL_JOB_BYTES);
+    } else if ((job = malloc(bytes)) != NULL) {
+        all->bytes += bytes;
+    } else {
+        count_loss(q, LOSS_OUT_OF_MEMORY, e->subject);
+        return NULL;
+    }
+    *job = (struct job){.arrived_ns = arrived_ns,
+                        .subject_len = (uint32_t)e->subject.len,
+                        .reply_len = (uint32_t)e->reply.len,
+                        .header_len = e->header_len,
+                        .size = (uint32_t)e->payload.len};
+    memcpy(job->text, e->subject.data, e->subject.len);
+    memcpy(job->text + e->subject.len, e->reply.data, e->reply.len);
+    memcpy(job->text + e->subject.len + e->reply.len, e->payload.data, e->payload.len);
+    return job;
+}
+
+void job_free(struct work_queue *q, struct job *job)
+{
+    struct work_account *all = q->owned_by;
+
+    if (job->trace != NULL && message_trace_unref(job->trace)) /* the node ends */
+        message_trace_free(job->trace);
+    if (bytes_of_job(job) == SMALL_JOB_BYTES && all->spare_count < SPARE_JOBS_MAX) {
+        job->newer = all->spare;
+        all->spare = job;
+        all->spare_count++;
+        POISON(&job->worker, SMALL_JOB_BYTES - offsetof(struct job, worker));
+    } else {
+        all->bytes -= bytes_of_job(job);
+        free(job);
+    }
+}
+
+struct event job_event(const struct job *job)
+{
+    const char *reply = job->text + job->subject_len;
+
+    return (struct event){.kind = EVENT_PUBLISH,
+                          .subject = bytes_of(job->text, job->subject_len),
+                          .reply = bytes_of(reply, job->reply_len),
+                          .payload = bytes_of(reply + job->reply_len, job->size),
+                          .header_len = job->header_len,
+                          .has_headers = job->header_len > 0};
+}
+
+struct job *job_copy(struct work_queue *q, const struct job *job, const struct event *content)
+{
+    struct event e = job_event(job);
+    struct job *copy;
+
+    e.payload = content->payload;
+    e.header_len = content->header_len;
+    copy = job_new(q, &e, job->arrived_ns);
+    if (copy != NULL) {
+        copy->refused = job->refused;
+        copy->may_respond = job->may_respond;
+    }
+    return copy;
+}
+
+/* --- the order -------------------------------------------------------------------------------- */
+
+/* Such jobs come in runs that are in order, so the search begins at the previous one. */
+static void insert_early(struct work_queue *q, struct job *job)
+{
+    struct job *later = q->inserted != NULL && q->inserted->arrived_ns <= job->arrived_ns
+                            ? q->inserted
+                            : q->waiting.oldest;
+
+    while (later->arrived_ns <= job->arrived_ns)
+        later = later->newer;
+    job->newer = later;
+    job->older = later->older;
+    *(later->older == NULL ? &q->waiting.oldest : &later->older->newer) = job;
+    later->older = job;
+    q->inserted = job;
+    for (struct job_worker *w = q->has_marks ? q->workers : NULL; w != NULL; w = w->next)
+        w->cursor = NULL;
+    q->has_marks = false;
+}
+
+void job_insert(struct work_queue *q, struct job *job)
+{
+    if (q->waiting.newest == NULL || q->waiting.newest->arrived_ns <= job->arrived_ns)
+        QUEUE_ADD(&q->waiting, job);
+    else
+        insert_early(q, job);
+    q->stats.depth++;
+    q->stats.bytes += bytes_of_job(job);
+}
+
+void job_unlink(struct work_queue *q, struct job *job)
+{
+    for (struct job_worker *w = job->is_marked ? q->workers : NULL; w != NULL; w = w->next) {
+        if (w->cursor == job && (w->cursor = job->older) != NULL)
+            w->cursor->is_marked = true;
+    }
+    job->is_marked = false;
+    if (q->inserted == job)
+        q->inserted = job->older;
+    QUEUE_REMOVE(&q->waiting, job);
+    q->stats.depth--;
+    q->stats.bytes -= bytes_of_job(job);
+}
+
+/* --- traces ----------------------------------------------------------------------------------- */
+
+static void add_to_trace(const struct work_queue *q, struct message_trace *trace, enum loss loss,
+                         const char *outcome, const char *name)
+{
+    struct trace_entry entry = {.step = TRACE_EGRESS,
+                                .kind = TRACE_SYSTEM,
+                                .wall_ns = shard_view(q->intake.home).wall_ns,
+                                .pattern = q->intake.pattern,
+                                .queue = q->intake.group};
+    char text[256];
+
+    if (loss == LOSS_NONE) {
+        snprintf(text, sizeof text, "the work queue %s%s", outcome, name);
+        entry.outcome = bytes_of_str(text);
+    } else {
+        entry.error = bytes_of_str(loss_text(loss));
+        entry.reason = bytes_of_str(loss_name(loss));
+    }
+    message_trace_add(trace, &entry);
+}
+
+void job_hold_trace(struct work_queue *q, struct job *job, struct message_trace *trace)
+{
+    if (trace == NULL)
+        return;
+    message_trace_ref(trace);
+    job->trace = trace;
+    q->traced_count++;
+}
+
+void job_end_trace(struct work_queue *q, struct job *job, enum loss loss, const char *outcome,
+                   const char *name)
+{
+    struct message_trace *trace = job->trace;
+
+    if (trace == NULL)
+        return;
+    job->trace = NULL;
+    q->traced_count--;
+    add_to_trace(q, trace, loss, outcome, name);
+    tracing_release(q->intake.home, trace);
+}
+
+static const char *describe_wait(const struct work_queue *q)
+{
+    return q->has_workers ? "until a worker has room" : "but has no worker";
+}
+
+void jobs_end_traces(struct work_queue *q)
+{
+    for (struct job *job = q->waiting.newest; job != NULL && q->traced_count > 0; job = job->older)
+        job_end_trace(q, job, LOSS_NONE, "keeps the job ", describe_wait(q));
+}
+
+/* --- new jobs --------------------------------------------------------------------------------- */
+
+/* max_pending applies at the end of the turn, when the workers with room have got their jobs. */
+bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace)
+{
+    struct work_queue *q = (struct work_queue *)intake;
+    uint64_t after_ns = q->waiting.newest == NULL ? 0 : q->waiting.newest->arrived_ns + 1;
+    uint64_t now_ns = queue_now_ns(q);
+    struct job *job;
+
+    if (trace != NULL && trace->is_only) {
+        add_to_trace(q, trace, LOSS_NONE, "would keep the job ", describe_wait(q));
+        return false;
+    }
+    if (after_ns <= q->last_arrived_ns)
+        after_ns = q->last_arrived_ns + 1;
+    q->last_arrived_ns = after_ns > now_ns ? after_ns : now_ns;
+    job = job_new(q, e, q->last_arrived_ns);
+    if (job != NULL) {
+        job_hold_trace(q, job, trace);
+        job_insert(q, job);
+    }
+    q->stats.received++;
+    queue_mark_dirty(q);
+    return q->stats.bytes > (uint64_t)q->rule.max_pending / 2;
+}
+
+/* --- losses ----------------------------------------------------------------------------------- */
+
+void job_refuse(struct shard *home, struct account *account, struct bytes reply, const char *why)
+{
+    char headers[128];
+    struct event e = {.kind = EVENT_PUBLISH, .subject = reply, .has_headers = true};
+
+    if (reply.len == 0)
+        return;
+    e.header_len = (uint32_t)snprintf(headers, sizeof headers,
+                                      HEADERS_VERSION " 503\r\nNats-Job-Lost: %s\r\n\r\n", why);
+    e.payload = bytes_of(headers, e.header_len);
+    delivery_publish_own(home, account, &e);
+}
+
+void job_lose(struct work_queue *q, struct job *job, enum loss reason)
+{
+    struct shard *home = q->intake.home;
+    struct event e = job_event(job);
+    struct lost lost = count_loss(q, reason, e.subject);
+
+    shard_count_messages(home, 2, job->size);
+    job_end_trace(q, job, reason, NULL, NULL);
+    job_refuse(home, lost.account, e.reply, loss_name(reason));
+    if (q->rule.dead_letter != NULL && reason != LOSS_WORKER_GONE)
+        unrouted_publish_dead_letter(home, &lost, &e, bytes_of_str(q->rule.dead_letter));
+    job_free(q, job);
+}
+
+void job_release(struct shard *home, struct account *account, struct bytes group,
+                 const struct event *e)
+{
+    if (!delivery_publish_to_group(home, account, group, e))
+        job_refuse(home, account, e->reply, loss_name(LOSS_NO_QUEUE_MEMBER));
+}

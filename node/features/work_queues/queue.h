@@ -1,0 +1,278 @@
+/* queue: the structures that the files of this folder share.
+ *
+ * Ownership  An account owns its queues. A queue owns its jobs, workers and nodes.
+ * Threads    the home shard's. Fields marked "locked" are changed while the account is locked for writing, and any
+ *            shard reads them under that lock. */
+#ifndef NATTER_NODE_FEATURES_WORK_QUEUES_QUEUE_H
+#define NATTER_NODE_FEATURES_WORK_QUEUES_QUEUE_H
+
+#include "lib/base/random.h"
+#include "lib/base/table.h"
+#include "lib/nats/message_trace.h"
+#include "node/features/work_queues/work_queues.h"
+
+struct job {
+    struct job *older;
+    struct job *newer;
+    struct message_trace *trace; /* until the queue is next served; usually NULL */
+    struct job_worker *worker;   /* while it is in flight */
+    uint64_t arrived_ns;         /* at the first node with the rule; it orders the queue */
+    uint64_t sent_ns;            /* to its worker */
+    uint64_t id;                 /* in flight: the random end of its reply subject */
+    uint64_t refused; /* the <bit> of each worker on another node that may not receive it */
+    uint32_t subject_len;
+    uint32_t reply_len;
+    uint32_t header_len;
+    uint32_t size;    /* headers and payload; a large job drops them when its flight begins */
+    bool is_marked;   /* it may be the <cursor> of a worker */
+    bool may_respond; /* its worker may publish to the requester's reply subject */
+    bool is_awaited;  /* in flight: its worker's client is closed after its last job */
+    char text[];      /* subject, the requester's reply subject, headers, payload */
+};
+
+struct job_list {
+    struct job *oldest;
+    struct job *newest;
+};
+
+/* A subscription of a client of this node, or one that another node has given credit for. */
+struct job_worker {
+    struct work_queue *queue;
+    struct subscription *sub;        /* locked; NULL: it has ended, or is on another node */
+    struct job_worker *next_changed; /* locked */
+    bool is_changed;                 /* locked: it is in queue->changed */
+    struct job_worker *next;         /* in queue->workers */
+    struct job_worker **back;        /* NULL: it is not in that list */
+    struct job_worker *older;        /* in queue->ready */
+    struct job_worker *newer;
+    bool is_ready;
+    struct job *cursor; /* it cannot take any job up to this one; NULL: unknown */
+    uint64_t id;        /* between its node and the owner; 0: the owner does not know it */
+    uint64_t taken;     /* jobs that the owner has sent for that id */
+
+    struct queue_node *node; /* NULL: it is on this node */
+    uint64_t total;          /* with <node>: the credit; it has room while <taken> is less */
+    unsigned bit;            /* with <node>: see struct job */
+
+    uint64_t cid;
+    unsigned shard;
+    uint32_t in_flight;
+    uint32_t user;      /* a hash of the name and origin of its user; 0: it has none */
+    bool is_restricted; /* its user has permissions */
+    bool is_stopped;    /* its client is closing */
+    struct bytes pattern;
+    struct bytes sid;
+    char text[];
+};
+
+struct worker_list {
+    struct job_worker *oldest;
+    struct job_worker *newest;
+};
+
+/* Only nodes with the highest rank in the cluster are candidates for the owner. */
+enum queue_rank { RANK_STOPPING, RANK_DRAINING, RANK_UNREADY, RANK_READY };
+
+/* Another node with the same rule. */
+struct queue_node {
+    struct queue_node *next; /* locked */
+    uint64_t cid;            /* of its route */
+    uint64_t score;
+    uint64_t rank;
+    uint64_t flags;
+    uint64_t last_stamp;      /* <arrived_ns> there of the last job from it */
+    uint64_t last_arrived_ns; /* the same here */
+};
+
+struct work_queue {
+    struct intake intake; /* first; closed if <is_removed> */
+    struct work_account *owned_by;
+    struct work_queue *next;     /* locked */
+    struct work_queue_rule rule; /* its strings are in <names> */
+    char names[3][WORK_QUEUE_NAME_MAX + 1];
+    bool is_removed;    /* locked: by a reload. It stays until its last job has ended */
+    uint64_t retire_ns; /* a reload has removed its rule, which still holds until then; 0: no */
+    _Atomic bool is_dirty;
+    uint64_t due_ns;
+    struct work_queue_stats stats;
+
+    struct job_list waiting;
+    struct job_list flying;     /* by <sent_ns> */
+    struct job_list abandoned;  /* their workers have gone; the requesters do not know yet */
+    struct job *inserted;       /* where the last job was inserted out of order, or NULL */
+    uint64_t last_arrived_ns;   /* of the last new job; each has a time of its own */
+    uint64_t unserved_since_ns; /* jobs wait at their owner without any worker; UINT64_MAX: no */
+    uint64_t skipped;           /* jobs that workers could not take, in this step */
+    uint32_t traced_count;      /* jobs with a trace */
+    bool has_marks;             /* a worker may have a cursor */
+    bool has_refusals;          /* a job may have <refused> */
+
+    struct table by_sub;                  /* locked: the workers of this node */
+    _Atomic(struct job_worker *) changed; /* locked: they have come or gone */
+    struct table by_id;
+    struct job_worker *workers;
+    struct worker_list ready; /* they may have room, or credit to tell the owner */
+    bool has_workers;         /* locked: on any node */
+
+    struct queue_node *nodes; /* locked */
+    struct queue_node *owner; /* NULL: this node */
+    int told;                 /* the state that the other nodes know; -1: none */
+    bool announces;           /* the group, to other servers */
+    uint64_t withdraw_ns;     /* when to stop announcing the group; 0: not planned */
+};
+
+/* The module's state in the node. Any shard may use the atomic members. */
+struct work_node {
+    struct work_account *first; /* the accounts that have had a rule */
+    _Atomic bool has_work;      /* for the end of the home shard's turn */
+    uint64_t due_ns;
+    unsigned rank; /* of this node, at the end of the last turn */
+    bool is_finishing;
+    bool is_stopping;
+    void (*_Atomic close_client)(struct client *c); /* see finish_client() in struct module */
+    char problem[224];
+};
+
+/* Its state in an account. */
+struct work_account {
+    struct work_account *next;
+    struct work_account **back;
+    struct account *account;
+    struct account_lock *lock;
+    struct shard *home;
+    struct work_node *node;
+    bool has_rules;
+    struct work_queue *queues; /* locked */
+    struct table flying;       /* jobs by id */
+    uint64_t last_id;          /* of a worker */
+    struct random random;      /* for job ids. They reveal its state, so it is not the shard's */
+    struct job *spare;         /* small jobs to use again, linked by <newer> */
+    uint32_t spare_count;
+    uint64_t bytes;   /* of all jobs, also spare ones */
+    uint64_t charged; /* the part of it that the account and the shard know of */
+};
+
+/* --- work_queues.c ---------------------------------------------------------------------------- */
+
+static inline struct work_account *work_account_of(struct account *account)
+{
+    return account_view(account).states[work_queues_slot];
+}
+
+static inline uint64_t queue_now_ns(const struct work_queue *q)
+{
+    return shard_view(q->intake.home).now_ns;
+}
+
+/* Any shard: the home shard looks at the queue at the end of its turn. */
+void queue_mark_dirty(struct work_queue *q);
+
+/* The same, at the latest at <due_ns>. It holds until the home shard next looks at the queue. */
+void queue_look_at(struct work_queue *q, uint64_t due_ns);
+
+/* --- jobs.c ----------------------------------------------------------------------------------- */
+
+/* Returns a copy of the message, which is in no list. When out of memory, counts the loss and returns NULL. */
+struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns);
+void job_free(struct work_queue *q, struct job *job);
+struct event job_event(const struct job *job);
+
+/* job_new() for a copy of <job> that has the headers and payload of <content>. */
+struct job *job_copy(struct work_queue *q, const struct job *job, const struct event *content);
+
+/* Adds a job to the waiting ones by its age, and takes it out again. */
+void job_insert(struct work_queue *q, struct job *job);
+void job_unlink(struct work_queue *q, struct job *job);
+
+/* Answers a request with the status 503. No batch may be in progress, for this and the next two. */
+void job_refuse(struct shard *home, struct account *account, struct bytes reply, const char *why);
+
+/* Counts a job that is in no list as lost, tells its requester, publishes its dead letter, and frees it. */
+void job_lose(struct work_queue *q, struct job *job, enum loss reason);
+
+/* Delivers a job that has no queue any more to the members of its group. */
+void job_release(struct shard *home, struct account *account, struct bytes group,
+                 const struct event *e);
+
+/* Lets the job keep <trace>, which may be NULL. */
+void job_hold_trace(struct work_queue *q, struct job *job, struct message_trace *trace);
+
+/* Ends the job's trace, if it has one, with a loss or else with the words <outcome> and <name>. */
+void job_end_trace(struct work_queue *q, struct job *job, enum loss loss, const char *outcome,
+                   const char *name);
+
+/* Ends the traces of the jobs that have to wait. */
+void jobs_end_traces(struct work_queue *q);
+
+/* See on_intake() in struct module. */
+bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace);
+
+/* --- workers.c -------------------------------------------------------------------------------- */
+
+/* Returns a worker that is in no list, or NULL when out of memory. Any shard. */
+struct job_worker *worker_new(struct work_queue *q, struct bytes pattern, struct bytes sid);
+
+/* Adds it to q->workers, and removes it. It is then freed when its last job has ended. */
+void worker_enlist(struct job_worker *w);
+void worker_dismiss(struct job_worker *w);
+
+/* Call it when the worker may have room again. */
+void worker_wake(struct job_worker *w);
+uint64_t worker_room(const struct job_worker *w);
+
+/* Whether the worker has subscribed to the job, and may receive it. */
+bool worker_accepts(const struct job_worker *w, struct job *job);
+
+/* Sends a job that is in no list to a worker of this node that accepts it. The job may return to the queue. */
+void worker_hand_over(struct job_worker *w, struct job *job);
+
+/* Ends a job's flight, and returns the worker's room. The job is then in no list. */
+void worker_end_flight(struct job *job);
+
+/* The same, and lets a client go that has only waited for this job. No batch may be in progress. */
+void worker_finish_flight(struct job *job);
+
+/* Enlists and dismisses the workers that workers_on_member() has noted. */
+void workers_take_changes(struct work_queue *q);
+
+/* Gives waiting jobs to the workers with room, and tells the owner of new credit. */
+void workers_dispatch(struct work_queue *q);
+
+/* See struct module. */
+bool workers_on_member(void *state, struct subscription *sub, bool is_added);
+void workers_on_note(struct shard *shard, const struct note *note);
+void workers_client_freed(struct client *c);
+void workers_finish_client(struct client *c, void (*close)(struct client *c));
+
+/* Ends the job, and passes the response on if the worker may publish to the requester's reply subject. A user with
+ * permissions can only respond to the jobs of the same user. Any other response is counted as lost, as is a second or
+ * late one. */
+void workers_on_reply(struct client *c, const struct event *e);
+
+/* --- queue_owner.c ---------------------------------------------------------------------------- */
+
+enum queue_rank queue_owner_rank(struct shard *home);
+
+/* Whether this node has just started and is not ready yet. It may then lack the route for a response, so it gives the
+ * owner no credit. The queue is looked at again when that ends. */
+bool queue_owner_is_joining(struct work_queue *q);
+
+/* Chooses the owner, announces or withdraws the group, and tells the other nodes of changes. */
+void queue_owner_update(struct work_queue *q);
+
+/* Tells the owner the credit of a worker of this node, or that the worker has left. */
+void queue_owner_tell_credit(struct job_worker *w);
+void queue_owner_forget(struct job_worker *w);
+
+/* Sends a waiting job to another node, for the worker <w> there, or for its queue if that is NULL. False if the job
+ * still waits, because the route is busy. The queue then tries again soon. */
+bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_worker *w,
+                      struct job *job);
+
+/* See struct module. Lines about unknown queues are ignored, but their jobs go to the members of the group. */
+void queue_owner_link_changed(struct link *link);
+enum status queue_owner_on_line(struct link *link, struct bytes words);
+enum status queue_owner_on_job(struct link *link, struct account *account,
+                               const struct event *message);
+
+#endif

@@ -1,0 +1,549 @@
+/* A queue in a cluster: its owner, the credit of workers, and jobs on routes. docs/internals/cluster-protocol.md
+ * describes the lines. */
+#include "lib/base/buffer.h"
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "lib/base/rendezvous.h"
+#include "lib/nats/subject.h"
+#include "node/config/auth.h"
+#include "node/features/work_queues/queue.h"
+
+#include <stdlib.h>
+
+/* A former owner announces the group for so long after the new one. Third servers learn of both on different routes. */
+#define OVERLAP_NS (250 * CLOCK_NS_A_MS)
+
+/* A new node waits at most so long for its routes before its workers take jobs. */
+#define JOINING_NS CLOCK_NS_A_SECOND
+
+/* Jobs stay in their queue while the route is busy, and try again after this time. */
+#define ROUTE_RETRY_NS CLOCK_NS_A_MS
+
+enum { NODE_ANNOUNCES = 1, NODE_HAS_WORKERS = 2, NODE_FLAGS = 4 };
+
+/* --- sending ---------------------------------------------------------------------------------- */
+
+/* Returns NULL if the route has closed. */
+static struct link *link_to(const struct work_queue *q, const struct queue_node *node)
+{
+    return shard_find_link(q->intake.home, node->cid);
+}
+
+static void put_word(struct buffer *line, struct bytes word)
+{
+    buffer_put_str(line, " ");
+    buffer_put(line, word);
+}
+
+static void put_number(struct buffer *line, uint64_t number)
+{
+    buffer_put_str(line, " ");
+    buffer_put_u64(line, number);
+}
+
+/* Sends "account subject group verb a b[ pattern]". <link> may be NULL. */
+static void send_line(const struct work_queue *q, struct link *link, const char *verb,
+                      const uint64_t numbers[2], struct bytes pattern)
+{
+    char text[AUTH_ACCOUNT_NAME_MAX + 2 * WORK_QUEUE_NAME_MAX + 128];
+    struct buffer line = buffer_over(text, sizeof text);
+
+    if (link == NULL)
+        return;
+    buffer_put_str(&line, q->stats.account);
+    put_word(&line, q->intake.pattern);
+    put_word(&line, q->intake.group);
+    put_word(&line, bytes_of_str(verb));
+    put_number(&line, numbers[0]);
+    put_number(&line, numbers[1]);
+    buffer_put(&line, pattern.len > 0 ? bytes_of(" ", 2) : bytes_of("", 1)); /* with the NUL */
+    link_send_line(link, work_queues_slot, text, pattern);
+}
+
+static void send_state(const struct work_queue *q, struct link *link)
+{
+    uint64_t state = q->told < 0 ? 0 : (uint64_t)q->told;
+
+    send_line(q, link, q->told < 0 ? "GONE" : "NODE",
+              (uint64_t[]){state / NODE_FLAGS, state % NODE_FLAGS}, bytes_of("", 0));
+}
+
+static uint32_t hash_of(uint64_t id, const struct queue_node *node)
+{
+    uint64_t key = node == NULL ? id : id + (node->cid << 32);
+
+    return bytes_hash(bytes_of((const char *)&key, sizeof key));
+}
+
+void queue_owner_tell_credit(struct job_worker *w)
+{
+    struct work_queue *q = w->queue;
+
+    if (w->id == 0) {
+        if (!table_add(&q->by_id, hash_of(q->owned_by->last_id + 1, NULL), w))
+            return;
+        w->id = ++q->owned_by->last_id;
+        w->taken = 0;
+    }
+    send_line(q, link_to(q, q->owner), "CREDIT", (uint64_t[]){w->id, w->taken + worker_room(w)},
+              w->pattern);
+}
+
+void queue_owner_forget(struct job_worker *w)
+{
+    struct work_queue *q = w->queue;
+
+    if (w->id == 0)
+        return;
+    table_remove(&q->by_id, hash_of(w->id, w->node), w);
+    if (w->node == NULL && q->owner != NULL)
+        send_line(q, link_to(q, q->owner), "LEFT", (uint64_t[]){w->id, 0}, bytes_of("", 0));
+    w->id = 0;
+}
+
+/* The words are "group worker bit refused stamp age". */
+static enum status send_job(const struct work_queue *q, struct link *link,
+                            const struct job_worker *w, const struct job *job)
+{
+    char text[WORK_QUEUE_NAME_MAX + 128];
+    struct buffer line = buffer_over(text, sizeof text);
+    struct event e = job_event(job);
+    uint64_t now_ns = queue_now_ns(q);
+
+    buffer_put(&line, q->intake.group);
+    put_number(&line, w == NULL ? 0 : w->id);
+    put_number(&line, w == NULL ? 0 : w->bit);
+    put_number(&line, job->refused);
+    put_number(&line, job->arrived_ns);
+    put_number(&line, now_ns > job->arrived_ns ? now_ns - job->arrived_ns : 0);
+    return link_send_message(link, work_queues_slot, q->intake.account, buffer_bytes(&line), &e);
+}
+
+bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_worker *w,
+                      struct job *job)
+{
+    struct link *link = link_to(q, to);
+    enum status st = link == NULL ? STATUS_MORE : send_job(q, link, w, job);
+
+    if (st == STATUS_MORE) {
+        queue_look_at(q, queue_now_ns(q) + ROUTE_RETRY_NS);
+        return false;
+    }
+    job_unlink(q, job);
+    if (st != STATUS_OK) {
+        job_lose(q, job, st == STATUS_DENIED ? LOSS_ROUTE_DENIED : LOSS_OUT_OF_MEMORY);
+        return true;
+    }
+    if (w != NULL)
+        w->taken++;
+    job_end_trace(q, job, LOSS_NONE,
+                  w == NULL ? "has sent the job to its owner, "
+                            : "has sent the job to a worker at ",
+                  link_view(link).name);
+    job_free(q, job);
+    return true;
+}
+
+/* --- the owner -------------------------------------------------------------------------------- */
+
+enum queue_rank queue_owner_rank(struct shard *home)
+{
+    const struct work_node *work = module_state(home, work_queues_slot);
+    struct shard_view view = shard_view(home);
+
+    if (work->is_stopping)
+        return RANK_STOPPING;
+    if (view.is_leaving)
+        return RANK_DRAINING;
+    return view.is_joining ? RANK_UNREADY : RANK_READY;
+}
+
+bool queue_owner_is_joining(struct work_queue *q)
+{
+    uint64_t end_ns = shard_view(q->intake.home).joining_since_ns + JOINING_NS;
+
+    if (queue_owner_rank(q->intake.home) != RANK_UNREADY || queue_now_ns(q) >= end_ns)
+        return false;
+    queue_look_at(q, end_ns);
+    return true;
+}
+
+static uint64_t score_of(const struct work_queue *q, const char *server_id)
+{
+    uint64_t key = bytes_digest(bytes_of_str(q->stats.account), 0);
+
+    return rendezvous_score(bytes_digest(q->intake.group, bytes_digest(q->intake.pattern, key)),
+                            bytes_digest(bytes_of_str(server_id), 0));
+}
+
+/* Whether cluster.permissions let this node share the queue with others. */
+static bool is_shared(const struct work_queue *q)
+{
+    return route_permissions_export(q->intake.home, q->intake.account, q->intake.pattern) &&
+           route_permissions_import(q->intake.home, q->intake.account, q->intake.pattern);
+}
+
+/* The bits mean other workers from now on. */
+static void forget_refusals(struct work_queue *q)
+{
+    for (struct job *job = q->has_refusals ? q->waiting.oldest : NULL; job != NULL;
+         job = job->newer)
+        job->refused = 0;
+    q->has_refusals = false;
+}
+
+/* The workers get new ids, so their totals begin at 0. */
+static void set_owner(struct work_queue *q, struct queue_node *owner)
+{
+    for (struct job_worker *w = q->workers; w != NULL; w = w->next) {
+        if (w->node == NULL)
+            queue_owner_forget(w);
+        worker_wake(w);
+    }
+    forget_refusals(q);
+    q->owner = owner;
+}
+
+/* Changes something that plans depend on. */
+static void lock_plans(struct work_queue *q)
+{
+    account_lock_write(q->owned_by->lock);
+    if (!q->is_removed)
+        intake_set(&q->intake, q->announces ? INTAKE_ANNOUNCED : INTAKE_HIDDEN);
+}
+
+static void drop_node(struct work_queue *q, struct queue_node **at)
+{
+    struct queue_node *node = *at;
+
+    for (struct job_worker *w = q->workers, *next; w != NULL; w = next) {
+        next = w->next;
+        if (w->node == node)
+            worker_dismiss(w);
+    }
+    if (q->owner == node)
+        set_owner(q, NULL);
+    lock_plans(q);
+    *at = node->next;
+    account_lock_write_end(q->owned_by->lock);
+    free(node);
+}
+
+/* A job only moves on to a node with a higher rank or score, so it does not circle. */
+static void choose_owner(struct work_queue *q, uint64_t rank)
+{
+    uint64_t score =
+        rank == RANK_STOPPING ? UINT64_MAX : score_of(q, shard_view(q->intake.home).server_id);
+    struct queue_node *owner = NULL;
+
+    for (struct queue_node **at = &q->nodes, *node; (node = *at) != NULL;) {
+        if (link_to(q, node) == NULL || !is_shared(q)) {
+            drop_node(q, at);
+            continue;
+        }
+        if (node->rank > rank || (node->rank == rank && node->score > score)) {
+            owner = node;
+            rank = node->rank;
+            score = node->score;
+        }
+        at = &node->next;
+    }
+    if (owner != q->owner)
+        set_owner(q, owner);
+    if (q->stats.is_owner != (owner == NULL) && q->nodes != NULL) {
+        log_ratelimited(LOG_INFO, "work_queue.owner",
+                        "account=%s subject=\"%s\" group=\"%s\" is_this_node=%s", q->stats.account,
+                        q->rule.subject, q->rule.group, owner == NULL ? "yes" : "no");
+    }
+    q->stats.is_owner = owner == NULL;
+}
+
+/* Other nodes than the owner announce the group as long as the owner does not, and pass the jobs on. */
+static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
+{
+    uint64_t now_ns = queue_now_ns(q);
+
+    if (q->owner == NULL || (q->owner->flags & NODE_ANNOUNCES) == 0 || !announces) {
+        q->withdraw_ns = 0;
+        if (rank == RANK_STOPPING)
+            return announces && q->owner != NULL;
+        return q->owner == NULL || (q->owner->flags & NODE_ANNOUNCES) == 0;
+    }
+    if (q->withdraw_ns == 0)
+        q->withdraw_ns = now_ns + OVERLAP_NS;
+    if (now_ns < q->withdraw_ns)
+        queue_look_at(q, q->withdraw_ns);
+    return now_ns < q->withdraw_ns;
+}
+
+void queue_owner_update(struct work_queue *q)
+{
+    struct shard *home = q->intake.home;
+    int rank = q->is_removed ? RANK_STOPPING : (int)queue_owner_rank(q->intake.home);
+    bool announces;
+    bool has_workers;
+    int state = -1;
+
+    if (q->retire_ns != 0 && rank > RANK_DRAINING)
+        rank = RANK_DRAINING;
+    choose_owner(q, (uint64_t)rank);
+    announces = !q->is_removed && must_announce(q, (uint64_t)rank, q->announces);
+    has_workers =
+        q->workers != NULL || (q->owner != NULL && (q->owner->flags & NODE_HAS_WORKERS) != 0);
+    if (!q->is_removed && (announces != q->announces || has_workers != q->has_workers)) {
+        lock_plans(q);
+        q->has_workers = has_workers;
+        if (intake_set(&q->intake, announces ? INTAKE_ANNOUNCED : INTAKE_HIDDEN))
+            q->announces = announces;
+        account_lock_write_end(q->owned_by->lock);
+    }
+    if (!q->is_removed && is_shared(q))
+        state = rank * NODE_FLAGS + (q->announces ? NODE_ANNOUNCES : 0) +
+                (q->workers != NULL ? NODE_HAS_WORKERS : 0);
+    if (state == q->told)
+        return;
+    q->told = state;
+    for (struct link *link = link_next(home, NULL); link != NULL; link = link_next(home, link))
+        send_state(q, link);
+}
+
+void queue_owner_link_changed(struct link *link)
+{
+    struct work_node *work = module_state(link_view(link).shard, work_queues_slot);
+
+    for (struct work_account *all = work->first; all != NULL; all = all->next) {
+        for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
+            if (q->told >= 0)
+                send_state(q, link);
+            queue_mark_dirty(q);
+        }
+    }
+}
+
+/* --- receiving -------------------------------------------------------------------------------- */
+
+static bool take_numbers(struct bytes *words, uint64_t *numbers, size_t count)
+{
+
+    for (size_t i = 0; i < count; i++) {
+        if (!bytes_take_u64(words, UINT64_MAX, &numbers[i]))
+            return false;
+    }
+    return true;
+}
+
+/* Returns where the node is in the list, or the end of the list. */
+static struct queue_node **find_node(struct work_queue *q, struct link *link)
+{
+    struct queue_node **at = &q->nodes;
+
+    while (*at != NULL && (*at)->cid != link_view(link).cid)
+        at = &(*at)->next;
+    return at;
+}
+
+static bool is_same_worker(const void *item, const void *key)
+{
+    const struct job_worker *a = item;
+    const struct job_worker *b = key;
+
+    return a->id == b->id && a->node == b->node;
+}
+
+static struct job_worker *find_worker(const struct work_queue *q, struct queue_node *node,
+                                      uint64_t id)
+{
+    return table_find(&q->by_id, hash_of(id, node), is_same_worker,
+                      &(struct job_worker){.id = id, .node = node});
+}
+
+static enum status on_node(struct work_queue *q, struct link *link, const uint64_t numbers[2])
+{
+    struct queue_node **at = find_node(q, link);
+
+    if (*at == NULL) {
+        struct queue_node *node = calloc(1, sizeof *node);
+
+        if (node == NULL)
+            return STATUS_OUT_OF_MEMORY;
+        node->cid = link_view(link).cid;
+        node->score = score_of(q, link_view(link).info->server_id);
+        lock_plans(q);
+        *at = node;
+        account_lock_write_end(q->owned_by->lock);
+        if (q->told >= 0)
+            send_state(q, link); /* it may have ignored the last one, before it had the rule */
+    }
+    (*at)->rank = numbers[0] < RANK_READY ? numbers[0] : RANK_READY;
+    (*at)->flags = numbers[1];
+    return STATUS_OK;
+}
+
+static enum status on_credit(struct work_queue *q, struct queue_node *node,
+                             const uint64_t numbers[2], struct bytes pattern)
+{
+    struct job_worker *w = find_worker(q, node, numbers[0]);
+
+    if (w == NULL) {
+        uint64_t used = 0;
+
+        if (numbers[0] == 0 || subject_check_subscription(pattern) != STATUS_OK)
+            return STATUS_BAD_ARGUMENTS;
+        w = worker_new(q, pattern, bytes_of("", 0));
+        if (w == NULL)
+            return STATUS_OUT_OF_MEMORY;
+        w->node = node;
+        if (!table_add(&q->by_id, hash_of(numbers[0], node), w)) {
+            worker_dismiss(w);
+            return STATUS_OUT_OF_MEMORY;
+        }
+        for (struct job_worker *other = q->workers; other != NULL && used != UINT64_MAX;
+             other = other->next)
+            used |= other->node == NULL ? 0 : UINT64_C(1) << other->bit;
+        w->id = numbers[0];
+        w->bit = (unsigned)(used == UINT64_MAX ? w->id % 64 : (uint64_t)__builtin_ctzll(~used));
+        forget_refusals(q);
+        worker_enlist(w);
+    }
+    w->total = numbers[1];
+    worker_wake(w);
+    return STATUS_OK;
+}
+
+/* Returns the queue whose pattern <fits> the subject, or NULL. */
+static struct work_queue *find_queue(struct account *account, struct bytes subject,
+                                     struct bytes group,
+                                     bool (*fits)(struct bytes pattern, struct bytes subject))
+{
+    const struct work_account *all = work_account_of(account);
+    struct work_queue *q = all == NULL ? NULL : all->queues;
+
+    while (q != NULL && (q->is_removed || !bytes_equal(q->intake.group, group) ||
+                         !fits(q->intake.pattern, subject)))
+        q = q->next;
+    return q;
+}
+
+enum status queue_owner_on_line(struct link *link, struct bytes words)
+{
+    struct bytes name, pattern, group, verb;
+    struct account *account;
+    struct queue_node **at;
+    struct job_worker *w;
+    struct work_queue *q;
+    uint64_t numbers[2];
+
+    if (!bytes_take_word(&words, &name) || !bytes_take_word(&words, &pattern) ||
+        !bytes_take_word(&words, &group) || !bytes_take_word(&words, &verb) ||
+        !take_numbers(&words, numbers, 2))
+        return STATUS_BAD_ARGUMENTS;
+    account = shard_find_account(link_view(link).shard, name);
+    if (account == NULL)
+        return STATUS_OK;
+    q = find_queue(account, pattern, group, bytes_equal);
+    if (q == NULL && bytes_equal_str(verb, "NODE") && numbers[0] >= RANK_UNREADY) {
+        log_ratelimited(LOG_WARN, "work_queue.rule_missing",
+                        "account=%s subject=\"%.*s\" group=\"%.*s\" peer=\"%s\" reason=\"%s\"",
+                        account_view(account).name, BYTES_ARG(pattern), BYTES_ARG(group),
+                        link_view(link).name,
+                        "only the other node has this rule; give all nodes the same work_queues");
+    }
+    if (q == NULL || !is_shared(q))
+        return STATUS_OK;
+    queue_mark_dirty(q);
+    at = find_node(q, link);
+    if (bytes_equal_str(verb, "NODE"))
+        return on_node(q, link, numbers);
+    if (*at == NULL)
+        return STATUS_OK;
+    if (bytes_equal_str(verb, "CREDIT") && bytes_take_word(&words, &pattern))
+        return on_credit(q, *at, numbers, pattern);
+    if (bytes_equal_str(verb, "GONE"))
+        drop_node(q, at);
+    else if (bytes_equal_str(verb, "LEFT") && (w = find_worker(q, *at, numbers[0])) != NULL)
+        worker_dismiss(w);
+    return STATUS_OK;
+}
+
+enum { JOB_WORKER, JOB_BIT, JOB_REFUSED, JOB_STAMP, JOB_AGE, JOB_NUMBERS };
+
+/* Returns the job's time on this node's clock. Its way here takes a varying time, which must not change the order. */
+static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
+                           const uint64_t numbers[JOB_NUMBERS])
+{
+    uint64_t now_ns = queue_now_ns(q);
+    uint64_t arrived_ns = now_ns > numbers[JOB_AGE] ? now_ns - numbers[JOB_AGE] : 0;
+
+    if (from == NULL)
+        return arrived_ns;
+    if (numbers[JOB_STAMP] >= from->last_stamp && arrived_ns <= from->last_arrived_ns)
+        arrived_ns = from->last_arrived_ns + 1;
+    from->last_stamp = numbers[JOB_STAMP];
+    from->last_arrived_ns = arrived_ns;
+    return arrived_ns;
+}
+
+/* Gives a job to the worker that the owner has chosen. False: it returns to the owner. */
+static bool give_to_named(struct work_queue *q, struct link *link, struct job *job,
+                          const uint64_t numbers[JOB_NUMBERS])
+{
+    struct job_worker *w;
+
+    workers_take_changes(q); /* no job may follow NOTE_FENCE to a client that has left */
+    w = find_worker(q, NULL, numbers[JOB_WORKER]);
+    if (w == NULL || q->owner == NULL || q->owner->cid != link_view(link).cid) {
+        send_line(q, link, "LEFT", (uint64_t[]){numbers[JOB_WORKER], 0}, bytes_of("", 0));
+        return false;
+    }
+    w->taken++;
+    if (worker_room(w) > 0 && worker_accepts(w, job)) {
+        worker_hand_over(w, job);
+        return true;
+    }
+    if (worker_room(w) > 0)
+        job->refused |= UINT64_C(1) << numbers[JOB_BIT] % 64;
+    worker_wake(w);
+    return false;
+}
+
+enum status queue_owner_on_job(struct link *link, struct account *account,
+                               const struct event *message)
+{
+    struct event e = {.kind = EVENT_PUBLISH,
+                      .subject = message->subject,
+                      .payload = message->payload,
+                      .header_len = message->header_len,
+                      .has_headers = message->header_len > 0};
+    struct shard *home = link_view(link).shard;
+    struct lost lost = {
+        .count = 1, .account = account, .subject = e.subject, .cid = link_view(link).cid};
+    struct bytes words = message->args;
+    uint64_t numbers[JOB_NUMBERS];
+    struct work_queue *q;
+    struct bytes group;
+    struct job *job;
+
+    if (!bytes_take_word(&words, &group) || group.len > WORK_QUEUE_NAME_MAX ||
+        !take_numbers(&words, numbers, JOB_NUMBERS))
+        return STATUS_BAD_ARGUMENTS;
+    if (!bytes_take_word(&words, &e.reply))
+        e.reply = bytes_of("", 0);
+    q = find_queue(account, e.subject, group, subject_matches);
+    if (e.reply.len > CONTROL_LINE_BYTES_MAX) {
+        lost.reason = LOSS_TOO_LARGE;
+        lost_count(home, &lost);
+    } else if (!route_permissions_import(home, account, e.subject)) {
+        lost.reason = LOSS_ROUTE_DENIED;
+        lost_count(home, &lost);
+        job_refuse(home, account, e.reply, loss_name(LOSS_ROUTE_DENIED));
+    } else if (q == NULL) {
+        job_release(home, account, group, &e);
+    } else if ((job = job_new(q, &e, arrival_of(q, *find_node(q, link), numbers))) != NULL) {
+        job->refused = numbers[JOB_REFUSED];
+        q->has_refusals |= job->refused != 0;
+        if (numbers[JOB_WORKER] == 0 || !give_to_named(q, link, job, numbers))
+            job_insert(q, job);
+        queue_mark_dirty(q);
+    }
+    return STATUS_OK;
+}

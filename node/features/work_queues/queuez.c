@@ -1,0 +1,113 @@
+/* /queuez and the metrics of work queues: this node's part of each queue. Only in natter. */
+#include "lib/base/clock.h"
+#include "lib/base/metrics.h"
+#include "lib/json/page.h"
+#include "node/features/work_queues/work_queues.h"
+
+#include <stddef.h>
+#include <string.h>
+
+static uint64_t count_lost(const struct work_queue_stats *stats)
+{
+    uint64_t sum = 0;
+
+    for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++)
+        sum += stats->lost[reason];
+    return sum;
+}
+
+/* --- the page ---------------------------------------------------------------------------------- */
+
+#define FIELD(name, put) {#name, put, offsetof(struct work_queue_stats, name)}
+
+static const struct page_field fields[] = {
+    FIELD(subject, page_str_at),  FIELD(group, page_str_at),     FIELD(is_owner, page_flag_at),
+    FIELD(depth, page_u64_at),    FIELD(bytes, page_u64_at),     FIELD(in_flight, page_u64_at),
+    FIELD(workers, page_u64_at),  FIELD(received, page_u64_at),  FIELD(handed_over, page_u64_at),
+    FIELD(finished, page_u64_at), FIELD(timed_out, page_u64_at),
+};
+
+struct queuez {
+    struct page *page;
+    const char *account; /* "": all */
+};
+
+static void put_queue(const struct work_queue_stats *stats, void *arg)
+{
+    struct queuez *z = arg;
+    struct page *page = z->page;
+
+    if (z->account[0] != '\0' && strcmp(z->account, stats->account) != 0)
+        return;
+    page_open(page, NULL, '{');
+    page_str(page, "account", stats->account);
+    page_fields(page, fields, sizeof fields / sizeof fields[0], stats);
+    page_number(page, "oldest_ms", stats->oldest_ns / CLOCK_NS_A_MS);
+    page_number(page, "lost", count_lost(stats));
+    page_open(page, "lost_by_reason", '{');
+    for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
+        if (stats->lost[reason] > 0)
+            page_number(page, loss_name(reason), stats->lost[reason]);
+    }
+    page_close(page, '}');
+    page_close(page, '}');
+}
+
+void queuez_put_page(const struct shard *home, const char *account, struct page *page)
+{
+    page_open(page, "queues", '[');
+    work_queues_list(home, put_queue, &(struct queuez){page, account});
+    page_close(page, ']');
+}
+
+/* --- metrics ----------------------------------------------------------------------------------- */
+
+#define AT(field) offsetof(struct work_queue_stats, field)
+#define METRIC(name, type, field, help) {"natter_work_queue_" name, type, help, AT(field)}
+
+static const struct metric metrics[] = {
+    METRIC("owner", "gauge", is_owner, "1 if this node owns the work queue."),
+    METRIC("depth", "gauge", depth, "Jobs that wait on this node."),
+    METRIC("bytes", "gauge", bytes, "Memory of the jobs that wait."),
+    METRIC("oldest_seconds", "gauge", oldest_ns, "Age of the oldest job that waits."),
+    METRIC("in_flight", "gauge", in_flight, "Jobs that this node's workers have."),
+    METRIC("workers", "gauge", workers, "Workers that are connected to this node."),
+    METRIC("received_total", "counter", received, "Jobs that have entered the queue."),
+    METRIC("finished_total", "counter", finished, "Jobs whose worker has responded."),
+    METRIC("timed_out_total", "counter", timed_out, "Jobs without a response within max_work."),
+    METRIC("lost_total", "counter", lost, "Jobs that were lost."),
+};
+
+struct series {
+    const struct metric *metric;
+    struct buffer *out;
+};
+
+/* All labels come from the configuration, so clients cannot add series. */
+static void put_sample(const struct work_queue_stats *stats, void *arg)
+{
+    const struct series *series = arg;
+    size_t offset = series->metric->offset;
+    struct buffer *out = series->out;
+
+    buffer_put_str(out, series->metric->name);
+    metrics_put_label(out, "{account=", stats->account);
+    metrics_put_label(out, ",subject=", stats->subject);
+    metrics_put_label(out, ",group=", stats->group);
+    if (offset == AT(is_owner))
+        buffer_printf(out, "} %d\n", stats->is_owner);
+    else if (offset == AT(oldest_ns))
+        buffer_printf(out, "} %g\n", (double)stats->oldest_ns / 1e9);
+    else if (offset == AT(lost))
+        buffer_printf(out, "} %llu\n", (unsigned long long)count_lost(stats));
+    else
+        buffer_printf(out, "} %llu\n", (unsigned long long)metrics_read(series->metric, stats));
+}
+
+void queuez_put_metrics(const struct shard *home, struct buffer *out)
+{
+    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
+        metrics_put_head(out, metrics[i].name, metrics[i].type, metrics[i].help);
+        work_queues_list(home, put_sample, &(struct series){&metrics[i], out});
+    }
+}

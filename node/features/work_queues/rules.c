@@ -1,0 +1,134 @@
+#include "node/features/work_queues/rules.h"
+
+#include "lib/base/clock.h"
+#include "lib/nats/subject.h"
+#include "node/config/auth_read.h"
+#include "node/config/key_rules.h"
+
+#include <stdlib.h>
+
+#define FIELDS "subject, group, max_in_flight, max_work, max_wait, max_pending or dead_letter"
+#define MINUTE_NS (60 * (int64_t)CLOCK_NS_A_SECOND)
+
+/* Leaves *out unchanged after reporting an error. <check> may be NULL. */
+static void read_name(struct auth_reading *r, const struct conf_value *value,
+                      enum status (*check)(struct bytes), const char *example, const char **out)
+{
+    const char *text = auth_text(r, value, value->key);
+    struct bytes name = bytes_of_str(text == NULL ? "" : text);
+
+    if (name.len > 0 && name.len <= WORK_QUEUE_NAME_MAX && bytes_is_word(name) &&
+        (check == NULL || check(name) == STATUS_OK))
+        *out = text;
+    else if (text != NULL) {
+        auth_report(
+            r, value->place,
+            "work_queues: %s is not valid; expected up to %d bytes without spaces, such as %s",
+            value->key, WORK_QUEUE_NAME_MAX, example);
+    }
+}
+
+/* <limit> describes <minutes_max>. */
+static int64_t read_time(struct auth_reading *r, const struct conf_value *value, int minutes_max,
+                         const char *limit)
+{
+    int64_t ns = auth_duration_ns(value);
+
+    if (ns <= 0 || ns > minutes_max * MINUTE_NS)
+        auth_report(r, value->place, "%s: expected a duration such as 30s, above 0 and up to %s",
+                    value->key, limit);
+    return ns;
+}
+
+static void read_subject(struct auth_reading *r, const struct conf_value *value, const char **out)
+{
+    read_name(r, value, subject_check_subscription, "\"jobs.>\"", out);
+    if (*out != NULL)
+        auth_check_spelling(r, value->place, *out, auth_report);
+}
+
+static void read_members(struct auth_reading *r, const struct conf_value *entry,
+                         struct work_queue_rule *rule)
+{
+    for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "subject"))
+            read_subject(r, value, &rule->subject);
+        else if (auth_is_key(value, "group"))
+            read_name(r, value, NULL, "workers", &rule->group);
+        else if (auth_is_key(value, "dead_letter"))
+            read_name(r, value, subject_check_publish, "dead.jobs", &rule->dead_letter);
+        else if (auth_is_key(value, "max_in_flight"))
+            rule->max_in_flight = auth_read_count(r, value, WORK_QUEUE_IN_FLIGHT_MAX);
+        else if (auth_is_key(value, "max_pending"))
+            rule->max_pending = auth_read_count(r, value, INT64_C(1) << 40);
+        else if (auth_is_key(value, "max_work"))
+            rule->max_work_ns = read_time(r, value, 24 * 60, "24h");
+        else if (auth_is_key(value, "max_wait"))
+            rule->max_wait_ns = read_time(r, value, 10, "10m; for longer waits, store the jobs");
+        else
+            auth_error_at_field(r, value, FIELDS);
+    }
+}
+
+/* Returns why the rule cannot be added, or NULL. */
+static const char *find_fault(const struct work_queue_option *option,
+                              const struct work_queue_rule *rule)
+{
+    if (option != NULL && option->rule_count == WORK_QUEUE_RULES_MAX)
+        return "there are too many entries";
+    if (rule->dead_letter != NULL &&
+        subject_matches(bytes_of_str(rule->subject), bytes_of_str(rule->dead_letter)))
+        return "dead_letter must not match the subject of its own entry";
+    for (uint32_t i = 0; option != NULL && i < option->rule_count; i++) {
+        if (strcmp(option->rules[i].group, rule->group) == 0 &&
+            subject_overlap(bytes_of_str(option->rules[i].subject), bytes_of_str(rule->subject)))
+            return "the subjects of entries with the same group must not overlap";
+    }
+    return NULL;
+}
+
+static void add_rule(struct auth_reading *r, struct conf_place place,
+                     const struct work_queue_rule *rule, struct auth_account *account)
+{
+    struct work_queue_option *option = account->of_modules[work_queues_slot];
+    uint32_t count = option == NULL ? 0 : option->rule_count;
+    const char *fault = find_fault(option, rule);
+
+    if (fault != NULL) {
+        auth_report(r, place, "work_queues: %s", fault);
+    } else if (key_rules_find(account->key_rules, bytes_of_str(rule->subject),
+                              bytes_of_str(rule->group)) != NULL) {
+        auth_report(r, place, "the group \"%s\" is in both work_queues and queue_groups for \"%s\"",
+                    rule->group, rule->subject);
+    } else if ((option = realloc(option, sizeof *option + (count + 1) * sizeof *rule)) == NULL) {
+        auth_report(r, place, "out of memory");
+    } else {
+        option->rules[count] = *rule;
+        option->rule_count = count + 1;
+        account->of_modules[work_queues_slot] = option;
+    }
+}
+
+void work_queue_read(struct auth_reading *r, const struct conf_value *list,
+                     struct auth_account *account)
+{
+    bool is_list = list->kind == CONF_ARRAY;
+
+    for (const struct conf_value *entry = is_list ? list->first : list; entry != NULL;
+         entry = is_list ? entry->next : NULL) {
+        struct work_queue_rule rule = {.max_in_flight = 1,
+                                       .max_work_ns = MINUTE_NS,
+                                       .max_wait_ns = MINUTE_NS / 2,
+                                       .max_pending = 8 << 20};
+        unsigned errors = r->errors;
+
+        if (entry->kind == CONF_MAP)
+            read_members(r, entry, &rule);
+        if (r->errors != errors)
+            continue;
+        if (rule.subject == NULL || rule.group == NULL)
+            auth_report(r, entry->place, "work_queues: an entry needs a subject and a group");
+        else
+            add_rule(r, entry->place, &rule, account);
+    }
+}

@@ -1,0 +1,562 @@
+#include "node/features/work_queues/work_queues.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/list.h"
+#include "lib/base/log.h"
+#include "lib/nats/subject.h"
+#include "lib/settings/program.h"
+#include "node/config/auth.h"
+#include "node/features/work_queues/queue.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define RETIRE_NS CLOCK_NS_A_SECOND
+#define UNSERVED_NS (60 * CLOCK_NS_A_SECOND) /* until jobs without any worker are a problem */
+
+void queue_mark_dirty(struct work_queue *q)
+{
+    if (atomic_load(&q->is_dirty))
+        return;
+    atomic_store(&q->is_dirty, true);
+    atomic_store(&q->owned_by->node->has_work, true);
+}
+
+void queue_look_at(struct work_queue *q, uint64_t due_ns)
+{
+    if (due_ns < q->due_ns)
+        q->due_ns = due_ns;
+}
+
+/* Members without credit get jobs only while there is no worker. Another node with the rule is no member. */
+static bool stands_in_for(const struct intake *intake, uint64_t link_cid)
+{
+    const struct work_queue *q = (const struct work_queue *)intake;
+
+    if (q->has_workers || table_count(&q->by_sub) > 0)
+        return true;
+    for (const struct queue_node *node = q->nodes; node != NULL; node = node->next) {
+        if (node->cid == link_cid)
+            return true;
+    }
+    return false;
+}
+
+/* --- freeing ---------------------------------------------------------------------------------- */
+
+static void free_jobs(struct work_queue *q, struct job_list *list)
+{
+    for (struct job *job = list->oldest, *next; job != NULL; job = next) {
+        next = job->newer;
+        job_free(q, job);
+    }
+}
+
+/* Its subscriptions have ended. It sends nothing, since the shards may be gone. */
+static void free_queue(struct work_queue *q)
+{
+    q->owner = NULL;
+    atomic_store(&q->is_dirty, true);
+    workers_take_changes(q);
+    while (q->flying.oldest != NULL) {
+        struct job *job = q->flying.oldest;
+
+        worker_end_flight(job);
+        job_free(q, job);
+    }
+    while (q->workers != NULL)
+        worker_dismiss(q->workers);
+    free_jobs(q, &q->waiting);
+    free_jobs(q, &q->abandoned);
+    for (struct queue_node *node = q->nodes, *next; node != NULL; node = next) {
+        next = node->next;
+        free(node);
+    }
+    table_fini(&q->by_sub);
+    table_fini(&q->by_id);
+    free(q);
+}
+
+/* The account has no other jobs. */
+static void free_spare_jobs(struct work_account *all)
+{
+    for (struct job *job = all->spare, *next; job != NULL; job = next) {
+        next = job->newer;
+        free(job);
+    }
+    all->spare = NULL;
+    all->spare_count = 0;
+    all->bytes = 0;
+}
+
+static void free_account(void *state)
+{
+    struct work_account *all = state;
+
+    for (struct work_queue *q = all->queues, *next; q != NULL; q = next) {
+        next = q->next;
+        account_lock_write(all->lock);
+        intake_set(&q->intake, INTAKE_CLOSED);
+        account_lock_write_end(all->lock);
+        free_queue(q);
+    }
+    free_spare_jobs(all);
+    LIST_REMOVE(all);
+    table_fini(&all->flying);
+    free(all);
+}
+
+/* --- the rules -------------------------------------------------------------------------------- */
+
+static void copy_rule(struct work_queue *q, const struct work_queue_rule *rule)
+{
+    q->rule = *rule;
+    q->rule.subject = q->stats.subject = q->names[0];
+    q->rule.group = q->stats.group = q->names[1];
+    if (rule->dead_letter != NULL) {
+        snprintf(q->names[2], sizeof q->names[2], "%s", rule->dead_letter);
+        q->rule.dead_letter = q->names[2];
+    }
+}
+
+static bool is_rule_of(const struct work_queue *q, const struct work_queue_rule *rule)
+{
+    return !q->is_removed && bytes_equal_str(q->intake.pattern, rule->subject) &&
+           bytes_equal_str(q->intake.group, rule->group);
+}
+
+/* The account is locked. False when out of memory. */
+static bool apply_rule(struct work_account *all, const struct work_queue_rule *rule)
+{
+    struct work_queue **at = &all->queues;
+    struct work_queue *q;
+
+    while (*at != NULL && !is_rule_of(*at, rule))
+        at = &(*at)->next;
+    if (*at != NULL) {
+        copy_rule(*at, rule);
+        (*at)->retire_ns = 0;
+        return true;
+    }
+    q = calloc(1, sizeof *q);
+    if (q == NULL)
+        return false;
+    q->intake =
+        (struct intake){.home = all->home, .account = all->account, .slot = work_queues_slot};
+    q->owned_by = all;
+    q->stats.account = account_view(all->account).name;
+    q->unserved_since_ns = UINT64_MAX;
+    q->told = -1;
+    q->announces = true;
+    snprintf(q->names[0], sizeof q->names[0], "%s", rule->subject);
+    snprintf(q->names[1], sizeof q->names[1], "%s", rule->group);
+    q->intake.pattern = bytes_of_str(q->names[0]);
+    q->intake.group = bytes_of_str(q->names[1]);
+    copy_rule(q, rule);
+    if (!intake_set(&q->intake, INTAKE_ANNOUNCED)) {
+        free_queue(q);
+        return false;
+    }
+    *at = q;
+    return true;
+}
+
+/* An owner that loses its rule first lets another node take over, since jobs are still on their way to it. A new rule
+ * for the group takes these itself. */
+static bool must_keep(struct work_queue *q, const struct work_queue_option *option)
+{
+    uint64_t now_ns = queue_now_ns(q);
+    bool has_successor = false;
+
+    for (uint32_t i = 0; option != NULL && i < option->rule_count; i++) {
+        if (is_rule_of(q, &option->rules[i]))
+            return true;
+        has_successor |= bytes_equal_str(q->intake.group, option->rules[i].group) &&
+                         subject_overlap(q->intake.pattern, bytes_of_str(option->rules[i].subject));
+    }
+    if (q->retire_ns == 0 && q->announces && q->nodes != NULL)
+        q->retire_ns = now_ns + RETIRE_NS;
+    if (has_successor || q->retire_ns <= now_ns)
+        q->retire_ns = 0;
+    return q->retire_ns != 0;
+}
+
+/* The account is locked. */
+static void remove_rule(struct work_queue *q)
+{
+    intake_set(&q->intake, INTAKE_CLOSED);
+    q->is_removed = true;
+    q->retire_ns = 0;
+}
+
+/* Returns NULL when out of memory. */
+static struct work_account *add_account(struct shard *home, struct account *account)
+{
+    struct work_node *work = module_state(home, work_queues_slot);
+    struct work_account *all = malloc(sizeof *all);
+    struct work_account **end = &work->first;
+
+    if (all == NULL)
+        return NULL;
+    *all = (struct work_account){
+        .account = account, .lock = account_view(account).lock, .home = home, .node = work};
+    random_init(&all->random, random_next(shard_view(home).random));
+    while (*end != NULL)
+        end = &(*end)->next;
+    LIST_ADD(end, all);
+    account_view(account).states[work_queues_slot] = all;
+    return all;
+}
+
+/* <option> may be NULL. False when out of memory. */
+static bool apply_rules(struct work_account *all, const struct work_queue_option *option)
+{
+    bool is_complete = true;
+
+    all->has_rules = option != NULL;
+    account_lock_write(all->lock);
+    for (uint32_t i = 0; option != NULL && i < option->rule_count; i++)
+        is_complete &= apply_rule(all, &option->rules[i]);
+    for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
+        if (!q->is_removed && !must_keep(q, option))
+            remove_rule(q);
+        queue_mark_dirty(q);
+    }
+    account_review_members(all->account);
+    account_lock_write_end(all->lock);
+    return is_complete;
+}
+
+static void configure_queues(struct shard *home, struct account *account,
+                             const struct auth_account *options)
+{
+    const struct work_queue_option *option = options->of_modules[work_queues_slot];
+    struct work_account *all = work_account_of(account);
+
+    if (all == NULL && option != NULL)
+        all = add_account(home, account);
+    if (all == NULL ? option != NULL : !apply_rules(all, option))
+        log_event(LOG_ERROR, "work_queue.missing", "account=%s reason=\"out of memory\"",
+                  account_view(account).name);
+}
+
+static bool has_jobs(const struct work_queue *q)
+{
+    return q->stats.depth + q->stats.in_flight > 0 || q->abandoned.oldest != NULL;
+}
+
+static enum account_use find_use(const void *state)
+{
+    const struct work_account *all = state;
+
+    for (const struct work_queue *q = all->queues; q != NULL; q = q->next) {
+        if (!all->has_rules || has_jobs(q))
+            return ACCOUNT_IN_USE;
+    }
+    return all->has_rules ? ACCOUNT_HAS_RULES : ACCOUNT_UNUSED;
+}
+
+/* --- the end of a turn ------------------------------------------------------------------------ */
+
+static bool has_time(struct work_queue *q)
+{
+    if (!shard_count_work(q->intake.home, 1))
+        return true;
+    queue_mark_dirty(q);
+    return false;
+}
+
+static void time_out(struct work_queue *q, struct job *job)
+{
+    struct account *account = q->intake.account;
+    struct event e = job_event(job);
+
+    log_ratelimited(
+        LOG_WARN, "work_queue.no_response",
+        "account=%s subject=\"%.*s\" group=\"%s\" cid=%llu max_work_ms=%llu reason=\"%s\"",
+        q->stats.account, BYTES_ARG(e.subject), q->rule.group, (unsigned long long)job->worker->cid,
+        (unsigned long long)((uint64_t)q->rule.max_work_ns / CLOCK_NS_A_MS),
+        "a worker must respond to each job within max_work; it now has room for the next one");
+    q->stats.timed_out++;
+    shard_count_messages(q->intake.home, 1, 0);
+    worker_finish_flight(job);
+    job_refuse(q->intake.home, account, e.reply, "max_work");
+    job_free(q, job);
+}
+
+/* Explains an expired job that more room would not have saved. */
+static void warn_without_worker(const struct work_queue *q, const struct job *job)
+{
+    struct bytes subject = job_event(job).subject;
+
+    for (const struct job_worker *w = q->workers; w != NULL; w = w->next) {
+        if (subject_matches(w->pattern, subject))
+            return;
+    }
+    log_ratelimited(
+        LOG_WARN, "work_queue.no_worker", "account=%s subject=\"%.*s\" group=\"%s\" reason=\"%s\"",
+        q->stats.account, BYTES_ARG(subject), q->rule.group,
+        "no worker has subscribed to this subject in this queue group, at a node with the rule");
+}
+
+static void end_old_jobs(struct work_queue *q)
+{
+    uint64_t now_ns = queue_now_ns(q);
+    struct job *job;
+
+    while ((job = q->abandoned.oldest) != NULL && has_time(q)) {
+        QUEUE_REMOVE(&q->abandoned, job);
+        job_lose(q, job, LOSS_WORKER_GONE);
+    }
+    while ((job = q->flying.oldest) != NULL &&
+           job->sent_ns + (uint64_t)q->rule.max_work_ns <= now_ns && has_time(q))
+        time_out(q, job);
+    for (bool is_first = true;
+         (job = q->waiting.oldest) != NULL &&
+         job->arrived_ns + (uint64_t)q->rule.max_wait_ns <= now_ns && has_time(q);
+         is_first = false) {
+        if (is_first && q->owner == NULL)
+            warn_without_worker(q, job);
+        job_unlink(q, job);
+        job_lose(q, job, LOSS_JOB_EXPIRED);
+    }
+}
+
+/* Empties a queue that this node does not keep. */
+static void pass_on(struct work_queue *q)
+{
+    struct shard *home = q->intake.home;
+    struct job *job;
+
+    while ((job = q->waiting.oldest) != NULL && (q->owner == NULL || has_time(q))) {
+        struct event e = job_event(job);
+
+        shard_count_messages(home, 1, job->size);
+        if (q->owner != NULL) {
+            if (!queue_owner_send(q, q->owner, NULL, job))
+                return;
+        } else if (q->is_removed) {
+            job_unlink(q, job);
+            job_end_trace(q, job, LOSS_NONE, "is gone, and has left the job to the group", "");
+            job_release(home, q->intake.account, q->intake.group, &e);
+            job_free(q, job);
+        } else {
+            job_unlink(q, job);
+            job_lose(q, job, LOSS_SHUTDOWN);
+        }
+    }
+}
+
+static void serve_queue(struct work_queue *q)
+{
+    struct job *job;
+
+    if (q->retire_ns != 0 && q->retire_ns <= queue_now_ns(q)) {
+        account_lock_write(q->owned_by->lock);
+        remove_rule(q);
+        account_review_members(q->intake.account);
+        account_lock_write_end(q->owned_by->lock);
+    }
+    atomic_store(&q->is_dirty, false);
+    q->due_ns = UINT64_MAX;
+    workers_take_changes(q);
+    queue_owner_update(q);
+    end_old_jobs(q);
+    if (!shard_count_work(q->intake.home, 0)) /* otherwise expired jobs may be left */
+        workers_dispatch(q);
+    else
+        queue_mark_dirty(q);
+    if (q->owner != NULL || q->is_removed || q->owned_by->node->is_stopping)
+        pass_on(q);
+    while (q->stats.bytes > (uint64_t)q->rule.max_pending && (job = q->waiting.newest) != NULL) {
+        job_unlink(q, job);
+        job_lose(q, job, LOSS_WORK_QUEUE_FULL);
+    }
+    jobs_end_traces(q);
+    if (q->waiting.oldest == NULL || q->has_workers)
+        q->unserved_since_ns = UINT64_MAX;
+    else if (q->unserved_since_ns == UINT64_MAX)
+        q->unserved_since_ns = queue_now_ns(q);
+    if (q->retire_ns != 0)
+        queue_look_at(q, q->retire_ns);
+    if (q->waiting.oldest != NULL)
+        queue_look_at(q, q->waiting.oldest->arrived_ns + (uint64_t)q->rule.max_wait_ns);
+    if (q->flying.oldest != NULL)
+        queue_look_at(q, q->flying.oldest->sent_ns + (uint64_t)q->rule.max_work_ns);
+}
+
+/* Each queue has a step of its own, which its account pays for. */
+static void serve_account(struct work_account *all, uint64_t now_ns, bool is_for_all)
+{
+    struct shard *home = all->home;
+
+    for (struct work_queue **at = &all->queues, *q; (q = *at) != NULL;) {
+        if (is_for_all || atomic_load(&q->is_dirty) || q->due_ns <= now_ns) {
+            shard_begin_step(home, all->account);
+            serve_queue(q);
+            shard_begin_step(home, NULL);
+        }
+        if (q->is_removed && !has_jobs(q)) {
+            account_lock_write(all->lock);
+            *at = q->next;
+            account_lock_write_end(all->lock);
+            free_queue(q);
+            continue;
+        }
+        if (q->due_ns < all->node->due_ns)
+            all->node->due_ns = q->due_ns;
+        at = &q->next;
+    }
+    if (all->queues == NULL)
+        free_spare_jobs(all);
+    if (all->bytes != all->charged) {
+        account_charge(all->account, home, (int64_t)(all->bytes - all->charged));
+        all->charged = all->bytes;
+    }
+}
+
+static void serve_queues(struct shard *home)
+{
+    struct work_node *work = module_state(home, work_queues_slot);
+    bool has_new_rank;
+    uint64_t now_ns;
+
+    if (work->first == NULL && !work->has_work)
+        return;
+    now_ns = shard_view(home).now_ns;
+    has_new_rank = work->rank != queue_owner_rank(home);
+    work->rank = queue_owner_rank(home);
+    /* The second round serves what the first has caused, such as a job that returns, or a dead letter. */
+    for (int round = 0; round < 2 && (has_new_rank || work->has_work || work->due_ns <= now_ns);
+         round++) {
+        work->has_work = false;
+        work->due_ns = UINT64_MAX;
+        for (struct work_account *all = work->first; all != NULL; all = all->next)
+            serve_account(all, now_ns, has_new_rank);
+        has_new_rank = false;
+    }
+}
+
+static uint64_t find_due_ns(const struct shard *shard, bool is_home)
+{
+    const struct work_node *work = module_state(shard, work_queues_slot);
+
+    if (work->has_work)
+        return 0;
+    return is_home && work->first != NULL ? work->due_ns : UINT64_MAX;
+}
+
+/* --- stopping, and figures -------------------------------------------------------------------- */
+
+/* Gives this node's workers no more jobs. True once none is in flight. */
+static bool finish_jobs(struct work_node *work)
+{
+    uint64_t in_flight = 0;
+
+    for (struct work_account *all = work->first; all != NULL; all = all->next) {
+        for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
+            for (struct job_worker *w = work->is_finishing ? NULL : q->workers; w != NULL;
+                 w = w->next)
+                worker_wake(w); /* to take back its credit */
+            in_flight += q->stats.in_flight;
+        }
+    }
+    work->is_finishing = true;
+    return in_flight == 0;
+}
+
+/* When the node stops, the waiting jobs go to another node, or are lost if there is none. */
+static bool drain_queues(struct shard *home, enum drain_stage stage)
+{
+    struct work_node *work = module_state(home, work_queues_slot);
+    bool is_finished = finish_jobs(work);
+    bool is_done = true;
+
+    if (stage == DRAIN_CLIENTS)
+        return is_finished;
+    work->is_stopping = true;
+    serve_queues(home);
+    for (struct work_account *all = work->first; all != NULL; all = all->next) {
+        for (struct work_queue *q = all->queues; q != NULL; q = q->next)
+            is_done &= q->stats.depth == 0 && (q->is_removed || !q->announces);
+    }
+    return is_done;
+}
+
+static const char *find_problem(const struct shard *home)
+{
+    struct work_node *work = module_state(home, work_queues_slot);
+
+    for (struct work_account *all = work->first; all != NULL; all = all->next) {
+        for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
+            if (q->unserved_since_ns == UINT64_MAX ||
+                queue_now_ns(q) < q->unserved_since_ns + UNSERVED_NS)
+                continue;
+            snprintf(work->problem, sizeof work->problem,
+                     "Jobs have waited for over a minute without any worker: subject %.48s, group "
+                     "%.32s, account %.56s.",
+                     q->rule.subject, q->rule.group, q->stats.account);
+            return work->problem;
+        }
+    }
+    return NULL;
+}
+
+void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void *arg)
+{
+    struct work_node *work = module_state(home, work_queues_slot);
+
+    for (struct work_account *all = work->first; all != NULL; all = all->next) {
+        for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
+            const struct job *oldest = q->waiting.oldest;
+            uint64_t now_ns = queue_now_ns(q);
+
+            q->stats.oldest_ns =
+                oldest == NULL || oldest->arrived_ns > now_ns ? 0 : now_ns - oldest->arrived_ns;
+            if (!q->is_removed)
+                visit(&q->stats, arg);
+        }
+    }
+}
+
+static const struct option option_rows[] = {
+    {.name = "work_queues",
+     .type = OPTION_TREE,
+     .default_label = "none",
+     .is_reloadable = true,
+     .help = "Queue groups of the account $G whose messages wait until a worker has room: a list "
+             "of blocks with subject, group, max_in_flight, max_work, max_wait, max_pending and "
+             "dead_letter. See [the guide](../guides/work-queues.md)"},
+    {0}};
+
+const struct module work_queues_module = {
+    .section = "Authentication and accounts",
+    .options = option_rows,
+    .options_bytes = sizeof(const struct conf_value *),
+    .read_account = work_queue_read,
+    .state_bytes = sizeof(struct work_node),
+    .turn_end = serve_queues,
+    .due_ns = find_due_ns,
+    .account_configured = configure_queues,
+    .account_use = find_use,
+    .account_freed = free_account,
+    .client_freed = workers_client_freed,
+    .finish_client = workers_finish_client,
+    .on_member = workers_on_member,
+    .stands_in_for = stands_in_for,
+    .on_intake = jobs_take,
+    .on_note = workers_on_note,
+    .reply_prefix = JOB_REPLY_PREFIX,
+    .on_reply = workers_on_reply,
+    .link_opened = queue_owner_link_changed,
+    .link_closed = queue_owner_link_changed,
+    .on_line = queue_owner_on_line,
+    .on_link_message = queue_owner_on_job,
+    .drain = drain_queues,
+    .problem = find_problem,
+    .put_metrics = queuez_put_metrics,
+    .put_page = queuez_put_page,
+    .page_path = "/queuez",
+    .page_request = "QUEUEZ",
+    .page_title = "Work queues",
+};

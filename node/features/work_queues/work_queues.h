@@ -1,0 +1,40 @@
+/* work_queues: the jobs of a queue group wait until a worker has room. README.md explains the design.
+ *
+ * Threads   the home shard's. */
+#ifndef NATTER_NODE_FEATURES_WORK_QUEUES_WORK_QUEUES_H
+#define NATTER_NODE_FEATURES_WORK_QUEUES_WORK_QUEUES_H
+
+#include "node/features/work_queues/rules.h"
+
+/* The reply subject of a job is this and a random number. It is valid only on the worker's node. */
+#define JOB_REPLY_PREFIX "_R_.J."
+
+/* One queue on this node. Each job and each worker counts on one node only, so the sum over all nodes describes the
+ * cluster. There, received = handed_over + depth + lost, without LOSS_WORKER_GONE and the jobs on routes. */
+struct work_queue_stats {
+    const char *account;
+    const char *subject;
+    const char *group;
+    bool is_owner;
+    uint64_t depth;     /* jobs that wait here; other nodes than the owner pass them on at once */
+    uint64_t bytes;     /* their memory, which max_pending limits */
+    uint64_t oldest_ns; /* the age of the oldest; 0: there is none */
+    uint64_t in_flight; /* at this node's workers */
+    uint64_t workers;   /* subscriptions of this node's clients */
+    /* Totals since the rule was added. handed_over = in_flight + finished + timed_out + lost[LOSS_WORKER_GONE]. */
+    uint64_t received;    /* from publishers, not from other nodes with the rule */
+    uint64_t handed_over; /* drops when a job returns from the shard of its worker */
+    uint64_t finished;
+    uint64_t timed_out; /* no response within max_work */
+    uint64_t lost[LOSS_COUNT];
+};
+
+/* Calls <visit> for each queue, account by account. The stats are valid during the call. */
+typedef void work_queue_visit_fn(const struct work_queue_stats *stats, void *arg);
+void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void *arg);
+
+/* See struct module. */
+void queuez_put_page(const struct shard *home, const char *account, struct page *page);
+void queuez_put_metrics(const struct shard *home, struct buffer *out);
+
+#endif

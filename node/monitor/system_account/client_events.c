@@ -1,0 +1,206 @@
+#include "node/monitor/system_account/client_events.h"
+
+#include "lib/json/put.h"
+#include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
+#include "node/broker/cluster/cluster.h"
+#include "node/broker/leafnode/leaf_handover.h"
+#include "node/broker/shard/broker.h"
+#include "node/broker/shard/shard.h"
+#include "node/config/auth.h"
+#include "node/config/permissions.h"
+#include "node/monitor/system_account/system_account.h"
+
+#include <stdlib.h>
+
+/* --- events ------------------------------------------------------------------------------------ */
+
+/* Returns NULL before the login. */
+static const struct account *account_of(struct peer *p)
+{
+    if (leaf_of(p) != NULL)
+        return leaf_of(p)->link.account;
+    return client_of(p)->is_logged_in ? client_of(p)->account : NULL;
+}
+
+/* Adds what differs between clients and leaf nodes. A refused one has only what it has claimed. */
+static void describe_peer(struct peer *p, struct event_client *event)
+{
+    const struct client *c = client_of(p);
+    const struct leaf *leaf = leaf_of(p);
+    const struct connect_options *refused = NULL;
+
+    if (c != NULL) {
+        event->name = c->connect.name;
+        event->lang = c->connect.lang;
+        event->version = c->connect.version;
+        event->type = client_protocols[c->port_kind].name;
+        event->mqtt_client = client_protocols[c->port_kind].name_is_id ? event->name : NULL;
+        refused = c->is_logged_in ? NULL : &c->connect;
+    } else if (leaf->login.has_failed && leaf->connect != NULL) {
+        refused = &leaf->connect->common;
+        event->name = refused->name;
+    } else {
+        event->name = leaf->name;
+    }
+    if (refused != NULL)
+        event->user = refused->user != NULL ? refused->user : refused->nkey;
+}
+
+static char *write_event(struct peer *p, const char *reason)
+{
+    const struct account *account = account_of(p);
+    char id[SYSTEM_EVENT_ID_SIZE];
+    char cluster[CLUSTER_NAME_MAX + 1];
+    struct event_source source = broker_event_source(p->shard, cluster);
+    uint64_t age_ns = p->shard->now_ns > p->started_ns ? p->shard->now_ns - p->started_ns : 0;
+    struct event_client event = {.event_id = id,
+                                 .started_wall_ns = source.wall_ns - age_ns,
+                                 .host = p->ip,
+                                 .cid = p->cid,
+                                 .account = account == NULL ? AUTH_GLOBAL_ACCOUNT : account->name,
+                                 .name_tag = account == NULL ? NULL : account_name_tag(account),
+                                 .user = login_user_name(login_of(p)),
+                                 .labels = login_user_labels(login_of(p)),
+                                 .rtt_ns = p->rtt_ns,
+                                 .sent = {p->in_msgs, p->in_bytes},
+                                 .received = {p->out_msgs, p->out_bytes},
+                                 .reason = reason};
+
+    system_event_make_id(p->shard, id);
+    describe_peer(p, &event);
+    return server_event_write_client(&source, &event);
+}
+
+/* <account>: NULL for a subject with the node's id. <reason>: NULL if the peer has connected. */
+static void publish_event(struct peer *p, const char *account, const char *what, const char *reason)
+{
+    char room[SYSTEM_SUBJECT_SIZE];
+    struct bytes subject =
+        account != NULL
+            ? system_event_subject("$SYS.ACCOUNT.", account, what, room)
+            : system_event_subject("$SYS.SERVER.", p->shard->broker->server_id, what, room);
+
+    if (system_event_has_subscribers(p->shard, subject))
+        system_event_publish(p->shard, subject, write_event(p, reason));
+}
+
+void client_events_begin(struct peer *p)
+{
+    struct leaf *leaf = leaf_of(p);
+
+    if (leaf != NULL && p->is_closing)
+        return;
+    publish_event(p, p->kind->account_of(p)->name, ".CONNECT", NULL);
+    if (leaf == NULL)
+        return;
+    leaf->has_begun_events = true;
+    publish_event(p, leaf->link.account->name, ".LEAFNODE.CONNECT", NULL);
+    if (!leaf->link.is_dialled && !leaf->is_hub)
+        publish_event(p, NULL, ".LEAFNODE.JOINED", NULL);
+}
+
+void client_events_end(struct peer *p)
+{
+    struct leaf *leaf = leaf_of(p);
+    const char *reason = login_closing_reason(login_of(p), p);
+
+    if (leaf == NULL && client_of(p)->is_logged_in) {
+        publish_event(p, client_of(p)->account->name, ".DISCONNECT", status_reason(p->status));
+    } else if (leaf != NULL && leaf->has_begun_events) {
+        if (leaf_handover_is_lost(leaf))
+            publish_event(p, NULL, ".LEAFNODE.LOST", reason);
+        publish_event(p, leaf->link.account->name, ".DISCONNECT", reason);
+    } else if (login_of(p)->has_failed) {
+        publish_event(p, NULL, ".CLIENT.AUTH.ERR", reason);
+        if (leaf == NULL)
+            publish_event(p, AUTH_GLOBAL_ACCOUNT, ".DISCONNECT", reason);
+    }
+}
+
+/* --- $SYS.REQ.USER.INFO ------------------------------------------------------------------------ */
+
+/* Writes "subject queue" for an entry that names a queue group. */
+static void put_entry(struct buffer *out, const struct permission_entry *entry)
+{
+    struct buffer text;
+
+    buffer_init(&text, SIZE_MAX);
+    buffer_put(&text, entry->subject);
+    if (entry->queue.len > 0)
+        buffer_put_str(&text, " ");
+    buffer_put(&text, entry->queue);
+    json_put_text(out, NULL, buffer_bytes(&text));
+    out->has_failed |= text.has_failed;
+    buffer_fini(&text);
+}
+
+static void put_list(struct buffer *out, const char *name, const struct permission_list *list)
+{
+    if (list->count == 0)
+        return;
+    json_put_open(out, name, '[');
+    for (uint32_t i = 0; i < list->count; i++)
+        put_entry(out, &list->entries[i]);
+    json_put_close(out, ']');
+}
+
+static void put_lists(struct buffer *out, const char *name, const struct permission_list *allow,
+                      const struct permission_list *deny)
+{
+    json_put_open(out, name, '{');
+    put_list(out, "allow", allow);
+    put_list(out, "deny", deny);
+    json_put_close(out, '}');
+}
+
+static void put_permissions(struct buffer *out, const struct permissions *p)
+{
+    json_put_open(out, "permissions", '{');
+    put_lists(out, "publish", &p->publish_allow, &p->publish_deny);
+    put_lists(out, "subscribe", &p->subscribe_allow, &p->subscribe_deny);
+    if (p->has_responses) {
+        json_put_open(out, "responses", '{');
+        json_put_signed(out, "max", p->responses_max);
+        json_put_signed(out, "ttl", p->responses_expires_ns);
+        json_put_close(out, '}');
+    }
+    json_put_close(out, '}');
+}
+
+/* Like nats-server, does not show a token, although it is all that the user has. */
+static const char *shown_user(const struct client *c)
+{
+    return c->login.user != NULL && c->login.user->kind == AUTH_TOKEN ? "[REDACTED]"
+                                                                      : login_user_name(&c->login);
+}
+
+void client_events_send_user_info(const struct client *c, struct bytes reply)
+{
+    char cluster[CLUSTER_NAME_MAX + 1];
+    struct event_source source = broker_event_source(c->peer.shard, cluster);
+    struct buffer data;
+    char *text = NULL;
+
+    buffer_init(&data, SIZE_MAX);
+    json_put_open(&data, NULL, '{');
+    json_put_str(&data, "user", shown_user(c));
+    json_put_str(&data, "account", c->account->name);
+    json_put_str(&data, "account_name", account_name_tag(c->account));
+    json_put_str_if(&data, "user_name", login_user_labels(&c->login).name);
+    if (c->login.permissions != NULL)
+        put_permissions(&data, c->login.permissions);
+    if (c->login.user != NULL && c->login.user->expires_wall_ns > source.wall_ns)
+        json_put_number(&data, "expires", c->login.user->expires_wall_ns - source.wall_ns);
+    json_put_close(&data, '}');
+    if (!data.has_failed)
+        text = server_event_write_data(&source, buffer_bytes(&data));
+    buffer_fini(&data);
+    if (text != NULL) {
+        delivery_publish_own(c->peer.shard, c->account,
+                             &(struct event){.kind = EVENT_PUBLISH,
+                                             .subject = reply,
+                                             .payload = bytes_of_str(text)});
+    }
+    free(text);
+}

@@ -1,0 +1,53 @@
+/* client_moves: chooses the clients that a lookup daemon moves to other nodes.
+ *
+ * Once a second the daemon says how many clients this node may keep. The node closes some of the others, which then
+ * connect elsewhere. Only clients that have logged in count, so other connections cause nothing.
+ *
+ * The clients are taken from the accounts that have more of them here than on the other nodes:
+ *
+ *     account    here    on each other node    more
+ *     SHOP        500                   450      50
+ *     WEB         300                     0     300    <- loses clients until the others have as many more
+ *
+ * So an account that connects to a single node disconnects nobody else. A drained node closes the clients of all
+ * accounts.
+ *
+ * The node learns the numbers of other nodes from account_connections.h, which it asks for at the first request.
+ *
+ * After its first disconnect, a JavaScript client tries the same address again, whatever INFO has said. It would log
+ * in, subscribe, and be closed a second time. So a drained node refuses this one attempt, and the client tries the
+ * next address. That must happen before INFO: later, the client reports a disconnect and waits for its timeout. So the
+ * node recognizes the client only by a hash of its IP address.
+ *
+ * Threads   the home shard's; for the functions with a client, that client's. */
+#ifndef NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_CLIENT_MOVES_H
+#define NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_CLIENT_MOVES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct client;
+struct system_account;
+
+/* At most this part of the clients, and one more, is closed in this time. */
+#define CLIENT_MOVES_PERCENT 5
+#define CLIENT_MOVES_NS (UINT64_C(900) * 1000 * 1000)
+
+/* Closes some clients if there are more than <keep>. Several daemons may ask at the same time. */
+void client_moves_request(struct system_account *system, uint64_t keep);
+
+#define CLIENT_MOVES_RETURN_SECONDS 5
+#define CLIENT_MOVES_SLOTS 256 /* for the hashes of addresses */
+
+/* Closes a client to move it. A worker of a work queue first finishes its jobs. A subscriber whose protocol has
+ * notify() is closed by that protocol, which may let it connect elsewhere first. */
+void client_moves_close(struct client *client);
+
+/* Returns the feature that has given the client work, or NULL: see finish_client() in api/module.h. */
+const struct module *client_moves_find_feature(const struct client *client);
+
+/* Call it for a new connection. On a drained node, true once for each JavaScript client from the same address that
+ * was closed in the last CLIENT_MOVES_RETURN_SECONDS. */
+bool client_moves_is_returning(const struct client *client);
+
+#endif

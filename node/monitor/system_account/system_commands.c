@@ -1,0 +1,194 @@
+#include "node/monitor/system_account/system_commands.h"
+
+#include "lib/base/array.h"
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+#include "lib/json/read.h"
+#include "lib/nats/server_request.h"
+#include "node/broker/client/client.h"
+#include "node/broker/leafnode/leaf.h"
+#include "node/broker/shard/shard.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* --- one connection ---------------------------------------------------------------------------- */
+
+struct client_command {
+    uint64_t cid;       /* of a client, leaf node or hub */
+    enum status status; /* closes it; STATUS_OK: asks it to move */
+    bool is_found;
+    bool is_refused;
+};
+
+static void find_client(void *context, struct shard *shard)
+{
+    struct client_command *command = context;
+    struct peer *p = shard_find(shard, command->cid);
+
+    if (p == NULL || login_of(p) == NULL || peer_is_closing(p))
+        return;
+    command->is_found = true;
+    if (command->status != STATUS_OK)
+        peer_close(p, command->status);
+    else
+        command->is_refused = client_of(p) == NULL || !client_ask_to_move(client_of(p));
+}
+
+/* Closes the clients and leaf nodes of one user. */
+struct user_command {
+    struct bytes account;
+    const char *user;
+    unsigned closed;
+};
+
+static void close_user(void *context, struct shard *shard)
+{
+    struct user_command *command = context;
+
+    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
+        const struct login *login = login_of(p);
+        const struct account *account = login == NULL ? NULL : p->kind->account_of(p);
+
+        if (account != NULL && !peer_is_closing(p) &&
+            strcmp(login_user_name(login), command->user) == 0 &&
+            bytes_equal_str(command->account, account->name)) {
+            peer_close(p, STATUS_KICKED);
+            command->closed++;
+        }
+    }
+}
+
+/* --- requests that change something ------------------------------------------------------------ */
+
+static void refuse(struct system_answer *answer, int error, const char *text)
+{
+    answer->error = error;
+    snprintf(answer->text, sizeof answer->text, "%s", text);
+}
+
+/* False if the request names no user. The account in its subject wins: an import may let a tenant use that subject. */
+static bool kick_user(struct shard *home, const struct system_question *question,
+                      struct system_answer *answer)
+{
+    json_t *options = json_read(question->options);
+    struct user_command command = {.account = question->account,
+                                   .user = json_read_text(options, "user")};
+    bool is_named;
+
+    if (command.account.len == 0)
+        command.account = bytes_of_str(json_read_text(options, "account"));
+    is_named = command.user[0] != '\0' && command.account.len > 0;
+    if (is_named) {
+        home->callbacks.visit_all(home, close_user, &command);
+        log_event(LOG_INFO, "user.kicked", "account=\"%.*s\" user=\"%.100s\" connections=%u",
+                  BYTES_ARG(command.account), command.user, command.closed);
+        buffer_printf(&answer->data, "{\"closed\":%u}", command.closed);
+    }
+    json_decref(options);
+    return is_named;
+}
+
+static void kick(struct shard *home, const struct system_question *question,
+                 struct system_answer *answer)
+{
+    struct client_command command = {.status = STATUS_KICKED};
+
+    if (kick_user(home, question, answer))
+        return;
+    if (question->account.len > 0) {
+        refuse(answer, 400, "user must be the name of a user");
+        return;
+    }
+    if (!server_request_read_number(question->options, "cid", &command.cid)) {
+        refuse(answer, 400, "cid must be the number of a connection");
+        return;
+    }
+    home->callbacks.visit_all(home, find_client, &command);
+    if (command.is_found)
+        log_event(LOG_INFO, "client.kicked", "cid=%llu", (unsigned long long)command.cid);
+    else
+        refuse(answer, 500, "no such client or leafnode id");
+}
+
+static void ask_to_move(struct shard *home, const struct system_question *question,
+                        struct system_answer *answer)
+{
+    struct client_command command = {.status = STATUS_OK};
+
+    if (!server_request_read_number(question->options, "cid", &command.cid)) {
+        refuse(answer, 400, "cid must be the number of a client");
+        return;
+    }
+    home->callbacks.visit_all(home, find_client, &command);
+    if (!command.is_found) {
+        refuse(answer, 500, "no such client id");
+    } else if (command.is_refused) {
+        refuse(
+            answer, 500,
+            "client does not support Lame Duck Mode or is not ready to receive the notification");
+    }
+}
+
+void system_commands_run(struct system_account *system, const struct system_question *question,
+                         struct system_answer *answer)
+{
+    uint64_t begin_ns = clock_now_ns();
+    const char *error;
+
+    if (strcmp(question->name, "KICK") == 0)
+        kick(system->home, question, answer);
+    else if (strcmp(question->name, "LDM") == 0)
+        ask_to_move(system->home, question, answer);
+    else if (system->callbacks.reload != NULL &&
+             (error = system->callbacks.reload(system->callbacks.node)) != NULL)
+        refuse(answer, 500, error);
+    answer->took_ns = clock_now_ns() - begin_ns;
+}
+
+/* --- clients above max_connections ------------------------------------------------------------- */
+
+struct account_cids {
+    const struct account *account;
+    uint64_t *items;
+    uint32_t count;
+    uint32_t cap;
+};
+
+static void collect_cids(void *context, struct shard *shard)
+{
+    struct account_cids *cids = context;
+
+    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
+        const struct client *client = client_of(p);
+
+        if (client == NULL || client->account != cids->account || !client->login.is_admitted ||
+            peer_is_closing(p) ||
+            !array_grow(&cids->items, &cids->cap, cids->count + 1, sizeof *cids->items))
+            continue;
+        cids->items[cids->count++] = p->cid;
+    }
+}
+
+static int compare_newest_first(const void *a, const void *b)
+{
+    uint64_t one = *(const uint64_t *)a;
+    uint64_t other = *(const uint64_t *)b;
+
+    return (one < other) - (one > other);
+}
+
+void system_commands_close_newest(struct shard *home, const struct account *account, uint32_t count)
+{
+    struct account_cids cids = {.account = account};
+
+    home->callbacks.visit_all(home, collect_cids, &cids);
+    if (cids.count > 0)
+        qsort(cids.items, cids.count, sizeof *cids.items, compare_newest_first);
+    for (uint32_t i = 0; i < count && i < cids.count; i++) {
+        struct client_command command = {.cid = cids.items[i], .status = STATUS_ACCOUNT_FULL};
+
+        home->callbacks.visit_all(home, find_client, &command);
+    }
+    free(cids.items);
+}

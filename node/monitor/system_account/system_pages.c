@@ -1,0 +1,202 @@
+#include "node/monitor/system_account/system_pages.h"
+
+#include "lib/base/clock.h"
+#include "lib/nats/server_request.h"
+#include "node/broker/shard/broker.h"
+#include "node/monitor/pages.h"
+
+#include <stdio.h>
+
+/* --- pages that exist only here ---------------------------------------------------------------- */
+
+/* All options are about JetStream. */
+static void health_write(struct request *request)
+{
+    char stream[256];
+    char account[256];
+    struct page *page = &request->page;
+
+    if (!request_text(request, "stream", stream, sizeof stream) ||
+        !request_text(request, "acc", account, sizeof account))
+        return;
+    page_open(page, NULL, '{');
+    if (stream[0] != '\0' && account[0] == '\0') {
+        page_str(page, "status", "error");
+        page_number(page, "status_code", 400);
+        page_open(page, "errors", '[');
+        page_open(page, NULL, '{');
+        page_str(page, "type", "BAD_REQUEST");
+        page_str(page, "error", "\"account\" must not be empty when checking stream health");
+        page_close(page, '}');
+        page_close(page, ']');
+    } else if (request->facts.is_stopping) {
+        page_str(page, "status", "unavailable");
+        page_number(page, "status_code", 503);
+        page_str(page, "error", "the node is shutting down");
+    } else {
+        page_str(page, "status", "ok");
+        page_number(page, "status_code", 200);
+    }
+    page_close(page, '}');
+}
+
+static void nothing_write(struct request *request)
+{
+    page_open(&request->page, NULL, '{');
+    page_close(&request->page, '}');
+}
+
+static void expvar_write(struct request *request)
+{
+    struct page *page = &request->page;
+
+    page_open(page, NULL, '{');
+    page_open(page, "memstats", '{');
+    page_close(page, '}');
+    page_open(page, "cmdline", '[');
+    page_str(page, NULL, "natter-node");
+    page_close(page, ']');
+    page_close(page, '}');
+}
+
+/* There are no Go profiles. */
+static void profile_write(struct request *request)
+{
+    char name[64];
+    char error[128];
+    struct page *page = &request->page;
+
+    if (!request_text(request, "name", name, sizeof name))
+        return;
+    snprintf(error, sizeof error,
+             name[0] == '\0' ? "Profile name not specified" : "Profile \"%s\" not found", name);
+    page_open(page, NULL, '{');
+    page_str(page, "error", error);
+    page_close(page, '}');
+}
+
+/* --- requests ---------------------------------------------------------------------------------- */
+
+static const struct system_page {
+    const char *name;
+    unsigned ways;
+    page_fn *write;
+} pages[] = {
+    {"VARZ", TO_ALL | TO_THIS, varz_write},
+    {"CONNZ", TO_ALL | TO_THIS | TO_ACCOUNT, connz_write},
+    {"SUBSZ", TO_ALL | TO_THIS | TO_ACCOUNT, subsz_write},
+    {"ROUTEZ", TO_ALL | TO_THIS, routez_write},
+    {"ACCOUNTZ", TO_ALL | TO_THIS, accountz_write},
+    {"HEALTHZ", TO_ALL | TO_THIS, health_write},
+    {"LEAFZ", TO_ALL | TO_THIS | TO_ACCOUNT, leafz_write},
+    {"GATEWAYZ", TO_ALL | TO_THIS, gatewayz_write},
+    {"JSZ", TO_ALL | TO_THIS | TO_ACCOUNT, jsz_write},
+    {"RAFTZ", TO_ALL | TO_THIS, nothing_write},
+    {"IPQUEUESZ", TO_ALL | TO_THIS, nothing_write},
+    {"EXPVARZ", TO_ALL | TO_THIS, expvar_write},
+    {"PROFILEZ", TO_ALL | TO_THIS, profile_write},
+    {"INFO", TO_ACCOUNT, account_info_write},
+    {"STATZ", TO_ACCOUNT, accstatz_write},
+    {"TRAFFICZ", TO_ALL | TO_THIS | TO_ACCOUNT, trafficz_write},
+};
+
+static const struct system_page *find_page(struct bytes name)
+{
+    static const struct system_page of_module = {"", 0, module_page_write};
+    size_t i = 0;
+
+    if (module_of_request(name) != NULL)
+        return &of_module;
+    while (i < sizeof pages / sizeof pages[0] && !bytes_equal_str(name, pages[i].name))
+        i++;
+    return i < sizeof pages / sizeof pages[0] ? &pages[i] : NULL;
+}
+
+const char *system_pages_find(struct bytes name, unsigned way)
+{
+    const struct system_page *page = find_page(name);
+
+    if (module_of_request(name) != NULL)
+        return module_of_request(name)->page_request;
+    return page != NULL && (page->ways & way) != 0 ? page->name : NULL;
+}
+
+static void refuse(struct system_answer *answer, int error, struct bytes text)
+{
+    answer->error = error;
+    snprintf(answer->text, sizeof answer->text, "%.*s", BYTES_ARG(text));
+}
+
+/* Like nats-server, sends no answer about accounts without clients here. */
+static bool is_without_accounts(struct bytes body)
+{
+    struct bytes end = bytes_of_str("\"account_statz\":[]}");
+
+    return body.len >= end.len && bytes_equal(bytes_after(body, body.len - end.len), end);
+}
+
+/* The first parameter with a name counts. So requests about one account cannot name another. */
+static const char *write_query(const struct system_question *question, struct buffer *query)
+{
+    bool is_for_all =
+        bytes_equal_str(question->account, "PING") && strcmp(question->name, "STATZ") == 0;
+
+    if (question->account.len > 0 && !is_for_all) {
+        buffer_put_str(query, "acc=");
+        for (size_t i = 0; i < question->account.len; i++)
+            buffer_printf(query, "%%%02x", (unsigned char)question->account.data[i]);
+        if (strcmp(question->name, "SUBSZ") == 0)
+            buffer_put_str(query, "&subs=1");
+    }
+    return server_request_put_query(question->options, query);
+}
+
+struct request *system_pages_begin(const struct monitor_callbacks *callbacks,
+                                   const struct system_question *question,
+                                   struct system_answer *answer)
+{
+    const struct system_page *page = find_page(bytes_of_str(question->name));
+    struct http_request http = {.path = bytes_of_str(question->name)};
+    struct request *request = NULL;
+    uint64_t begin_ns = clock_now_ns();
+    struct buffer query;
+    const char *wrong;
+
+    if (page == NULL) {
+        refuse(answer, 500, bytes_of_str("there is no such request"));
+        return NULL;
+    }
+    if (page->write == jsz_write && question->account.len > 0) {
+        refuse(answer, 500, bytes_of_str("jetstream not enabled"));
+        return NULL;
+    }
+    buffer_init(&query, SIZE_MAX);
+    wrong = write_query(question, &query);
+    if (wrong == NULL) {
+        http.query = buffer_bytes(&query);
+        request = monitor_begin_compact(callbacks, &http, page->write);
+        if (request == NULL)
+            refuse(answer, 500, bytes_of_str("out of memory"));
+    } else {
+        answer->error = 400;
+        snprintf(answer->text, sizeof answer->text, "wrong type of %s", wrong);
+    }
+    buffer_fini(&query);
+    answer->took_ns = clock_now_ns() - begin_ns;
+    return request;
+}
+
+void system_pages_end(struct request *request, struct system_answer *answer)
+{
+    struct buffer *body = &request->reply.body;
+
+    answer->is_silent = request->is_for_others || is_without_accounts(buffer_bytes(body));
+    if (request->reply.status == 200) {
+        buffer_fini(&answer->data);
+        answer->data = *body; /* large, so do not copy it */
+        buffer_init(body, 0);
+    } else {
+        refuse(answer, 500, buffer_bytes(body));
+    }
+    request_free(request);
+}

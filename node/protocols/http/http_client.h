@@ -1,0 +1,189 @@
+/* http_client: the state of one HTTP connection, which has one request at a time.
+ *
+ *     HEAD --> LOGIN --> BEGIN --> BODY --> REPLY --> HEAD      only POST /request waits in REPLY
+ *                              --> a stream, without an exchange; any phase can lead to OVER
+ *
+ * Logins     One for each client. Behind a proxy, the next request may be from another person, or ask for a WebSocket.
+ *            Then a new client takes the connection: see client_hand_over().
+ * Threads    The client's shard.
+ * Memory     An idle reader has only its struct http_client. A request keeps one message, or one line. */
+#ifndef NATTER_NODE_PROTOCOLS_HTTP_HTTP_CLIENT_H
+#define NATTER_NODE_PROTOCOLS_HTTP_HTTP_CLIENT_H
+
+#include "lib/base/clock.h"
+#include "lib/nats/headers.h"
+#include "lib/net/http/parse.h"
+#include "node/broker/api/protocol.h"
+
+/* HTTP headers that begin so are headers of the message, in both directions. */
+#define HTTP_MESSAGE_HEADER "Nats-Header-"
+
+/* For the next request, a body or a line to arrive. Proxies reuse an idle connection for 60 s. */
+#define HTTP_IDLE_NS (75 * CLOCK_NS_A_SECOND)
+
+#define HTTP_WORD_SIZE 4096 /* a subject or another parameter, and a NUL */
+#define HTTP_NO_WILDCARDS "to publish, name a subject without wildcards, blanks or empty tokens"
+
+extern const unsigned http_slot;
+extern const unsigned char http_script[]; /* script/natter.js, and a NUL */
+
+struct http_options {
+    struct port_settings port; /* unused: those of the WebSocket port apply */
+    bool is_served;
+};
+
+static inline struct http_options *http_options(const struct options *options)
+{
+    return options_of_module(options, http_slot);
+}
+
+enum http_phase {
+    HTTP_IN_HEAD,
+    HTTP_IN_LOGIN,
+    HTTP_IN_BEGIN,
+    HTTP_IN_BODY,
+    HTTP_IN_REPLY,
+    HTTP_IS_OVER
+};
+
+enum http_action {
+    HTTP_SUBSCRIBES,
+    HTTP_PUBLISHES,
+    HTTP_PUBLISHES_LINES,
+    HTTP_REQUESTS,
+    HTTP_GETS_SCRIPT
+};
+
+enum http_stream_format { HTTP_FORMAT_JSON, HTTP_FORMAT_RAW, HTTP_FORMAT_NAMED };
+
+/* The parameters that matter only until a stream has begun. */
+struct http_stream_options {
+    uint64_t last; /* UINT64_MAX: all */
+    uint64_t recent_ms;
+    uint64_t lifetime_seconds; /* 0: none */
+    uint8_t skips_values;
+    uint8_t is_partial;
+    uint8_t held_count; /* of its presences, so far */
+};
+
+struct http_exchange {
+    struct http_parse *parse;
+    size_t parsed_len; /* bytes at the beginning of the next input that the parser has seen */
+    struct buffer subject;
+    struct buffer reply;
+    struct buffer message; /* its headers and payload */
+    size_t header_len;
+    struct buffer body;      /* unpublished lines, the reply, or the first events of a stream */
+    size_t searched_len;     /* so many bytes of these lines have no line end */
+    struct buffer fields;    /* header lines for the response */
+    unsigned char login[32]; /* digest of the credentials and the forwarded address */
+    struct http_stream_options stream;
+    enum http_phase phase;
+    enum http_action action;
+    int status;          /* of the response; 0: not known yet */
+    unsigned waits;      /* for the last response to be written */
+    uint64_t lines;      /* of the body so far */
+    uint64_t timeout_ms; /* for a reply */
+    uint64_t due_ns;     /* when the phase ends at the latest */
+    bool has_body;       /* all of it has arrived */
+    bool has_expired;    /* its token */
+    bool has_no_responders;
+    bool is_last; /* the connection closes after the response */
+};
+
+struct http_client {
+    struct client *client; /* NULL before its first input */
+    struct http_exchange *exchange;
+    struct http_lifetime *lifetime; /* of its stream, or NULL */
+    char *reason;                   /* for the first error of this request or stream; or NULL */
+    bool is_reader;                 /* its stream has begun, and has not ended */
+    bool is_sse;                    /* server-sent events, and not lines of JSON */
+    bool ends_when_live;
+    uint8_t sends_via; /* messages name the sid of their subscription */
+    uint8_t format;    /* enum http_stream_format */
+};
+
+static inline uint64_t http_now_ns(const struct http_client *h)
+{
+    return shard_view(client_view(h->client).shard).now_ns;
+}
+
+/* --- http_request.c --- */
+
+/* Callbacks of struct protocol. */
+bool http_claims(const struct http_request *request);
+size_t http_input(struct client *c, struct bytes in);
+void http_end(struct client *c, enum status why);
+
+bool http_header_mentions(const struct http_request *request, const char *name, const char *word);
+
+/* At an error, both set the status and the reason. The second concerns the messages since its last call. */
+void http_subscribe(struct http_client *h, unsigned sid, struct bytes pattern, const char *queue,
+                    bool skips_stored);
+void http_fail_if_not_stored(struct http_client *h, int status);
+
+/* --- http_stream.c --- */
+
+/* These three return false if they have refused the request. <names> end with NULL. A missing parameter leaves *number
+ * as it is. */
+bool http_check_spelling(struct http_client *h, struct bytes query, const char *const *names);
+bool http_read_number(struct http_client *h, struct bytes query, const char *name, unsigned min,
+                      unsigned max, uint64_t *number);
+bool http_read_stream(struct http_client *h, const struct http_request *request);
+
+/* After the login. If the client has to wait, call it again. */
+void http_open_stream(struct http_client *h, const struct http_request *request);
+
+/* Ends the stream for a drain. One with a lifetime gets "renew" first. */
+void http_move_stream(struct http_client *h);
+
+void http_follow_shard(struct client *c);
+void http_end_lifetime(struct http_client *h);
+
+/* --- http_publish.c --- */
+
+/* These build the message. False if the text is invalid. */
+bool http_set_subject(struct buffer *subject, struct bytes text);
+bool http_add_header(struct http_exchange *x, struct bytes name, struct bytes value);
+void http_end_headers(struct http_exchange *x);
+void http_forget_message(struct http_exchange *x);
+
+/* Publishes the message, and notes in x->status if it is dropped. False if the client waits, or was refused. */
+bool http_publish(struct http_client *h);
+
+/* Takes the body from *in. True when all of it is published. */
+bool http_read_body(struct http_client *h, struct bytes *in);
+
+/* --- http_response.c --- */
+
+extern const struct message_format http_format;
+
+/* Callbacks of struct protocol. */
+void http_explain(struct client *c, const char *reason);
+void http_send_error(struct client *c, enum status why);
+void http_notify(struct client *c, enum notice notice, struct bytes id);
+
+/* Replaces the reason with a copy. Accepts NULL. */
+void http_set_reason(struct http_client *h, const char *reason);
+
+/* Sets the status and the reason of the response, unless an earlier error has done so. */
+void http_fail(struct http_client *h, int status, const char *reason);
+
+/* Sends the response with x->status. */
+void http_respond(struct http_client *h);
+
+/* Answers the request and closes the client, since the rest of a body may follow. <reason> NULL: the one so far.
+ * Returns false. */
+bool http_refuse(struct http_client *h, int status, const char *reason);
+
+int http_status_of(enum status why);
+void http_begin_stream(struct http_client *h);
+void http_send_renew(struct http_client *h, uint64_t in_ms);
+
+/* Turns the error so far into the event "refused", which the stream gets when it begins. */
+void http_note_refusal(struct http_client *h, const char *parameter, const char *subject);
+
+/* Appends "<prefix><name>: <value>" CR LF. False, and appends nothing, unless both are safe in HTTP and in NATS. */
+bool http_put_header(struct buffer *out, const char *prefix, struct bytes name, struct bytes value);
+
+#endif

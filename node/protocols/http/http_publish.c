@@ -1,0 +1,211 @@
+#include "lib/json/read.h"
+#include "lib/json/scan.h"
+#include "lib/nats/subject.h"
+#include "node/protocols/http/http_client.h"
+
+#include <sodium.h>
+#include <stdio.h>
+
+#define TOO_LARGE "too large; see max_payload, or limits.max_payload in authorization.tokens"
+
+/* Bytes in one line. Decoding more would delay other clients. */
+#define JSON_HEADERS_MAX ((size_t)64 << 10)
+
+/* --- one message ------------------------------------------------------------------------------ */
+
+bool http_set_subject(struct buffer *subject, struct bytes text)
+{
+    buffer_put(subject, text);
+    return text.len > 0 && bytes_is_word(text) && subject_check_publish(text) == STATUS_OK;
+}
+
+bool http_add_header(struct http_exchange *x, struct bytes name, struct bytes value)
+{
+    if (x->message.len == 0)
+        buffer_put_str(&x->message, HEADERS_VERSION "\r\n");
+    return http_put_header(&x->message, "", name, value);
+}
+
+void http_end_headers(struct http_exchange *x)
+{
+    if (x->message.len > 0)
+        buffer_put_str(&x->message, "\r\n");
+    x->header_len = x->message.len;
+}
+
+void http_forget_message(struct http_exchange *x)
+{
+    buffer_fini(&x->subject);
+    buffer_fini(&x->reply);
+    buffer_fini(&x->message);
+    x->header_len = 0;
+}
+
+/* <status> is 400 or 413. */
+static bool refuse_message(struct http_client *h, int status)
+{
+    char text[200] = "the message is " TOO_LARGE;
+
+    if (h->exchange->action == HTTP_PUBLISHES_LINES) {
+        snprintf(text, sizeof text, "line %llu is %s; only the lines before it were sent",
+                 (unsigned long long)h->exchange->lines + 1,
+                 status == 400 ? "no valid message, such as {\"subject\":\"a.b\",\"data\":\"text\"}"
+                               : TOO_LARGE);
+    }
+    return http_refuse(h, status, text);
+}
+
+bool http_publish(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+    struct event e = {.kind = EVENT_PUBLISH,
+                      .reply = buffer_bytes(&x->reply),
+                      .payload = buffer_bytes(&x->message),
+                      .header_len = (uint32_t)x->header_len,
+                      .has_headers = x->header_len > 0};
+    struct published result;
+    char *room;
+
+    if (x->subject.has_failed || x->reply.has_failed || x->message.has_failed)
+        return http_refuse(h, 503, "out of memory");
+    /* This counts as no loss. Otherwise any page could make the node report a problem. */
+    if (x->message.len > session_view(h->client).payload_max)
+        return refuse_message(h, 413);
+    room = client_reserve_subject(h->client, &e, x->subject.len);
+    if (room == NULL)
+        return false;
+    e.subject = bytes_of(memcpy(room, x->subject.data, x->subject.len), x->subject.len);
+    result = client_publish(h->client, &e, 0);
+    if (result.status == STATUS_MORE)
+        return false;
+    if (result.status != STATUS_OK)
+        client_close(h->client, result.status);
+    else if (result.loss == LOSS_PUBLISH_DENIED)
+        http_fail(h, 403, "Permissions Violation");
+    else if (result.loss == LOSS_RATE_LIMIT)
+        http_fail(h, 429, "a rate limit has dropped a message");
+    else if (result.loss == LOSS_OUT_OF_MEMORY)
+        http_fail(h, 503, "out of memory");
+    http_forget_message(x);
+    return x->phase != HTTP_IS_OVER;
+}
+
+/* --- lines of JSON ---------------------------------------------------------------------------- */
+
+/* Decodes a JSON string. The text is valid until the next call with <holder>. A tree of other values could be huge. */
+static bool read_string(struct bytes json, json_t **holder, struct bytes *text)
+{
+    json_decref(*holder);
+    *holder = json.len > 0 && json.data[0] == '"'
+                  ? json_read_with(json, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL)
+                  : NULL;
+    if (*holder != NULL)
+        *text = bytes_of(json_string_value(*holder), json_string_length(*holder));
+    return *holder != NULL;
+}
+
+static bool add_json_headers(struct http_exchange *x, struct bytes object)
+{
+    struct bytes rest = json_scan_inside(object, '{');
+    json_t *holders[2] = {NULL, NULL};
+    struct bytes name;
+    struct bytes value;
+    bool is_valid = object.len == 0 || object.data[0] == '{';
+
+    while (is_valid && json_scan_next(&rest, &name))
+        is_valid = json_scan_next(&rest, &value) && read_string(name, &holders[0], &name) &&
+                   read_string(value, &holders[1], &value) && http_add_header(x, name, value);
+    json_decref(holders[0]);
+    json_decref(holders[1]);
+    http_end_headers(x);
+    return is_valid;
+}
+
+/* False if <text> is invalid. */
+static bool decode_base64(struct bytes text, struct buffer *out)
+{
+    unsigned char *room = (unsigned char *)buffer_reserve(out, text.len + 1);
+    size_t len;
+
+    if (room == NULL)
+        return true;
+    if (!bytes_are_ascii(text) || sodium_base642bin(room, text.len, text.data, text.len, NULL, &len,
+                                                    NULL, sodium_base64_VARIANT_ORIGINAL) != 0)
+        return false;
+    buffer_commit(out, len);
+    return true;
+}
+
+/* Sets the message, or refuses the request. */
+static bool read_line(struct http_client *h, struct bytes line)
+{
+    enum { SUBJECT, REPLY, HEADERS, DATA, BASE64, MEMBERS };
+    static const char *const names[] = {"subject", "reply", "headers", "data", "base64", NULL};
+    struct http_exchange *x = h->exchange;
+    struct bytes m[MEMBERS];
+    struct bytes text;
+    json_t *holder = NULL;
+    bool is_valid;
+
+    http_forget_message(x);
+    json_scan_members(line, names, m);
+    if (m[HEADERS].len > JSON_HEADERS_MAX)
+        return refuse_message(h, 413);
+    is_valid = read_string(m[SUBJECT], &holder, &text) && http_set_subject(&x->subject, text) &&
+               (m[REPLY].len == 0 ||
+                (read_string(m[REPLY], &holder, &text) && http_set_subject(&x->reply, text))) &&
+               add_json_headers(x, m[HEADERS]);
+    if (m[BASE64].len == 0 && read_string(m[DATA], &holder, &text))
+        buffer_put(&x->message, text);
+    else
+        is_valid &= m[DATA].len == 0 && read_string(m[BASE64], &holder, &text) &&
+                    decode_base64(text, &x->message);
+    json_decref(holder);
+    return is_valid || refuse_message(h, 400);
+}
+
+/* True when no complete line is left. */
+static bool publish_lines(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+
+    while (x->body.len > 0) {
+        struct bytes rest = buffer_bytes(&x->body);
+        struct bytes line;
+
+        if (!x->has_body &&
+            memchr(rest.data + x->searched_len, '\n', rest.len - x->searched_len) == NULL)
+            break;
+        line = bytes_take_until(&rest, '\n');
+        if (line.len > 0 && !bytes_equal_str(line, "\r") &&
+            !(client_goes_on(h->client) && read_line(h, line) && http_publish(h)))
+            return false;
+        buffer_take(&x->body, x->body.len - rest.len);
+        x->searched_len = 0;
+        x->lines++;
+        x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
+    }
+    x->searched_len = x->body.len;
+    return true;
+}
+
+bool http_read_body(struct http_client *h, struct bytes *in)
+{
+    struct http_exchange *x = h->exchange;
+    bool has_lines = x->action == HTTP_PUBLISHES_LINES;
+    size_t max = session_view(h->client).payload_max;
+
+    if (!x->has_body) {
+        enum http_parse_result result =
+            http_parse_body(x->parse, in, has_lines ? &x->body : &x->message);
+
+        if (result == HTTP_PARSE_REFUSED)
+            return http_refuse(h, http_parse_status(x->parse), "invalid request");
+        x->has_body = result == HTTP_PARSE_WHOLE;
+    }
+    if (!has_lines) /* a message that is too large already is refused at once */
+        return (x->has_body || x->message.len > max) && http_publish(h);
+    if (!publish_lines(h))
+        return false;
+    return x->body.len > 2 * max + HTTP_HEAD_BYTES_MAX ? refuse_message(h, 413) : x->has_body;
+}

@@ -1,0 +1,425 @@
+/* Functions here that return bool return false if the request cannot go on now: it waits, or was refused. */
+#include "lib/base/random.h"
+#include "lib/nats/subject.h"
+#include "lib/net/http/login.h"
+#include "node/broker/api/history.h"
+#include "node/protocols/http/http_client.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define TIMEOUT_MS 5000
+#define TIMEOUT_MS_MAX 55000                   /* proxies give up after 60 s */
+#define UNWRITTEN_BYTES_MAX ((size_t)16 << 10) /* of responses; then the next request waits */
+#define UNWRITTEN_WAIT_NS (10 * CLOCK_NS_A_MS)
+
+bool http_header_mentions(const struct http_request *request, const char *name, const char *word)
+{
+    struct bytes value;
+
+    return http_request_header(request, name, &value) && headers_mention(value, word);
+}
+
+bool http_claims(const struct http_request *request)
+{
+    return !http_header_mentions(request, "Upgrade", "websocket");
+}
+
+/* --- the path and the parameters -------------------------------------------------------------- */
+
+/* POST /publish/SUBJECT, and the same part of POST /request/SUBJECT */
+static bool read_publish(struct http_client *h, const struct http_request *request,
+                         struct bytes encoded)
+{
+    const size_t prefix_len = sizeof HTTP_MESSAGE_HEADER - 1;
+    char subject[HTTP_WORD_SIZE];
+
+    if (headers_mention(encoded, "%2E")) /* decoding would make two tokens of one name */
+        return http_refuse(h, 400, "invalid subject: write a dot within a name as ~2E, not as %2E");
+    if (!http_decode_path(encoded, subject, sizeof subject) ||
+        !http_set_subject(&h->exchange->subject, bytes_of_str(subject)))
+        return http_refuse(h, 400, "invalid subject: " HTTP_NO_WILDCARDS);
+    for (size_t i = 0; i < request->header_count; i++) {
+        struct http_header header = request->headers[i];
+
+        if (header.name.len >= prefix_len &&
+            strncasecmp(header.name.data, HTTP_MESSAGE_HEADER, prefix_len) == 0 &&
+            !http_add_header(h->exchange, bytes_after(header.name, prefix_len), header.value))
+            return http_refuse(h, 400, "invalid header");
+    }
+    http_end_headers(h->exchange);
+    return true;
+}
+
+/* Each request has an inbox that nobody can guess, and that no late reply to another request reaches. */
+static bool read_request(struct http_client *h, const struct http_request *request)
+{
+    struct http_exchange *x = h->exchange;
+    unsigned long long random[2];
+    char text[64];
+
+    x->timeout_ms = TIMEOUT_MS;
+    if (!http_check_spelling(h, request->query, (const char *const[]){"timeout_ms", NULL}) ||
+        !http_read_number(h, request->query, "timeout_ms", 1, TIMEOUT_MS_MAX, &x->timeout_ms))
+        return false;
+    if (!random_secure(random, sizeof random))
+        return http_refuse(h, 503, "the node has no random numbers");
+    snprintf(text, sizeof text, "_INBOX.%016llx%016llx.1", random[0], random[1]);
+    return http_set_subject(&x->reply, bytes_of_str(text));
+}
+
+/* It needs no login, so the connection ends with it. */
+static bool send_script(struct http_client *h)
+{
+    h->exchange->action = HTTP_GETS_SCRIPT;
+    buffer_put_str(&h->exchange->fields, "Cache-Control: max-age=600\r\nVary: Origin\r\n");
+    buffer_put_str(&h->exchange->body, (const char *)http_script);
+    return http_refuse(h, 200, "");
+}
+
+static bool read_action(struct http_client *h, const struct http_request *request)
+{
+    struct http_exchange *x = h->exchange;
+    struct bytes path = request->path;
+
+    if (bytes_equal_str(path, "/natter.js"))
+        return send_script(h);
+    if (bytes_equal_str(path, "/subscribe"))
+        x->action = HTTP_SUBSCRIBES;
+    else if (bytes_equal_str(path, "/publish"))
+        x->action = HTTP_PUBLISHES_LINES;
+    else if (bytes_skip(&path, "/publish/"))
+        x->action = HTTP_PUBLISHES;
+    else if (bytes_skip(&path, "/request/"))
+        x->action = HTTP_REQUESTS;
+    else
+        return http_refuse(h, 404,
+                           "use GET /subscribe, POST /publish/SUBJECT or POST /request/SUBJECT");
+    if (request->method != (x->action == HTTP_SUBSCRIBES ? HTTP_GET : HTTP_POST)) {
+        buffer_printf(&x->fields, "Allow: %s\r\n", x->action == HTTP_SUBSCRIBES ? "GET" : "POST");
+        return http_refuse(h, 405, http_reason(405));
+    }
+    if (x->action == HTTP_SUBSCRIBES)
+        return http_read_stream(h, request);
+    return x->action == HTTP_PUBLISHES_LINES ||
+           (read_publish(h, request, path) &&
+            (x->action == HTTP_PUBLISHES || read_request(h, request)));
+}
+
+/* --- the origin and the login ----------------------------------------------------------------- */
+
+static struct http_login_rules rules_of(const struct client *c)
+{
+    struct http_login_rules rules = session_view(c).options->websocket_login;
+
+    rules.origins.is_encrypted = session_view(c).is_encrypted;
+    return rules;
+}
+
+/* Refuses foreign pages, adds the headers of CORS, and answers a preflight. */
+static bool check_origin(struct http_client *h, const struct http_request *request,
+                         const struct origin_policy *origins)
+{
+    struct buffer *fields = &h->exchange->fields;
+    struct bytes value;
+
+    if (!origin_is_allowed(origins, request))
+        return http_refuse(h, 403, "this origin is not allowed; see websocket.allowed_origins");
+    if (http_request_header(request, "Origin", &value)) {
+        bool is_trusted = http_login_trusts_page(origins, request);
+
+        http_put_header(fields, "", bytes_of_str("Access-Control-Allow-Origin"),
+                        is_trusted ? value : bytes_of_str("*"));
+        if (is_trusted)
+            buffer_put_str(fields, "Access-Control-Allow-Credentials: true\r\nVary: Origin\r\n");
+    }
+    if (request->method != HTTP_OPTIONS)
+        return true;
+    if (http_request_header(request, "Access-Control-Request-Headers", &value))
+        http_put_header(fields, "", bytes_of_str("Access-Control-Allow-Headers"), value);
+    buffer_put_str(fields,
+                   "Access-Control-Allow-Methods: GET, POST\r\nAccess-Control-Max-Age: 7200\r\n");
+    return http_refuse(h, 204, "");
+}
+
+static bool await_output(struct http_client *h, size_t pending_max)
+{
+    if (session_view(h->client).pending_bytes <= pending_max)
+        return true;
+    client_sleep(h->client, h->exchange->waits++ < 2 ? 0 : UNWRITTEN_WAIT_NS);
+    return false;
+}
+
+static void add_to_digest(crypto_generichash_state *state, struct bytes text)
+{
+    crypto_generichash_update(state, (const unsigned char *)&text.len, sizeof text.len);
+    if (text.len > 0)
+        crypto_generichash_update(state, (const unsigned char *)text.data, text.len);
+}
+
+/* The first request logs in. Later ones must be from the same person and address, or they get another client. */
+static bool log_in(struct http_client *h, const struct http_request *request,
+                   const struct http_login *login)
+{
+    struct http_exchange *x = h->exchange;
+    struct login_request shown = {
+        .user = login->user, .password = login->password, .token = login->token, .jwt = login->jwt};
+    unsigned char digest[sizeof x->login];
+    crypto_generichash_state state;
+
+    crypto_generichash_init(&state, NULL, 0, sizeof digest);
+    add_to_digest(&state, login->token);
+    add_to_digest(&state, login->jwt);
+    add_to_digest(&state, login->user);
+    add_to_digest(&state, login->password);
+    for (size_t i = 0; i < request->header_count; i++) {
+        if (bytes_equal_nocase(request->headers[i].name, "X-Forwarded-For"))
+            add_to_digest(&state, request->headers[i].value);
+    }
+    crypto_generichash_final(&state, digest, sizeof digest);
+    if (!session_view(h->client).is_logged_in) {
+        memcpy(x->login, digest, sizeof digest);
+        return client_login(h->client, &shown) == STATUS_OK;
+    }
+    if (memcmp(x->login, digest, sizeof digest) == 0 && http_claims(request))
+        return true;
+    if (await_output(h, 0)) {
+        x->phase = HTTP_IS_OVER;
+        client_hand_over(h->client);
+    }
+    return false;
+}
+
+static bool check_login(struct http_client *h, const struct http_request *request)
+{
+    struct http_login_rules rules = rules_of(h->client);
+    struct http_login login;
+    enum http_login_result result = http_login_read(&rules, request, &login);
+    bool is_done = result == HTTP_LOGIN_READ && log_in(h, request, &login);
+
+    explicit_bzero(&login, sizeof login);
+    if (result == HTTP_LOGIN_BAD)
+        http_refuse(h, 401, "invalid Authorization header");
+    else if (result == HTTP_LOGIN_FOREIGN)
+        http_refuse(h, 403, "this origin may only use Bearer; see websocket.allowed_origins");
+    else if (is_done)
+        h->exchange->phase = HTTP_IN_BEGIN;
+    return is_done;
+}
+
+/* --- the phases ------------------------------------------------------------------------------- */
+
+static bool read_head(struct http_client *h, struct bytes *in, size_t head_len)
+{
+    struct http_exchange *x = h->exchange;
+    struct http_login_rules rules = rules_of(h->client);
+    struct http_request request;
+    enum http_parse_result result = http_parse_head(x->parse, in, &request);
+
+    if (result == HTTP_PARSE_MORE && head_len <= 2 * HTTP_HEAD_BYTES_MAX) /* with empty lines */
+        return false;
+    client_begin_operation(h->client);
+    x->phase = HTTP_IN_LOGIN;
+    x->lines = x->waits = 0;
+    x->has_body = x->has_no_responders = false;
+    x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
+    if (result != HTTP_PARSE_WHOLE)
+        return http_refuse(h, result == HTTP_PARSE_MORE ? 400 : http_parse_status(x->parse),
+                           "invalid request");
+    x->is_last |= !http_parse_manner(x->parse).keeps_alive;
+    if (!http_claims(&request) && session_view(h->client).is_logged_in)
+        return true; /* log_in() hands it over */
+    return check_origin(h, &request, &rules.origins) && read_action(h, &request);
+}
+
+void http_subscribe(struct http_client *h, unsigned sid, struct bytes pattern, const char *queue,
+                    bool skips_stored)
+{
+    char text[200];
+    struct subscribing request = {.pattern = pattern,
+                                  .sid = bytes_of(text, bytes_put_u64(text, sid)),
+                                  .queue = bytes_of_str(queue),
+                                  .skips_stored = skips_stored};
+    enum status st = client_subscribe(h->client, &request);
+
+    if (st == STATUS_OK)
+        return;
+    h->exchange->status = http_status_of(st);
+    snprintf(text, sizeof text, "Permissions Violation for Subscription to \"%.*s\"",
+             BYTES_ARG(pattern));
+    if (st == STATUS_DENIED)
+        http_set_reason(h, text);
+    else if (st == STATUS_LINE_TOO_LONG)
+        http_set_reason(h, "a subject exceeds max_control_line or max_sub_tokens");
+}
+
+void http_fail_if_not_stored(struct http_client *h, int status)
+{
+    const char *limit = client_take_refusal(h->client);
+    char text[100];
+
+    if (limit == NULL)
+        return;
+    snprintf(text, sizeof text, "a message was delivered, but not stored: %s", limit);
+    http_fail(h, status, text);
+}
+
+/* The body is read only after the login. */
+static bool begin_action(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+    struct http_request request;
+
+    http_parse_repeat(x->parse, &request);
+    if (x->phase == HTTP_IN_LOGIN)
+        return check_login(h, &request);
+    if (x->action == HTTP_SUBSCRIBES) {
+        http_open_stream(h, &request);
+        return false;
+    }
+    x->phase = HTTP_IN_BODY;
+    if (x->action == HTTP_REQUESTS)
+        http_subscribe(h, 1, buffer_bytes(&x->reply), "", true);
+    if (x->status != 0)
+        return http_refuse(h, x->status, NULL);
+    if (http_parse_expects_continue(x->parse))
+        client_send(h->client, bytes_of_str("HTTP/1.1 100 Continue\r\n\r\n"));
+    return true;
+}
+
+static bool finish_body(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+
+    x->phase = HTTP_IN_REPLY;
+    x->due_ns = http_now_ns(h) + x->timeout_ms * CLOCK_NS_A_MS;
+    client_confirm_messages(h->client);
+    http_fail_if_not_stored(h, 507);
+    if (x->action != HTTP_REQUESTS && x->status == 0)
+        x->status = 204;
+    return true;
+}
+
+static bool await_other_nodes(struct http_client *h)
+{
+    char text[EVENT_ID_MAX];
+    struct buffer id = buffer_over(text, sizeof text);
+
+    if (!client_await_stored(h->client, &id))
+        return false;
+    if (id.len > 0) {
+        http_put_header(&h->exchange->fields, "", bytes_of_str("Nats-Event-Id"), buffer_bytes(&id));
+        buffer_put_str(&h->exchange->fields, "Access-Control-Expose-Headers: Nats-Event-Id\r\n");
+    }
+    return true;
+}
+
+/* A reply, or the lack of responders, ends the sleep early. */
+static bool await_reply(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+    struct subscription *inbox = client_next_subscription(h->client, &(uint32_t){0});
+    uint64_t now_ns = http_now_ns(h);
+
+    if (x->has_no_responders)
+        http_fail(h, 503, "no responders");
+    if (x->status == 0 && now_ns < x->due_ns) {
+        client_sleep(h->client, x->due_ns - now_ns);
+        return false;
+    }
+    if ((inbox != NULL && !client_unsubscribe(h->client, inbox)) || !await_other_nodes(h))
+        return false;
+    http_fail(h, 504, "no reply in time");
+    http_respond(h);
+    if (x->is_last) /* closing at once would not wait for client_confirm_messages() */
+        client_sleep(h->client, 0);
+    return true;
+}
+
+/* <kept_len> includes *in, and the part of a head that precedes it. */
+static bool take_step(struct http_client *h, struct bytes *in, size_t kept_len)
+{
+    switch (h->exchange->phase) {
+    case HTTP_IN_HEAD:
+        return in->len > 0 && await_output(h, UNWRITTEN_BYTES_MAX) && read_head(h, in, kept_len);
+    case HTTP_IN_LOGIN:
+    case HTTP_IN_BEGIN:
+        return begin_action(h);
+    case HTTP_IN_BODY:
+        return http_read_body(h, in) && finish_body(h);
+    case HTTP_IN_REPLY:
+        return await_reply(h);
+    case HTTP_IS_OVER:
+        client_close(h->client, STATUS_PEER_CLOSED);
+    }
+    return false;
+}
+
+/* --- the connection --------------------------------------------------------------------------- */
+
+static void begin_exchange(struct http_client *h, struct client *c)
+{
+    struct http_exchange *x = h->exchange = calloc(1, sizeof *x);
+
+    h->client = c;
+    if (x == NULL || (x->parse = http_parse_new()) == NULL) {
+        client_close(c, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    x->subject.max = x->reply.max = x->message.max = x->body.max = x->fields.max = SIZE_MAX / 2;
+    x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
+    client_set_label(c, CLIENT_LANGUAGE, bytes_of_str("http"));
+}
+
+static void end_exchange(struct http_client *h)
+{
+    if (h->exchange == NULL)
+        return;
+    http_parse_free(h->exchange->parse);
+    http_forget_message(h->exchange);
+    buffer_fini(&h->exchange->body);
+    buffer_fini(&h->exchange->fields);
+    free(h->exchange);
+    h->exchange = NULL;
+}
+
+/* A head stays in the input until its login is done, for client_hand_over(). In later phases one byte stays, so that
+ * this runs again after each wait. The input of a reader is discarded. */
+size_t http_input(struct client *c, struct bytes in)
+{
+    struct http_client *h = client_state(c);
+    struct http_exchange *x;
+    struct bytes rest;
+    size_t taken = 0;
+
+    if (h->client == NULL)
+        begin_exchange(h, c);
+    x = h->exchange;
+    if (x == NULL)
+        return in.len;
+    rest = bytes_after(in, x->parsed_len);
+    for (bool goes_on = true; goes_on && client_goes_on(c);) {
+        bool keeps_head = x->phase <= HTTP_IN_LOGIN;
+
+        goes_on = take_step(h, &rest, in.len - taken);
+        if (!keeps_head)
+            taken = in.len - rest.len - (x->phase != HTTP_IN_HEAD);
+    }
+    x->parsed_len = in.len - rest.len - taken;
+    if (h->is_reader)
+        end_exchange(h);
+    else if (client_goes_on(c)) /* a client that sends byte by byte is never idle */
+        http_notify(c, NOTICE_IDLE, bytes_of("", 0));
+    return h->exchange == NULL ? in.len : taken;
+}
+
+void http_end(struct client *c, enum status why)
+{
+    struct http_client *h = client_state(c);
+
+    (void)why;
+    end_exchange(h);
+    http_end_lifetime(h);
+    free(h->reason);
+}

@@ -1,0 +1,448 @@
+#include "lib/base/random.h"
+#include "lib/json/put.h"
+#include "lib/net/http/render.h"
+#include "node/protocols/http/http_client.h"
+
+#include <sodium.h>
+#include <stdlib.h>
+
+#define RETRY_MS_MIN 250 /* EventSource waits between this and the sum before it reconnects */
+#define RETRY_MS_SPREAD 2000
+#define REPLY_FIELDS_MAX ((size_t)8 << 10) /* bytes; further headers of a reply are left out */
+
+/* A variant has these flags besides its enum http_stream_format. Above them is a number: the cid for an inbox, or
+ * the member "via". */
+enum { VARIANT_SSE = 4, VARIANT_ONLY_STORED = 8, VARIANT_INBOX = 16, VARIANT_NUMBER = 32 };
+
+bool http_put_header(struct buffer *out, const char *prefix, struct bytes name, struct bytes value)
+{
+    if (!http_is_header_name(name))
+        return false;
+    for (size_t i = 0; i < value.len; i++) {
+        if (((unsigned char)value.data[i] < ' ' && value.data[i] != '\t') || value.data[i] == 0x7f)
+            return false;
+    }
+    buffer_printf(out, "%s%.*s: %.*s\r\n", prefix, BYTES_ARG(name), BYTES_ARG(value));
+    return true;
+}
+
+/* Takes the next header from a block. Skips its first line, and other lines that are no headers. */
+static bool take_header(struct bytes *block, struct bytes *name, struct bytes *value)
+{
+    struct bytes line;
+
+    while (headers_take_line(block, &line)) {
+        if (!bytes_start_with(line, bytes_of_str(HEADERS_VERSION)) &&
+            headers_split(line, name, value))
+            return true;
+    }
+    return false;
+}
+
+/* Sends and frees <text>. */
+static void send_text(struct http_client *h, struct buffer *text)
+{
+    if (text->has_failed)
+        client_close(h->client, STATUS_OUT_OF_MEMORY);
+    client_send(h->client, buffer_bytes(text));
+    buffer_fini(text);
+}
+
+/* --- responses -------------------------------------------------------------------------------- */
+
+/* RFC 6750, 3 */
+#define BEARER_EXPIRED "Bearer error=\"invalid_token\", error_description=\"token expired\""
+
+static void put_head(struct http_exchange *x, struct http_head head, struct buffer *out)
+{
+    char *fields;
+
+    if (head.status == 401) { /* browsers would remember Basic */
+        head.authenticate = x->has_expired ? BEARER_EXPIRED : "Bearer";
+        buffer_put_str(&x->fields, "Access-Control-Expose-Headers: WWW-Authenticate\r\n");
+    }
+    buffer_put_str(&x->fields, "X-Content-Type-Options: nosniff\r\n");
+    head.fields = fields = buffer_finish(&x->fields);
+    head.connection = x->is_last ? "close" : "keep-alive";
+    http_render_head(out, &head);
+    out->has_failed |= fields == NULL;
+    free(fields);
+    x->phase = x->is_last ? HTTP_IS_OVER : HTTP_IN_HEAD;
+}
+
+void http_set_reason(struct http_client *h, const char *reason)
+{
+    free(h->reason);
+    h->reason = reason == NULL ? NULL : bytes_dup(bytes_of_str(reason));
+}
+
+void http_explain(struct client *c, const char *reason)
+{
+    struct http_client *h = client_state(c);
+
+    if (h->reason == NULL)
+        http_set_reason(h, reason);
+}
+
+void http_fail(struct http_client *h, int status, const char *reason)
+{
+    if (h->exchange->status != 0)
+        return;
+    h->exchange->status = status;
+    http_explain(h->client, reason);
+}
+
+void http_respond(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+    const char *type = x->action == HTTP_GETS_SCRIPT ? "text/javascript; charset=utf-8"
+                                                     : "application/octet-stream";
+    struct buffer out = {.max = SIZE_MAX / 2};
+
+    if (x->status >= 400) {
+        type = "text/plain; charset=utf-8";
+        buffer_fini(&x->body);
+        buffer_printf(&x->body, "%s\n", h->reason == NULL ? http_reason(x->status) : h->reason);
+    }
+    put_head(x,
+             (struct http_head){.status = x->status,
+                                .content_type = x->status == 204 ? NULL : type,
+                                .length = x->body.len},
+             &out);
+    if (!http_parse_manner(x->parse).is_head)
+        buffer_put(&out, buffer_bytes(&x->body));
+    out.has_failed |= x->body.has_failed;
+    buffer_fini(&x->body);
+    http_set_reason(h, NULL);
+    x->status = 0;
+    x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
+    send_text(h, &out);
+}
+
+/* The prefix keeps a responder from setting cookies, the content type or anything else that a browser acts on. */
+static void take_reply(struct http_client *h, const struct outgoing *m)
+{
+    struct http_exchange *x = h->exchange;
+    struct bytes headers = m->headers;
+    struct bytes name;
+    struct bytes value;
+
+    if (x == NULL || x->status != 0 || !x->has_body)
+        return;
+    if (m->payload.len == 0 && bytes_start_with(headers, bytes_of_str(HEADERS_VERSION " 503"))) {
+        http_notify(h->client, NOTICE_NO_RESPONDERS, bytes_of("", 0)); /* at another server */
+        return;
+    }
+    while (take_header(&headers, &name, &value) &&
+           x->fields.len + name.len + value.len < REPLY_FIELDS_MAX) {
+        if (http_put_header(&x->fields, HTTP_MESSAGE_HEADER, name, value)) {
+            buffer_printf(&x->fields,
+                          "Access-Control-Expose-Headers: " HTTP_MESSAGE_HEADER "%.*s\r\n",
+                          BYTES_ARG(name));
+        }
+    }
+    x->status = 200;
+    buffer_put(&x->body, m->payload);
+    client_wake(h->client);
+}
+
+/* --- streams ---------------------------------------------------------------------------------- */
+
+/* The stream ends with the connection, so it needs no chunks: all readers get the same bytes, also with HTTP/1.0. */
+void http_begin_stream(struct http_client *h)
+{
+    struct buffer out = {.max = SIZE_MAX / 2};
+    uint16_t random = 0;
+
+    h->exchange->is_last = true;
+    buffer_put_str(&h->exchange->fields, "X-Accel-Buffering: no\r\n");
+    put_head(
+        h->exchange,
+        (struct http_head){.status = 200,
+                           .content_type = h->is_sse ? "text/event-stream" : "application/x-ndjson",
+                           .framing = HTTP_BY_CLOSING},
+        &out);
+    if (h->is_sse && random_secure(&random, sizeof random))
+        buffer_printf(&out, "retry: %d\n", RETRY_MS_MIN + random % RETRY_MS_SPREAD);
+    buffer_put(&out, buffer_bytes(&h->exchange->body));
+    out.has_failed |= h->exchange->body.has_failed;
+    send_text(h, &out);
+    h->is_reader = true;
+}
+
+/* Opens the JSON object of an event. A message has no <name>. */
+static void begin_event(bool is_sse, const char *name, struct bytes id, struct buffer *out)
+{
+    if (is_sse && id.len > 0)
+        buffer_printf(out, "id: %.*s\n", BYTES_ARG(id));
+    if (is_sse && name != NULL)
+        buffer_printf(out, "event: %s\n", name);
+    buffer_put_str(out, is_sse ? "data: {" : "{");
+    if (!is_sse && name != NULL)
+        json_put_str(out, "event", name);
+}
+
+static void end_event(bool is_sse, struct bytes id, struct buffer *out)
+{
+    if (!is_sse)
+        json_put_text_if(out, "id", id);
+    buffer_put_str(out, is_sse ? "}\n\n" : "}\n");
+}
+
+/* <reason> may be empty. Each event has data, since libraries differ in what they do with others. */
+static void send_event(struct http_client *h, const char *name, struct bytes id, const char *reason)
+{
+    struct buffer out = {.max = SIZE_MAX / 2};
+
+    begin_event(h->is_sse, name, id, &out);
+    json_put_text_if(&out, "reason", bytes_of_str(reason));
+    end_event(h->is_sse, id, &out);
+    send_text(h, &out);
+}
+
+void http_send_renew(struct http_client *h, uint64_t in_ms)
+{
+    struct buffer out = {.max = SIZE_MAX / 2};
+
+    begin_event(h->is_sse, "renew", bytes_of("", 0), &out);
+    json_put_number(&out, "in_ms", in_ms);
+    if (h->reason != NULL)
+        json_put_str(&out, "reason", h->reason);
+    end_event(h->is_sse, bytes_of("", 0), &out);
+    send_text(h, &out);
+}
+
+void http_note_refusal(struct http_client *h, const char *parameter, const char *subject)
+{
+    struct http_exchange *x = h->exchange;
+
+    begin_event(h->is_sse, "refused", bytes_of("", 0), &x->body);
+    json_put_str(&x->body, parameter, subject);
+    json_put_str(&x->body, "reason", h->reason == NULL ? http_reason(x->status) : h->reason);
+    end_event(h->is_sse, bytes_of("", 0), &x->body);
+    http_set_reason(h, NULL);
+    x->status = 0;
+}
+
+static void put_base64(struct buffer *out, struct bytes payload)
+{
+    size_t size = sodium_base64_encoded_len(payload.len, sodium_base64_VARIANT_ORIGINAL);
+    char *room;
+
+    buffer_put_str(out, ",\"base64\":\"");
+    room = buffer_reserve(out, size);
+    if (room == NULL)
+        return;
+    sodium_bin2base64(room, size, (const unsigned char *)payload.data, payload.len,
+                      sodium_base64_VARIANT_ORIGINAL);
+    room[size - 1] = '"';
+    buffer_commit(out, size);
+}
+
+static void put_content(struct outgoing m, struct buffer *out)
+{
+    struct bytes name;
+    struct bytes value;
+
+    if (!json_put_if_utf8(out, "data", m.payload))
+        put_base64(out, m.payload);
+    if (take_header(&m.headers, &name, &value)) {
+        json_put_open(out, "headers", '{');
+        do {
+            json_put_text(out, NULL, name);
+            buffer_put_str(out, ":");
+            json_put_text(out, NULL, value);
+        } while (take_header(&m.headers, &name, &value));
+        json_put_close(out, '}');
+    }
+    json_put_text_if(out, "reply", m.reply);
+}
+
+/* Whether a page would take an event with this name for one of the node, or of EventSource. */
+static bool is_reserved_name(struct bytes name)
+{
+    struct bytes rest = bytes_of_str("live reset gap id deleted closed renew refused open error");
+
+    for (struct bytes word; bytes_take_word(&rest, &word);) {
+        if (bytes_equal(word, name))
+            return true;
+    }
+    return !bytes_is_word(name);
+}
+
+/* CR, LF and both together end a line of an event (HTML, 9.2.5). Each line gets the prefix, so none can be a field. */
+static void put_raw(const struct outgoing *m, struct buffer *out)
+{
+    struct bytes rest = m->payload;
+
+    if (m->id.len > 0)
+        buffer_printf(out, "id: %.*s\n", BYTES_ARG(m->id));
+    if ((m->variant & HTTP_FORMAT_NAMED) != 0 && !is_reserved_name(m->subject))
+        buffer_printf(out, "event: %.*s\n", BYTES_ARG(m->subject));
+    do {
+        size_t len = 0;
+
+        while (len < rest.len && rest.data[len] != '\r' && rest.data[len] != '\n')
+            len++;
+        buffer_put_str(out, "data: ");
+        buffer_put(out, bytes_of(rest.data, len));
+        buffer_put_str(out, "\n");
+        rest = bytes_after(rest, len);
+    } while (bytes_skip(&rest, "\r\n") || bytes_skip(&rest, "\r") || bytes_skip(&rest, "\n"));
+    buffer_put_str(out, "\n");
+}
+
+/* An empty message in a history may be a part of a text, unless it has removed that history. */
+static bool find_deletion(const struct outgoing *m, struct bytes *reason)
+{
+    struct bytes headers = m->headers;
+    struct bytes name;
+
+    if (m->payload.len > 0 || (m->id.len > 0 && !headers_mention(headers, "\n" ROLLUP_HEADER ":")))
+        return false;
+    while (take_header(&headers, &name, reason)) {
+        if (bytes_equal_str(name, LAST_VALUE_DELETED_HEADER))
+            return true;
+    }
+    return false;
+}
+
+/* A reply is not written here: it becomes the body of the response. */
+static void write_message(const struct subscription *sub, const struct outgoing *m,
+                          struct buffer *out)
+{
+    bool is_sse = (m->variant & VARIANT_SSE) != 0;
+    struct bytes reason = {0};
+    bool is_deleted = find_deletion(m, &reason);
+
+    if ((m->variant & VARIANT_INBOX) != 0) {
+        take_reply(client_state(subscription_view(sub).client), m);
+        return;
+    }
+    if ((m->variant & VARIANT_ONLY_STORED) != 0 && !m->is_stored)
+        return;
+    if ((m->variant & (HTTP_FORMAT_RAW | HTTP_FORMAT_NAMED)) != 0 && !is_deleted) {
+        put_raw(m, out);
+        return;
+    }
+    begin_event(is_sse, is_deleted ? "deleted" : NULL, m->id, out);
+    json_put_text(out, "subject", m->subject);
+    if (m->variant >= VARIANT_NUMBER)
+        json_put_number(out, "via", m->variant / VARIANT_NUMBER);
+    if (is_deleted)
+        json_put_text(out, "reason", reason);
+    else
+        put_content(*m, out);
+    end_event(is_sse, m->id, out);
+}
+
+static uint64_t variant_of(const struct subscription *sub)
+{
+    const struct http_client *h = client_state(subscription_view(sub).client);
+    uint64_t via = 0;
+
+    if (h->exchange != NULL && h->exchange->action == HTTP_REQUESTS)
+        return VARIANT_INBOX + client_view(h->client).cid * VARIANT_NUMBER;
+    if (h->sends_via)
+        bytes_to_u64(subscription_view(sub).sid, UINT32_MAX, &via);
+    return via * VARIANT_NUMBER + (uint64_t)(h->format | (h->is_sse ? VARIANT_SSE : 0) |
+                                             (h->ends_when_live ? VARIANT_ONLY_STORED : 0));
+}
+
+const struct message_format http_format = {.write = write_message, .variant = variant_of};
+
+/* --- notices, and the end --------------------------------------------------------------------- */
+
+static void notify_reader(struct http_client *h, enum notice notice, struct bytes id)
+{
+    if (notice == NOTICE_IDLE) { /* JSON may begin with blanks */
+        client_send(h->client, bytes_of_str(h->is_sse ? ":\n" : " "));
+    } else if (notice == NOTICE_MOVE) {
+        if (!h->ends_when_live)
+            http_move_stream(h);
+    } else if (notice != NOTICE_NO_RESPONDERS) {
+        send_event(h, notice_name(notice), id, "");
+    }
+    if (notice == NOTICE_LIVE && h->ends_when_live) {
+        h->is_reader = false;
+        client_close(h->client, STATUS_PEER_CLOSED);
+    }
+}
+
+void http_notify(struct client *c, enum notice notice, struct bytes id)
+{
+    struct http_client *h = client_state(c);
+    struct http_exchange *x = h->exchange;
+
+    if (h->is_reader)
+        notify_reader(h, notice, id);
+    if (h->is_reader || x == NULL)
+        return;
+    if (notice == NOTICE_MOVE) {
+        x->is_last = true;
+    } else if (notice == NOTICE_NO_RESPONDERS) {
+        x->has_no_responders = true;
+        client_wake(c);
+    } else if (notice == NOTICE_IDLE && x->phase != HTTP_IN_REPLY && http_now_ns(h) >= x->due_ns) {
+        http_refuse(h, 408, NULL); /* await_reply() answers its own timeout, with 504 */
+    }
+}
+
+int http_status_of(enum status why)
+{
+    static const short statuses[] = {[STATUS_BAD_SUBJECT] = 400,
+                                     [STATUS_HEADERS_NOT_NEGOTIATED] = 400,
+                                     [STATUS_NOT_AUTHORIZED] = 401,
+                                     [STATUS_AUTH_EXPIRED] = 401,
+                                     [STATUS_AUTH_REVOKED] = 401,
+                                     [STATUS_ACCOUNT_EXPIRED] = 401,
+                                     [STATUS_DENIED] = 403,
+                                     [STATUS_PAYLOAD_TOO_LARGE] = 413,
+                                     [STATUS_TOO_MANY_CONNECTIONS] = 429,
+                                     [STATUS_ACCOUNT_FULL] = 429,
+                                     [STATUS_TOO_MANY_SUBSCRIPTIONS] = 429,
+                                     [STATUS_NO_SUBSCRIPTIONS_LEFT] = 429,
+                                     [STATUS_LINE_TOO_LONG] = 431};
+
+    return why < sizeof statuses / sizeof statuses[0] && statuses[why] != 0 ? statuses[why] : 503;
+}
+
+/* Answers the open request, or ends the stream. EventSource gives up for good after any status but 200. */
+static void send_last(struct http_client *h, int status)
+{
+    struct http_exchange *x = h->exchange;
+    bool is_open = x != NULL && x->phase != HTTP_IN_HEAD && x->phase != HTTP_IS_OVER;
+
+    if (is_open && h->is_sse && (status == 429 || status == 503)) {
+        http_begin_stream(h);
+    } else if (is_open) {
+        x->is_last = true;
+        x->status = status;
+        http_respond(h);
+    }
+    if (h->is_reader) {
+        h->is_reader = false;
+        send_event(h, "closed", bytes_of("", 0), h->reason == NULL ? "" : h->reason);
+    }
+}
+
+bool http_refuse(struct http_client *h, int status, const char *reason)
+{
+    if (reason != NULL)
+        http_set_reason(h, reason);
+    send_last(h, status);
+    client_close(h->client, STATUS_PEER_CLOSED);
+    return false;
+}
+
+/* A reply that has arrived is still sent. */
+void http_send_error(struct client *c, enum status why)
+{
+    struct http_client *h = client_state(c);
+
+    if (why == STATUS_AUTH_EXPIRED && h->exchange != NULL) {
+        h->exchange->has_expired = true;
+        http_set_reason(h, status_text(why));
+    }
+    send_last(h, h->exchange != NULL && h->exchange->status == 200 ? 200 : http_status_of(why));
+}

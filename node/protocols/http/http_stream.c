@@ -1,0 +1,338 @@
+/* GET /subscribe: its parameters, its presence and subscriptions, and its lifetime. docs/reference/http.md has the
+ * rules. Functions that return bool return false if the request cannot go on now: it waits, or was refused. */
+#include "lib/base/minmax.h"
+#include "lib/nats/subject.h"
+#include "lib/settings/program.h"
+#include "node/broker/api/history.h"
+#include "node/protocols/http/http_client.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define BAD_PATTERN "invalid subject: it must have no blanks or empty tokens, and > only at its end"
+#define BAD_PRESENCE "invalid presence: " HTTP_NO_WILDCARDS
+#define PRESENCES_MAX 100
+#define LIFETIME_SECONDS_MAX 86400
+
+/* The event "renew" comes so long before the end, if the stream has at least the last of these times. */
+#define RENEW_NS (5 * CLOCK_NS_A_SECOND)
+#define RENEW_FOR_MOVE_NS (3 * CLOCK_NS_A_SECOND)
+#define RENEWED_NS_MIN (2 * CLOCK_NS_A_SECOND)
+
+/* --- the lifetime ----------------------------------------------------------------------------- */
+
+struct http_lifetime {
+    struct deadline deadline; /* first */
+    struct timers *timers;
+    struct http_client *reader;
+    uint64_t end_ns;
+    bool has_warned;
+};
+
+static void set_timer(struct http_lifetime *life, uint64_t due_ns)
+{
+    struct client *c = life->reader->client;
+
+    if (life->timers != NULL)
+        timers_cancel(life->timers, &life->deadline.timer);
+    life->timers = shard_view(client_view(c).shard).timers;
+    if (!timers_set(life->timers, &life->deadline.timer, due_ns))
+        client_close(c, STATUS_OUT_OF_MEMORY);
+}
+
+static void on_lifetime_due(struct deadline *deadline, uint64_t now_ns)
+{
+    struct http_lifetime *life = (struct http_lifetime *)deadline;
+    struct client *c = life->reader->client;
+
+    if (now_ns < life->end_ns) {
+        life->has_warned = true;
+        http_send_renew(life->reader, (life->end_ns - now_ns) / CLOCK_NS_A_MS);
+        set_timer(life, life->end_ns);
+    } else if (life->end_ns != session_view(c).expires_ns) { /* the broker ends a login */
+        http_explain(c, "End Of Lifetime");
+        client_reject(c, STATUS_PEER_CLOSED);
+    }
+}
+
+static void begin_lifetime(struct http_client *h, uint64_t seconds)
+{
+    struct http_lifetime *life = h->lifetime = malloc(sizeof *life);
+    uint64_t now_ns = http_now_ns(h);
+    uint64_t end_ns =
+        min_of(now_ns + seconds * CLOCK_NS_A_SECOND, session_view(h->client).expires_ns);
+    uint64_t left_ns = end_ns - min_of(end_ns, now_ns);
+
+    if (life == NULL) {
+        client_close(h->client, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    *life = (struct http_lifetime){.deadline.act = on_lifetime_due, .reader = h, .end_ns = end_ns};
+    set_timer(life, end_ns - (left_ns < RENEWED_NS_MIN ? 0 : min_of(left_ns / 3, RENEW_NS)));
+}
+
+void http_move_stream(struct http_client *h)
+{
+    struct http_lifetime *life = h->lifetime;
+
+    http_explain(h->client, "Lame Duck Mode");
+    if (life == NULL) {
+        client_reject(h->client, STATUS_PEER_CLOSED);
+    } else if (!life->has_warned) {
+        life->end_ns = min_of(life->end_ns, http_now_ns(h) + RENEW_FOR_MOVE_NS);
+        on_lifetime_due(&life->deadline, http_now_ns(h));
+    }
+}
+
+void http_follow_shard(struct client *c)
+{
+    struct http_lifetime *life = ((struct http_client *)client_state(c))->lifetime;
+
+    if (life != NULL && timer_is_set(&life->deadline.timer))
+        set_timer(life, life->deadline.timer.due_ns);
+}
+
+void http_end_lifetime(struct http_client *h)
+{
+    if (h->lifetime != NULL)
+        timers_cancel(h->lifetime->timers, &h->lifetime->deadline.timer);
+    free(h->lifetime);
+}
+
+/* --- the parameters --------------------------------------------------------------------------- */
+
+/* Takes the next parameter with this name from *query. An invalid one is empty. False at the end. */
+static bool take_parameter(struct bytes *query, const char *name, char text[HTTP_WORD_SIZE])
+{
+    struct http_request one; /* only its query is used */
+
+    while (query->len > 0) {
+        one.query = bytes_take_until(query, '&');
+        if (http_request_parameter(&one, name, text, HTTP_WORD_SIZE) != HTTP_PARAMETER_MISSING)
+            return true;
+    }
+    return false;
+}
+
+bool http_check_spelling(struct http_client *h, struct bytes query, const char *const *names)
+{
+    char text[100];
+
+    while (query.len > 0) {
+        struct bytes value = bytes_take_until(&query, '&');
+        struct bytes given = bytes_take_until(&value, '=');
+        const char *const *name = names;
+        const char *meant = NULL;
+
+        for (; *name != NULL && !bytes_equal_str(given, *name); name++) {
+            if (meant == NULL && word_is_similar(bytes_of_str(*name), given))
+                meant = *name;
+        }
+        if (*name == NULL && meant != NULL) {
+            snprintf(text, sizeof text, "unknown parameter %.*s; did you mean %s?",
+                     BYTES_ARG(given), meant);
+            return http_refuse(h, 400, text);
+        }
+    }
+    return true;
+}
+
+bool http_read_number(struct http_client *h, struct bytes query, const char *name, unsigned min,
+                      unsigned max, uint64_t *number)
+{
+    char text[HTTP_WORD_SIZE];
+
+    if (!take_parameter(&query, name, text) ||
+        (bytes_to_u64(bytes_of_str(text), max, number) && *number >= min))
+        return true;
+    snprintf(text, sizeof text, "%s must be between %u and %u", name, min, max);
+    return http_refuse(h, 400, text);
+}
+
+/* Sets *index to the place of its value among <choices>, such as "a|b". The first one is the default. */
+static bool read_choice(struct http_client *h, struct bytes query, const char *name,
+                        const char *choices, uint8_t *index)
+{
+    char text[HTTP_WORD_SIZE];
+
+    *index = 0;
+    if (!take_parameter(&query, name, text))
+        return true;
+    for (struct bytes rest = bytes_of_str(choices); rest.len > 0; ++*index) {
+        if (bytes_equal_str(bytes_take_until(&rest, '|'), text))
+            return true;
+    }
+    snprintf(text, sizeof text, "%s must be one of %s", name, choices);
+    return http_refuse(h, 400, text);
+}
+
+static bool is_pattern(const char *text)
+{
+    return bytes_is_word(bytes_of_str(text)) &&
+           subject_check_subscription(bytes_of_str(text)) == STATUS_OK;
+}
+
+static bool read_subjects(struct http_client *h, const struct http_request *request)
+{
+    char text[HTTP_WORD_SIZE];
+    unsigned presences = 0;
+    unsigned subjects = 0;
+    unsigned values = 0;
+    struct bytes cookie;
+
+    for (struct bytes rest = request->query; take_parameter(&rest, "subject", text); subjects++) {
+        if (!h->exchange->stream.is_partial && !is_pattern(text))
+            return http_refuse(h, 400, BAD_PATTERN);
+    }
+    for (struct bytes rest = request->query; take_parameter(&rest, "presence", text);)
+        presences++;
+    for (struct bytes rest = request->query; take_parameter(&rest, "presence_value", text);
+         values++) {
+        if (text[0] == '\0')
+            return http_refuse(h, 400, "invalid presence_value");
+    }
+    if (presences > PRESENCES_MAX)
+        return http_refuse(h, 400, "a stream can have presence at most 100 times");
+    if (values > 1 && values != presences)
+        return http_refuse(h, 400, "give presence_value once, or once for each presence");
+    /* Otherwise a link or an image could publish in the name of the person who sees it. */
+    if (presences > 0 && !h->is_sse && http_request_header(request, "Cookie", &cookie) &&
+        !http_header_mentions(request, "Accept", "application/x-ndjson"))
+        return http_refuse(h, 403, "with cookies, presence needs an Accept header for a stream");
+    return subjects + presences > 0 || http_refuse(h, 400, "the parameter subject is missing");
+}
+
+bool http_read_stream(struct http_client *h, const struct http_request *request)
+{
+    static const char *const names[] = {
+        "subject", "queue",  "presence", "presence_value", "last",     "recent_ms", "last_event_id",
+        "until",   "values", "format",   "partial",        "lifetime", "via",       NULL};
+    struct http_stream_options *o = &h->exchange->stream;
+    struct bytes query = request->query;
+    char text[HTTP_WORD_SIZE];
+
+    *o = (struct http_stream_options){.last = UINT64_MAX};
+    h->is_sse = http_header_mentions(request, "Accept", "text/event-stream");
+    h->ends_when_live =
+        http_request_parameter(request, "until", text, sizeof text) != HTTP_PARAMETER_MISSING;
+    if (http_request_parameter(request, "queue", text, UINT8_MAX + 1) == HTTP_PARAMETER_BAD ||
+        !bytes_is_word(bytes_of_str(text)))
+        return http_refuse(h, 400, "invalid queue");
+    if (h->ends_when_live && text[0] != '\0')
+        return http_refuse(h, 400, "until reads stored messages, and a queue gets none");
+    if (!http_check_spelling(h, query, names) ||
+        !http_read_number(h, query, "last", 0, INT32_MAX, &o->last) ||
+        !http_read_number(h, query, "recent_ms", 0, UINT32_MAX, &o->recent_ms) ||
+        !http_read_number(h, query, "lifetime", 1, LIFETIME_SECONDS_MAX, &o->lifetime_seconds) ||
+        !read_choice(h, query, "values", "true|false", &o->skips_values) ||
+        !read_choice(h, query, "partial", "false|true", &o->is_partial) ||
+        !read_choice(h, query, "via", "false|true", &h->sends_via) ||
+        !read_choice(h, query, "format", "json|raw|named", &h->format) ||
+        !read_subjects(h, request))
+        return false;
+    h->is_sse |= h->format != HTTP_FORMAT_JSON;
+    return true;
+}
+
+/* --- opening ---------------------------------------------------------------------------------- */
+
+/* Handles the error of one <parameter>, if it has caused one. */
+static bool settle_parameter(struct http_client *h, const char *parameter, const char *subject)
+{
+    struct http_exchange *x = h->exchange;
+
+    if (x->status == 0)
+        return true;
+    if (!x->stream.is_partial || x->status == 503 || x->phase == HTTP_IS_OVER)
+        return http_refuse(h, x->status, NULL);
+    http_note_refusal(h, parameter, subject);
+    return true;
+}
+
+/* A stream that follows another one finds its value in place, and tells nobody again. */
+static bool hold_presence(struct http_client *h, const char *subject, const char *value)
+{
+    struct http_exchange *x = h->exchange;
+
+    http_forget_message(x);
+    buffer_put_str(&x->message, value);
+    if (!http_set_subject(&x->subject, bytes_of_str(subject)))
+        http_fail(h, 400, BAD_PRESENCE);
+    else if (!client_hold_value(h->client, bytes_of_str(subject), bytes_of_str(value)) &&
+             !http_publish(h))
+        return false;
+    client_begin_operation(h->client);
+    if (x->status == 429) /* a rate limit passes, so the page must try again */
+        return http_refuse(h, 429, NULL);
+    http_fail_if_not_stored(h, 429);
+    return settle_parameter(h, "presence", subject);
+}
+
+/* After a wait, it goes on where it was. */
+static bool hold_presences(struct http_client *h, struct bytes query)
+{
+    struct http_stream_options *o = &h->exchange->stream;
+    char value[HTTP_WORD_SIZE] = "online";
+    char subject[HTTP_WORD_SIZE];
+    char next[HTTP_WORD_SIZE];
+    struct bytes values = query;
+
+    for (unsigned i = 0; take_parameter(&query, "presence", subject); i++) {
+        if (take_parameter(&values, "presence_value", next))
+            snprintf(value, sizeof value, "%s", next);
+        if (i < o->held_count)
+            continue;
+        if (!client_goes_on(h->client) || !hold_presence(h, subject, value))
+            return false;
+        o->held_count++;
+    }
+    return true;
+}
+
+static void begin_reader(struct http_client *h, const struct http_request *request)
+{
+    char text[HTTP_WORD_SIZE];
+    struct bytes id;
+
+    /* The header wins, since EventSource reconnects with the same URL. */
+    if (!http_request_header(request, "Last-Event-ID", &id)) {
+        bool is_bad = http_request_parameter(request, "last_event_id", text, sizeof text) ==
+                      HTTP_PARAMETER_BAD;
+
+        id = bytes_of_str(is_bad ? "-" : text);
+    }
+    client_resume_after(h->client, id);
+    http_request_parameter(request, "until", text, sizeof text);
+    client_limit_history(h->client, id.len > 0 ? UINT64_MAX : h->exchange->stream.last,
+                         h->exchange->stream.recent_ms * CLOCK_NS_A_MS,
+                         h->ends_when_live ? text : NULL);
+}
+
+/* Presence is published before the subscriptions begin, so the reader finds its own value among the stored ones. */
+void http_open_stream(struct http_client *h, const struct http_request *request)
+{
+    const struct http_stream_options *o = &h->exchange->stream;
+    char text[HTTP_WORD_SIZE];
+    char queue[UINT8_MAX + 1];
+    unsigned sid = 1;
+
+    if (!hold_presences(h, request->query))
+        return;
+    begin_reader(h, request);
+    http_request_parameter(request, "queue", queue, sizeof queue);
+    for (struct bytes rest = request->query; take_parameter(&rest, "subject", text); sid++) {
+        client_begin_operation(h->client);
+        if (!is_pattern(text))
+            http_fail(h, 400, BAD_PATTERN);
+        else if (h->exchange->phase != HTTP_IS_OVER)
+            http_subscribe(h, sid, bytes_of_str(text), queue, o->skips_values);
+        if (!settle_parameter(h, "subject", text))
+            return;
+    }
+    if (h->exchange->phase == HTTP_IS_OVER)
+        return;
+    http_begin_stream(h);
+    client_catch_up(h->client); /* a node that drains ends the stream here, without "renew" */
+    if (o->lifetime_seconds > 0)
+        begin_lifetime(h, o->lifetime_seconds);
+}

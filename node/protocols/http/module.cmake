@@ -1,0 +1,8 @@
+# Compiles script/natter.js into the node. CMake runs again when that file changes.
+set(script ${CMAKE_CURRENT_LIST_DIR}/script/natter.js)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
+file(READ ${script} bytes HEX)
+string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
+file(CONFIGURE OUTPUT http_script.c CONTENT
+    "#include \"node/protocols/http/http_client.h\"\n\nconst unsigned char http_script[] = {${bytes}0};\n")
+target_sources(natter_broker PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/http_script.c)

@@ -1,0 +1,80 @@
+export type State = "connecting" | "live" | "reconnecting" | "unauthorized" | "closed";
+
+/** Text, or bytes if the payload is not UTF-8. */
+export type Payload = string | Uint8Array;
+
+export interface RequestError extends Error {
+    /** The HTTP status, if there was a response. */
+    status?: number;
+}
+
+export interface Refusal extends Error {
+    subject: string;
+    reason: string;
+}
+
+export interface ConnectOptions {
+    /** The node's WebSocket port, or a proxy. By default, the folder of the script's own URL. */
+    url?: string | URL;
+    /** A function is called for each new stream, and after 401. It may refresh a cookie and return nothing. */
+    token?: string | (() => string | void | Promise<string | void>);
+    /** "include" sends cookies to another origin. */
+    credentials?: "omit" | "same-origin" | "include";
+    onstate?: (state: State, error?: RequestError) => void;
+}
+
+export interface Message {
+    subject: string;
+    data: Payload;
+    headers: Record<string, string>;
+    /** The reply subject of a request. */
+    reply?: string;
+    /** It comes from the history, or is a last value. */
+    stored: boolean;
+    /** 0 for a live message. */
+    ageMs: number;
+}
+
+export interface SubscribeOptions {
+    /** How many kept messages to begin with. By default all. */
+    last?: number;
+    /** The stored messages have ended: at the start, and after each interruption. */
+    onlive?: () => void;
+    /** Kept messages may be missing. */
+    ongap?: () => void;
+    /** The node has refused the pattern, and the subscription has ended. */
+    onrefused?: (refusal: Refusal) => void;
+    /** A value has ended. Use it only if all matching subjects are stored. */
+    ondeleted?: (event: { subject: string; reason: string }) => void;
+}
+
+export interface PresenceOptions {
+    /** The subject that this client holds. */
+    as?: string;
+    /** Its value: "online" by default. */
+    value?: string;
+    onrefused?: (refusal: Refusal) => void;
+}
+
+export interface PublishOptions {
+    headers?: Record<string, string>;
+}
+
+export interface Subscription {
+    close(): void;
+}
+
+export interface Client {
+    readonly state: State;
+    subscribe(pattern: string, onmessage: (message: Message) => void): Subscription;
+    subscribe(pattern: string, options: SubscribeOptions, onmessage: (message: Message) => void): Subscription;
+    presence(pattern: string, onpeople: (people: Map<string, Payload>) => void): Subscription;
+    presence(pattern: string, options: PresenceOptions, onpeople: (people: Map<string, Payload>) => void): Subscription;
+    /** Rejects with a RequestError. */
+    publish(subject: string, data?: Payload, options?: PublishOptions): Promise<void>;
+    /** Returns the text of the first reply. Rejects with a RequestError. */
+    request(subject: string, data?: Payload, options?: PublishOptions & { timeoutMs?: number }): Promise<string>;
+    close(): void;
+}
+
+export function connect(options?: ConnectOptions): Client;

@@ -1,0 +1,242 @@
+#include "node/protocols/mqtt/client_ids.h"
+
+#include "node/config/tokens.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Closes a holder on another shard, or announces a claim to other nodes. */
+struct client_id_task {
+    struct task task;               /* first */
+    struct client_id_claim *closed; /* under the lock; NULL: it was released */
+    struct client_id_claim announced;
+};
+
+/* --- the table -------------------------------------------------------------------------------- */
+
+void client_ids_init(void *state, const struct lock_callbacks *locks)
+{
+    ((struct client_ids *)state)->lock.callbacks = locks;
+}
+
+void client_ids_fini(void *state)
+{
+    table_fini(&((struct client_ids *)state)->claims);
+}
+
+static struct client_ids *ids_of(const struct shard *shard)
+{
+    return module_state(shard, mqtt_slot);
+}
+
+/* The final zero separates the texts. */
+static void add_text(crypto_generichash_state *state, const char *text)
+{
+    text = text == NULL ? "" : text;
+    crypto_generichash_update(state, (const uint8_t *)text, strlen(text) + 1);
+}
+
+static void make_key(const struct client_view *client, struct bytes id, uint8_t *key)
+{
+    const struct user *user = client->user;
+    bool is_person = user != NULL && user->kind == AUTH_JWT;
+    crypto_generichash_state state;
+
+    crypto_generichash_init(&state, NULL, 0, CLIENT_ID_KEY_BYTES);
+    add_text(&state, account_view(client->account).name);
+    add_text(&state, is_person ? tokens_issuer_of(user)->issuer : NULL);
+    add_text(&state, is_person ? user->name : NULL);
+    crypto_generichash_update(&state, (const uint8_t *)id.data, id.len);
+    crypto_generichash_final(&state, key, CLIENT_ID_KEY_BYTES);
+}
+
+static uint64_t identify_user(const struct user *user)
+{
+    uint8_t digest[CLIENT_ID_KEY_BYTES];
+    crypto_generichash_state state;
+
+    crypto_generichash_init(&state, NULL, 0, sizeof digest);
+    add_text(&state, user == NULL ? NULL : user->origin);
+    add_text(&state, user == NULL ? NULL : user->name[0] != '\0' ? user->name : user->nkey);
+    crypto_generichash_final(&state, digest, sizeof digest);
+    return bytes_digest(bytes_of((const char *)digest, sizeof digest), 0);
+}
+
+/* Clients can compute keys, so the table needs the hash with the secret. */
+static uint32_t hash_of(const struct client_id_claim *claim)
+{
+    return bytes_hash(bytes_of((const char *)claim->key, sizeof claim->key));
+}
+
+static bool has_key(const void *claim, const void *key)
+{
+    return memcmp(((const struct client_id_claim *)claim)->key, key, CLIENT_ID_KEY_BYTES) == 0;
+}
+
+/* --- closing the previous holder -------------------------------------------------------------- */
+
+static void free_task(struct task *task)
+{
+    free(task);
+}
+
+/* The holder may have left meanwhile, or moved to another shard. */
+static void close_holder(struct task *task, struct shard *shard)
+{
+    struct client_id_task *t = (struct client_id_task *)task;
+    struct client *holder;
+    unsigned to;
+
+    account_lock_write(&ids_of(shard)->lock);
+    holder = t->closed == NULL ? NULL : t->closed->holder;
+    to = holder == NULL ? shard_view(shard).index : client_shard_index(holder);
+    if (holder != NULL && to == shard_view(shard).index)
+        t->closed->closer = NULL;
+    account_lock_write_end(&ids_of(shard)->lock);
+    if (to != shard_view(shard).index) {
+        task_send(shard, task, to);
+        return;
+    }
+    free(t);
+    if (holder != NULL)
+        client_close(holder, STATUS_DUPLICATE_CLIENT_ID);
+}
+
+static struct client_id_task *new_task(void (*done)(struct task *task, struct shard *shard))
+{
+    struct client_id_task *t = malloc(sizeof *t);
+
+    if (t != NULL)
+        *t = (struct client_id_task){.task = {.done = done, .discard = free_task}};
+    return t;
+}
+
+/* Ends the lock, and closes the holder of <old>, which has left the table or is NULL. If memory runs out, a holder on
+ * another shard stays connected. */
+static void unlock_and_close(struct shard *shard, struct client_id_claim *old, uint64_t new_user)
+{
+    struct client_id_task *t = NULL;
+    struct client *here = NULL;
+
+    if (old != NULL) {
+        old->stamp = 0;
+        old->is_replaced = old->user == new_user;
+        if (client_shard_index(old->holder) == shard_view(shard).index)
+            here = old->holder;
+        else if ((t = old->closer = new_task(close_holder)) != NULL)
+            t->closed = old;
+    }
+    account_lock_write_end(&ids_of(shard)->lock);
+    if (here != NULL)
+        client_close(here, STATUS_DUPLICATE_CLIENT_ID);
+    if (t != NULL)
+        close_holder(&t->task, shard);
+}
+
+/* --- other nodes ------------------------------------------------------------------------------ */
+
+static void send_claim(struct link *link, const struct client_id_claim *claim)
+{
+    char key[2 * CLIENT_ID_KEY_BYTES + 1];
+    char line[sizeof key + 64];
+
+    if (!link_view(link).info->client_ids)
+        return;
+    sodium_bin2hex(key, sizeof key, claim->key, sizeof claim->key);
+    snprintf(line, sizeof line, "CLAIM %s %llu %llu", key, (unsigned long long)claim->stamp,
+             (unsigned long long)claim->user);
+    link_send_line(link, mqtt_slot, line, bytes_of("", 0));
+}
+
+static void announce(struct task *task, struct shard *home)
+{
+    for (struct link *link = NULL; (link = link_next(home, link)) != NULL;)
+        send_claim(link, &((struct client_id_task *)task)->announced);
+    free(task);
+}
+
+enum status client_ids_on_line(struct link *link, struct bytes words)
+{
+    struct shard *home = link_view(link).shard;
+    struct client_ids *ids = ids_of(home);
+    struct client_id_claim claim = {0}, *own;
+    struct bytes key, stamp, user;
+
+    if (!bytes_skip(&words, "CLAIM ") || !bytes_take_word(&words, &key) ||
+        key.len != 2 * sizeof claim.key ||
+        sodium_hex2bin(claim.key, sizeof claim.key, key.data, key.len, NULL, NULL, NULL) != 0 ||
+        !bytes_take_word(&words, &stamp) || !bytes_to_u64(stamp, UINT64_MAX, &claim.stamp) ||
+        (bytes_take_word(&words, &user) && !bytes_to_u64(user, UINT64_MAX, &claim.user)))
+        return STATUS_BAD_ARGUMENTS;
+    account_lock_write(&ids->lock);
+    if (claim.stamp > ids->last_stamp && claim.stamp <= INT64_MAX) /* so it never wraps around */
+        ids->last_stamp = claim.stamp;
+    own = table_find(&ids->claims, hash_of(&claim), has_key, claim.key);
+    if (own != NULL && (own->stamp != claim.stamp ? own->stamp > claim.stamp
+                                                  : strcmp(shard_view(home).server_id,
+                                                           link_view(link).info->server_id) > 0)) {
+        claim = *own;
+        account_lock_write_end(&ids->lock);
+        send_claim(link, &claim); /* the route may be newer than that claim */
+        return STATUS_OK;
+    }
+    if (own != NULL)
+        table_remove(&ids->claims, hash_of(own), own);
+    unlock_and_close(home, own, claim.user);
+    return STATUS_OK;
+}
+
+/* --- clients ---------------------------------------------------------------------------------- */
+
+bool client_ids_claim(struct client *c, struct client_id_claim *claim, struct bytes id)
+{
+    struct client_view client = client_view(c);
+    struct shard *shard = client.shard;
+    struct client_ids *ids = ids_of(shard);
+    uint64_t wall_ns = shard_view(shard).wall_ns;
+    struct client_id_task *t = NULL;
+    struct client_id_claim *old;
+    uint32_t hash;
+
+    if (shard_view(shard).has_routes && (t = new_task(announce)) == NULL)
+        return false;
+    make_key(&client, id, claim->key);
+    claim->user = identify_user(client.user);
+    hash = hash_of(claim);
+    account_lock_write(&ids->lock);
+    old = table_find(&ids->claims, hash, has_key, claim->key);
+    if (old != NULL ? !table_replace(&ids->claims, hash, old, claim)
+                    : !table_add(&ids->claims, hash, claim)) {
+        account_lock_write_end(&ids->lock);
+        free(t);
+        return false;
+    }
+    claim->holder = c;
+    claim->stamp = ids->last_stamp = wall_ns > ids->last_stamp ? wall_ns : ids->last_stamp + 1;
+    if (t != NULL)
+        t->announced = *claim;
+    unlock_and_close(shard, old, claim->user);
+    if (t != NULL && shard_view(shard).index == SHARD_HOME)
+        announce(&t->task, shard);
+    else if (t != NULL)
+        task_send(shard, &t->task, SHARD_HOME);
+    return true;
+}
+
+bool client_ids_release(struct client *c, struct client_id_claim *claim)
+{
+    struct client_ids *ids = ids_of(client_view(c).shard);
+
+    if (claim->holder == NULL)
+        return claim->is_replaced;
+    account_lock_write(&ids->lock);
+    if (claim->stamp != 0)
+        table_remove(&ids->claims, hash_of(claim), claim);
+    claim->holder = NULL;
+    if (claim->closer != NULL)
+        claim->closer->closed = NULL;
+    claim->closer = NULL;
+    account_lock_write_end(&ids->lock);
+    return claim->is_replaced;
+}

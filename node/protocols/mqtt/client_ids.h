@@ -1,0 +1,61 @@
+/* client_ids: lets only the newest connection keep a client id, in the whole cluster [MQTT-3.1.4-2].
+ *
+ *     client's shard                         home shard                      each node with "client_ids" in its INFO
+ *     replaces this node's holder  --task->  CLAIM key stamp user  --------> closes its holder if that is older,
+ *                                                             <------------- or else answers with the holder's CLAIM
+ *
+ * The key is a hash of the account and the id. For the user of a token it also covers the person,
+ * so people cannot end each other's connections. The stamp is the wall clock, but higher than each stamp that the node
+ * has seen. So a claim wins against all that its node knows of, whatever the clocks say. Server ids break ties.
+ *
+ * Nobody waits for other nodes. A node that has no route at that moment never learns of the claim.
+ *
+ * Ownership  The caller embeds the claim, and releases it before it frees the client.
+ * Threads    The client's shard; the home shard for lines. All shards share one table, under its lock.
+ * Cost       The claim and a slot of the table. Each claim takes a line of about 80 bytes to each other node. */
+#ifndef NATTER_NODE_PROTOCOLS_MQTT_CLIENT_IDS_H
+#define NATTER_NODE_PROTOCOLS_MQTT_CLIENT_IDS_H
+
+#include "lib/base/table.h"
+#include "node/broker/api/feature.h"
+
+#define CLIENT_ID_KEY_BYTES 16
+
+struct client_id_task;
+
+extern const unsigned mqtt_slot;
+
+/* The client ids of all accounts. They are the state of the module. */
+struct client_ids {
+    struct account_lock lock;
+    struct table claims; /* by their keys */
+    uint64_t last_stamp; /* the highest that the node has made or seen */
+};
+
+/* See struct module. */
+void client_ids_init(void *state, const struct lock_callbacks *locks);
+void client_ids_fini(void *state);
+
+/* Begins as zeros. Only client_ids.c uses the fields. */
+struct client_id_claim {
+    uint8_t key[CLIENT_ID_KEY_BYTES];
+    uint64_t stamp;                /* 0: it is not in the table */
+    uint64_t user;                 /* a hash of its identity */
+    bool is_replaced;              /* by a newer connection of the same user */
+    struct client *holder;         /* NULL: it was never made, or has been released */
+    struct client_id_task *closer; /* on its way to the holder's shard; or NULL */
+};
+
+/* Gives <id>, which may be any bytes, to a client that has just logged in. Call it once, while no batch is pending. The
+ * previous holder closes with STATUS_DUPLICATE_CLIENT_ID: at once on this shard, and soon elsewhere. Returns false,
+ * without a change, if memory runs out. */
+bool client_ids_claim(struct client *c, struct client_id_claim *claim, struct bytes id);
+
+/* Gives the id up. Returns whether a newer connection of the same user has taken it before, even if the client has
+ * closed for another reason. Further calls return the same. It accepts a claim that was never made. */
+bool client_ids_release(struct client *c, struct client_id_claim *claim);
+
+/* Handles the <words> of CLAIM. STATUS_BAD_ARGUMENTS if they are malformed. */
+enum status client_ids_on_line(struct link *link, struct bytes words);
+
+#endif

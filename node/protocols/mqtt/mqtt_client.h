@@ -1,0 +1,91 @@
+/* mqtt_client: the state of a client of the MQTT port.
+ *
+ * Its client id is also its name, so the log, monitoring and traces show it.
+ *
+ * Ownership  The broker keeps it as the state of the client.
+ * Threads    The client's shard. <is_v5> and <packet_bytes_max> do not change after CONNECT, so any shard may read them
+ *            through a subscription. */
+#ifndef NATTER_NODE_PROTOCOLS_MQTT_MQTT_CLIENT_H
+#define NATTER_NODE_PROTOCOLS_MQTT_MQTT_CLIENT_H
+
+#include "node/broker/api/protocol.h"
+#include "node/protocols/mqtt/client_ids.h"
+#include "node/protocols/mqtt/mqtt_packets.h"
+
+struct mqtt_subscribing;
+struct mqtt_will;
+
+enum __attribute__((packed)) mqtt_stage {
+    MQTT_AWAITS_CONNECT,
+    MQTT_LOGS_IN,
+    MQTT_HAS_LOGGED_IN,
+    MQTT_IS_CONNECTED
+};
+
+struct mqtt_client {
+    struct client *client;  /* NULL before its first input */
+    struct mqtt_will *will; /* or NULL */
+    struct client_id_claim claim;
+    /* The packet ids of QoS 2 that await PUBREL. Most devices have only one at a time, and need no bitmap. */
+    uint8_t *unreleased_bits;
+    uint16_t unreleased_id;               /* 0: none */
+    uint16_t keep_alive_s;                /* 0: none */
+    struct mqtt_subscribing *subscribing; /* an unfinished (UN)SUBSCRIBE, or NULL */
+    uint32_t packet_bytes_max;            /* that it takes; UINT32_MAX: no limit */
+    enum mqtt_stage stage;
+    bool is_v5;
+};
+
+/* Delivers the current batch, closes the client with <st> for a packet that it must not send, and logs the <reason>. */
+void mqtt_refuse_packet(struct mqtt_client *m, enum status st, const char *reason);
+
+/* Logs that the node keeps no sessions and delivers at QoS 0, once in the life of the process. <wish> is "session" or
+ * "qos". */
+void mqtt_note_wish(const struct mqtt_client *m, const char *wish);
+
+/* --- mqtt_session.c --------------------------------------------------------------------------- */
+
+/* See struct protocol. */
+size_t mqtt_input(struct client *c, struct bytes in);
+size_t mqtt_need(const struct client *c, struct bytes rest);
+bool mqtt_may_have_message(struct bytes rest);
+uint64_t mqtt_silence_ns(const struct client *c);
+void mqtt_end(struct client *c, enum status why);
+
+/* --- mqtt_connect.c --------------------------------------------------------------------------- */
+
+/* Handles the first CONNECT. False if the client closes or waits: pass the packet again when it resumes. */
+bool mqtt_connect(struct mqtt_client *m, const struct mqtt_packet *packet);
+
+/* The send_error() of struct protocol: CONNACK for a refused client, and DISCONNECT in MQTT 5. */
+void mqtt_send_error(struct client *c, enum status st);
+
+/* --- mqtt_publish.c --------------------------------------------------------------------------- */
+
+/* Handles PUBLISH, in the current batch if it can. False if the client closes, or waits and needs it again. */
+bool mqtt_publish(struct mqtt_client *m, const struct mqtt_packet *packet);
+
+/* Handles PUBREL. */
+void mqtt_release(struct mqtt_client *m, uint16_t id);
+
+/* Checks and keeps the will of a client that has just logged in, if it has one. False if it closes or waits. */
+bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect);
+
+/* Forgets the will, if there is one. */
+void mqtt_drop_will(struct mqtt_client *m);
+
+/* Call it before the client is freed. Publishes the will, unless the node stops without lame duck mode. */
+void mqtt_publish_end(struct mqtt_client *m, enum status why);
+
+/* --- mqtt_subscribe.c ------------------------------------------------------------------------- */
+
+extern const struct message_format mqtt_message_format;
+
+/* Handles a SUBSCRIBE or UNSUBSCRIBE, and answers it. No batch may be pending. May close the client. Returns false if
+ * the client waits: call it again with the same packet when the client is resumed. */
+bool mqtt_subscribe(struct mqtt_client *m, const struct mqtt_packet *packet);
+
+/* Frees the state of an unfinished packet, if there is one. */
+void mqtt_subscribe_end(struct mqtt_client *m);
+
+#endif

@@ -1,0 +1,205 @@
+/* The options of the MQTT port, and the table through which the broker calls this module. */
+#define OPTIONS_STRUCT struct mqtt_options
+
+#include "lib/nats/server_info.h"
+#include "lib/nats/subject.h"
+#include "lib/settings/checks.h"
+#include "lib/settings/settings.h"
+#include "lib/settings/shared_options.h"
+#include "lib/websocket/websocket_upgrade.h"
+#include "node/config/auth_read.h"
+#include "node/protocols/mqtt/mqtt_client.h"
+#include "node/protocols/mqtt/mqtt_topics.h"
+
+struct mqtt_options {
+    struct port_settings port; /* first */
+    bool is_on_websocket;
+    char *user; /* this and the next two make port.auth */
+    char *password;
+    char *token;
+    int64_t max_retained;
+    int64_t max_retained_bytes;
+};
+
+static const struct option option_rows[] = {
+    {"mqtt.listen", NULL, NULL, NULL, 0, OPTION_LISTEN, 0, .default_label = "disabled",
+     .help = "Host and port for MQTT clients, written as in listen. Sets mqtt.host and mqtt.port"},
+    {"mqtt.host", "net", NULL, NULL, 0, OPTION_TEXT, FIELD(port.host), .default_text = "0.0.0.0",
+     .help = "Listen for MQTT clients on this address or host name"},
+    {"mqtt.port", NULL, "mqtt_port", "<port>", 0, OPTION_INTEGER, FIELD(port.port), .min = -1,
+     .max = 65535, .default_label = "disabled",
+     .help = "Listen for MQTT clients on this port; 1883 is usual, or 8883 with TLS, and -1 picks "
+             "a free one"},
+    {"mqtt.no_auth_user", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(port.no_auth_user),
+     .default_label = "the value of no_auth_user", .is_reloadable = true,
+     .help = "Treat MQTT clients without credentials as this user"},
+    {"mqtt.authorization.user", "username", NULL, NULL, 0, OPTION_TEXT, FIELD(user),
+     .default_label = "none", .is_never_empty = true, .is_reloadable = true,
+     .help = "Require MQTT clients to log in as this user, in place of the global user or token"},
+    {"mqtt.authorization.password", "pass", NULL, NULL, 0, OPTION_TEXT, FIELD(password),
+     .is_secret = true, .default_label = "none", .is_reloadable = true,
+     .help = "Password of that user, in plain text or as a bcrypt hash"},
+    {"mqtt.authorization.token", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(token), .is_secret = true,
+     .default_label = "none", .is_never_empty = true, .is_reloadable = true,
+     .help = "Require MQTT clients to send this password, with any user name"},
+    {"mqtt.authorization.timeout", NULL, NULL, NULL, 0, OPTION_DURATION,
+     FIELD(port.auth_timeout_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_ACCEPTED,
+     .default_label = "the timeout in authorization", .is_reloadable = true,
+     .help = "Time limit for an MQTT client to send CONNECT"},
+    {"mqtt.max_retained", NULL, NULL, NULL, 0, OPTION_INTEGER, FIELD(max_retained),
+     .default_number = 10000, .min = 0, .max = INT32_MAX, .is_reloadable = true,
+     .help = "Keep at most this many retained messages for each account"},
+    {"mqtt.max_retained_bytes", NULL, NULL, NULL, 0, OPTION_SIZE, FIELD(max_retained_bytes),
+     .default_number = INT64_C(64) << 20, .min = 0, .max = INT64_C(1) << 40, .is_reloadable = true,
+     .help = "Limit the size of the retained messages of each account"},
+    TLS_OPTIONS("mqtt.tls.", 0, port.tls, TLS_NO_FLAG),
+    {"mqtt.tls.verify_and_map", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(port.tls_names_users),
+     .help = "Log in MQTT clients by their certificate. Implies verify"},
+    {"websocket.mqtt", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(is_on_websocket),
+     .help = "Also serve MQTT at /mqtt on this port. Needs mqtt.port"},
+    {0},
+};
+
+static const struct unsupported_option unsupported[] = {
+    {"mqtt.ack_wait mqtt.ackwait mqtt.max_ack_pending mqtt.max_pending mqtt.max_inflight "
+     "mqtt.js_api_timeout mqtt.api_timeout mqtt.js_domain mqtt.stream_replicas "
+     "mqtt.consumer_replicas mqtt.consumer_memory_storage mqtt.consumer_inactive_threshold "
+     "mqtt.consumer_auto_cleanup",
+     .ignored = "natter-node stores no sessions, so a device misses the messages that are "
+                "published while it is away"},
+    {"mqtt.reject_qos2_publish mqtt.downgrade_qos2_subscribe",
+     .ignored = "the node accepts every QoS, and delivers with QoS 0"},
+    TLS_UNSUPPORTED("mqtt.tls."),
+    {0},
+};
+
+static struct mqtt_options *mqtt_options(const struct options *options)
+{
+    return options_of_module(options, mqtt_slot);
+}
+
+static void report_auth_error(void *arg, struct conf_place place, const char *text)
+{
+    reading_report(arg, true, place, "%s", text);
+}
+
+/* As in nats-server, it cannot be combined with users, who have accounts and permissions. */
+static void build_auth(struct reading *r, const struct options *o, struct mqtt_options *own)
+{
+    struct conf_place place =
+        reading_place(r, "mqtt.authorization.user", "mqtt.authorization.token");
+    struct auth_listener listener = {.complain = report_auth_error, .arg = r};
+
+    if (own->user[0] == '\0' && own->token[0] == '\0')
+        return;
+    if (o->auth->kind == AUTH_USERS || o->auth->authority != NULL) {
+        reading_report(
+            r, true, place,
+            "mqtt.authorization: a user or token here cannot be combined with other users; "
+            "add a user with allowed_connection_types: [MQTT] to those");
+        return;
+    }
+    if (!auth_asks(o->auth)) {
+        reading_report(r, false, place,
+                       "mqtt.authorization: NATS clients reach the same topics without a login; "
+                       "add an authorization block outside mqtt");
+    }
+    own->port.auth = auth_build(&(struct auth_sources){.slow_subscribers = o->slow_subscribers,
+                                                       .user = own->user,
+                                                       .password = own->password,
+                                                       .token = own->token},
+                                &listener);
+}
+
+static void derive(struct reading *r, struct options *o)
+{
+    struct mqtt_options *own = mqtt_options(o);
+
+    build_auth(r, o, own);
+    o->retained_count_max = own->port.port == 0 ? 0 : own->max_retained;
+    o->retained_bytes_max = own->max_retained_bytes;
+}
+
+static void check_options(struct reading *r, const struct options *o)
+{
+    const struct mqtt_options *own = mqtt_options(o);
+
+    check_authorization(r, "mqtt", own->user, own->password);
+    if (own->port.port == 0 && own->is_on_websocket) {
+        reading_report(r, true, reading_place(r, "websocket.mqtt", NULL),
+                       "websocket.mqtt needs an mqtt block with a port");
+    }
+    if (own->port.port != 0 && o->jetstream != NULL && auth_is_on(o->jetstream)) {
+        reading_report(r, false, o->jetstream->key_place,
+                       "mqtt: natter-node stores no sessions in JetStream, so a device misses the "
+                       "messages that are published while it is away");
+    }
+}
+
+static void release(struct options *options)
+{
+    auth_free(mqtt_options(options)->port.auth);
+    mqtt_options(options)->port.auth = NULL;
+}
+
+/* Finds "secret/#", and also "secret/door" if the node has devices. The name of a claim may have slashes. */
+static void respell(const struct options *options, struct bytes rule, struct buffer *out)
+{
+    char *room = buffer_reserve(out, MQTT_SUBJECT_BYTES_MAX(rule.len));
+    struct mqtt_subjects subjects;
+    struct bytes topic;
+    bool is_topic;
+
+    if (room == NULL)
+        return;
+    is_topic = mqtt_options(options)->port.port != 0 &&
+               rule.data[strcspn(rule.data, "./{")] == '/' &&
+               !mqtt_subject_to_topic(rule, room, &topic);
+    if (mqtt_filter_to_subjects(rule, room, &subjects) &&
+        (is_topic || subject_has_wildcard(subjects.subject))) {
+        memmove(room, subjects.subject.data, subjects.subject.len);
+        out->len += subjects.subject.len;
+    }
+}
+
+static void describe(const struct options *options, struct server_info *info)
+{
+    info->client_ids = mqtt_options(options)->port.port != 0;
+}
+
+static bool is_on_websocket(const struct options *options)
+{
+    return mqtt_options(options)->is_on_websocket;
+}
+
+#define ON_BOTH_PORTS                                                                              \
+    .name = "mqtt", .logs_in_first = true, .name_is_id = true, .has_subscription_flags = true,     \
+    .has_will = true, .format = &mqtt_message_format, .state_bytes = sizeof(struct mqtt_client),   \
+    .input = mqtt_input, .need = mqtt_need, .may_have_message = mqtt_may_have_message,             \
+    .send_error = mqtt_send_error, .silence_ns = mqtt_silence_ns, .end = mqtt_end
+
+static const struct protocol protocols[] = {
+    {ON_BOTH_PORTS, .label = "mqtt", .scheme = "mqtt", .tls_scheme = "mqtts",
+     .connection_type = CONNECTION_MQTT, .allows_non_tls = true},
+    {ON_BOTH_PORTS, .label = "mqtt_websocket", .scheme = "ws", .tls_scheme = "wss",
+     .connection_type = CONNECTION_MQTT_WEBSOCKET, .is_served = is_on_websocket,
+     .claims = websocket_upgrade_is_mqtt},
+    {0},
+};
+
+const struct module mqtt_module = {
+    .section = "MQTT clients",
+    .options = option_rows,
+    .options_bytes = sizeof(struct mqtt_options),
+    .unsupported = unsupported,
+    .check = check_options,
+    .derive = derive,
+    .release = release,
+    .state_bytes = sizeof(struct client_ids),
+    .init = client_ids_init,
+    .fini = client_ids_fini,
+    .describe = describe,
+    .on_line = client_ids_on_line,
+    .protocols = protocols,
+    .respell = respell,
+};

@@ -1,0 +1,161 @@
+/* mqtt_session: reads the packets of an MQTT client, checks their order and size, and passes them on.
+ *
+ * docs/reference/mqtt.md has the rules.
+ *
+ * Threads    The client's shard. */
+#include "node/protocols/mqtt/mqtt_client.h"
+
+#include "lib/base/clock.h"
+#include "lib/base/log.h"
+
+#define PUBLISH_BYTES_MIN 5
+#define CONNECT_BYTES_MAX (96u << 10)  /* anybody can send it; the longest will fits */
+#define PACKET_EXTRA_BYTES (72u << 10) /* besides max_payload: a topic and properties, or filters */
+
+void mqtt_refuse_packet(struct mqtt_client *m, enum status st, const char *reason)
+{
+    struct client_view client = client_view(m->client);
+
+    log_ratelimited(LOG_INFO, "mqtt.bad_packet",
+                    "cid=%llu ip=%s port=%u name=\"%.100s\" reason=\"%s\"",
+                    (unsigned long long)client.cid, client.ip, client.port,
+                    session_view(m->client).name, reason);
+    client_reject(m->client, st);
+}
+
+void mqtt_note_wish(const struct mqtt_client *m, const char *wish)
+{
+    static _Atomic bool is_logged;
+    struct client_view client;
+
+    if (atomic_load(&is_logged) || atomic_exchange(&is_logged, true))
+        return;
+    client = client_view(m->client);
+    log_event(LOG_WARN, "mqtt.at_most_once",
+              "cid=%llu ip=%s name=\"%.100s\" asks_for=%s note=\"%s\"",
+              (unsigned long long)client.cid, client.ip, session_view(m->client).name, wish,
+              "the node keeps nothing for a device that is away, and delivers at QoS 0; a message "
+              "that a device sends again after a reconnect arrives twice");
+}
+
+/* Handles a packet other than PUBLISH. False if the client is waiting, and needs it again. */
+static bool handle_packet(struct mqtt_client *m, const struct mqtt_packet *packet)
+{
+    const char *error = NULL;
+    char room[8];
+    struct buffer out = buffer_over(room, sizeof room);
+    bool keeps_will;
+    uint16_t id;
+
+    client_begin_operation(m->client);
+    switch (packet->type) {
+    case MQTT_CONNECT:
+        return mqtt_connect(m, packet);
+    case MQTT_SUBSCRIBE:
+    case MQTT_UNSUBSCRIBE:
+        return mqtt_subscribe(m, packet);
+    case MQTT_PINGREQ:
+        mqtt_put_pingresp(&out);
+        client_send(m->client, buffer_bytes(&out));
+        break;
+    case MQTT_DISCONNECT:
+        error = mqtt_read_disconnect(packet, m->is_v5, &keeps_will);
+        if (error == NULL && !keeps_will)
+            mqtt_drop_will(m);
+        if (error == NULL)
+            client_close(m->client, STATUS_PEER_CLOSED);
+        break;
+    default: /* the node sends nothing that needs the other acknowledgements */
+        error = mqtt_read_ack(packet, m->is_v5, &id);
+        if (error == NULL && packet->type == MQTT_PUBREL)
+            mqtt_release(m, id);
+    }
+    if (error != NULL)
+        mqtt_refuse_packet(m, STATUS_BAD_ARGUMENTS, error);
+    return true;
+}
+
+/* Returns a better reason than <error> if a connection begins like another protocol. */
+static const char *explain_first_bytes(struct bytes in, const char *error)
+{
+    if (in.data[0] == 0x16) /* a ClientHello */
+        return "the client begins TLS, but mqtt.tls is not set";
+    if (in.data[0] == 'G') /* GET */
+        return "the client sends HTTP; MQTT over WebSocket needs the port of the websocket block";
+    return error;
+}
+
+/* Reads the packet that begins <in>, which is not empty. False if it is incomplete, or has closed the client. */
+static inline bool read_packet(struct mqtt_client *m, struct bytes in, struct mqtt_packet *packet)
+{
+    const char *error = mqtt_read_packet(in, packet);
+    bool is_connected = m->stage == MQTT_IS_CONNECTED;
+
+    if (error != NULL) {
+        mqtt_refuse_packet(m, STATUS_BAD_ARGUMENTS,
+                           is_connected ? error : explain_first_bytes(in, error));
+    } else if (is_connected == (packet->type == MQTT_CONNECT)) {
+        mqtt_refuse_packet(m, STATUS_PROTOCOL_ORDER,
+                           is_connected ? "second CONNECT" : "the first packet is not CONNECT");
+    } else if (packet->len > PACKET_EXTRA_BYTES &&
+               packet->len > (is_connected
+                                  ? (size_t)session_view(m->client).payload_max + PACKET_EXTRA_BYTES
+                                  : CONNECT_BYTES_MAX)) {
+        if (packet->type == MQTT_PUBLISH)
+            client_lose(m->client, LOSS_TOO_LARGE);
+        mqtt_refuse_packet(m, STATUS_PAYLOAD_TOO_LARGE,
+                           is_connected ? "packet is larger than max_payload"
+                                        : "CONNECT is too large");
+    } else {
+        return packet->len <= in.len;
+    }
+    return false;
+}
+
+size_t mqtt_input(struct client *c, struct bytes in)
+{
+    struct mqtt_client *m = client_state(c);
+    struct mqtt_packet packet;
+    struct bytes rest = in;
+
+    m->client = c;
+    while (client_goes_on(c) && rest.len > 0 && read_packet(m, rest, &packet)) {
+        if (packet.type == MQTT_PUBLISH ? mqtt_publish(m, &packet) : handle_packet(m, &packet))
+            rest = bytes_after(rest, packet.len);
+    }
+    return in.len - rest.len;
+}
+
+size_t mqtt_need(const struct client *c, struct bytes rest)
+{
+    struct mqtt_packet packet;
+
+    (void)c;
+    return mqtt_read_packet(rest, &packet) == NULL && packet.len > rest.len ? packet.len
+                                                                            : rest.len + 1;
+}
+
+bool mqtt_may_have_message(struct bytes rest)
+{
+    struct mqtt_packet connect;
+
+    return mqtt_read_packet(rest, &connect) == NULL && rest.len >= connect.len + PUBLISH_BYTES_MIN;
+}
+
+/* [MQTT-3.1.2-24] */
+uint64_t mqtt_silence_ns(const struct client *c)
+{
+    const struct mqtt_client *m = client_state(c);
+
+    return m->keep_alive_s * CLOCK_NS_A_SECOND / 2 * 3;
+}
+
+void mqtt_end(struct client *c, enum status why)
+{
+    struct mqtt_client *m = client_state(c);
+
+    if (client_ids_release(c, &m->claim))
+        mqtt_drop_will(m);
+    mqtt_subscribe_end(m);
+    mqtt_publish_end(m, why);
+}

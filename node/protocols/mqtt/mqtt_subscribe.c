@@ -1,0 +1,265 @@
+/* mqtt_subscribe: SUBSCRIBE and UNSUBSCRIBE, and the PUBLISH packets that subscribers receive.
+ *
+ * A filter is one subscription, whose sid is the filter. "foo/#" has a second one, to "foo", with the sid "foo/##".
+ * "$share/<group>/<filter>" is a member of a queue group. docs/reference/mqtt.md has the rules.
+ *
+ * Ownership  The client owns the state of an unfinished packet: one byte for each filter.
+ * Threads    The client's shard.
+ * Limits     A packet with many filters takes several steps (shard/step.h). It stays in the input meanwhile. */
+#include "node/protocols/mqtt/mqtt_client.h"
+
+#include "lib/base/log.h"
+#include "node/protocols/mqtt/mqtt_topics.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+/* The flags of a subscription are its identifier and these bits. The variant of its frames has
+ * the same bits, and in its upper half the largest packet that the client takes. */
+#define SUBSCRIPTION_ID_BITS ((uint32_t)MQTT_NUMBER_MAX)
+#define IS_V5 (UINT32_C(1) << 28)
+#define KEEPS_RETAIN_FLAG (UINT32_C(1) << 29)
+#define IS_NO_LOCAL (UINT32_C(1) << 30)
+#define SKIPS_RETAINED (UINT32_C(1) << 31)
+
+static_assert(MQTT_PUBLISH_HEAD_BYTES_MAX(0) <= FORMAT_HEAD_EXTRA, "a frame has room for the head");
+
+/* --- messages --------------------------------------------------------------------------------- */
+
+static enum filter_result filter_subject(const struct options *options,
+                                         const struct subscription *sub, struct bytes subject,
+                                         uint64_t *steps)
+{
+    struct bytes pattern = subscription_view(sub).pattern;
+    char text[CONTROL_LINE_BYTES_MAX];
+    struct bytes topic;
+
+    (void)options;
+    if (bytes_equal(pattern, subject))
+        return FILTER_ACCEPTS;
+    if (subject.data[0] == '$' && pattern.data[0] != '$') /* MQTT-4.7.2-1 */
+        return FILTER_REJECTS;
+    *steps += subject.len;
+    return subject.len <= sizeof text && mqtt_subject_to_topic(subject, text, &topic)
+               ? FILTER_ACCEPTS
+               : FILTER_REJECTS;
+}
+
+static size_t write_topic(const struct subscription *sub, struct bytes subject, char *out)
+{
+    struct bytes topic;
+
+    (void)sub;
+    return mqtt_subject_to_topic(subject, out, &topic) ? topic.len : 0;
+}
+
+static size_t write_head(const struct outgoing *message, struct bytes topic, size_t payload_len,
+                         char *out)
+{
+    struct mqtt_delivery delivery = {
+        .subscription_id = (uint32_t)message->variant & SUBSCRIPTION_ID_BITS,
+        .is_v5 = (message->variant & IS_V5) != 0,
+        .is_retained = message->is_stored ||
+                       (message->is_retained && (message->variant & KEEPS_RETAIN_FLAG) != 0)};
+    size_t len = out == NULL ? mqtt_publish_head_len(delivery, topic.len, payload_len)
+                             : mqtt_write_publish_head(out, delivery, topic, payload_len);
+
+    return len + payload_len <= message->variant >> 32 ? len : 0;
+}
+
+static uint64_t variant_of(const struct subscription *sub)
+{
+    const struct mqtt_client *m = client_state(subscription_view(sub).client);
+    uint64_t bytes_max = m->packet_bytes_max;
+
+    return bytes_max << 32 | (subscription_flags(sub) & ~(IS_NO_LOCAL | SKIPS_RETAINED));
+}
+
+static bool echoes(const struct subscription *sub)
+{
+    return (subscription_flags(sub) & IS_NO_LOCAL) == 0;
+}
+
+static bool skips_retained(const struct subscription *sub)
+{
+    return (subscription_flags(sub) & SKIPS_RETAINED) != 0;
+}
+
+const struct message_format mqtt_message_format = {.filter = filter_subject,
+                                                   .write_prefix = write_topic,
+                                                   .write_head = write_head,
+                                                   .variant = variant_of,
+                                                   .echoes = echoes,
+                                                   .skips_retained = skips_retained};
+
+/* --- one filter ------------------------------------------------------------------------------- */
+
+/* Sets the subscriptions of a filter, with their texts in <room>. Returns their number, or 0 for a bad filter. */
+static size_t find_requests(struct bytes filter, struct buffer *room,
+                            struct subscribing requests[2])
+{
+    struct mqtt_subjects subjects;
+    char *text;
+
+    if (filter.len >= UINT16_MAX)
+        return 0;
+    text = buffer_reserve(room, filter.len + 1 + MQTT_SUBJECT_BYTES_MAX(filter.len));
+    if (text == NULL || !mqtt_filter_to_subjects(filter, text + filter.len + 1, &subjects))
+        return 0;
+    *(char *)mempcpy(text, filter.data, filter.len) = '#';
+    requests[0] =
+        (struct subscribing){.pattern = subjects.subject, .sid = filter, .queue = subjects.group};
+    requests[1] = requests[0];
+    requests[1].is_optional = true;
+    requests[1].pattern = subjects.parent;
+    requests[1].sid = bytes_of(text, filter.len + 1);
+    return subjects.parent.len > 0 ? 2 : 1;
+}
+
+/* Adds the subscription, or changes the one that exists: so no message is missed (MQTT-3.8.4-3). */
+static enum status set_subscription(struct client *c, struct subscribing *request,
+                                    const struct mqtt_filter *filter, uint32_t flags)
+{
+    struct subscription *sub = client_find_subscription(c, request->sid);
+
+    request->flags = flags;
+    request->may_skip_echo = filter->is_no_local;
+    request->skips_stored = sub == NULL ? filter->retain_handling == MQTT_SEND_NO_RETAINED
+                                        : filter->retain_handling != MQTT_SEND_RETAINED;
+    /* The flag is never added later: a message could then follow its value. */
+    if (request->skips_stored && (sub == NULL || (subscription_flags(sub) & SKIPS_RETAINED) != 0))
+        request->flags |= SKIPS_RETAINED;
+    return client_subscribe(c, request);
+}
+
+/* "foo/#" needs the permission for "foo.>". Without that for "foo", it is granted without this part. */
+static enum mqtt_code add_filter(struct mqtt_client *m, const struct mqtt_filter *filter,
+                                 uint32_t id, struct buffer *room)
+{
+    struct client *c = m->client;
+    struct subscribing requests[2];
+    size_t count = find_requests(filter->text, room, requests);
+    uint32_t count_before = session_view(c).subscription_count;
+    uint32_t flags = id | (m->is_v5 ? IS_V5 : 0) | (filter->is_no_local ? IS_NO_LOCAL : 0) |
+                     (filter->keeps_retain_flag ? KEEPS_RETAIN_FLAG : 0);
+    enum status st = count == 0 ? STATUS_BAD_SUBJECT : set_subscription(c, requests, filter, flags);
+
+    if (count == 0) {
+        log_ratelimited(LOG_INFO, "mqtt.bad_filter", "cid=%llu name=\"%.100s\"",
+                        (unsigned long long)client_view(c).cid, session_view(c).name);
+    }
+    if (filter->qos > 0)
+        mqtt_note_wish(m, "qos");
+    if (st == STATUS_OK && count == 2) {
+        st = set_subscription(c, &requests[1], filter, flags);
+        st = st == STATUS_DENIED ? STATUS_OK : st;
+        if (st != STATUS_OK && session_view(c).subscription_count > count_before)
+            client_unsubscribe(c, client_find_subscription(c, filter->text));
+    }
+    if (st == STATUS_OK)
+        return MQTT_OK;
+    return st == STATUS_DENIED                   ? MQTT_NOT_AUTHORIZED
+           : st == STATUS_TOO_MANY_SUBSCRIPTIONS ? MQTT_QUOTA_EXCEEDED
+                                                 : MQTT_BAD_FILTER;
+}
+
+/* The answer follows the messages that wait. False if these need another step: then call it again. Sets *code if it
+ * finds a subscription. */
+static bool remove_filter(struct client *c, struct bytes filter, struct buffer *room, uint8_t *code)
+{
+    struct subscribing requests[2];
+    size_t count = find_requests(filter, room, requests);
+
+    for (size_t i = 0; i < count; i++) {
+        struct subscription *sub = client_find_subscription(c, requests[i].sid);
+
+        if (sub == NULL)
+            continue;
+        *code = MQTT_OK;
+        if (!client_unsubscribe(c, sub))
+            return false;
+    }
+    return true;
+}
+
+/* --- a packet --------------------------------------------------------------------------------- */
+
+/* An unfinished SUBSCRIBE or UNSUBSCRIBE. */
+struct mqtt_subscribing {
+    struct mqtt_filters
+        filters; /* those that are left; the input may move, so only their length counts */
+    uint32_t done;
+    uint8_t codes[]; /* one for each filter */
+};
+
+static struct mqtt_subscribing *begin_packet(struct mqtt_client *m,
+                                             const struct mqtt_packet *packet)
+{
+    struct mqtt_filters filters;
+    const char *error = mqtt_read_filters(packet, m->is_v5, &filters);
+    struct mqtt_subscribing *s = error != NULL ? NULL : malloc(sizeof *s + filters.count);
+
+    if (error != NULL) {
+        mqtt_refuse_packet(m, STATUS_BAD_ARGUMENTS, error);
+    } else if (s == NULL) {
+        client_close(m->client, STATUS_OUT_OF_MEMORY);
+    } else {
+        *s = (struct mqtt_subscribing){.filters = filters};
+        memset(s->codes, MQTT_NO_SUBSCRIPTION, filters.count);
+    }
+    return s;
+}
+
+static void handle_filter(struct mqtt_client *m, struct mqtt_subscribing *s, struct buffer *room)
+{
+    struct mqtt_filters rest = s->filters;
+    struct mqtt_filter filter = mqtt_take_filter(&rest);
+
+    if (rest.has_options)
+        s->codes[s->done] = (uint8_t)add_filter(m, &filter, rest.subscription_id, room);
+    else if (!remove_filter(m->client, filter.text, room, &s->codes[s->done]))
+        return;
+    s->filters = rest;
+    s->done++;
+}
+
+static void answer_packet(struct mqtt_client *m, struct buffer *out)
+{
+    const struct mqtt_subscribing *s = m->subscribing;
+    struct client *c = m->client;
+
+    mqtt_put_filter_ack(out, s->filters.has_options ? MQTT_SUBACK : MQTT_UNSUBACK, m->is_v5,
+                        s->filters.id, bytes_of((const char *)s->codes, s->done));
+    if (out->has_failed)
+        client_close(c, STATUS_OUT_OF_MEMORY);
+    else
+        client_send(c, bytes_of(out->data, out->len));
+}
+
+bool mqtt_subscribe(struct mqtt_client *m, const struct mqtt_packet *packet)
+{
+    struct mqtt_subscribing *s = m->subscribing != NULL ? m->subscribing : begin_packet(m, packet);
+    struct buffer room = {.max = SIZE_MAX / 4};
+
+    if (s == NULL)
+        return true;
+    m->subscribing = s;
+    s->filters.rest = bytes_after(packet->body, packet->body.len - s->filters.rest.len);
+    do {
+        handle_filter(m, s, &room);
+        client_begin_operation(m->client);
+    } while (s->filters.count > 0 && client_goes_on(m->client));
+    if (s->filters.count == 0)
+        answer_packet(m, &room);
+    buffer_fini(&room);
+    if (s->filters.count > 0)
+        return false;
+    mqtt_subscribe_end(m);
+    return true;
+}
+
+void mqtt_subscribe_end(struct mqtt_client *m)
+{
+    free(m->subscribing);
+    m->subscribing = NULL;
+}

@@ -1,0 +1,102 @@
+/* The options of the Redis port, and the table through which the broker calls this module. */
+#define OPTIONS_STRUCT struct redis_options
+
+#include "lib/json/page.h"
+#include "lib/nats/server_info.h"
+#include "lib/settings/shared_options.h"
+#include "node/protocols/redis/redis_client.h"
+#include "node/protocols/redis/subscriber_count.h"
+
+static const struct option option_rows[] = {
+    {"redis.listen", NULL, NULL, NULL, 0, OPTION_LISTEN, 0, .default_label = "disabled",
+     .help =
+         "Host and port for Redis clients, written as in listen. Sets redis.host and redis.port"},
+    {"redis.host", "net", NULL, NULL, 0, OPTION_TEXT, FIELD(port.host), .default_text = "0.0.0.0",
+     .help = "Listen for Redis clients on this address or host name"},
+    {"redis.port", NULL, "redis_port", "<port>", 0, OPTION_INTEGER, FIELD(port.port), .min = -1,
+     .max = 65535, .default_label = "disabled",
+     .help = "Let Redis clients publish and subscribe on this port; 6379 is usual, and -1 picks a "
+             "free one"},
+    {"redis.advertise", NULL, NULL, NULL, 0, OPTION_ADDRESS, FIELD(port.advertise),
+     .default_label = "the address it listens on", .is_reloadable = true,
+     .help = "Let lookup daemons send Redis clients to this address"},
+    {"redis.no_auth_user", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(port.no_auth_user),
+     .default_label = "the value of no_auth_user", .is_reloadable = true,
+     .help = "Treat Redis clients that do not log in as this user"},
+    {"redis.separator", NULL, NULL, NULL, 0, OPTION_CHOICE, FIELD(separator), .choices = ". :",
+     .help = "The character of a channel that becomes the dot of its subject. All nodes need the "
+             "same one"},
+    TLS_OPTIONS("redis.tls.", 0, port.tls, TLS_NO_FLAG),
+    {0},
+};
+
+static const struct unsupported_option unsupported[] = {
+    {"redis.authorization redis.password redis.requirepass",
+     .feature = "a login for the Redis port only",
+     .instead = "set a token or users in authorization, outside this block"},
+    {"redis.tls.verify_and_map", .feature = "certificates that name users on the Redis port only",
+     .instead = "set verify here, and verify_and_map in tls"},
+    TLS_UNSUPPORTED("redis.tls."),
+    {0},
+};
+
+static void describe(const struct options *options, struct server_info *info)
+{
+    if (redis_options(options)->port.port != 0)
+        info->redis.separator = redis_separator(options);
+}
+
+static void put_varz(const struct options *options, struct page *page)
+{
+    page_str(page, "separator", redis_separator(options));
+}
+
+static void compare_separators(struct link *link)
+{
+    struct link_view other = link_view(link);
+    const struct options *options = shard_view(other.shard).options;
+    const char *theirs = other.info->redis.separator;
+
+    if (redis_options(options)->port.port != 0 && theirs != NULL &&
+        strcmp(theirs, redis_separator(options)) != 0) {
+        log_ratelimited(
+            LOG_WARN, "redis.separator_differs",
+            "peer=\"%s\" theirs=\"%.8s\" ours=\"%s\" text=\"Redis clients of the two nodes miss "
+            "each other's messages; give all nodes the same redis.separator\"",
+            other.name, theirs, redis_separator(options));
+    }
+}
+
+static const struct protocol protocols[] = {
+    {.name = "redis",
+     .label = "redis",
+     .scheme = "redis",
+     .tls_scheme = "rediss",
+     .connection_type = CONNECTION_REDIS,
+     .urls_name = "urls",
+     .urls_offset = offsetof(struct server_info, redis.urls),
+     .follows_verify_and_map = true,
+     .confirms_subscriptions = true,
+     .format = &redis_message_format,
+     .state_bytes = sizeof(struct redis_client),
+     .put_varz = put_varz,
+     .input = redis_input,
+     .need = redis_need,
+     .send_error = redis_send_error,
+     .resumed = redis_resumed,
+     .end = redis_end},
+    {0},
+};
+
+const struct module redis_module = {
+    .section = "Redis clients",
+    .options = option_rows,
+    .options_bytes = sizeof(struct redis_options),
+    .unsupported = unsupported,
+    .state_bytes = sizeof(struct redis_node),
+    .describe = describe,
+    .link_opened = compare_separators,
+    .link_closed = subscriber_count_link_closed,
+    .on_line = subscriber_count_on_line,
+    .protocols = protocols,
+};

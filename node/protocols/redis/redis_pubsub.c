@@ -1,0 +1,254 @@
+/* redis_pubsub: the command PUBSUB.
+ *
+ * NUMSUB and SHARDNUMSUB count the whole cluster (subscriber_count.h), one channel after the other. CHANNELS,
+ * SHARDCHANNELS and NUMPAT search the subscriptions of the account on this node, in steps (step.h). The client is
+ * waiting meanwhile, so its answers keep their order. It still receives messages.
+ *
+ * A client learns nothing about a subject to which it may neither publish nor subscribe.
+ *
+ * Ownership  The client owns its unfinished command, with a copy of the arguments.
+ * Threads    The client's shard. No batch may be pending.
+ * Limits     More than REDIS_NUMSUB_CHANNELS_MAX channels are an error. A search ends at REDIS_FOUND_MAX names, or at
+ *            REDIS_FOUND_BYTES_MAX. It leaves out a channel that its pattern does not match within FILTER_STEPS_MAX. */
+#include "node/protocols/redis/redis_client.h"
+
+#include "node/config/permissions.h"
+#include "node/protocols/redis/redis_names.h"
+#include "node/protocols/redis/subscriber_count.h"
+
+#include <stdlib.h>
+
+#define QUESTION_NS (5 * SUBSCRIBER_COUNT_NS) /* only reached if the home shard stands still */
+
+struct subcommand {
+    const char *name;
+    uint32_t arguments_max;
+    char kind;                               /* of the subscriptions */
+    bool (*advance)(struct redis_client *r); /* does a small part; false at the end */
+};
+
+/* An unfinished command. */
+struct redis_pubsub {
+    struct subscriber_search search; /* first */
+    const struct user *user;         /* of the client, in the current part */
+    const struct subcommand *subcommand;
+    struct resp_command arguments; /* their text follows */
+    struct buffer out;             /* the elements of the answer so far */
+    size_t element_count;
+    uint64_t charge; /* set in each pause */
+    size_t bytes;    /* that it has allocated, without <out> */
+
+    const struct count_question *question; /* that it waits for */
+    uint64_t subscribers;                  /* of the current channel */
+    bool is_counting;                      /* that number is not in <out> yet */
+
+    struct table found; /* struct bytes, each followed by its text */
+    char text[];
+};
+
+static bool may_know(const struct user *user, struct bytes subject)
+{
+    const struct permissions *p = user == NULL ? NULL : user->permissions;
+
+    return p == NULL || permissions_may_publish(p, subject) ||
+           permissions_may_subscribe(p, subject, bytes_of("", 0)) != SUBSCRIBE_DENIED;
+}
+
+/* --- NUMSUB ----------------------------------------------------------------------------------- */
+
+static void on_counted(struct client *c, const struct count_question *question, uint64_t count)
+{
+    const struct redis_client *r = client_state(c);
+    struct redis_pubsub *s = r->unfinished == REDIS_PUBSUB ? r->pubsub : NULL;
+
+    if (s == NULL || s->question != question || client_view(c).is_closing)
+        return;
+    s->question = NULL;
+    s->subscribers += count;
+    client_sleep(c, 0);
+}
+
+static bool count_next(struct redis_client *r)
+{
+    struct redis_pubsub *s = r->pubsub;
+    struct session_view session = session_view(r->client);
+    struct bytes channel, subject;
+    char *room;
+
+    if (s->is_counting)
+        resp_put_integer(&s->out, s->subscribers + (s->question != NULL));
+    s->question = NULL;
+    s->subscribers = 0;
+    s->is_counting = s->arguments.count > 0;
+    if (!s->is_counting)
+        return false;
+    channel = resp_take(&s->arguments);
+    resp_put_string(&s->out, channel);
+    s->element_count += 2;
+    if (channel.len > session.control_line_max ||
+        (room = buffer_reserve(&s->out, REDIS_SUBJECT_BYTES_MAX(channel.len))) == NULL)
+        return true;
+    subject = redis_channel_to_subject(channel, redis_separator(session.options)[0], room);
+    if (may_know(s->user, subject))
+        s->question = subscriber_count_ask(r->client, s->subcommand->kind, subject, &s->subscribers,
+                                           on_counted);
+    if (s->question != NULL)
+        client_sleep(r->client, QUESTION_NS);
+    return true;
+}
+
+/* --- CHANNELS and NUMPAT ---------------------------------------------------------------------- */
+
+static bool is_same_name(const void *item, const void *key)
+{
+    return bytes_equal(*(const struct bytes *)item, *(const struct bytes *)key);
+}
+
+static bool is_full(const struct redis_pubsub *s)
+{
+    return s->element_count == REDIS_FOUND_MAX || s->out.len >= REDIS_FOUND_BYTES_MAX ||
+           s->out.has_failed;
+}
+
+static void note_name(struct redis_pubsub *s, struct bytes name)
+{
+    uint32_t hash = bytes_hash(name);
+    struct bytes *copy;
+
+    if (table_find(&s->found, hash, is_same_name, &name) != NULL)
+        return;
+    copy = malloc(sizeof *copy + name.len);
+    if (copy != NULL)
+        *copy = bytes_of(memcpy(copy + 1, name.data, name.len), name.len);
+    if (copy == NULL || !table_add(&s->found, hash, copy)) {
+        free(copy);
+        s->out.has_failed = true;
+    }
+    s->bytes += 3 * sizeof *copy + name.len; /* with its share of the table */
+    resp_put_string(&s->out, name);
+    s->element_count++;
+}
+
+static bool look_at(struct subscriber_search *search, const struct subscription *sub)
+{
+    struct redis_pubsub *s = (struct redis_pubsub *)search;
+    struct subscription_view view = subscription_view(sub);
+    struct resp_command pattern = s->arguments;
+    struct bytes name = bytes_after(view.sid, 1);
+    uint64_t steps = 0;
+
+    if (view.sid.data[0] != s->subcommand->kind)
+        return true;
+    if (may_know(s->user, view.pattern) &&
+        (pattern.count == 0 ||
+         redis_pattern_matches(resp_take(&pattern), name, &steps, FILTER_STEPS_MAX)))
+        note_name(s, name);
+    search->visits += (steps + name.len) / FILTER_STEPS_A_VISIT;
+    /* A subject has only one channel, but many patterns. */
+    return s->subcommand->kind == REDIS_SID_PATTERN && !is_full(s);
+}
+
+static bool search_on(struct redis_client *r)
+{
+    return account_search(client_view(r->client).account, &r->pubsub->search) &&
+           !is_full(r->pubsub);
+}
+
+/* --- a command -------------------------------------------------------------------------------- */
+
+static void send_answer(struct client *c, const struct redis_pubsub *s)
+{
+    char text[32];
+    struct buffer head = buffer_over(text, sizeof text);
+    bool is_list = s->subcommand->kind != REDIS_SID_PATTERN;
+
+    if (s->out.has_failed)
+        client_close(c, STATUS_OUT_OF_MEMORY);
+    if (is_list)
+        resp_put_array(&head, s->element_count);
+    else
+        resp_put_integer(&head, s->element_count);
+    client_send(c, buffer_bytes(&head));
+    if (is_list && s->out.len > 0)
+        client_send(c, buffer_bytes(&s->out));
+}
+
+void redis_pubsub_resume(struct redis_client *r)
+{
+    struct redis_pubsub *s = r->pubsub;
+
+    if (r->unfinished != REDIS_PUBSUB)
+        return;
+    s->user = client_view(r->client).user;
+    while (s->subcommand->advance(r)) {
+        shard_count_work(client_view(r->client).shard, 1 + s->search.visits);
+        if (!client_goes_on(r->client)) {
+            redis_set_charge(r, &s->charge, s->bytes + s->out.cap);
+            return;
+        }
+    }
+    send_answer(r->client, s);
+    redis_pubsub_end(r);
+}
+
+static void begin_subcommand(struct redis_client *r, const struct subcommand *subcommand,
+                             const struct resp_command *arguments)
+{
+    struct bytes rest = arguments->rest;
+    struct redis_pubsub *s = malloc(sizeof *s + rest.len);
+
+    if (s == NULL) {
+        client_close(r->client, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    *s = (struct redis_pubsub){.search = {.format = &redis_message_format, .on_client = look_at},
+                               .subcommand = subcommand,
+                               .arguments = *arguments,
+                               .bytes = sizeof *s + rest.len};
+    s->arguments.rest.data = memcpy(s->text, rest.data, rest.len);
+    buffer_init(&s->out, SIZE_MAX / 4);
+    r->pubsub = s;
+    r->unfinished = REDIS_PUBSUB;
+    redis_pubsub_resume(r);
+}
+
+bool redis_pubsub(struct redis_client *r, struct resp_command *command, struct buffer *out)
+{
+    static const struct subcommand subcommands[] = {
+        {"pubsub|numsub", UINT32_MAX, REDIS_SID_CHANNEL, count_next},
+        {"pubsub|shardnumsub", UINT32_MAX, REDIS_SID_SHARD_CHANNEL, count_next},
+        {"pubsub|channels", 1, REDIS_SID_CHANNEL, search_on},
+        {"pubsub|shardchannels", 1, REDIS_SID_SHARD_CHANNEL, search_on},
+        {"pubsub|numpat", 0, REDIS_SID_PATTERN, search_on}};
+    const struct subcommand *found = NULL;
+    struct bytes word = resp_take(command);
+
+    for (size_t i = 0; i < sizeof subcommands / sizeof subcommands[0]; i++) {
+        if (bytes_equal_nocase(word, subcommands[i].name + strlen("pubsub|")))
+            found = &subcommands[i];
+    }
+    if (found == NULL)
+        redis_put_unknown_subcommand(out, "PUBSUB", word);
+    else if (command->count > found->arguments_max)
+        redis_put_wrong_count(out, found->name);
+    else if (command->count > REDIS_NUMSUB_CHANNELS_MAX)
+        resp_put_error(out, "ERR too many channels (at most %d)", REDIS_NUMSUB_CHANNELS_MAX);
+    else
+        begin_subcommand(r, found, command);
+    return true;
+}
+
+void redis_pubsub_end(struct redis_client *r)
+{
+    void *name;
+
+    if (r->unfinished != REDIS_PUBSUB)
+        return;
+    for (uint32_t at = 0; (name = table_next(&r->pubsub->found, &at)) != NULL;)
+        free(name);
+    redis_set_charge(r, &r->pubsub->charge, 0);
+    table_fini(&r->pubsub->found);
+    buffer_fini(&r->pubsub->out);
+    free(r->pubsub);
+    r->unfinished = REDIS_NOTHING;
+}

@@ -1,0 +1,486 @@
+/* redis_session: reads the commands of a Redis client, checks them, and runs them.
+ *
+ * docs/reference/redis.md lists the commands and the texts of errors.
+ *
+ * Threads    The client's shard. */
+#include "node/protocols/redis/redis_client.h"
+
+#include "node/protocols/redis/redis_names.h"
+
+#include <stdlib.h>
+
+#define ANY_COUNT RESP_STRINGS_MAX
+#define NAMES_BYTES_MAX (1u << 20)        /* of a command, besides its longest string */
+#define ANONYMOUS_PENDING_MAX (64u << 10) /* unwritten answers before a required login */
+#define TRANSACTION_BYTES_MAX (8u << 20)
+#define TRANSACTION_COMMANDS_MAX 65536
+
+/* The commands after MULTI stay in the client's input, where they count as an unfinished message. EXEC reads them a
+ * second time. Their answers gather, since no message may stand between them. The input is consumed only at the end,
+ * because the runtime would copy its rest in each pause. */
+struct redis_transaction {
+    size_t kept_bytes; /* of the input, before the next command */
+    uint32_t count;    /* of commands */
+    bool is_spoiled;   /* EXEC fails, so nothing is kept */
+    bool is_running;
+    struct buffer answers;
+    uint64_t charge; /* for <answers> */
+};
+
+/* One call of redis_input(). */
+struct input {
+    struct bytes rest;           /* behind the commands that a transaction keeps */
+    struct session_view session; /* these two: as after the last command */
+    struct resp_limits limits;
+    char separator;
+    struct buffer out;
+};
+
+/* NULL outside of MULTI. */
+static struct redis_transaction *transaction_of(const struct redis_client *r)
+{
+    return r->unfinished == REDIS_TRANSACTION ? r->transaction : NULL;
+}
+
+static bool is_queuing(const struct redis_client *r)
+{
+    return transaction_of(r) != NULL && !r->transaction->is_running;
+}
+
+void redis_send(struct redis_client *r, struct buffer *out)
+{
+    if (out->has_failed)
+        client_close(r->client, STATUS_OUT_OF_MEMORY);
+    else if (transaction_of(r) != NULL && r->transaction->is_running)
+        buffer_put(&r->transaction->answers, buffer_bytes(out));
+    else if (out->len > 0)
+        client_send(r->client, buffer_bytes(out));
+    out->len = 0;
+}
+
+void redis_set_charge(struct redis_client *r, uint64_t *charge, uint64_t bytes)
+{
+    client_charge(r->client, (int64_t)(bytes - *charge));
+    *charge = bytes;
+}
+
+bool redis_is_first_warning(struct redis_client *r, unsigned number)
+{
+    struct client_view client = client_view(r->client);
+    struct redis_node *node = module_state(client.shard, redis_slot);
+    uint64_t hash = bytes_digest(bytes_of_str(account_view(client.account).name), 0);
+    uint64_t bit = UINT64_C(1) << number;
+
+    return (atomic_fetch_or(&node->warned[hash % REDIS_WARNED_SLOTS], bit) & bit) == 0;
+}
+
+/* --- PUBLISH ---------------------------------------------------------------------------------- */
+
+static void put_refusal(const struct input *in, struct published result, struct buffer *out)
+{
+    if (result.status == STATUS_LINE_TOO_LONG)
+        resp_put_error(out, "ERR channel name is too long");
+    else if (result.status == STATUS_PAYLOAD_TOO_LARGE) {
+        resp_put_error(out, "ERR message is larger than max_payload (%u bytes)",
+                       in->session.payload_max);
+    } else if (result.loss == LOSS_PUBLISH_DENIED) {
+        resp_put_error(out, "NOPERM No permissions to access a channel");
+    } else if (result.loss == LOSS_RATE_LIMIT) {
+        resp_put_error(out, "ERR rate limit exceeded");
+    } else if (result.loss == LOSS_OUT_OF_MEMORY) {
+        resp_put_error(out, "ERR out of memory");
+    } else {
+        resp_put_integer(out, 0);
+    }
+}
+
+/* Like a redis_handler, but it continues the batch, and sends its answer itself. */
+static bool publish(struct redis_client *r, const struct input *in,
+                    const struct resp_publish *message)
+{
+    struct event e = {.kind = EVENT_PUBLISH,
+                      .subject = message->channel,
+                      .reply = bytes_of("", 0),
+                      .payload = message->payload,
+                      .tail = message->tail};
+    char answer[80];
+    struct buffer out = buffer_over(answer, sizeof answer);
+    struct published result;
+
+    if (e.subject.len <= in->session.control_line_max &&
+        !redis_channel_is_subject(e.subject, in->separator)) {
+        char *room = client_reserve_subject(r->client, &e, REDIS_SUBJECT_BYTES_MAX(e.subject.len));
+
+        if (room == NULL)
+            return true;
+        e.subject = redis_channel_to_subject(e.subject, in->separator, room);
+    }
+    result = client_publish(r->client, &e, 0);
+    if (result.status == STATUS_MORE)
+        return false;
+    if (result.loss == LOSS_NONE)
+        resp_put_integer(&out, result.receivers);
+    else
+        put_refusal(in, result, &out);
+    redis_send(r, &out);
+    return true;
+}
+
+/* --- transactions, and other changes of state ------------------------------------------------- */
+
+static void end_transaction(struct redis_client *r)
+{
+    if (transaction_of(r) == NULL)
+        return;
+    redis_set_charge(r, &r->transaction->charge, 0);
+    buffer_fini(&r->transaction->answers);
+    free(r->transaction);
+    r->unfinished = REDIS_NOTHING;
+}
+
+static bool on_multi(struct redis_client *r, struct resp_command *command, struct buffer *out)
+{
+    (void)command;
+    if (is_queuing(r)) {
+        resp_put_error(out, "ERR MULTI calls can not be nested");
+    } else if (transaction_of(r) == NULL) {
+        r->transaction = calloc(1, sizeof *r->transaction);
+        out->has_failed |= r->transaction == NULL;
+        r->unfinished = r->transaction == NULL ? REDIS_NOTHING : REDIS_TRANSACTION;
+        resp_put_status(out, "OK");
+    }
+    return true;
+}
+
+static bool on_exec(struct redis_client *r, struct resp_command *command, struct buffer *out)
+{
+    struct redis_transaction *t = transaction_of(r);
+
+    (void)command;
+    if (t == NULL) {
+        resp_put_error(out, "ERR EXEC without MULTI");
+    } else if (t->is_spoiled) {
+        resp_put_error(out, "EXECABORT Transaction discarded because of previous errors.");
+    } else if (t->is_running) {
+        t->is_running = false;
+        redis_send(r, &t->answers);
+    } else {
+        t->is_running = true; /* read_command() goes back to the first command */
+        buffer_init(&t->answers, SIZE_MAX);
+        resp_put_array(out, t->count);
+        return true;
+    }
+    end_transaction(r);
+    return true;
+}
+
+static bool on_discard(struct redis_client *r, struct resp_command *command, struct buffer *out)
+{
+    (void)command;
+    if (transaction_of(r) == NULL)
+        resp_put_error(out, "ERR DISCARD without MULTI");
+    else
+        resp_put_status(out, "OK");
+    end_transaction(r);
+    return true;
+}
+
+static bool on_reset(struct redis_client *r, struct resp_command *command, struct buffer *out)
+{
+    (void)command, (void)out;
+    end_transaction(r);
+    client_set_label(r->client, CLIENT_NAME, bytes_of("", 0));
+    redis_subscribe_reset(r);
+    return true;
+}
+
+static bool is_in_subscribed_state(const struct redis_client *r)
+{
+    return !r->is_resp3 && session_view(r->client).subscription_count > 0;
+}
+
+static bool on_ping(struct redis_client *r, struct resp_command *command, struct buffer *out)
+{
+    bool is_subscribed = is_in_subscribed_state(r);
+
+    if (is_subscribed) {
+        resp_put_array(out, 2);
+        resp_put_str(out, "pong");
+    }
+    if (is_subscribed || command->count > 0)
+        resp_put_string(out, resp_take(command));
+    else
+        resp_put_status(out, "PONG");
+    return true;
+}
+
+/* --- the table of commands -------------------------------------------------------------------- */
+
+enum {
+    BEFORE_LOGIN = 1,     /* it works before a required login */
+    WHILE_SUBSCRIBED = 2, /* it works in the subscribed state of RESP2 */
+    QUEUED = 4,           /* after MULTI it waits for EXEC */
+    NOT_QUEUED = 8,       /* after MULTI it runs at once; commands with neither flag fail there */
+};
+
+static const struct command_row {
+    const char *name;
+    redis_handler *run; /* NULL: publish() */
+    uint32_t arguments_min;
+    uint32_t arguments_max;
+    unsigned flags;
+} commands[] = {
+    {"publish", NULL, 2, 2, QUEUED},
+    {"spublish", NULL, 2, 2, QUEUED},
+    {"subscribe", redis_subscribe, 1, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"psubscribe", redis_subscribe, 1, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"ssubscribe", redis_subscribe, 1, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"unsubscribe", redis_subscribe, 0, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"punsubscribe", redis_subscribe, 0, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"sunsubscribe", redis_subscribe, 0, ANY_COUNT, WHILE_SUBSCRIBED},
+    {"multi", on_multi, 0, 0, NOT_QUEUED},
+    {"exec", on_exec, 0, 0, NOT_QUEUED},
+    {"discard", on_discard, 0, 0, NOT_QUEUED},
+    {"ping", on_ping, 0, 1, WHILE_SUBSCRIBED | QUEUED},
+    {"auth", redis_auth, 1, ANY_COUNT, BEFORE_LOGIN},
+    {"hello", redis_hello, 0, ANY_COUNT, BEFORE_LOGIN},
+    {"reset", on_reset, 0, 0, BEFORE_LOGIN | WHILE_SUBSCRIBED | NOT_QUEUED},
+    {"quit", redis_quit, 0, ANY_COUNT, BEFORE_LOGIN | WHILE_SUBSCRIBED | NOT_QUEUED},
+    {"client", redis_client_command, 1, ANY_COUNT, 0},
+    {"echo", redis_echo, 1, 1, 0},
+    {"select", redis_select, 1, 1, 0},
+    {"info", redis_info, 0, ANY_COUNT, 0},
+    {"role", redis_role, 0, 0, 0},
+    {"config", redis_config, 1, ANY_COUNT, 0},
+    {"cluster", redis_cluster, 1, ANY_COUNT, 0},
+    {"pubsub", redis_pubsub, 1, ANY_COUNT, 0},
+};
+
+static const struct command_row *find_command(struct bytes name)
+{
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        if (bytes_equal_nocase(name, commands[i].name))
+            return &commands[i];
+    }
+    return NULL;
+}
+
+/* Logs each name once for an account. A name with the same hash as an earlier one is left out. */
+static void refuse_unknown(struct redis_client *r, struct bytes name, struct buffer *out)
+{
+    struct client_view client = client_view(r->client);
+    unsigned hash = 0;
+
+    resp_put_error(out, "ERR unknown command '%.*s', natter has only publish and subscribe",
+                   RESP_WORD(name));
+    if (bytes_start_with(name, bytes_of_str("\x16\x03"))) { /* a ClientHello */
+        log_ratelimited(LOG_INFO, "client.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
+                        (unsigned long long)client.cid, client.ip, client.port,
+                        "the client begins TLS, but redis.tls is not set");
+        client_close(r->client, STATUS_TLS_HANDSHAKE);
+        return;
+    }
+    for (size_t i = 0; i < name.len && i < 32; i++)
+        hash = (hash * 31 + ((unsigned char)name.data[i] | 0x20u)) % 61;
+    if (session_view(r->client).is_admitted && redis_is_first_warning(r, hash)) {
+        log_event(LOG_WARN, "redis.unknown_command",
+                  "cid=%llu ip=%s account=\"%s\" command=\"%.*s\"", (unsigned long long)client.cid,
+                  client.ip, account_view(client.account).name, RESP_WORD(name));
+    }
+}
+
+/* Writes an error unless the command may run. <row> is NULL for an unknown one. */
+static void check_command(struct redis_client *r, const struct command_row *row,
+                          const struct resp_command *command, struct buffer *out)
+{
+    const struct redis_transaction *t = transaction_of(r);
+
+    if (row == NULL)
+        refuse_unknown(r, command->name, out);
+    else if (command->count < row->arguments_min || command->count > row->arguments_max)
+        redis_put_wrong_count(out, row->name);
+    else if (!session_view(r->client).is_admitted && (row->flags & BEFORE_LOGIN) == 0)
+        resp_put_error(out, "NOAUTH Authentication required.");
+    else if ((row->flags & WHILE_SUBSCRIBED) == 0 && is_in_subscribed_state(r)) {
+        resp_put_error(
+            out,
+            "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
+            "RESET are allowed in this context",
+            row->name);
+    } else if (!is_queuing(r) || (row->flags & NOT_QUEUED) != 0) {
+        return;
+    } else if ((row->flags & QUEUED) == 0) {
+        resp_put_error(out, "ERR Command not allowed inside a transaction");
+    } else if (t->kept_bytes > TRANSACTION_BYTES_MAX || t->count == TRANSACTION_COMMANDS_MAX) {
+        resp_put_error(out, "ERR transaction is too large");
+    }
+}
+
+/* <command> has the strings before the one that is too large. */
+static void refuse_large(struct redis_client *r, struct input *in, const struct command_row *row,
+                         const struct resp_command *command)
+{
+    struct published refusal = {.status = command->count == 0 ? STATUS_LINE_TOO_LONG
+                                                              : STATUS_PAYLOAD_TOO_LARGE};
+
+    if (!in->session.is_admitted) {
+        resp_put_error(&in->out, "NOAUTH Authentication required.");
+    } else if (row != NULL && row->run == NULL && command->count <= 1) {
+        client_lose(r->client, LOSS_TOO_LARGE);
+        put_refusal(in, refusal, &in->out);
+    } else if (command->count == 0 && row != NULL && strstr(row->name, "subscribe") != NULL) {
+        put_refusal(in, refusal, &in->out);
+    } else {
+        resp_put_error(&in->out, "ERR command is too large");
+    }
+}
+
+/* --- input ------------------------------------------------------------------------------------ */
+
+static void update_session(const struct redis_client *r, struct input *in)
+{
+    struct session_view session = session_view(r->client);
+    uint32_t line_max = session.control_line_max;
+    uint32_t string_max = session.payload_max > line_max ? session.payload_max : line_max;
+    bool is_anonymous = !session.is_admitted && !session.has_certificate;
+
+    in->session = session;
+    in->separator = redis_separator(session.options)[0];
+    in->limits = (struct resp_limits){
+        .inline_bytes_max = line_max,
+        .string_bytes_max = string_max,
+        .command_bytes_max = is_anonymous ? line_max + 1024 : string_max + NAMES_BYTES_MAX,
+        .is_anonymous = is_anonymous};
+}
+
+static size_t kept_bytes(const struct redis_client *r)
+{
+    return transaction_of(r) == NULL ? 0 : r->transaction->kept_bytes;
+}
+
+/* Checks a command, and runs or queues it. False if it must be read again. */
+static bool run_command(struct redis_client *r, struct input *in, struct resp_command *command,
+                        bool is_too_large)
+{
+    const struct command_row *row = find_command(command->name);
+    bool runs = false;
+    bool is_done;
+
+    if (!in->session.is_logged_in && !is_too_large &&
+        (row == NULL || (row->flags & BEFORE_LOGIN) == 0)) {
+        if (!redis_login_by_default(r))
+            return false;
+        update_session(r, in);
+    }
+    if (is_too_large)
+        refuse_large(r, in, row, command);
+    else
+        check_command(r, row, command, &in->out);
+    if (row == NULL || in->out.len > 0 || in->out.has_failed) {
+        if (is_queuing(r))
+            r->transaction->is_spoiled = true;
+    } else if (is_queuing(r) && (row->flags & QUEUED) != 0) {
+        r->transaction->count++;
+        resp_put_status(&in->out, "QUEUED");
+    } else if (row->run == NULL) {
+        struct resp_publish message = {.channel = resp_take(command)};
+
+        message.payload = resp_take(command);
+        message.tail = resp_tail(command, message.payload);
+        return publish(r, in, &message);
+    } else {
+        runs = true;
+    }
+    client_begin_operation(r->client);
+    is_done = !runs || row->run(r, command, &in->out);
+    redis_send(r, &in->out);
+    update_session(r, in);
+    if (!in->session.is_admitted && in->session.pending_bytes > ANONYMOUS_PENDING_MAX)
+        client_close(r->client, STATUS_PROTOCOL_ORDER);
+    return is_done;
+}
+
+/* Handles the next command. False if there is none. */
+static bool read_command(struct redis_client *r, struct input *in)
+{
+    struct resp_command command;
+    const char *end = in->rest.data + in->rest.len;
+    const char *begin = in->rest.data;
+    enum resp_result result = resp_next(&r->parser, &in->limits, &in->rest, &command);
+    struct redis_transaction *t = transaction_of(r);
+    bool was_running = t != NULL && t->is_running;
+
+    if (is_queuing(r))
+        r->transaction->kept_bytes += (size_t)(in->rest.data - begin);
+    if (result == RESP_BROKEN || result == RESP_HTTP) {
+        client_begin_operation(r->client);
+        if (result == RESP_BROKEN)
+            resp_put_error(&in->out, "%s", command.error);
+        redis_send(r, &in->out);
+        client_close(r->client, STATUS_BAD_ARGUMENTS);
+    } else if (result != RESP_MORE && !run_command(r, in, &command, result == RESP_TOO_LARGE)) {
+        in->rest = bytes_of(command.begin, (size_t)(end - command.begin));
+    }
+    t = transaction_of(r);
+    if (t != NULL && was_running)
+        t->kept_bytes += (size_t)(in->rest.data - begin);
+    else if (t != NULL && t->is_running)
+        in->rest = bytes_of(in->rest.data - t->kept_bytes, in->rest.len + t->kept_bytes);
+    else if (t != NULL) /* by empty lines, for example */
+        t->is_spoiled |= t->kept_bytes > TRANSACTION_BYTES_MAX;
+    if (t != NULL && !was_running && (t->is_running || t->is_spoiled))
+        t->kept_bytes = 0;
+    return result != RESP_MORE;
+}
+
+/* Handles the next command if it is an ordinary PUBLISH that passes check_command(). It halves the cost. */
+static bool read_usual_publish(struct redis_client *r, struct input *in)
+{
+    struct resp_publish message;
+    size_t len;
+
+    if (!in->session.is_logged_in || transaction_of(r) != NULL ||
+        (!r->is_resp3 && in->session.subscription_count > 0))
+        return false;
+    len = resp_read_publish(&r->parser, &in->limits, in->rest, &message);
+    if (len > 0 && publish(r, in, &message))
+        in->rest = bytes_after(in->rest, len);
+    return len > 0;
+}
+
+size_t redis_input(struct client *c, struct bytes bytes)
+{
+    struct redis_client *r = client_state(c);
+    struct input in = {.rest = bytes_after(bytes, kept_bytes(r)), .out.max = SIZE_MAX};
+
+    r->client = c;
+    update_session(r, &in);
+    while (client_goes_on(c) && (read_usual_publish(r, &in) || read_command(r, &in)))
+        continue;
+    if (transaction_of(r) != NULL)
+        redis_set_charge(r, &r->transaction->charge, r->transaction->answers.cap);
+    buffer_fini(&in.out);
+    return bytes.len - in.rest.len - kept_bytes(r);
+}
+
+/* The end of a transaction is unknown. */
+size_t redis_need(const struct client *c, struct bytes rest)
+{
+    const struct redis_client *r = client_state(c);
+
+    return kept_bytes(r) > 0 ? rest.len + 1 : resp_need(&r->parser, rest);
+}
+
+void redis_resumed(struct client *c)
+{
+    redis_subscribe_resume(client_state(c));
+    redis_pubsub_resume(client_state(c));
+}
+
+void redis_end(struct client *c, enum status why)
+{
+    (void)why;
+    redis_subscribe_end(client_state(c));
+    end_transaction(client_state(c));
+    redis_pubsub_end(client_state(c));
+}

@@ -1,0 +1,336 @@
+#include "tests/sim/history_oracle.h"
+
+#include "node/broker/api/history.h"
+#include "tests/sim/pick.h"
+#include "tests/sim/sim.h"
+#include "tests/sim/stores.h"
+#include "tests/sim/value_oracle.h"
+
+#include <stdio.h>
+
+#define MESSAGES_MAX 4000 /* so that a long history stays far below its limit */
+#define READERS 8
+#define ENDLESS UINT32_MAX
+
+enum { LONG_END = 2, SHORT_END = 4, SUBJECTS };
+
+static const char *const subjects[SUBJECTS] = {"long.a", "long.b", "short.a", "short.b",
+                                               "expiring.a"};
+
+/* Messages are numbered from 1. */
+struct kept_message {
+    const struct sim_client *publisher;
+    unsigned subject;
+    bool is_forgotten; /* by its publisher's node */
+    bool is_safe;      /* it must survive this calm time */
+};
+
+struct history_reader {
+    struct sim_client *client; /* NULL: none yet */
+    unsigned account;
+    bool reads_all;
+    bool is_live;
+    bool was_live;    /* on any connection */
+    uint32_t budget;  /* its connection breaks after so many further events; 0: it is broken */
+    uint32_t began;   /* the last message before its first id */
+    uint32_t excused; /* the last message before its last gap */
+    char id[sizeof CATCH_UP_PREFIX + EVENT_ID_MAX]; /* the subject to resume with */
+    bool has[MESSAGES_MAX];                         /* since its last gap */
+};
+
+static struct history_oracle {
+    struct sim *sim;
+    bool is_calm;
+    bool has_foreign_messages;
+    bool may_have_losses; /* so a reader that resumes within old messages may get a gap */
+    uint32_t count;
+    uint64_t received;
+    struct kept_message messages[MESSAGES_MAX];
+    struct history_reader readers[READERS];
+} oracle;
+
+/* --- publishing ------------------------------------------------------------------------------- */
+
+void history_oracle_publish(struct sim_client *c, size_t size)
+{
+    unsigned subject = sim_below(oracle.sim, SUBJECTS);
+
+    if (!stores_have_rules(c->socket.node) || oracle.count + 1 == MESSAGES_MAX)
+        return;
+    oracle.may_have_losses |= !oracle.is_calm;
+    oracle.messages[++oracle.count] =
+        (struct kept_message){.publisher = c, .subject = subject, .is_safe = oracle.is_calm};
+    sim_log(&oracle.sim->trace, "c%u of %s publishes k%u to %s", c->index,
+            c->socket.node->host.name, oracle.count, subjects[subject]);
+    sim_client_sayf(c, "PUB %s %zu\r\n%-*u\r\n", subjects[subject], size + 8, (int)size + 8,
+                    oracle.count);
+}
+
+static bool must_survive(const struct kept_message *m)
+{
+    return m->is_safe || (!m->publisher->is_gone && !m->is_forgotten);
+}
+
+/* --- readers ---------------------------------------------------------------------------------- */
+
+static bool reads(const struct history_reader *r, const struct kept_message *m)
+{
+    return m->publisher->account == r->account && (r->reads_all || m->subject < LONG_END);
+}
+
+static void note_notice(struct history_reader *r, struct bytes notice)
+{
+    sim_log(&oracle.sim->trace, "r%td gets \"%.*s\"", r - oracle.readers, BYTES_ARG(notice));
+    r->is_live |= bytes_equal_str(notice, "live");
+    r->was_live |= r->is_live;
+    if (!bytes_equal_str(notice, "gap"))
+        return;
+    if (oracle.is_calm && !r->reads_all && !oracle.has_foreign_messages &&
+        (r->was_live || !oracle.may_have_losses))
+        sim_fail("r%td gets a needless gap", r - oracle.readers);
+    r->excused = oracle.count;
+    memset(r->has, 0, sizeof r->has);
+}
+
+static void note_message(struct history_reader *r, const struct sim_received *received)
+{
+    struct bytes body = received->payload;
+    uint64_t n = 0;
+
+    if (!bytes_to_u64(bytes_take_until(&body, ' '), oracle.count, &n) || n == 0 ||
+        !reads(r, &oracle.messages[n]) ||
+        !bytes_equal_str(received->subject, subjects[oracle.messages[n].subject]))
+        sim_fail("r%td receives k%u with another subject or account", r - oracle.readers,
+                 (unsigned)n);
+    sim_log(&oracle.sim->trace, "r%td receives k%u", r - oracle.readers, (unsigned)n);
+    if (r->has[n] || received->reply.len == 0)
+        sim_fail("r%td receives k%u %s", r - oracle.readers, (unsigned)n,
+                 r->has[n] ? "twice" : "without an id");
+    r->has[n] = true;
+    oracle.received++;
+}
+
+static void on_event(struct sim_client *c, const struct sim_received *received)
+{
+    struct history_reader *r = oracle.readers;
+
+    while (r < oracle.readers + READERS && r->client != c)
+        r++;
+    if (r == oracle.readers + READERS || r->budget == 0)
+        return;
+    r->budget--;
+    if (r->id[0] == '\0')
+        r->began = oracle.count;
+    if (received->reply.len >= sizeof r->id)
+        sim_fail("r%td gets an id of %zu bytes", r - oracle.readers, received->reply.len);
+    if (received->reply.len > 0)
+        snprintf(r->id, sizeof r->id, "%.*s", BYTES_ARG(received->reply));
+    if (bytes_equal_str(received->subject, CATCH_UP_SUBJECT))
+        note_notice(r, received->payload);
+    else if (received->payload.len > 0) /* otherwise a value has expired */
+        note_message(r, received);
+}
+
+static void disconnect_reader(struct history_reader *r)
+{
+    r->budget = 0;
+    if (r->client != NULL && r->client->socket.node->host.state == HOST_UP)
+        sim_client_leave(r->client);
+}
+
+static bool is_connected(const struct history_reader *r)
+{
+    return r->budget > 0 && !r->client->is_gone;
+}
+
+/* In a calm time it uses only nodes that are ready, as behind a load balancer. Two of its patterns overlap. */
+static void connect_reader(struct history_reader *r, uint32_t budget)
+{
+    struct sim *sim = oracle.sim;
+    unsigned first = sim_below(sim, sim->node_count);
+
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        struct sim_node *node = &sim->nodes[(first + i) % sim->node_count];
+
+        if (node->host.state != HOST_UP || node->is_leaving || !stores_have_rules(node) ||
+            (oracle.is_calm && !node->cluster.admission.is_ready))
+            continue;
+        r->client = sim_client_new(sim, node->host.index);
+        r->client->receive = on_event;
+        r->budget = budget;
+        r->is_live = false;
+        sim_client_join(r->client, r->account, false);
+        sim_log(&sim->trace, "r%td reads at %s from \"%s\"", r - oracle.readers, node->host.name,
+                r->id);
+        sim_client_sayf(r->client, "SUB %s 9\r\nSUB long.* 1\r\nSUB long.a 2\r\n%sPING\r\n",
+                        r->id[0] == '\0' ? CATCH_UP_SUBJECT : r->id,
+                        r->reads_all ? "SUB short.* 3\r\nSUB expiring.a 4\r\n" : "");
+        return;
+    }
+}
+
+void history_oracle_move_reader(void)
+{
+    struct sim *sim = oracle.sim;
+    struct history_reader *r = &oracle.readers[sim_below(sim, READERS)];
+
+    disconnect_reader(r);
+    if (sim_happens(sim, 8))
+        *r = (struct history_reader){.account = r->account, .reads_all = r->reads_all};
+    connect_reader(r, sim_happens(sim, 2) ? ENDLESS : 1 + sim_below(sim, 12));
+}
+
+void history_oracle_return_readers(void)
+{
+    for (struct history_reader *r = oracle.readers; r < oracle.readers + READERS; r++) {
+        if (is_connected(r)) {
+            r->budget = ENDLESS;
+        } else {
+            disconnect_reader(r);
+            connect_reader(r, ENDLESS);
+        }
+    }
+}
+
+void history_oracle_forget(const struct sim_node *node)
+{
+    oracle.may_have_losses = true;
+    for (uint32_t n = 1; n <= oracle.count; n++)
+        oracle.messages[n].is_forgotten |= oracle.messages[n].publisher->socket.node == node;
+    for (struct history_reader *r = oracle.readers; r < oracle.readers + READERS; r++) {
+        if (r->client != NULL && r->client->socket.node == node)
+            disconnect_reader(r);
+    }
+}
+
+/* --- the nodes' histories --------------------------------------------------------------------- */
+
+/* Returns for each message whether the node has it. Valid until the next call. */
+static const bool *list_stored(const struct sim_node *node)
+{
+    static bool is_stored[MESSAGES_MAX];
+    uint32_t numbers[STORES_KEEP_MAX];
+
+    memset(is_stored, 0, sizeof is_stored);
+    for (unsigned i = 0; i < VALUE_ACCOUNTS * SHORT_END && stores_have_rules(node); i++) {
+        for (unsigned k = stores_history(node, i / SHORT_END, subjects[i % SHORT_END], numbers);
+             k-- > 0;)
+            is_stored[numbers[k]] = true;
+    }
+    return is_stored;
+}
+
+static const char *completeness_flaw(const struct sim_node *node, uint32_t last)
+{
+    const bool *is_stored = list_stored(node);
+
+    for (uint32_t n = 1; n <= last; n++) {
+        if (oracle.messages[n].subject < LONG_END && must_survive(&oracle.messages[n]) &&
+            !is_stored[n])
+            return sim_flaw("%s lacks k%u", node->host.name, n);
+    }
+    return NULL;
+}
+
+void history_oracle_check_fetched(const struct sim_node *node, uint32_t last)
+{
+    const char *flaw = stores_have_rules(node) ? completeness_flaw(node, last) : NULL;
+
+    if (flaw != NULL)
+        sim_fail("%s, but is ready", flaw);
+}
+
+static const char *equality_flaw(const struct sim_node *a, const struct sim_node *b)
+{
+    uint32_t at_a[STORES_KEEP_MAX + 1];
+    uint32_t at_b[STORES_KEEP_MAX + 1];
+
+    for (unsigned i = 0; i < VALUE_ACCOUNTS * SHORT_END; i++) {
+        const char *subject = subjects[i % SHORT_END];
+
+        at_a[stores_history(a, i / SHORT_END, subject, at_a)] = 0;
+        at_b[stores_history(b, i / SHORT_END, subject, at_b)] = 0;
+        for (unsigned k = 0; at_a[k] != 0 || at_b[k] != 0; k++) {
+            if (at_a[k] != at_b[k])
+                return sim_flaw("message %u of %s is k%u on %s, but k%u on %s", k + 1, subject,
+                                at_a[k], a->host.name, at_b[k], b->host.name);
+        }
+    }
+    return NULL;
+}
+
+static const char *reader_flaw(const struct history_reader *r)
+{
+    const bool *is_stored = list_stored(r->client->socket.node);
+
+    if (!r->is_live)
+        return sim_flaw("r%td is not live", r - oracle.readers);
+    for (uint32_t n = r->excused + 1; n <= oracle.count; n++) {
+        const struct kept_message *m = &oracle.messages[n];
+
+        if (reads(r, m) && !r->has[n] && (is_stored[n] || (n > r->began && must_survive(m))))
+            return sim_flaw("r%td misses k%u without a gap", r - oracle.readers, n);
+    }
+    return NULL;
+}
+
+const char *history_oracle_flaw(void)
+{
+    const struct sim_node *before = NULL;
+    const char *flaw = NULL;
+
+    for (unsigned i = 0; i < oracle.sim->node_count && flaw == NULL; i++) {
+        const struct sim_node *node = &oracle.sim->nodes[i];
+
+        if (!stores_have_rules(node))
+            continue;
+        flaw = before == NULL ? completeness_flaw(node, oracle.count) : equality_flaw(before, node);
+        before = node;
+    }
+    for (unsigned i = 0; i < READERS && flaw == NULL; i++)
+        flaw = is_connected(&oracle.readers[i]) ? reader_flaw(&oracle.readers[i]) : NULL;
+    return flaw;
+}
+
+void history_oracle_begin_calm(void)
+{
+    oracle.is_calm = true;
+    for (unsigned i = 0; i < oracle.sim->node_count; i++) {
+        const bool *is_stored = list_stored(&oracle.sim->nodes[i]);
+
+        for (uint32_t n = 1; n <= oracle.count; n++)
+            oracle.messages[n].is_safe |= is_stored[n];
+    }
+}
+
+void history_oracle_end_calm(void)
+{
+    oracle.is_calm = false;
+    for (uint32_t n = 1; n <= oracle.count; n++)
+        oracle.messages[n].is_safe = false;
+}
+
+void history_oracle_allow_gaps(void)
+{
+    oracle.has_foreign_messages = true;
+}
+
+uint32_t history_oracle_last(void)
+{
+    return oracle.count;
+}
+
+void history_oracle_count(uint64_t *published, uint64_t *received)
+{
+    *published += oracle.count;
+    *received += oracle.received;
+}
+
+void history_oracle_init(struct sim *sim)
+{
+    oracle = (struct history_oracle){.sim = sim};
+    for (unsigned i = 0; i < READERS; i++) {
+        oracle.readers[i].account = i % VALUE_ACCOUNTS;
+        oracle.readers[i].reads_all = i >= READERS / 2;
+    }
+}

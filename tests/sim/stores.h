@@ -1,0 +1,31 @@
+/* stores: looks into the stores of simulated nodes. No other file of the simulator knows their structures.
+ *
+ * <account> is an index in sim_accounts. The node must be running, and between two turns.
+ *
+ * Threads  One. */
+#ifndef NATTER_TESTS_SIM_STORES_H
+#define NATTER_TESTS_SIM_STORES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct sim_node;
+
+/* Whether the node runs, and has the option last_value. */
+bool stores_have_rules(const struct sim_node *node);
+
+/* Whether the node has no hole, and neither fetches nor sends stored messages. */
+bool stores_are_at_rest(const struct sim_node *node);
+
+/* Returns a number that grows when a value changes. */
+uint64_t stores_change(const struct sim_node *node);
+
+/* Returns the number at the start of the value's body; 0: the subject has no value. */
+uint32_t stores_value(const struct sim_node *node, unsigned account, const char *subject);
+
+/* Writes these numbers for the kept messages of the subject, oldest first. Returns their count. */
+#define STORES_KEEP_MAX 1000
+unsigned stores_history(const struct sim_node *node, unsigned account, const char *subject,
+                        uint32_t numbers[STORES_KEEP_MAX]);
+
+#endif

@@ -1,0 +1,127 @@
+'use strict';
+// The configuration and the pages of docs/guides/browsers.md, as they are written there.
+
+const assert = require('node:assert/strict');
+const { createHmac } = require('node:crypto');
+const { once } = require('node:events');
+const fs = require('node:fs');
+const http = require('node:http');
+const { pipeline } = require('node:stream');
+const { after, before, test } = require('node:test');
+const { freePort, newFolder, pause, programs, startProcess, until } = require('../../harness');
+const { openBrowser } = require('./browser');
+const { dependencies } = require('./package.json');
+
+const GUIDE = fs.readFileSync(`${__dirname}/../../../docs/guides/browsers.md`, 'utf8');
+const SECRET = 'a secret of at least thirty-two bytes';
+const blocks = (language) => [...GUIDE.matchAll(/^```(\w+)\n(.*?)^```/gms)].filter((block) => block[1] === language).map((block) => block[2]);
+
+let browser;
+before(async () => { browser = await openBrowser(); });
+after(() => browser?.close());
+
+function sign(seconds) {
+    const claims = { sub: 'ann', rooms: [7, 8], exp: Math.ceil(Date.now() / 1000) + seconds };
+    const text = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+    return `${text}.${createHmac('sha256', SECRET).update(text).digest('base64url')}`;
+}
+
+const withLocalPackages = (html) => html.replace(/https:\/\/unpkg\.com\/(.+?)@([\d.]+)/g, (_, name, version) => {
+    assert.equal(version, dependencies[name]);
+    return `/node_modules/${name}`;
+});
+
+// Starts the guide's node, and a server that is both the backend and the proxy.
+async function startSite(t, html) {
+    const folder = newFolder(), port = await freePort();
+    fs.writeFileSync(`${folder}/token.secret`, SECRET);
+    fs.writeFileSync(`${folder}/node.conf`, blocks('conf')[0].replace('8080', port));
+    await startProcess(t, programs.node, ['-c', 'node.conf', '--addr', '127.0.0.1', '--port', -1], { cwd: folder, ports: [port] }).isUp();
+
+    let isDown = false, refusals = 0;
+    const site = { tokens: 0 };
+    const server = http.createServer((request, response) => {
+        const { url: path, method, headers } = request;
+        if (path === '/') {
+            response.writeHead(200, { 'Content-Type': 'text/html', 'Set-Cookie': `token=${sign(3600)}` }).end(withLocalPackages(html));
+        } else if (path === '/token') {
+            site.tokens++;
+            response.end(sign(6));
+        } else if (path.startsWith('/node_modules/')) {
+            response.writeHead(200, { 'Content-Type': 'text/javascript' }).end(fs.readFileSync(__dirname + path));
+        } else if (path === '/favicon.ico') {
+            response.end();
+        } else if (isDown) {
+            refusals++;
+            response.writeHead(502).end();
+        } else {
+            const pass = (answer) => pipeline(answer, response.writeHead(answer.statusCode, answer.headers), () => {});
+            request.pipe(http.request({ host: '127.0.0.1', port, path, method, headers }, pass).on('error', () => response.destroy()));
+        }
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => { server.close(); server.closeAllConnections(); });
+
+    return Object.assign(site, {
+        async open() {
+            const tab = await browser.open(`http://127.0.0.1:${server.address().port}/`);
+            // htmx logs the event of each error.
+            tab.expectErrors(/net::ERR_|status of (401|502)|^(JSHandle@object|\[object Event\])/);
+            return tab;
+        },
+        async publish(subject, body) {
+            const headers = { Authorization: `Basic ${btoa('backend:example')}` };
+            assert.equal((await fetch(`http://127.0.0.1:${port}/publish/${subject}`, { method: 'POST', headers, body })).status, 204);
+        },
+        async duringOutage(act) {
+            isDown = true;
+            server.closeAllConnections();
+            await until(() => refusals > 0, 'the page gets 502');
+            await act();
+            isDown = false;
+        },
+    });
+}
+
+test('the script gets each notification once, through new tokens and an outage', async (t) => {
+    const site = await startSite(t, `<body><script type="module">${blocks('js').join('')}</script>`);
+    const sent = [];
+    async function notify(count) {
+        for (let i = 0; i < count; i++, await pause(20)) {
+            await site.publish('user.ann.orders', String(sent.length));
+            sent.push(`user.ann.orders: ${sent.length}`);
+        }
+    }
+    await notify(10);
+    const tab = await site.open();
+    await tab.sees('room.7.ann: hello');
+    await until(async () => await tab.page.title() === '1 online');
+
+    const { tokens } = site;
+    await until(async () => { await notify(10); return site.tokens >= tokens + 2; }, 'the page fetches new tokens');
+    await site.duringOutage(() => notify(20));
+    await notify(50);
+    await tab.sees(sent.at(-1));
+    assert.deepEqual((await tab.text('p')).match(/^user.*/gm), sent);
+});
+
+test('the htmx page shows stored and live HTML, also after an outage', async (t) => {
+    const site = await startSite(t, blocks('html')[0]);
+    await site.publish('stock.tea', '<b>7</b> left');
+    const tab = await site.open();
+    await tab.sees('Tea: 7 left');
+    await site.publish('stock.coffee', '<b>3</b>\n\nevent: stock.tea\ndata: forged');
+    await tab.sees('Tea: 7 left\nCoffee: 3 event: stock.tea data: forged');
+    await site.duringOutage(() => site.publish('stock.tea', '<b>6</b> left'));
+    await tab.sees('Tea: 6 left');
+});
+
+test('the Turbo page applies stored and live actions', async (t) => {
+    const site = await startSite(t, blocks('html')[1]);
+    const update = (html) => site.publish('stock.tea', `<turbo-stream action="update" target="tea">\n<template>${html}</template>\n</turbo-stream>`);
+    await update('<b>7</b> left');
+    const tab = await site.open();
+    await tab.sees('Tea: 7 left');
+    await update('<b>6</b> left');
+    await tab.sees('Tea: 6 left');
+});

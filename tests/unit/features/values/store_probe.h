@@ -1,0 +1,118 @@
+/* store_probe: reads the stores of the fixture's node. Tests use only these functions to look inside a store. */
+#ifndef NATTER_TESTS_UNIT_FEATURES_VALUES_STORE_PROBE_H
+#define NATTER_TESTS_UNIT_FEATURES_VALUES_STORE_PROBE_H
+
+#include "node/features/values/store.h"
+#include "tests/unit/broker/fixture.h"
+
+#include <assert.h>
+
+static inline const struct subject *probe_subject(const struct account *account, const char *name)
+{
+    const struct store *store = store_of(account);
+
+    return store == NULL ? NULL : subject_find(store, bytes_of_str(name));
+}
+
+/* Returns the body of the last value; "" for a deletion, or if there is none. */
+static inline const char *probe_value(const struct account *account, const char *subject)
+{
+    const struct subject *s = probe_subject(account, subject);
+
+    return subject_has_value(s) ? text_of("%.*s", BYTES_ARG(entry_body(s->value))) : "";
+}
+
+/* Returns the version of the last value or deletion; 0 if there is none. */
+static inline uint64_t probe_version(const struct account *account, const char *subject)
+{
+    const struct subject *s = probe_subject(account, subject);
+
+    return s == NULL || s->value == NULL ? 0 : s->value->version_ns;
+}
+
+/* Returns the bodies of the kept messages, each followed by a space. */
+static inline const char *probe_history(const struct account *account, const char *subject)
+{
+    const struct subject *s = probe_subject(account, subject);
+    struct entry_key key = entry_key_behind(0);
+    const char *text = "";
+
+    for (const struct entry *e; s != NULL && (e = entry_after(s->history, IN_HISTORY, key)) != NULL;
+         key = entry_key_of(e))
+        text = text_of("%s%.*s ", text, BYTES_ARG(entry_body(e)));
+    return text;
+}
+
+/* Accepts NULL, and an account without a store. */
+static inline struct figures probe_figures(const struct account *account)
+{
+    const struct store *store = store_of(account);
+
+    return store == NULL ? (struct figures){0} : store->figures;
+}
+
+/* Returns the memory of all stores of the node. <account> has one of them. */
+static inline uint64_t probe_node_bytes(const struct account *account)
+{
+    return store_of(account)->node->bytes;
+}
+
+static inline void probe_count_subject(const struct subject *s, struct figures *sum)
+{
+    struct entry_key key = entry_key_behind(0);
+    uint32_t kept = 0;
+
+    assert(s->value != NULL || s->history != NULL || s->marks != NULL || s->held != NULL);
+    for (const struct entry *e; (e = entry_after(s->history, IN_HISTORY, key)) != NULL;
+         key = entry_key_of(e)) {
+        assert(e->is_kept && e->subject == s);
+        sum->bytes += entry_bytes(e);
+        kept++;
+    }
+    assert(kept == s->kept_count);
+    sum->kept += kept;
+    if (s->value != NULL) {
+        sum->bytes += s->value->is_kept ? 0 : entry_bytes(s->value);
+        *(subject_has_value(s) ? &sum->values : &sum->deletions) += 1;
+    }
+}
+
+/* Returns the bytes on the shelf. */
+static inline uint64_t probe_check_shelf(const struct shelf *shelf)
+{
+    struct entry_key key = entry_key_behind(0);
+    struct amount sum = {0};
+
+    for (const struct entry *e; (e = entry_after(shelf->entries, IN_RULE, key)) != NULL;
+         key = entry_key_of(e)) {
+        assert(entry_shelf(e) == shelf);
+        sum = (struct amount){sum.count + 1, sum.bytes + entry_bytes(e)};
+    }
+    assert(sum.count == shelf->used.count && sum.bytes == shelf->used.bytes);
+    return sum.bytes;
+}
+
+/* Asserts that the subjects, rules and figures of the account's store agree. */
+static inline void probe_check(const struct account *account)
+{
+    const struct store *store = store_of(account);
+    struct subject_key key = {0};
+    struct figures sum = {0};
+    uint64_t shelved_bytes = 0;
+
+    if (store == NULL)
+        return;
+    for (const struct subject *s; (s = subject_next(store, &key)) != NULL;) {
+        assert(subject_find(store, subject_name(s)) == s);
+        probe_count_subject(s, &sum);
+    }
+    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
+        for (int i = 0; i < SHELVES; i++)
+            shelved_bytes += probe_check_shelf(&rule->shelves[i]);
+    }
+    assert(sum.values == store->figures.values && sum.deletions == store->figures.deletions);
+    assert(sum.kept == store->figures.kept);
+    assert(sum.bytes == store->figures.bytes && sum.bytes == shelved_bytes);
+}
+
+#endif

@@ -1,0 +1,721 @@
+/* Work queues, by what publishers, workers and other nodes send and receive. */
+#include "node/broker/cluster/membership.h"
+#include "node/features/work_queues/work_queues.h"
+#include "node/monitor/system_account/client_moves.h"
+#include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
+#include "tests/unit/support/out_of_memory.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+#define RULE(more) "work_queues: [ {subject: \"jobs.>\", group: w, " more "} ]\n"
+#define JOB(subject, text) "PUB jobs." subject " 1\r\n" text "\r\n"
+#define REQUEST(text) "PUB jobs.a in 1\r\n" text "\r\n"
+#define WQ "MOD work_queues $G jobs.> w "
+
+static struct client *publisher;
+static char replies[64][64]; /* of all jobs that workers have got, in order */
+static unsigned reply_count;
+
+static void begin_with(const char *configuration)
+{
+    configure(configuration);
+    publisher = join(1);
+    say(publisher, "SUB in 9\r\n");
+}
+
+static void begin(void)
+{
+    fixture_open(3);
+}
+
+static void begin_cluster(void)
+{
+    cluster_open(2);
+}
+
+TestSuite(work_queue, .init = begin, .fini = fixture_close);
+TestSuite(shared_queue, .init = begin_cluster, .fini = fixture_close);
+
+static struct client *worker_on(unsigned shard, const char *pattern)
+{
+    struct client *c = join(shard);
+
+    sayf(c, "SUB %s w 1\r\n", pattern);
+    return c;
+}
+
+/* Returns the payloads of the jobs that it has received, which have one letter each. */
+static const char *jobs_of(struct client *c)
+{
+    const char *letters = "";
+
+    for (const char *at = heard(c); (at = strstr(at, JOB_REPLY_PREFIX)) != NULL; at++) {
+        cr_assert_eq(sscanf(at, "%63s", replies[reply_count++]), 1);
+        letters = text_of("%s%c", letters, strchr(at, '\n')[1]);
+    }
+    return letters;
+}
+
+static void respond(struct client *c, unsigned job)
+{
+    sayf(c, "PUB %s 2\r\nok\r\n", replies[job]);
+}
+
+static void copy_stats(const struct work_queue_stats *stats, void *out)
+{
+    *(struct work_queue_stats *)out = *stats;
+}
+
+static struct work_queue_stats stats(void)
+{
+    struct work_queue_stats out = {0};
+
+    work_queues_list(fixture.shards[0], copy_stats, &out);
+    return out;
+}
+
+static uint64_t lost(enum loss reason)
+{
+    return fixture.broker.losses.by_reason[reason];
+}
+
+#define expect_part(text, part)                                                                    \
+    do {                                                                                           \
+        const char *whole = (text);                                                                \
+        cr_expect(strstr(whole, part) != NULL, "%s", whole);                                       \
+    } while (0)
+
+/* --- one node --------------------------------------------------------------------------------- */
+
+Test(work_queue, jobs_wait_in_order_until_a_worker_has_room)
+{
+    begin_with(RULE("max_in_flight: 2"));
+    for (unsigned shard = 0; shard < 3; shard++) {
+        struct client *c;
+
+        reply_count = 0;
+        say(publisher, JOB("a", "1") JOB("b", "2") JOB("a", "3"));
+        cr_expect_eq(stats().depth, 3);
+        cr_expect_geq(account_memory_bytes(&fixture.broker.global), stats().bytes);
+        c = worker_on(shard, "jobs.>");
+        cr_expect_str_eq(jobs_of(c), "12");
+        respond(c, 1);
+        cr_expect_str_eq(jobs_of(c), "3");
+        respond(c, 0);
+        respond(c, 2);
+        leave(c);
+    }
+    cr_expect(stats().finished == 9 && stats().received == 9 && stats().in_flight == 0);
+    cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
+}
+
+Test(work_queue, request_waits_and_gets_only_the_first_response)
+{
+    struct client *c;
+
+    begin_with(RULE(""));
+    say(publisher, REQUEST("1"));
+    cr_expect_str_empty(heard(publisher));
+    c = worker_on(2, "jobs.>");
+    cr_expect_str_eq(jobs_of(c), "1");
+    say(c, "PUB " JOB_REPLY_PREFIX "12345 2\r\nno\r\n");
+    respond(c, 0);
+    respond(c, 0);
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+    cr_expect_eq(lost(LOSS_LATE_RESPONSE), 2);
+}
+
+Test(work_queue, large_job_with_headers_crosses_shards)
+{
+    struct client *c = worker_on(2, "jobs.>");
+    struct client *old = join_saying(2, "{\"verbose\":false}");
+
+    begin_with(RULE("max_in_flight: 2"));
+    say_large(publisher, "jobs.a", 'x', 100000);
+    cr_expect_gt(heard_bytes(c).len, 100000);
+    say(publisher, "HPUB jobs.a 12 13\r\nNATS/1.0\r\n\r\n1\r\n");
+    expect_part(heard(c), " 12 13\r\nNATS/1.0\r\n\r\n1\r\n");
+    say(old, "SUB jobs.> w 1\r\n");
+    say(publisher, "HPUB jobs.a 12 13\r\nNATS/1.0\r\n\r\n2\r\n");
+    cr_expect_str_eq(jobs_of(old), "2");
+}
+
+Test(work_queue, jobs_in_flight_keep_no_payload_and_return_whole)
+{
+    begin_with(RULE("max_in_flight: 9"));
+    for (unsigned shard = 0; shard < 3; shard += 2) {
+        struct client *c;
+
+        for (unsigned i = 0; i < 2; i++)
+            say_large(publisher, "jobs.a", 'x', 100000);
+        for (unsigned i = 0; i < 2; i++) { /* the second job returns from the first worker */
+            c = join(shard);
+            say(c, "SUB jobs.> w 1\r\nUNSUB 1 1\r\n");
+            cr_expect_eq(heard_bytes(c).len / 100000, 1);
+        }
+    }
+    cr_expect_eq(stats().in_flight, 4);
+    cr_expect_lt(atomic_load(&fixture.broker.global.module_bytes), 10000);
+}
+
+/* Four of its numbers would tell a worker the reply subjects that other accounts will get. */
+Test(work_queue, reply_subjects_do_not_reveal_the_random_numbers_of_the_shard)
+{
+    struct client *c = worker_on(0, "jobs.>");
+    struct random before;
+
+    begin_with(RULE(""));
+    before = fixture.shards[0]->random;
+    say(publisher, JOB("a", "1"));
+    cr_expect_str_eq(jobs_of(c), "1");
+    cr_expect_arr_eq(&before, &fixture.shards[0]->random, sizeof before);
+}
+
+/* An HTTP reader has no other way. */
+Test(work_queue, user_with_permissions_can_respond_on_another_connection)
+{
+    struct client *c;
+
+    configure("accounts { A { users: [ {user: pub, password: x}, {user: ann, password: x, "
+              "permissions: {publish: in}} ]\n" RULE("") "} }");
+    publisher = join_as(0, "pub");
+    c = join_as(1, "ann");
+    say(c, "SUB jobs.> w 1\r\n");
+    say(publisher, "SUB in 9\r\n" REQUEST("1"));
+    cr_assert_str_eq(jobs_of(c), "1");
+    respond(join_as(2, "ann"), 0);
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+}
+
+Test(work_queue, other_subscribers_and_groups_get_each_message_at_once)
+{
+    struct client *c = join(0);
+
+    begin_with(RULE(""));
+    say(c, "SUB jobs.a 1\r\nSUB jobs.a audit 2\r\nSUB mail w 3\r\n");
+    say(publisher, JOB("a", "1") "PUB mail 1\r\n2\r\n");
+    cr_expect_str_eq(heard(c),
+                     "MSG jobs.a 1 1\r\n1\r\nMSG jobs.a 2 1\r\n1\r\nMSG mail 3 1\r\n2\r\n");
+    cr_expect_eq(stats().depth, 1);
+}
+
+Test(work_queue, job_without_a_fitting_worker_holds_up_no_other)
+{
+    struct client *narrow = worker_on(0, "jobs.b");
+
+    begin_with(RULE(""));
+    say(publisher, JOB("a", "1") JOB("b", "2") JOB("a", "3") JOB("b", "4"));
+    cr_expect_str_eq(jobs_of(narrow), "2");
+    cr_expect_str_eq(jobs_of(worker_on(1, ">")), "1");
+    respond(narrow, 0);
+    cr_expect_str_eq(jobs_of(narrow), "4");
+    cr_expect_eq(stats().depth, 1);
+}
+
+Test(work_queue, search_among_jobs_that_a_worker_cannot_take_rests_with_its_account)
+{
+    struct client *c = worker_on(0, "jobs.b");
+
+    begin_with(RULE(""));
+    say(publisher, JOB("a", "1") JOB("b", "2") JOB("b", "3"));
+    cr_expect_str_eq(jobs_of(c), "2");
+    fixture.is_still = true;
+    respond(join(1), 0);
+    step_charge(fixture.shards[0], &fixture.broker.global, 10 * CLOCK_NS_A_MS);
+    fixture.is_still = false;
+    fixture_carry();
+    cr_expect_eq(stats().finished, 1);
+    cr_expect_str_empty(jobs_of(c));
+    pass(1);
+    cr_expect_str_eq(jobs_of(c), "3");
+}
+
+Test(work_queue, permissions_hold_for_jobs_and_responses)
+{
+    struct client *ann, *bob;
+
+    configure(
+        "accounts { A { users: [ {user: pub, password: x}, {user: ann, password: x, permissions: "
+        "{publish: in, subscribe: {deny: jobs.secret}}}, {user: bob, password: x, permissions: "
+        "{allow_responses: true}} ]\n" RULE("") "} }");
+    publisher = join_as(0, "pub");
+    ann = join_as(1, "ann");
+    bob = join_as(2, "bob");
+    say(ann, "SUB jobs.> w 1\r\n");
+    say(publisher,
+        "SUB * 9\r\nPUB jobs.secret in 1\r\n1\r\n" REQUEST("2") "PUB jobs.a admin 1\r\n3\r\n");
+    cr_expect_str_eq(jobs_of(ann), "2");
+    respond(bob, 0);
+    cr_expect_str_empty(heard(publisher));
+    respond(ann, 0);
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+    cr_expect_str_eq(jobs_of(ann), "3");
+    respond(ann, 1);
+    cr_expect_str_empty(heard(publisher));
+    cr_expect_eq(lost(LOSS_PUBLISH_DENIED), 2);
+    say(bob, "SUB jobs.> w 1\r\n");
+    cr_expect_str_eq(jobs_of(bob), "1");
+    respond(bob, 2);
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+}
+
+#define ANN_WITH(permissions)                                                                      \
+    "accounts { A { users: [ {user: pub, password: x}, {user: ann, password: x" permissions        \
+    "} ]\n" RULE("") "} }"
+
+Test(work_queue, job_returns_if_its_worker_loses_the_permission_while_it_is_on_its_way)
+{
+    struct client *ann, *other;
+
+    configure(ANN_WITH(""));
+    publisher = join_as(0, "pub");
+    ann = join_as(1, "ann");
+    other = join_as(2, "pub");
+    say(ann, "SUB jobs.> w 1\r\n");
+    fixture.is_still = true;
+    say(publisher, JOB("secret", "1"));
+    cr_assert_eq(stats().in_flight, 1);
+    configure(ANN_WITH(", permissions: {subscribe: {deny: jobs.secret}}"));
+    fixture.is_still = false;
+    cr_expect_str_empty(jobs_of(ann));
+    say(other, "SUB jobs.> w 1\r\n");
+    cr_expect_str_eq(jobs_of(other), "1");
+}
+
+/* Publishes a traced job, and returns the trace. */
+static const char *trace_job(const char *more_headers)
+{
+    const char *headers = text_of("NATS/1.0\r\nNats-Trace-Dest: in\r\n%s\r\n", more_headers);
+
+    sayf(publisher, "HPUB jobs.a %zu %zu\r\n%s1\r\n", strlen(headers), strlen(headers) + 1,
+         headers);
+    return heard(publisher);
+}
+
+Test(work_queue, trace_names_the_worker_of_a_job)
+{
+    begin_with(RULE(""));
+    for (unsigned shard = 0; shard < 3; shard++) {
+        struct client *c = worker_on(shard, "jobs.>");
+
+        expect_part(trace_job(""), text_of("Z\",\"kind\":0,\"cid\":%llu,\"sub\":\"jobs.>\"",
+                                           (unsigned long long)c->peer.cid));
+        expect_part(heard(c), "HMSG jobs.a 1 ");
+    }
+    expect_part(trace_job(""), "keeps the job until a worker has room");
+}
+
+Test(work_queue, trace_shows_that_a_job_waits_or_is_lost)
+{
+    begin_with(RULE("max_pending: 300"));
+    expect_part(trace_job("Nats-Trace-Only: true\r\n"), "would keep the job but has no worker");
+    cr_expect_eq(stats().depth, 0);
+    expect_part(trace_job(""), "keeps the job but has no worker");
+    expect_part(trace_job(""), "\"reason\":\"work_queue_full\"");
+}
+
+Test(work_queue, request_from_another_account_waits_and_is_answered)
+{
+    struct client *c;
+
+    configure("accounts { A { users: [ {user: ann, password: x} ], exports: [ {service: "
+              "\"jobs.>\"} ]\n" RULE("") "}\nB { users: [ {user: bob, password: x} ], imports: [ "
+                                         "{service: {account: A, subject: \"jobs.>\"}} ] } }");
+    publisher = join_as(1, "bob");
+    c = join_as(2, "ann");
+    say(publisher, "SUB in 9\r\n" REQUEST("1"));
+    say(c, "SUB jobs.> w 1\r\n");
+    cr_assert_eq(strlen(jobs_of(c)), 1);
+    respond(c, 0);
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+}
+
+Test(work_queue, jobs_beyond_the_maximum_of_unsub_return_in_order)
+{
+    struct client *c = worker_on(2, "jobs.>");
+
+    begin_with(RULE("max_in_flight: 9"));
+    say(c, "UNSUB 1 2\r\n");
+    say(publisher, REQUEST("1") JOB("a", "2") JOB("a", "3") JOB("a", "4") JOB("a", "5"));
+    cr_expect_str_eq(jobs_of(c), "12");
+    cr_expect_str_eq(jobs_of(worker_on(0, "jobs.>")), "345");
+    respond(c, 0); /* without a subscription, as in a drain */
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+    cr_expect_eq(stats().handed_over, 5);
+}
+
+Test(work_queue, worker_that_leaves_loses_only_the_jobs_that_it_has_got)
+{
+    struct client *c = worker_on(2, "jobs.>");
+    struct client *near = join(0);
+
+    begin_with(RULE("max_in_flight: 2, dead_letter: in"));
+    say(publisher, REQUEST("1"));
+    cr_expect_str_eq(jobs_of(c), "1");
+    fixture.is_still = true;
+    say(near, JOB("a", "2"));
+    leave(c);
+    fixture.is_still = false;
+    fixture_carry();
+    cr_expect_str_eq(heard(publisher),
+                     "HMSG in 9 44 44\r\nNATS/1.0 503\r\nNats-Job-Lost: worker_gone\r\n\r\n\r\n");
+    cr_expect_str_eq(jobs_of(worker_on(1, "jobs.>")), "2");
+    cr_expect_eq(lost(LOSS_WORKER_GONE), 1);
+}
+
+Test(work_queue, room_returns_after_max_work_and_the_job_is_not_sent_again)
+{
+    struct client *c = worker_on(0, "jobs.>");
+
+    begin_with(RULE("max_work: 2s"));
+    fixture_keep_log();
+    say(publisher, REQUEST("1") JOB("a", "2"));
+    pass(1.9);
+    cr_expect_str_eq(jobs_of(c), "1");
+    pass(0.2);
+    fixture_carry();
+    cr_expect_str_eq(jobs_of(c), "2");
+    expect_part(heard(publisher), "503\r\nNats-Job-Lost: max_work\r\n");
+    expect_part(fixture_log(), "work_queue.no_response");
+    cr_expect_eq(stats().timed_out, 1);
+}
+
+Test(work_queue, requester_and_dead_letters_learn_of_full_and_expired)
+{
+    struct client *dead = join(2);
+
+    begin_with(RULE("max_wait: 2s, max_pending: 300, dead_letter: dead"));
+    say(dead, "SUB dead 1\r\n");
+    say(publisher, REQUEST("1") REQUEST("2"));
+    expect_part(heard(publisher), "503\r\nNats-Job-Lost: work_queue_full\r\n");
+    expect_part(heard(dead),
+                "Subject: jobs.a\r\nNats-Unrouted-Reason: work_queue_full\r\n\r\n2\r\n");
+    pass(2.1);
+    fixture_carry();
+    expect_part(heard(publisher), "503\r\nNats-Job-Lost: job_expired\r\n");
+    expect_part(heard(dead), "job_expired\r\n\r\n1\r\n");
+}
+
+Test(work_queue, log_says_when_no_worker_has_subscribed_to_an_expired_job)
+{
+    begin_with(RULE("max_wait: 1s"));
+    worker_on(0, "jobs.a");
+    fixture_keep_log();
+    say(publisher, JOB("a", "1") JOB("a", "2"));
+    pass(1.1);
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 1);
+    say(publisher, JOB("b", "3"));
+    pass(1.1);
+    expect_part(fixture_log(), "work_queue.no_worker account=$G subject=\"jobs.b\" group=\"w\"");
+}
+
+Test(work_queue, dead_letters_do_not_circle)
+{
+    begin_with("work_queues: [ {subject: jobs.a, group: w, max_wait: 1s, dead_letter: jobs.b}\n"
+               "{subject: jobs.b, group: w, max_wait: 1s, dead_letter: jobs.a} ]");
+    say(publisher, JOB("a", "1"));
+    pass(10);
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 2);
+}
+
+Test(work_queue, reload_keeps_the_jobs_and_a_removed_rule_releases_them)
+{
+    struct client *c = worker_on(2, "jobs.>");
+
+    begin_with(RULE(""));
+    say(publisher, REQUEST("1") JOB("a", "2") JOB("a", "3"));
+    cr_expect_str_eq(jobs_of(c), "1");
+    configure(RULE("max_in_flight: 2"));
+    cr_expect_str_eq(jobs_of(c), "2");
+    configure("");
+    cr_expect_str_eq(heard(c), "MSG jobs.a 1 1\r\n3\r\n");
+    respond(c, 0);
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+    respond(c, 1);
+    cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
+}
+
+Test(work_queue, last_node_finishes_its_jobs_and_counts_those_that_wait)
+{
+    struct client *c = worker_on(0, "jobs.>");
+
+    begin_with(RULE(""));
+    say(publisher, JOB("a", "1") REQUEST("2"));
+    cr_expect_str_eq(jobs_of(c), "1");
+    cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_CLIENTS));
+    respond(c, 0);
+    cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_CLIENTS));
+    cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
+    fixture_carry();
+    cr_expect_str_empty(heard(c));
+    expect_part(heard(publisher), "Nats-Job-Lost: shutdown");
+}
+
+Test(work_queue, worker_gets_no_more_jobs_and_is_moved_after_its_last_response)
+{
+    begin_with(RULE("max_in_flight: 3"));
+    for (unsigned shard = 0; shard < 3; shard++) {
+        struct client *c = worker_on(shard, "jobs.>");
+        struct client *next;
+
+        reply_count = 0;
+        say(publisher, REQUEST("1") JOB("a", "2"));
+        cr_assert_str_eq(jobs_of(c), "12");
+        client_moves_close(c);
+        say(publisher, JOB("a", "3"));
+        respond(c, 1);
+        cr_assert_not(peer_is_ending(&c->peer));
+        cr_expect_str_empty(heard(c));
+        respond(c, 0);
+        cr_expect(peer_is_ending(&c->peer));
+        cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+
+        next = worker_on(shard, "jobs.>");
+        cr_assert_str_eq(jobs_of(next), "3");
+        respond(next, 2);
+        client_moves_close(next);
+        fixture_carry();
+        cr_expect(peer_is_ending(&next->peer), "it has no job");
+        leave(c);
+        leave(next);
+    }
+    cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
+}
+
+Test(work_queue, worker_that_does_not_respond_is_moved_after_max_work)
+{
+    struct client *c = worker_on(2, "jobs.>");
+
+    begin_with(RULE("max_work: 2s"));
+    say(publisher, JOB("a", "1"));
+    say(c, "UNSUB 1\r\n");
+    client_moves_close(c);
+    fixture_carry();
+    pass(1);
+    cr_expect_not(peer_is_ending(&c->peer));
+    pass(1.5);
+    fixture_carry();
+    cr_expect(peer_is_ending(&c->peer));
+}
+
+Test(work_queue, leaf_node_learns_of_the_queue_and_sends_it_jobs)
+{
+    struct client *c = worker_on(1, "jobs.a");
+    struct leaf *leaf;
+    const char *text;
+
+    fake_leafs_begin();
+    begin_with(RULE(""));
+    leaf = fake_leaf_joins("west");
+    say(join(0), "");
+    configure("work_queues: {subject: \"jobs.*\", group: w}");
+    say(join(0), "");
+    text = fake_leaf_heard(leaf);
+    expect_part(text, "LS+ jobs.* w 1\r\n");
+    cr_expect_null(strstr(text, "jobs.a"), "%s", text);
+    fake_leaf_say(leaf, "LMSG jobs.a | w 1\r\n1\r\nLMSG jobs.a | w 1\r\n2\r\n");
+    cr_expect_str_eq(jobs_of(c), "1");
+    cr_expect_eq(stats().depth, 1);
+}
+
+Test(work_queue, no_job_vanishes_uncounted_when_memory_runs_out)
+{
+    bool has_failed = true;
+
+    for (uint32_t nth = 1; has_failed; nth++) {
+        struct client *c = join(0);
+        struct work_queue_stats s;
+
+        begin_with(RULE("dead_letter: in, max_pending: 600"));
+        publisher = join(0);
+        out_of_memory_begin(nth, false);
+        say(c, "SUB jobs.> w 1\r\n");
+        say(publisher, REQUEST("1") JOB("a", "2") JOB("a", "3") JOB("a", "4") JOB("a", "5"));
+        has_failed = out_of_memory_end();
+        s = stats();
+        cr_expect_eq(s.received, s.handed_over + s.depth + s.lost[LOSS_WORK_QUEUE_FULL] +
+                                     s.lost[LOSS_OUT_OF_MEMORY]);
+        fixture_close();
+        begin();
+    }
+}
+
+/* --- a cluster -------------------------------------------------------------------------------- */
+
+/* Another node with the rule. The ranks decide in these tests: 3 is ready, and 1 is draining. */
+static struct fake_route *node_with_rule(const char *name, const char *state)
+{
+    struct fake_route *n = fake_route_connects(name);
+
+    n->version = NATTER_VERSION;
+    fake_route_introduces_itself(n);
+    fake_route_sayf(n, WQ "NODE %s\r\n", state);
+    return n;
+}
+
+static void drain(void)
+{
+    membership_set_drained(&test_cluster, true);
+    say(join(0), "");
+}
+
+Test(shared_queue, log_names_a_rule_that_only_another_node_has)
+{
+    fixture_keep_log();
+    node_with_rule("b", "3 1");
+    expect_part(fixture_log(), "work_queue.rule_missing account=$G subject=\"jobs.>\" group=\"w\"");
+}
+
+Test(shared_queue, owner_announces_the_group_and_not_its_workers)
+{
+    struct fake_route *b = fake_route_dials_in("b");
+    struct client *c;
+
+    begin_with(RULE(""));
+    expect_part(fake_route_heard(b), "RS+ $G jobs.> w 1\r\n");
+    fake_route_say(b, "RMSG $G jobs.a | w 1\r\n1\r\n");
+    c = worker_on(1, "jobs.a");
+    cr_expect_str_eq(jobs_of(c), "1");
+    cr_expect_str_empty(fake_route_heard(b));
+    configure("");
+    say(join(0), "");
+    expect_part(fake_route_heard(b), "RS- $G jobs.> w\r\nRS+ $G jobs.a w 1\r\n");
+}
+
+Test(shared_queue, members_without_credit_get_jobs_only_while_there_is_no_worker)
+{
+    struct fake_route *b = fake_route_dials_in("b");
+
+    begin_with(RULE(""));
+    fake_route_say(b, "RS+ $G jobs.> w 5\r\n");
+    say(publisher, JOB("a", "1"));
+    expect_part(fake_route_heard(b), "RMSG $G jobs.a | w 1\r\n1\r\n");
+    worker_on(0, "jobs.>");
+    say(publisher, JOB("a", "2") JOB("a", "3") JOB("a", "4"));
+    cr_expect_str_empty(fake_route_heard(b));
+    cr_expect_eq(stats().depth, 2);
+}
+
+Test(shared_queue, owner_sends_as_many_jobs_as_the_total_allows)
+{
+    struct fake_route *b;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "1 0");
+    say(publisher, REQUEST("1") JOB("a", "2") JOB("b", "3"));
+    fake_route_heard(b);
+    fake_route_say(b, WQ "CREDIT 7 1 jobs.a\r\n");
+    expect_part(fake_route_heard(b), " in 0 1\r\n1\r\n");
+    fake_route_say(b, WQ "CREDIT 7 1 jobs.a\r\n");
+    cr_expect_str_empty(fake_route_heard(b));
+    fake_route_say(b, WQ "CREDIT 7 9 jobs.a\r\n");
+    expect_part(fake_route_heard(b), "MMSG $G jobs.a work_queues w 7 0 0 ");
+    fake_route_say(
+        b, "MMSG $G jobs.a work_queues w 0 0 1 5 5 0 1\r\n2\r\n"); /* it may not receive it */
+    cr_expect_str_empty(fake_route_heard(b));
+    cr_expect(stats().depth == 2 && stats().is_owner);
+}
+
+Test(shared_queue, trace_names_the_node_of_the_worker)
+{
+    begin_with(RULE(""));
+    fake_route_say(node_with_rule("b", "1 0"), WQ "CREDIT 7 1 jobs.a\r\n");
+    expect_part(trace_job(""), "has sent the job to a worker at ");
+}
+
+Test(shared_queue, other_node_gives_credit_and_returns_what_it_has_no_room_for)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "3 1");
+    drain();
+    c = worker_on(1, "jobs.>");
+    expect_part(fake_route_heard(b), WQ "CREDIT 1 1 jobs.>\r\n");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 5 0 in 0 1\r\n1\r\nMMSG $G jobs.a "
+                      "work_queues w 1 0 0 6 0 0 1\r\n2\r\n");
+    cr_expect_str_eq(jobs_of(c), "1");
+    expect_part(fake_route_heard(b), "MMSG $G jobs.a work_queues w 0 0 0 ");
+    respond(c, 0);
+    expect_part(heard(publisher), "MSG in 9 2\r\nok\r\n");
+    cr_expect_str_eq(fake_route_heard(b), WQ "CREDIT 1 3 jobs.>\r\n");
+    say(c, "UNSUB 1\r\n");
+    expect_part(fake_route_heard(b), WQ "LEFT 1 0\r\n");
+}
+
+Test(shared_queue, job_returns_if_its_worker_has_left_earlier_in_the_turn)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "3 1");
+    drain();
+    c = worker_on(1, "jobs.>");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 5 0 0 1\r\n1\r\n");
+    cr_expect_str_eq(jobs_of(c), "1");
+    respond(c, 0);
+    fixture.is_still = true;
+    leave(c);
+    fixture_carry_within_turn(1, 0);
+    fixture.is_still = false;
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 6 0 0 1\r\n2\r\n");
+    expect_part(fake_route_heard(b), "MMSG $G jobs.a work_queues w 0 0 0 ");
+    cr_expect_eq(lost(LOSS_WORKER_GONE), 0);
+}
+
+Test(shared_queue, draining_owner_passes_on_its_jobs_and_announces_until_the_next_one_does)
+{
+    struct fake_route *b;
+    const char *text;
+
+    begin_with(RULE(""));
+    say(publisher, JOB("a", "1"));
+    pass(1);
+    b = node_with_rule("b", "2 0");
+    fake_route_heard(b);
+    drain();
+    text = fake_route_heard(b);
+    expect_part(text, WQ "NODE 1 1\r\nMMSG $G jobs.a work_queues w 0 0 0 ");
+    expect_part(text, " 1000000000 0 1\r\n1\r\n");
+    pass(1);
+    cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
+    fake_route_say(b, WQ "NODE 3 1\r\n");
+    cr_expect_null(strstr(fake_route_heard(b), "RS-"));
+    pass(0.3);
+    expect_part(fake_route_heard(b), "RS- $G jobs.> w\r\n");
+    cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
+}
+
+Test(shared_queue, node_owns_the_queue_again_when_the_owner_is_out_of_reach)
+{
+    struct fake_route *b;
+    struct client *c = worker_on(0, "jobs.>");
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "3 1");
+    drain();
+    cr_expect_not(stats().is_owner);
+    fake_route_leaves(b);
+    say(publisher, JOB("a", "1"));
+    cr_expect_str_eq(jobs_of(c), "1");
+}
+
+Test(shared_queue, jobs_from_another_node_keep_their_age_and_order)
+{
+    struct fake_route *b;
+
+    begin_with(RULE("max_in_flight: 9, max_wait: 2s"));
+    pass(5);
+    b = node_with_rule("b", "1 0");
+    say(publisher, JOB("a", "4"));
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 1 3000000000 0 1\r\n1\r\nMMSG $G jobs.a "
+                      "work_queues w 0 0 0 2 500 0 1\r\n2\r\n"
+                      "MMSG $G jobs.a work_queues w 0 0 0 3 900 0 1\r\n3\r\n");
+    cr_expect_str_eq(jobs_of(worker_on(0, "jobs.>")), "234");
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 1);
+}

@@ -1,0 +1,655 @@
+/* The health of services: each status, and what the directory, events, incidents, problems and metrics say about it. */
+#include "lib/nats/version.h"
+#include "tests/unit/lookupd/api_request.h"
+#include "tests/unit/lookupd/fixture.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define NATTER ",\"version\":\"" NATTER_VERSION "\",\"natter_proto\":1"
+#define FAILING_CHECK "\"data\":{\"check\":\"failing\",\"output\":\"disk full\"}"
+
+/* An instance of the service "web". Its ID is its index, from 1. */
+struct program {
+    struct server *server; /* NULL: it does not run */
+    const char *metadata;  /* members of an object */
+    const char *endpoint;  /* the same */
+    const char *ip;        /* of its client */
+    bool hangs;
+    bool is_denied;
+    unsigned requests;
+    unsigned errors;
+    unsigned asked;
+    unsigned asked_for_info;
+};
+
+#define PROGRAMS 10
+static struct program programs[PROGRAMS];
+static struct server *a;
+static struct server *b;
+static const struct directory *const directory = &fixture.instances.directory;
+
+static void answer(struct server *server, const char *verb, unsigned id, const char *inbox)
+{
+    struct program *program = &programs[id];
+    const char *client =
+        text_of("%s 7 %s shop", program->is_denied ? "denied" : "allowed", program->ip);
+    bool is_info = strcmp(verb, "INFO") == 0;
+    const char *json =
+        text_of("{\"name\":\"web\",\"version\":\"1.0.0\",%s\"metadata\":{%s},\"endpoints\":[{"
+                "\"name\":\"get\","
+                "\"num_requests\":%u,\"num_errors\":%u%s%s}]}",
+                is_info ? "\"description\":\"pages\"," : "", program->metadata, program->requests,
+                program->errors, program->endpoint[0] == '\0' ? "" : ",", program->endpoint);
+
+    program->asked += !is_info;
+    program->asked_for_info += is_info;
+    says(server, "RMSG $G $SYS.LOOKUPD.CLIENT %s %zu\r\n%s\r\n", inbox, strlen(client), client);
+    if (!program->hangs && !program->is_denied)
+        says(server, "RMSG $G %s %zu\r\n%s\r\n", inbox, strlen(json), json);
+}
+
+static void answer_requests(struct server *server)
+{
+    while (server->session != NULL && !server->is_silent && server->session->out.len > 0) {
+        char *text = bytes_dup(buffer_bytes(&server->session->out));
+
+        hears(server);
+        for (const char *at = text; (at = strstr(at, "RMSG $G $SRV.")) != NULL; at++) {
+            char verb[8];
+            char id[2];
+            char inbox[128];
+
+            if (sscanf(at, "RMSG $G $SRV.%7[A-Z].web.%1[1-9] %127s", verb, id, inbox) == 3)
+                answer(server, verb, (unsigned)(id[0] - '0'), inbox);
+        }
+        free(text);
+    }
+}
+
+/* Lets time pass while the programs answer. */
+static void run_for(double seconds)
+{
+    for (int steps = (int)(seconds * 10 + 0.5); steps > 0; steps--) {
+        pass(0.1);
+        answer_requests(a);
+        answer_requests(b);
+    }
+}
+
+static struct program *starts(struct server *server, unsigned id, const char *metadata)
+{
+    programs[id] =
+        (struct program){.server = server, .metadata = metadata, .endpoint = "", .ip = "10.1.1.1"};
+    says(server, "RS+ $G $SRV.PING.web.%u\r\n", id);
+    return &programs[id];
+}
+
+static void ends(unsigned id)
+{
+    says(programs[id].server, "RS- $G $SRV.PING.web.%u\r\n", id);
+}
+
+static void register_nodes(void)
+{
+    a = server_registers_with("a", "shop", NATTER ",\"zone\":\"east\"");
+    b = server_registers_with("b", "shop", NATTER ",\"zone\":\"west\"");
+}
+
+static void open_cluster(void)
+{
+    fixture_open();
+    register_nodes();
+    run_for(2);
+    new_events();
+}
+
+static void close_cluster(void)
+{
+    ask_fini();
+    fixture_close();
+}
+
+TestSuite(health, .init = open_cluster, .fini = close_cluster);
+
+static bool list_instance(void *arg, const struct instance *instance)
+{
+    char *list = arg;
+
+    snprintf(list + strlen(list), 256 - strlen(list), "%s%.*s:%s", list[0] == '\0' ? "" : " ",
+             BYTES_ARG(instance->id), instance_status_name(instance->status));
+    return true;
+}
+
+static struct directory_query of_web(struct directory_query query)
+{
+    query.account = bytes_of_str("$G");
+    if (query.name.len == 0)
+        query.name = bytes_of_str("web");
+    return query;
+}
+
+/* Returns "1:ok 2:silent". */
+static const char *list_of(struct directory_query query)
+{
+    char list[256] = "";
+
+    directory_instances(directory, &query, list_instance, list);
+    return text_of("%s", list);
+}
+
+#define QUERY(...) of_web((struct directory_query){__VA_ARGS__})
+#define ALL QUERY(.statuses = 0)
+#define PASSING QUERY(.statuses = DIRECTORY_PASSING)
+
+static const struct instance *first_instance(void)
+{
+    const struct service_name name = {bytes_of_str("$G"), bytes_of_str("web"),
+                                      bytes_of_str("shop")};
+    const struct instance *instance = directory_find(directory, &name, bytes_of_str("1"));
+
+    cr_assert_not_null(instance);
+    return instance;
+}
+
+static void expect_text(struct bytes text, const char *expected)
+{
+    cr_expect_str_eq(text_of("%.*s", BYTES_ARG(text)), expected);
+}
+
+static void expect_event(const char *part)
+{
+    const char *events = new_events();
+
+    cr_expect_not_null(strstr(events, part), "%s", events);
+}
+
+/* --- the profile ------------------------------------------------------------------------------ */
+
+Test(health, new_instance_has_its_address_after_a_tenth_of_a_second)
+{
+    starts(a, 1, "\"address\":\"[fd00::1]\",\"port\":8080,\"tags\":\" a, ,b\"");
+    cr_expect_str_eq(list_of(ALL), "1:new");
+    cr_expect_str_eq(list_of(PASSING), "");
+    run_for(0.1);
+    cr_expect_str_eq(list_of(PASSING), "1:ok");
+    cr_expect_eq(first_instance()->address.kind, INSTANCE_ADDRESS_IPV6);
+    expect_text(first_instance()->address.text, "fd00::1");
+    cr_expect_eq(first_instance()->profile.port, 8080);
+    expect_text(first_instance()->profile.tags, "a,b");
+    expect_text(first_instance()->profile.description, "pages");
+}
+
+Test(health, client_at_the_loopback_address_of_ipv6_gets_that_of_ipv4)
+{
+    starts(a, 1, "")->ip = "::1";
+    run_for(1);
+    expect_text(first_instance()->address.text, "127.0.0.1");
+    cr_expect_str_eq(first_instance()->client.ip, "::1");
+    ends(1);
+    starts(a, 1, "\"address\":\"::1\"")->ip = "::1";
+    run_for(1);
+    expect_text(first_instance()->address.text, "::1");
+}
+
+Test(health, address_is_that_of_the_client_unless_the_metadata_has_one)
+{
+    struct program *one = starts(a, 1, "");
+
+    run_for(1);
+    expect_text(first_instance()->address.text, "10.1.1.1");
+    one->metadata = "\"address\":\"db.example.\"";
+    run_for(4);
+    cr_expect_eq(first_instance()->address.kind, INSTANCE_ADDRESS_NAME);
+    expect_text(first_instance()->address.text, "db.example");
+    one->metadata = "\"address\":\"a b\",\"port\":\"65536\"";
+    run_for(4);
+    cr_expect_eq(first_instance()->address.kind, INSTANCE_ADDRESS_NONE);
+    cr_expect_eq(first_instance()->profile.port, 0);
+}
+
+Test(health, metadata_is_limited_but_keeps_the_port)
+{
+    static char json[1 << 16];
+    int len = snprintf(json, sizeof json,
+                       "{\"name\":\"web\",\"metadata\":{\"long\":\"%02000d\",\"o\":{},", 0);
+    struct instance_profile profile;
+
+    for (int i = 0; i < 200; i++)
+        len += snprintf(json + len, sizeof json - (size_t)len, "\"k%d\":\"%0200d\",", i / 2, 0);
+    snprintf(json + len, sizeof json - (size_t)len, "\"port\":\"80\"}}");
+    cr_assert(instance_profile_read(bytes_of_str(json), &profile));
+    snprintf(json, sizeof json, "%.*s", BYTES_ARG(profile.metadata));
+    cr_expect_eq(profile.port, 80);
+    cr_expect_eq(count_of(json, "\"long\"") + count_of(json, "\"o\""), 0);
+    cr_expect_eq(count_of(json, "\"k0\""), 1);
+    cr_expect_eq(count_of(json, "\"k"), 20);
+    free(profile.memory);
+}
+
+Test(health, keys_of_metadata_that_cannot_be_printed_are_left_out)
+{
+    const char *json = "{\"name\":\"web\",\"metadata\":{\"a\":\"1\",\"a\\u001b\":\"2\"}}";
+    struct instance_profile profile;
+
+    cr_assert(instance_profile_read(bytes_of_str(json), &profile));
+    expect_text(profile.metadata, "\"a\":\"1\"");
+    free(profile.memory);
+}
+
+Test(health, statistics_are_asked_for_every_four_seconds_and_info_once)
+{
+    const struct program *one = starts(a, 1, "");
+    unsigned before;
+
+    run_for(5);
+    before = one->asked;
+    run_for(40);
+    cr_expect_eq(one->asked - before, 10);
+    cr_expect_eq(one->asked_for_info, 1);
+}
+
+Test(health, requests_are_spread_over_the_interval)
+{
+    size_t most = 0;
+
+    for (unsigned i = 0; i < 200; i++)
+        says(a, "RS+ MANY $SRV.PING.many.%u\r\n", i);
+    run_for(8);
+    for (unsigned i = 0; i < 40; i++) {
+        size_t count;
+
+        pass(0.1);
+        count = count_of(hears(a), "$SRV.STATS.");
+        most = count > most ? count : most;
+    }
+    cr_expect(most > 0 && most < 20, "%zu", most);
+}
+
+/* --- statuses --------------------------------------------------------------------------------- */
+
+Test(health, killed_instance_is_gone_at_once)
+{
+    starts(a, 1, "");
+    run_for(1);
+    ends(1);
+    cr_expect_str_eq(list_of(ALL), "");
+    expect_event("service.removed");
+}
+
+Test(health, hung_instance_is_silent_within_six_seconds_and_recovers)
+{
+    struct program *one = starts(a, 1, "");
+
+    starts(a, 2, "");
+    run_for(1);
+    one->hangs = true;
+    run_for(6.1);
+    cr_expect_str_eq(list_of(ALL), "1:silent 2:ok");
+    cr_expect_str_eq(list_of(PASSING), "2:ok");
+    expect_event("\"status\":\"silent\",\"reason\":\"it does not answer\"");
+    one->hangs = false;
+    run_for(4);
+    cr_expect_str_eq(list_of(PASSING), "1:ok 2:ok");
+}
+
+Test(health, instance_fails_while_most_recent_requests_do)
+{
+    struct program *one = starts(a, 1, "");
+
+    one->requests = 100000;
+    run_for(5);
+    one->requests += 10;
+    one->errors += 5;
+    run_for(4);
+    cr_expect_str_eq(list_of(ALL), "1:ok");
+    one->requests += 10;
+    one->errors += 10;
+    run_for(4);
+    cr_expect_str_eq(list_of(ALL), "1:failing");
+    run_for(12);
+    cr_expect_str_eq(list_of(ALL), "1:ok");
+    one->requests += 2;
+    one->errors += 2;
+    run_for(4);
+    cr_expect_str_eq(list_of(ALL), "1:ok");
+}
+
+Test(health, failing_instances_pass_only_if_none_is_ok)
+{
+    char reason[INSTANCE_REASON_SIZE];
+
+    starts(a, 1, "\"tags\":\"x\"")->endpoint = FAILING_CHECK;
+    starts(a, 2, "");
+    run_for(1);
+    expect_text(instance_reason(first_instance(), reason), "its check fails: disk full");
+    cr_expect_str_eq(list_of(PASSING), "2:ok");
+    cr_expect_str_eq(list_of(QUERY(.statuses = DIRECTORY_PASSING, .tag = bytes_of_str("x"))),
+                     "1:failing");
+    ends(2);
+    cr_expect_str_eq(list_of(PASSING), "1:failing");
+}
+
+Test(health, instance_that_may_not_answer_is_unknown_and_passes)
+{
+    starts(a, 1, "")->is_denied = true;
+    run_for(20);
+    cr_expect_str_eq(list_of(PASSING), "1:unknown");
+    expect_text(first_instance()->address.text, "10.1.1.1");
+}
+
+Test(health, instances_of_a_lost_node_have_ten_seconds_to_come_back)
+{
+    starts(a, 1, "");
+    starts(a, 2, "");
+    run_for(1);
+    new_events();
+    server_leaves(a);
+    run_for(9.9);
+    cr_expect_str_eq(list_of(PASSING), "1:moving 2:moving");
+    starts(b, 1, "");
+    cr_expect_str_eq(first_instance()->node->id, "b");
+    cr_expect_eq(count_of(new_events(), "service.removed"), 0);
+    run_for(0.1);
+    cr_expect_str_eq(list_of(PASSING), "1:ok");
+    cr_expect_eq(count_of(new_events(), "service.down"), 0);
+}
+
+Test(health, ten_seconds_to_come_back_begin_when_there_is_a_node_again)
+{
+    starts(a, 1, "");
+    starts(a, 2, "");
+    run_for(1);
+    server_leaves(a);
+    server_leaves(b);
+    pass(65);
+    register_nodes();
+    run_for(9.9);
+    cr_expect(directory_is_known(directory));
+    cr_expect_str_eq(list_of(PASSING), "1:moving 2:moving");
+    starts(b, 1, "");
+    run_for(0.2);
+    cr_expect_str_eq(list_of(PASSING), "1:ok");
+}
+
+Test(health, only_healthy_instances_move_from_a_draining_node)
+{
+    starts(a, 1, "");
+    starts(a, 2, "")->hangs = true;
+    run_for(3);
+    registry_drain(&fixture.registry, member_of(a));
+    cr_expect_str_eq(list_of(ALL), "1:ok 2:silent");
+    ends(1);
+    ends(2);
+    cr_expect_str_eq(list_of(ALL), "1:moving");
+}
+
+Test(health, instance_stays_at_its_new_node_when_the_old_one_notices)
+{
+    starts(a, 1, "");
+    run_for(1);
+    starts(b, 1, "");
+    cr_expect_str_eq(first_instance()->node->id, "b");
+    server_leaves(a);
+    run_for(20);
+    cr_expect_str_eq(list_of(ALL), "1:ok");
+}
+
+Test(health, instance_is_listed_once_when_its_cluster_returns_with_another_name)
+{
+    starts(a, 1, "");
+    run_for(1);
+    server_leaves(a);
+    server_leaves(b);
+    a = server_registers_with("c", "renamed", NATTER);
+    starts(a, 1, "");
+    cr_expect_str_eq(list_of(PASSING), "1:moving");
+    run_for(0.1);
+    cr_expect_str_eq(list_of(ALL), "1:ok");
+    run_for(15);
+    cr_expect_null(strstr(new_events(), "service.down"));
+}
+
+Test(health, same_id_in_another_cluster_ends_no_instance_of_a_cluster_with_nodes)
+{
+    starts(a, 1, "");
+    starts(b, 2, "");
+    run_for(1);
+    server_leaves(a);
+    a = server_registers_with("c", "farm", NATTER);
+    starts(a, 1, "");
+    starts(a, 2, "");
+    run_for(1);
+    cr_expect_str_eq(list_of(ALL), "1:ok 2:ok 1:moving 2:ok");
+}
+
+Test(health, silence_of_the_node_is_not_blamed_on_its_instances)
+{
+    starts(a, 1, "");
+    run_for(1);
+    a->is_silent = true;
+    run_for(6.1);
+    cr_expect_str_eq(list_of(PASSING), "1:moving");
+    a->is_silent = false;
+    run_for(4);
+    cr_expect_str_eq(list_of(PASSING), "1:ok");
+}
+
+Test(health, suspended_daemon_does_not_blame_instances)
+{
+    starts(a, 1, "");
+    run_for(1);
+    while (first_instance()->request == NULL)
+        pass(0.05);
+    says(a, "PONG\r\n");
+    sleep_through(60);
+    cr_expect_str_eq(list_of(ALL), "1:ok");
+}
+
+Test(health, instances_of_a_tombstoned_node_are_hidden)
+{
+    starts(a, 1, "");
+    starts(b, 2, "");
+    run_for(1);
+    registry_tombstone(&fixture.registry, member_of(a));
+    cr_expect_str_eq(list_of(ALL), "2:ok");
+}
+
+/* --- queries ---------------------------------------------------------------------------------- */
+
+Test(health, queries_filter_and_put_near_instances_first)
+{
+    starts(a, 1, "\"tags\":\"Blue,x\"");
+    starts(b, 2, "\"tags\":\"x\"");
+    starts(a, 3, "");
+    run_for(1);
+    cr_expect_str_eq(list_of(QUERY(.tag = bytes_of_str("x"))), "1:ok 2:ok");
+    cr_expect_str_eq(list_of(QUERY(.tag = bytes_of_str("blue"))), "");
+    cr_expect_str_eq(list_of(QUERY(.name = bytes_of_str("WEB"))), "");
+    cr_expect_str_eq(list_of(QUERY(.name = bytes_of_str("WEB"), .tag = bytes_of_str("blue"),
+                                   .ignores_case = true)),
+                     "1:ok");
+    cr_expect_str_eq(list_of(QUERY(.zone = bytes_of_str("east"))), "1:ok 3:ok");
+    cr_expect_str_eq(list_of(QUERY(.near = bytes_of_str("west"))), "2:ok 1:ok 3:ok");
+    cr_expect_str_eq(list_of(QUERY(.rotation = 5)), "3:ok 1:ok 2:ok");
+    cr_expect_str_eq(list_of(QUERY(.cluster = bytes_of_str("farm"))), "");
+}
+
+Test(health, index_ignores_counters_and_other_services)
+{
+    const struct directory_query query = PASSING;
+    struct program *one = starts(a, 1, "");
+    uint64_t version;
+    uint64_t index;
+
+    run_for(1);
+    index = directory_index(directory, &query);
+    version = directory_version(directory, &query);
+    one->requests = 9;
+    says(a, "RS+ $G $SRV.PING.other.1\r\n");
+    run_for(5);
+    cr_expect_eq(directory_version(directory, &query), version);
+    starts(a, 2, "");
+    cr_expect_neq(directory_version(directory, &query), version);
+    cr_expect_eq(directory_index(directory, &query), index);
+    run_for(1);
+    cr_expect_neq(directory_index(directory, &query), index);
+}
+
+Test(health, another_daemon_has_the_same_index)
+{
+    const struct directory_query query = ALL;
+    uint64_t index;
+
+    cr_expect_neq(directory_index(directory, &query), 0);
+    starts(a, 1, "\"port\":\"80\"");
+    starts(b, 2, "");
+    run_for(7);
+    index = directory_index(directory, &query);
+    cr_expect_lt(index, UINT64_C(1) << 53);
+    close_cluster();
+    open_cluster();
+    starts(b, 2, "")->requests = 5;
+    run_for(1);
+    starts(a, 1, "\"port\":\"80\"");
+    run_for(1);
+    cr_expect_eq(directory_index(directory, &query), index);
+}
+
+Test(health, directory_is_unknown_without_nodes_and_until_instances_were_asked)
+{
+    cr_expect(directory_is_known(directory));
+    server_leaves(a);
+    cr_expect(directory_is_known(directory));
+    server_leaves(b);
+    run_for(20);
+    cr_expect_not(directory_is_known(directory));
+    register_nodes();
+    starts(a, 1, "")->hangs = true;
+    run_for(2);
+    cr_expect_not(directory_is_known(directory));
+    run_for(0.2);
+    cr_expect(directory_is_known(directory));
+}
+
+/* The daemon starts anew, and the node "a" says that it has a route to "b". */
+static void only_a_registers(void)
+{
+    const char *json =
+        "{\"server\":{\"id\":\"a\"},\"statsz\":{\"routes\":[{\"name\":\"name-b\"}]}}";
+
+    server_leaves(a);
+    server_leaves(b);
+    a = server_registers_with("a", "shop", NATTER);
+    says(a, "RMSG $SYS $SYS.SERVER.a.STATSZ %zu\r\n%s\r\n", strlen(json), json);
+}
+
+Test(health, directory_is_unknown_until_a_late_node_has_told_its_instances)
+{
+    only_a_registers();
+    run_for(10);
+    cr_expect_not(directory_is_known(directory));
+    b = server_registers_with("b", "shop", NATTER);
+    run_for(1);
+    cr_expect_not(directory_is_known(directory));
+    starts(b, 1, "");
+    run_for(0.6);
+    cr_expect(directory_is_known(directory));
+    cr_expect_str_eq(list_of(PASSING), "1:ok");
+}
+
+Test(health, daemon_waits_only_twelve_seconds_for_a_node_that_never_registers)
+{
+    only_a_registers();
+    run_for(11.9);
+    cr_expect_not(directory_is_known(directory));
+    run_for(0.2);
+    cr_expect(directory_is_known(directory));
+}
+
+/* --- problems, incidents and metrics ---------------------------------------------------------- */
+
+#define HEALTHY_METRIC                                                                             \
+    "natter_lookupd_service_healthy_instances{service=\"web\",account=\"$G\",cluster=\"shop\"} "
+
+static size_t count_down(void)
+{
+    return count_of(ask_text("/problems"), "\"service_down\"");
+}
+
+Test(health, stopped_service_is_a_problem_for_ten_minutes)
+{
+    starts(a, 1, "");
+    run_for(1);
+    cr_expect_eq(count_of(ask_text("/metrics"), HEALTHY_METRIC "1\n"), 1);
+    cr_expect_eq(count_down(), 0);
+    ends(1);
+    expect_event("service.down shop {\"service\":\"web\"}");
+    expect_part("/problems", "problems.0.text", "\"The service 'web' has no instance left.\"");
+    pass(599);
+    cr_expect_eq(count_down(), 1);
+    cr_expect_eq(count_of(ask_text("/metrics"), HEALTHY_METRIC "0\n"), 1);
+    expect_part("/incidents?kind=service", "incidents.0.kind", "\"service.down\"");
+    pass(1);
+    cr_expect_eq(count_down(), 0);
+    cr_expect_eq(count_of(ask_text("/metrics"), HEALTHY_METRIC), 0);
+}
+
+Test(health, broken_service_is_a_problem_until_it_works)
+{
+    struct program *one = starts(a, 1, "");
+
+    one->endpoint = FAILING_CHECK;
+    run_for(25);
+    expect_part("/problems", "problems.0.severity", "\"critical\"");
+    expect_part("/problems", "problems.0.service", "\"web\"");
+    expect_part("/incidents?kind=service", "total", "0");
+    run_for(600);
+    cr_expect_eq(count_down(), 1);
+    expect_part("/incidents?kind=broken", "incidents.0.text",
+                "\"has a broken instance: its check fails: disk full\"");
+    one->endpoint = "";
+    run_for(4);
+    cr_expect_eq(count_down(), 0);
+    expect_event("service.up");
+    expect_part("/incidents?kind=down,up,broken,recovered", "total", "4");
+}
+
+Test(health, quick_restart_is_no_incident)
+{
+    starts(a, 1, "");
+    run_for(1);
+    ends(1);
+    run_for(20);
+    starts(a, 2, "");
+    run_for(40);
+    cr_expect_eq(count_down(), 0);
+    expect_part("/incidents?kind=service", "total", "0");
+}
+
+Test(health, daemon_without_nodes_reports_no_service_as_down)
+{
+    starts(a, 1, "");
+    run_for(1);
+    server_leaves(a);
+    server_leaves(b);
+    pass(60);
+    cr_expect_eq(count_down(), 0);
+    cr_expect_eq(count_of(ask_text("/metrics"), HEALTHY_METRIC), 0);
+    expect_part("/incidents?kind=service", "total", "0");
+}
+
+Test(health, greedy_account_does_not_hide_the_problems_and_metrics_of_others)
+{
+    for (unsigned i = 0; i < 3000; i++) {
+        const char *line = text_of("RS+ #GREEDY $SRV.PING.s%u.1\r\n", i);
+
+        server_session_input(b->session, bytes_of_str(line));
+    }
+    starts(a, 1, "")->hangs = true;
+    run_for(2.5);
+    cr_expect_eq(count_down(), 21);
+    cr_expect_eq(count_of(ask_text("/metrics"), HEALTHY_METRIC "0\n"), 1);
+    cr_expect_eq(count_of(ask_text("/metrics"), "healthy_instances{"), 1001);
+}

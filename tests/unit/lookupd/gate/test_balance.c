@@ -1,0 +1,197 @@
+/* Nodes that are drained, or have more than their share of clients, are asked to close some. */
+#include "lookupd/gate/balance.h"
+
+#include "tests/unit/lookupd/fixture.h"
+
+#include <criterion/criterion.h>
+
+static uint64_t due_ns;
+
+static void begin(void)
+{
+    fixture_open();
+    fixture.options.balances_clients = true;
+    due_ns = 0;
+}
+
+#define NATTER ",\"version\":\"2.11.0-natter.0.1.0\""
+
+TestSuite(balance, .init = begin, .fini = fixture_close);
+
+static void tick(void)
+{
+    pass(1);
+    balance_tick(&fixture.registry, &due_ns);
+}
+
+Test(balance, node_with_too_many_clients_is_asked_every_second)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    struct server *b = server_registers_with("b", "shop", NATTER);
+
+    reports_clients(a, 300);
+    reports_clients(b, 0);
+    hears(a);
+    hears(b);
+    balance_tick(&fixture.registry, &due_ns);
+    cr_expect_eq(count_of(hears(a), "RMSG $SYS $SYS.REQ.SERVER.a.MOVE 12\r\n{\"keep\":166}\r\n"),
+                 1);
+    cr_expect_eq(count_of(hears(b), "MOVE"), 0);
+    balance_tick(&fixture.registry, &due_ns);
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0, "not twice at the same time");
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 1);
+    reports_clients(a, 166);
+    reports_clients(b, 134);
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0);
+}
+
+Test(balance, only_nodes_that_clients_can_use_instead_count)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER ",\"zone\":\"east\"");
+
+    reports_clients(a, 300);
+    server_registers_with("b", "shop", ",\"zone\":\"west\"");
+    server_registers_with("c", "mill", ",\"zone\":\"east\"");
+    registry_drain(&fixture.registry,
+                   member_of(server_registers_with("d", "shop", ",\"zone\":\"east\"")));
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0);
+    reports_clients(server_registers_with("e", "shop", ",\"zone\":\"east\""), 0);
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 1);
+}
+
+/* Otherwise anybody could switch balancing off. */
+Test(balance, connections_to_the_gate_do_not_count)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    struct server *b = server_registers_with("b", "shop", NATTER);
+
+    reports_clients(a, 300);
+    reports_clients(b, 0);
+    member_of(b)->sent_clients = 1000;
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE 12\r\n{\"keep\":166}\r\n"), 1);
+}
+
+/* A node that has just registered again may have as many clients as before. */
+Test(balance, nodes_count_when_they_have_reported_their_load)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    struct server *b = server_registers_with("b", "shop", NATTER);
+
+    reports_clients(a, 100);
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0);
+    reports_clients(b, 100);
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0);
+    reports_clients(b, 0);
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 1);
+}
+
+/* The number of times that <server> is asked to move clients in <seconds>. It always has 300 clients, and <other> has
+ * 5. */
+static size_t asked_in_vain(struct server *server, struct server *other, int seconds)
+{
+    size_t count = 0;
+
+    for (int i = 0; i < seconds; i++) {
+        reports_clients(server, 300);
+        reports_clients(other, 5);
+        tick();
+        count += count_of(hears(server), "MOVE");
+    }
+    return count;
+}
+
+Test(balance, clients_that_always_come_back_may_stay)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    struct server *full = server_registers_with("b", "shop", NATTER);
+
+    cr_expect_eq(asked_in_vain(a, full, 100), 30);
+    server_registers_with("c", "shop", NATTER);
+    cr_expect_eq(asked_in_vain(a, full, 10), 10, "another node may accept them");
+    cr_expect_eq(asked_in_vain(a, full, 100), 20);
+    cr_expect_eq(asked_in_vain(a, full, 3600), 30, "tries again after an hour");
+}
+
+Test(balance, node_that_had_its_share_may_move_clients_again)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    struct server *other = server_registers_with("b", "shop", NATTER);
+
+    cr_expect_eq(asked_in_vain(a, other, 20), 20);
+    reports_clients(a, 5);
+    tick();
+    cr_expect_eq(asked_in_vain(a, other, 100), 30);
+}
+
+Test(balance, suspended_daemon_continues)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    struct server *other = server_registers_with("b", "shop", NATTER);
+
+    cr_expect_eq(asked_in_vain(a, other, 20), 20);
+    pass(60);
+    cr_expect_eq(asked_in_vain(a, other, 100), 10);
+}
+
+Test(balance, nats_server_is_not_asked)
+{
+    struct server *a = server_registers_with("a", "shop", "");
+
+    reports_clients(a, 300);
+    server_registers_with("b", "shop", NATTER);
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0);
+}
+
+Test(balance, drained_node_moves_all_clients)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    struct server *other;
+
+    fixture.options.balances_clients = false;
+    reports_clients(a, 3);
+    registry_drain(&fixture.registry, member_of(a));
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0, "there is no other node");
+    other = server_registers_with("b", "shop", NATTER);
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE 10\r\n{\"keep\":0}\r\n"), 1);
+    cr_expect_eq(asked_in_vain(a, other, 100), 29, "clients that come back may stay");
+    registry_undrain(&fixture.registry, member_of(a));
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0);
+}
+
+Test(balance, last_client_of_a_drained_node_may_stay)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    size_t count = 0;
+
+    server_registers_with("b", "shop", NATTER);
+    registry_drain(&fixture.registry, member_of(a));
+    for (int i = 0; i < 100; i++) {
+        reports_clients(a, 1);
+        tick();
+        count += count_of(hears(a), "MOVE");
+    }
+    cr_expect_eq(count, 30);
+}
+
+Test(balance, is_off_by_default)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+
+    fixture.options.balances_clients = false;
+    server_registers_with("b", "shop", NATTER);
+    reports_clients(a, 300);
+    tick();
+    cr_expect_eq(count_of(hears(a), "MOVE"), 0);
+}

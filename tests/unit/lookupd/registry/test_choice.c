@@ -1,0 +1,235 @@
+/* The choice of a node for a new client. */
+#include "lookupd/registry/choice/choice.h"
+
+#include "tests/unit/lookupd/fixture.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+TestSuite(choice, .init = fixture_open, .fini = fixture_close);
+
+static const char *const ids[] = {"a", "b", "c", "d", "e"};
+
+static void register_five_nodes(void)
+{
+    for (size_t i = 0; i < 5; i++)
+        server_registers(ids[i]);
+}
+
+/* The IDs of the chosen nodes, best first. */
+static const char *choose_by(const struct choice_request *wish, bool is_taken)
+{
+    static char shown[CHOICE_MAX * 8];
+    struct member *best[CHOICE_MAX];
+    size_t count = choice_make(&fixture.registry, wish, is_taken, best);
+
+    shown[0] = '\0';
+    for (size_t i = 0; i < count; i++) {
+        size_t len = strlen(shown);
+
+        snprintf(shown + len, sizeof shown - len, "%s%s", i > 0 ? " " : "",
+                 best[i]->info.server_id);
+    }
+    return shown;
+}
+
+static const char *choose(size_t count)
+{
+    return choose_by(&(struct choice_request){.count = count}, false);
+}
+
+static const char *choose_near_zone(const char *zone, size_t count)
+{
+    return choose_by(&(struct choice_request){.zone = bytes_of_str(zone), .count = count}, false);
+}
+
+static const char *choose_in_cluster(const char *cluster)
+{
+    return choose_by(&(struct choice_request){.cluster = bytes_of_str(cluster), .count = 9}, false);
+}
+
+static const char *choose_and_count(void)
+{
+    return choose_by(&(struct choice_request){.count = 1}, true);
+}
+
+Test(choice, least_loaded_node_comes_first)
+{
+    reports_clients(server_registers("a"), 30);
+    reports_clients(server_registers("b"), 10);
+    reports_clients(server_registers("c"), 20);
+    cr_expect_str_eq(choose(3), "b c a");
+    cr_expect_str_eq(choose(1), "b");
+    cr_expect_str_eq(choose(2), "b c");
+    cr_expect_str_eq(choose(CHOICE_MAX), "b c a");
+}
+
+Test(choice, chooses_nothing_without_nodes)
+{
+    cr_expect_str_eq(choose(3), "");
+    cr_expect_str_eq(choose_and_count(), "");
+}
+
+Test(choice, sent_clients_count_until_the_next_load_report)
+{
+    struct server *a = server_registers("a");
+
+    reports_clients(a, 10);
+    reports_clients(server_registers("b"), 12);
+    cr_expect_str_eq(choose_and_count(), "a");
+    cr_expect_str_eq(choose_and_count(), "a");
+    choose_and_count(); /* either node: their loads are equal now */
+    cr_expect_str_neq(choose(1), "");
+    choose_and_count();
+    cr_expect_eq(member_of(a)->sent_clients, 3);
+    reports_clients(a, 13);
+    cr_expect_eq(member_of(a)->sent_clients, 0);
+    cr_expect_eq(member_of(a)->connecting_clients, 0, "all have arrived");
+}
+
+Test(choice, connecting_clients_count_for_one_more_report)
+{
+    struct server *a = server_registers("a");
+
+    reports_clients(a, 100);
+    reports_clients(server_registers("b"), 105);
+    for (int i = 0; i < 5; i++)
+        cr_expect_str_eq(choose_and_count(), "a");
+    reports_clients(a, 101); /* four are still connecting */
+    cr_expect_eq(member_of(a)->connecting_clients, 4);
+    reports_clients(a, 102);
+    cr_expect_eq(member_of(a)->connecting_clients, 0,
+                 "the missing clients count for one report only");
+    cr_expect_str_eq(choose(1), "a");
+    reports_clients(a, 50);
+    cr_expect_eq(member_of(a)->connecting_clients, 0, "no client was sent there");
+}
+
+Test(choice, choice_take_back_uncounts_a_client)
+{
+    struct server *a = server_registers("a");
+
+    choose_and_count();
+    choose_and_count();
+    choice_take_back(member_of(a));
+    cr_expect_eq(member_of(a)->sent_clients, 1);
+    reports_clients(a, 0);
+    cr_expect_eq(member_of(a)->connecting_clients, 1);
+    choice_take_back(member_of(a));
+    choice_take_back(member_of(a));
+    cr_expect_eq(member_of(a)->connecting_clients, 0);
+    cr_expect_eq(member_of(a)->sent_clients, 0);
+}
+
+Test(choice, nodes_in_the_clients_zone_come_first)
+{
+    reports_clients(server_registers_with("a", "shop", ",\"zone\":\"east\""), 100);
+    reports_clients(server_registers_with("b", "shop", ",\"zone\":\"west\""), 1);
+    reports_clients(server_registers_with("c", "shop", ",\"zone\":\"east\""), 200);
+    reports_clients(server_registers("d"), 0);
+    cr_expect_str_eq(choose_near_zone("east", 4), "a c d b");
+    cr_expect_str_eq(choose_near_zone("west", 4), "b d a c");
+    cr_expect_str_eq(choose_near_zone("south", 4), "d b a c");
+    cr_expect_str_eq(choose_near_zone("", 4), "d b a c", "an unknown zone matches no node");
+}
+
+Test(choice, skips_draining_and_tombstoned_nodes)
+{
+    register_five_nodes();
+    registry_drain(&fixture.registry, registry_find(&fixture.registry, bytes_of_str("a")));
+    registry_tombstone(&fixture.registry, registry_find(&fixture.registry, bytes_of_str("b")));
+    says(&fixture.servers[2], "%s", info_line("c", "shop", ",\"ldm\":true"));
+    says(&fixture.servers[3], "RMSG $SYS $SYS.SERVER.d.SHUTDOWN 0\r\n\r\n");
+    cr_expect_str_eq(choose(9), "e");
+    registry_undrain(&fixture.registry, registry_find(&fixture.registry, bytes_of_str("a")));
+    registry_drain(&fixture.registry, registry_find(&fixture.registry, bytes_of_str("e")));
+    cr_expect_str_eq(choose(9), "a");
+}
+
+Test(choice, skips_nodes_without_a_usable_url)
+{
+    struct server *a = server_registers("a");
+
+    server_registers_with("b", "shop", ",\"connect_urls\":[]");
+    server_registers_with("c", "shop", ",\"connect_urls\":[\"nonsense\",\"x y:1\"]");
+    cr_expect_str_eq(choose(9), "a");
+    says(a, "%s", info_line("a", "shop", ",\"ws_connect_urls\":[\"10.0.0.1:8080\"]"));
+    cr_expect_str_eq(choose_by(&(struct choice_request){.websocket = true, .count = 9}, false),
+                     "a");
+    says(a, "%s", info_line("a", "shop", ""));
+    cr_expect_str_eq(choose_by(&(struct choice_request){.websocket = true, .count = 9}, false), "");
+}
+
+Test(choice, chooses_in_the_requested_cluster)
+{
+    server_registers_with("a", "shop", "");
+    server_registers_with("b", "farm", "");
+    cr_expect_str_eq(choose_in_cluster("shop"), "a");
+    cr_expect_str_eq(choose_in_cluster("farm"), "b");
+    cr_expect_str_eq(choose_in_cluster("sho"), "");
+}
+
+Test(choice, default_is_the_largest_cluster)
+{
+    struct server *c;
+
+    server_registers_with("a", "shop", "");
+    server_registers_with("b", "farm", "");
+    cr_expect_str_eq(choose(9), "b", "the first by name among equally large clusters");
+    c = server_registers_with("c", "shop", "");
+    reports_clients(c, 5);
+    cr_expect_str_eq(choose(9), "a c");
+    registry_drain(&fixture.registry, member_of(c));
+    cr_expect_str_eq(choose(9), "a", "draining nodes count for the size of a cluster");
+}
+
+Test(choice, generated_cluster_names_count_as_one_cluster)
+{
+    reports_clients(server_registers_with("a", "x1", ",\"cluster_dynamic\":true"), 1);
+    reports_clients(server_registers_with("b", "x2", ",\"cluster_dynamic\":true"), 2);
+    server_registers_with("c", "shop", "");
+    cr_expect_str_eq(choose(9), "a b");
+}
+
+Test(choice, burst_of_clients_is_spread_evenly)
+{
+    register_five_nodes();
+    for (int i = 0; i < 1000; i++)
+        choose_and_count();
+    for (size_t i = 0; i < 5; i++)
+        cr_expect_eq(member_of(&fixture.servers[i])->sent_clients, 200);
+}
+
+/* All clients are sent out before any of them connects, while one node after the other reports
+ * its load. */
+Test(choice, burst_is_spread_evenly_while_nodes_report)
+{
+    unsigned sent[5] = {0};
+
+    register_five_nodes();
+    for (unsigned i = 0; i < 1000; i++) {
+        sent[choose_and_count()[0] - 'a']++;
+        if (i % 200 == 100)
+            reports_clients(&fixture.servers[i / 200], sent[i / 200] / 2);
+    }
+    for (size_t i = 0; i < 5; i++)
+        cr_expect(sent[i] >= 180 && sent[i] <= 220, "%s has got %u", ids[i], sent[i]);
+}
+
+Test(choice, equal_nodes_come_in_random_order)
+{
+    unsigned first[5] = {0};
+    unsigned last[5] = {0};
+
+    register_five_nodes();
+    for (int i = 0; i < 1000; i++) {
+        const char *order = choose(5);
+
+        first[order[0] - 'a']++;
+        last[order[8] - 'a']++;
+    }
+    for (size_t i = 0; i < 5; i++) {
+        cr_expect(first[i] > 140 && first[i] < 260, "%s was first %u times", ids[i], first[i]);
+        cr_expect(last[i] > 140 && last[i] < 260, "%s was last %u times", ids[i], last[i]);
+    }
+}

@@ -1,0 +1,334 @@
+/* Lost nodes, and the list of incidents. */
+#include "lib/nats/version.h"
+#include "lookupd/registry/members/lost_nodes.h"
+#include "tests/unit/lookupd/api_request.h"
+#include "tests/unit/lookupd/fixture.h"
+
+#include <criterion/criterion.h>
+
+#define HOUR 3600.0
+
+static void close_fixture(void)
+{
+    ask_fini();
+    fixture_close();
+}
+
+TestSuite(lost_nodes, .init = fixture_open, .fini = close_fixture);
+TestSuite(incidents, .init = fixture_open, .fini = close_fixture);
+
+static size_t count_lost_problems(void)
+{
+    size_t count = count_of(ask_text("/problems"), "node_lost");
+
+    cr_expect_eq(count_of(ask_text("/metrics"), "lost_node_time_seconds{"), count);
+    return count;
+}
+
+/* --- lost leaf nodes -------------------------------------------------------------------------- */
+
+static void reports_leaf(struct server *hub, const char *what, const char *account,
+                         const char *name)
+{
+    const char *json = text_of(
+        "{\"client\":{\"acc\":\"%s\",\"name\":\"%s\",\"host\":\"10.1.1.1\"}}", account, name);
+
+    says(hub, "RMSG $SYS $SYS.SERVER.%s.LEAFNODE.%s %zu\r\n%s\r\n", hub->id, what, strlen(json),
+         json);
+}
+
+static size_t count_lost_leafs(void)
+{
+    return count_of(ask_text("/problems"), "leafnode_lost");
+}
+
+Test(lost_nodes, leaf_node_is_lost_until_it_joins_any_node_in_its_account)
+{
+    struct server *a = server_registers("a");
+    struct server *b;
+
+    reports_leaf(a, "LOST", "SHOP", "ulm");
+    cr_expect_eq(count_of(new_events(), "leafnode.lost shop"), 1);
+    expect_part("/problems", "problems.0.text", "\"The leaf node disconnected without notice.\"");
+    expect_part("/nodes", "tombstones.0.account", "\"SHOP\"");
+    cr_expect_eq(count_of(ask_text("/metrics"), "lost_node_time_seconds{"), 0);
+    b = server_registers_with("b", "shop", ",\"server_name\":\"ulm\"");
+    reports_leaf(b, "JOINED", "WEB", "ulm");
+    cr_expect_eq(count_lost_leafs(), 1);
+    reports_leaf(b, "JOINED", "SHOP", "ulm");
+    cr_expect_eq(count_lost_leafs(), 0);
+    cr_expect_eq(count_of(new_events(), "leafnode.returned shop"), 1);
+    expect_part("/nodes", "tombstones", "[]");
+}
+
+Test(lost_nodes, leaf_node_that_moved_before_its_loss_was_reported_is_found)
+{
+    struct server *a = server_registers("a");
+
+    reports_leaf(a, "LOST", "SHOP", "");
+    a = server_registers("b");
+    expect_part("/problems", "problems.0.node", "\"10.1.1.1\"");
+    reports_clients(a, 0);
+    answers_daemon(a, hears(a),
+                   "{\"data\":{\"leafs\":[{\"account\":\"SHOP\",\"ip\":\"10.1.1.1\"}]}}");
+    cr_expect_eq(count_lost_leafs(), 0);
+}
+
+Test(lost_nodes, leaf_nodes_of_one_account_do_not_flood_the_lists)
+{
+    struct server *a = server_registers("a");
+
+    reports_leaf(a, "LOST", "SHOP", "ulm");
+    for (unsigned i = 0; i < 100; i++)
+        reports_leaf(a, "LOST", "WEB", text_of("web-%u", i));
+    expect_part("/incidents?account=WEB", "total", "10");
+    sleep_through(HOUR);
+    reports_leaf(a, "LOST", "WEB", "late");
+    cr_expect_eq(count_lost_leafs(), 11);
+    cr_expect_eq(count_of(ask_text("/problems"), "\"ulm\""), 1);
+}
+
+Test(lost_nodes, leaf_node_that_registers_itself_is_lost_only_once)
+{
+    struct server *a = server_registers("a");
+
+    server_leaves(server_registers_with("b", "farm", ",\"server_name\":\"ulm\""));
+    reports_leaf(a, "LOST", "SHOP", "ulm");
+    cr_expect_eq(count_lost_problems(), 1);
+}
+
+/* --- lost nodes ------------------------------------------------------------------------------- */
+
+Test(lost_nodes, are_shown_for_a_day_and_others_for_a_minute)
+{
+    server_leaves(server_registers("a"));
+    server_leaves(server_registers_with("b", "farm", ",\"ldm\":true"));
+    sleep_through(23 * HOUR);
+    cr_expect_eq(fixture.registry.tombstones.count, 1);
+    expect_part("/nodes", "tombstones.0.lost", "true");
+    cr_expect_eq(count_lost_problems(), 1);
+    sleep_through(HOUR);
+    expect_part("/nodes", "tombstones", "[]");
+    expect_part("/problems", "problems.0.kind", "\"no_nodes\"");
+}
+
+Test(lost_nodes, end_when_their_name_returns_in_their_cluster)
+{
+    server_leaves(server_registers("a"));
+    server_registers_with("b", "farm", ",\"server_name\":\"name-a\"");
+    cr_expect_eq(count_lost_problems(), 1);
+    server_registers_with("c", "shop", ",\"server_name\":\"name-a\"");
+    expect_part("/nodes", "tombstones", "[]");
+}
+
+Test(lost_nodes, are_a_problem_until_the_cluster_has_as_many_nodes_as_before)
+{
+    struct server *a = server_registers("a");
+    struct server *b = server_registers("b");
+    struct server *c = server_registers("c");
+
+    server_leaves(a);
+    server_leaves(b);
+    server_leaves(c);
+    server_registers("a");
+    cr_expect_eq(count_lost_problems(), 2);
+    server_registers("d");
+    cr_expect_eq(count_lost_problems(), 1);
+    server_leaves(server_registers_with("e", "shop", ",\"ldm\":true"));
+    cr_expect_eq(count_lost_problems(), 0, "nor again when the cluster shrinks in order");
+    cr_expect_eq(count_of(ask_text("/nodes"), "\"lost\":true,\"missing\":false"), 2);
+}
+
+Test(lost_nodes, can_be_replaced_before_their_silence_is_noticed)
+{
+    struct server *a = server_registers("a");
+
+    a->is_silent = true;
+    pass(2);
+    server_registers("b");
+    pass(600);
+    server_leaves(a);
+    expect_part("/nodes", "tombstones.0.reason", "\"silent\"");
+    cr_expect_eq(count_lost_problems(), 0);
+}
+
+Test(lost_nodes, are_listed_unless_they_are_back_or_dismissed)
+{
+    struct server *servers[] = {server_registers("a"), server_registers("b"), server_registers("c"),
+                                server_registers("d")};
+
+    for (size_t i = 0; i < 4; i++)
+        server_leaves(servers[i]);
+    sleep_through(HOUR);
+    server_registers("e"); /* replaces a */
+    server_registers("b");
+    ask_caller.name = "ann";
+    expect_part("POST /nodes/name-c/dismiss", "id", "\"c\"");
+    expect_answer("POST /nodes/name-e/dismiss", 404, "{\"message\":\"NODE_NOT_FOUND\"}");
+    expect_part("/incidents", "incidents.0.text", "\"was dismissed by ann\"");
+    cr_expect_eq(fixture.registry.tombstones.count, 2);
+    expect_part("/nodes", "tombstones.0.id", "\"d\"");
+    expect_part("/nodes", "tombstones.1.missing", "false");
+    cr_expect_eq(count_lost_problems(), 1);
+    sleep_through(23 * HOUR);
+    expect_part("/nodes", "tombstones", "[]");
+}
+
+static struct server *registers_after_start(const char *id, const char *time)
+{
+    struct server *server = server_registers(id);
+    const char *json =
+        text_of("{\"server\":{\"id\":\"%s\"},\"statsz\":{\"start\":\"2026-11-30T%sZ\"}}", id, time);
+
+    says(server, "RMSG $SYS $SYS.SERVER.%s.STATSZ %zu\r\n%s\r\n", id, strlen(json), json);
+    return server;
+}
+
+static void reports_outage(struct server *witness, const char *name, const char *is_back)
+{
+    const char *varz = text_of("{\"data\":{\"natter\":{\"outages\":[{\"node\":\"%s\",\"start\":"
+                               "\"2026-11-30T21:00:00Z\",\"is_back\":%s}]}}}",
+                               name, is_back);
+
+    lost_nodes_recall(&fixture.registry, member_of(witness), bytes_of_str(varz));
+}
+
+Test(lost_nodes, from_before_the_start_are_reported_once)
+{
+    struct server *a = registers_after_start("a", "20:00:00");
+    struct server *b = registers_after_start("b", "20:00:00");
+
+    reports_outage(a, "name-b", "false");
+    reports_outage(a, "back", "true");
+    reports_outage(a, "gone", "false");
+    reports_outage(b, "gone", "false");
+    cr_expect_eq(count_lost_problems(), 1);
+    ask("POST /nodes/gone/dismiss");
+    reports_outage(a, "gone", "false");
+    cr_expect_eq(count_lost_problems(), 0);
+}
+
+Test(lost_nodes, from_before_the_start_are_replaced_by_a_younger_node)
+{
+    struct server *a = registers_after_start("a", "20:00:00");
+
+    reports_outage(a, "gone", "false");
+    registers_after_start("b", "21:00:05");
+    reports_outage(a, "other", "false");
+    cr_expect_eq(count_lost_problems(), 0);
+}
+
+Test(lost_nodes, are_not_pushed_out_by_nodes_that_leave_in_order)
+{
+    struct tombstone left = {.id = "x", .name = "x", .cluster = "", .reason = "left"};
+
+    server_leaves(server_registers("a"));
+    left.since_wall_ns = fixture.wall_ns + 1;
+    for (unsigned i = 0; i < TOMBSTONES_MAX + 10; i++)
+        tombstones_add(&fixture.registry.tombstones, &left);
+    cr_expect_eq(fixture.registry.tombstones.count, TOMBSTONES_MAX);
+    cr_expect_eq(count_lost_problems(), 1);
+}
+
+/* --- the list --------------------------------------------------------------------------------- */
+
+static struct server *natter_registers(const char *id)
+{
+    fixture.options.gathers_incidents = true;
+    return server_registers_with(id, "shop", ",\"version\":\"" NATTER_VERSION "\"");
+}
+
+static void reports_closed_clients(struct server *server, unsigned count)
+{
+    const char *json = text_of("{\"server\":{\"id\":\"%s\"},\"statsz\":{\"total_connections\":%u}}",
+                               server->id, count);
+
+    says(server, "RMSG $SYS $SYS.SERVER.%s.STATSZ %zu\r\n%s\r\n", server->id, strlen(json), json);
+}
+
+static void cut_off(const char *account, uint64_t cid, const char *name)
+{
+    const struct incident incident = {
+        .kind = INCIDENT_CUT_OFF,
+        .at_ns = fixture.wall_ns,
+        .cid = cid,
+        .texts = {
+            [INCIDENT_NODE_ID] = "a", [INCIDENT_ACCOUNT] = account, [INCIDENT_CLIENT] = name}};
+
+    incidents_add(&fixture.registry.incidents, &incident, fixture.wall_ns);
+}
+
+Test(incidents, drains_are_listed_with_their_user_the_latest_first)
+{
+    server_registers("a");
+    ask_caller.name = "ann";
+    for (int i = 0; i < 2; i++) {
+        ask("POST /nodes/a/drain");
+        pass(1);
+        ask("POST /nodes/a/undrain");
+        pass(1);
+    }
+    expect_part("/incidents", "incidents.0.text", "\"was put back into service by ann\"");
+    expect_part("/incidents?limit=1&offset=1", "incidents.0.text",
+                "\"began to drain, asked by ann\"");
+    pass(1);
+    expect_part("/incidents", "total", "4");
+    expect_part("/incidents?kind=drained,node.lost", "total", "2");
+    expect_part("/incidents?kind=client", "total", "0");
+    expect_part("/incidents?since=3500ms", "total", "2");
+    expect_part("/incidents?until=2026-11-30T23:55:27.2%2B01:00", "total", "2");
+    expect_part("/incidents?search=PUT+BACK&node=name-a", "total", "2");
+    expect_part("/incidents?node=b", "total", "0");
+    expect_answer("/incidents?kind=x", 400, "{\"message\":\"INVALID_ARG_KIND\"}");
+    expect_answer("/incidents?since=x", 400, "{\"message\":\"INVALID_ARG_SINCE\"}");
+    sleep_through(7 * 24 * HOUR);
+    expect_part("/incidents", "total", "0");
+}
+
+#define CLOSED_CLIENTS                                                                             \
+    "{\"data\":{\"connections\":[{\"cid\":9,\"name\":\"\\u0000\",\"reason\":\"Client Closed\"},"   \
+    "{\"cid\":8,\"reason\":\"Parse "                                                               \
+    "Error\"},{\"cid\":7,\"name\":\"mail\\ner\",\"account\":\"SHOP\","                             \
+    "\"reason\":\"Slow Consumer (Write Deadline)\",\"stop\":\"2026-11-30T22:55:20.5Z\"}]}}"
+
+Test(incidents, clients_that_were_cut_off_are_listed_once_and_named_in_the_problem)
+{
+    struct server *a = natter_registers("a");
+
+    for (unsigned closed = 3; closed <= 4; closed++) {
+        reports_closed_clients(a, closed);
+        answers_daemon(a, hears(a), CLOSED_CLIENTS);
+    }
+    reports_closed_clients(a, 4);
+    cr_expect_eq(count_of(hears(a), "CONNZ"), 0, "no client has closed since");
+    expect_part("/incidents?kind=client", "total", "1");
+    expect_part("/incidents?account=SHOP", "incidents.0.at", "\"2026-11-30T22:55:20.500Z\"");
+    expect_part("/incidents?account=WEB", "total", "0");
+    expect_part("/problems", "problems.0.clients",
+                "[{\"cid\":7,\"name\":\"mail?er\",\"account\":\"SHOP\"}]");
+}
+
+Test(incidents, crowd_of_one_account_pushes_out_only_its_own)
+{
+    const struct incident_budget *budget = &fixture.registry.incidents.budgets[true];
+    char name[1000] = "";
+    unsigned other = 0;
+
+    server_leaves(server_registers("a"));
+    cut_off("SHOP", 1, "mailer");
+    do { /* an account with another share */
+        other++;
+        cut_off(text_of("GREEDY%u", other), 1 + other, "");
+    } while (fixture.registry.incidents.entries[1].share ==
+             fixture.registry.incidents.entries[1 + other].share);
+    for (uint64_t cid = 100; cid < 100 + INCIDENTS_MAX; cid++)
+        cut_off(text_of("GREEDY%u", other), cid, "");
+    cr_expect_eq(budget->count, INCIDENTS_MAX);
+    memset(name, 'x', sizeof name - 1);
+    for (uint64_t cid = 10000; cid < 14000; cid++)
+        cut_off(text_of("GREEDY%u", other), cid, name);
+    cr_expect(budget->count < INCIDENTS_MAX && budget->bytes <= INCIDENTS_BYTES_MAX);
+    expect_part("/incidents", "incidents.0.cid", "13999");
+    expect_part("/incidents?account=SHOP", "total", "1");
+    expect_part("/incidents?kind=lost", "total", "1");
+}
