@@ -35,6 +35,8 @@ struct work_budget {
     /* the link.id of the node that was asked last to throttle the account, and until when */
     _Atomic uint64_t asked_node;
     _Atomic uint64_t asked_until_ns;
+    /* when all free changes of interest are available again; only for the home shard: see interest_sync.c */
+    uint64_t change_credit_full_ns;
     struct { /* the pauses since the last line of the log: see step_log_pause() */
         _Atomic uint64_t count;
         _Atomic uint64_t work_ns;

@@ -1,6 +1,7 @@
 #include "node/broker/cluster/interest_sync.h"
 
 #include "lib/base/buffer.h"
+#include "lib/base/clock.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/pending_interest.h"
@@ -205,13 +206,24 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
 #define CHARGED_CHANGES_MIN 10
 #define CHARGED_CHANGES_MAX 1000
 
+/* 5,000 changes at once and 20,000 per second are free. That is more than one person can cause with the default limits
+ * (see PERSON_NS_A_SUBSCRIPTION), so one person cannot throttle the backend. */
+#define CREDIT_NS (250 * CLOCK_NS_A_MS)
+#define CREDIT_NS_A_CHANGE UINT64_C(50000)
+
 /* Other nodes have to process the account's changes, so it is charged for them. Otherwise one that changes its
  * subscriptions all the time would delay the messages of others on the routes. It is never throttled for more than some
  * milliseconds, since very many changes at once are normal when clients leave and return. */
 static void charge_changes(const struct cluster *cluster, struct account *account, uint64_t count)
 {
-    if (count >= CHARGED_CHANGES_MIN && cluster->registered_count + cluster->lookupd_count > 0 &&
-        work_budget_throttled_ns(&account->work_budget, cluster->home->now_ns) == 0) {
+    uint64_t now_ns = cluster->home->now_ns;
+    uint64_t *full_ns = &account->work_budget.change_credit_full_ns;
+    uint64_t used_ns = (*full_ns > now_ns ? *full_ns - now_ns : 0) + count * CREDIT_NS_A_CHANGE;
+
+    *full_ns = now_ns + (used_ns < CREDIT_NS ? used_ns : CREDIT_NS);
+    if (used_ns > CREDIT_NS && count >= CHARGED_CHANGES_MIN &&
+        cluster->registered_count + cluster->lookupd_count > 0 &&
+        work_budget_throttled_ns(&account->work_budget, now_ns) == 0) {
         step_charge(cluster->home, account,
                     (count < CHARGED_CHANGES_MAX ? count : CHARGED_CHANGES_MAX) *
                         CHANGE_ELSEWHERE_NS);

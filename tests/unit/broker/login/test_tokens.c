@@ -2,6 +2,7 @@
 #include "node/config/auth.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
 #include "tests/unit/features/values/store_probe.h"
 
 #include <criterion/criterion.h>
@@ -496,6 +497,63 @@ Test(tokens, rate_limit_is_shared_by_a_person_and_outlasts_its_connections)
     say(person("bob", ""), "PUB chat 1\r\n3\r\n");
     cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\n1\r\nMSG chat 1 1\r\n3\r\n");
     cr_expect_leq(table_count(&fixture.options.auth->issuers->people.by_name), 100);
+}
+
+/* Returns the backend, at a node that has a route. */
+static struct client *begin_with_route(void)
+{
+    cluster_options(&fixture.options);
+    cr_assert(cluster_begin());
+    trust(OWN);
+    fake_route_dials_in("b");
+    fixture_keep_log();
+    return join_as(0, "backend");
+}
+
+/* Adds or removes as many subscriptions as a person may have, in one input. */
+static void change_all(struct client *c, bool adds)
+{
+    static char lines[40 * 1000];
+    char *at = lines;
+
+    for (int i = 0; i < 1000; i++)
+        at += adds ? sprintf(at, "SUB user.%s.%d %d\r\n", c->login.user->name, i, i)
+                   : sprintf(at, "UNSUB %d\r\n", i);
+    say(c, lines);
+}
+
+Test(tokens, person_who_changes_subscriptions_waits_alone)
+{
+    struct client *backend = begin_with_route();
+    struct client *eve = person("eve", "");
+    uint64_t begun_ns;
+
+    change_all(eve, true);
+    cr_expect_eq(client_subscription_count(eve), 1000, "a page does not wait when it opens");
+    pass(1); /* the worst case: all credit, and many subscriptions to remove */
+    begun_ns = fixture.now_ns;
+    for (int i = 0; i < 12; i++) {
+        change_all(eve, i % 2 == 1);
+        while (peer_is_waiting(&eve->peer))
+            pass(0.02);
+    }
+    cr_expect_gt(fixture.now_ns - begun_ns, 900 * CLOCK_NS_A_MS);
+    leave(eve);
+    say(backend, "PING\r\n");
+    cr_expect_not_null(strstr(heard(backend), "PONG\r\n"));
+    cr_expect_null(strstr(fixture_log(), "account.throttled"), "%s", fixture_log());
+}
+
+Test(tokens, crowd_that_changes_subscriptions_throttles_its_account)
+{
+    begin_with_route();
+    for (int i = 0; i < 3; i++) {
+        struct client *c = person(text_of("eve%d", i), "");
+
+        change_all(c, true);
+        change_all(c, false);
+    }
+    cr_expect_not_null(strstr(fixture_log(), "account.throttled account=\"WEB\""));
 }
 
 Test(tokens, reload_applies_new_templates)

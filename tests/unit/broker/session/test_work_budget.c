@@ -494,6 +494,11 @@ Test(work_budget_of_routes, flood_of_interest_is_processed_in_several_turns)
 /* Otherwise the messages of other accounts would wait behind its changes on the route. */
 Test(work_budget_of_routes, account_pays_for_the_work_of_other_nodes)
 {
+    for (int i = 0; i < 5000; i++)
+        add_line("SUB free.%d f%d\r\n", i, i);
+    say(subscriber, lines);
+    cr_expect_eq(atomic_load(&fixture.broker.global.work_budget.heavy_ns), 0);
+    lines_len = 0;
     for (int i = 0; i < 400; i++)
         add_line("SUB x.%d %d\r\n", i, i);
     say(subscriber, lines);
