@@ -107,6 +107,15 @@ static bool listen_on_port(struct client_port *port)
     return true;
 }
 
+static bool module_serves_unready(const struct cluster *cluster)
+{
+    MODULES_WITH (entry, unready) {
+        if (entry->module->serves_while_unready && entry->module->unready(cluster->home) != NULL)
+            return cluster->admission.module_reason != NULL;
+    }
+    return false;
+}
+
 /* Runs after each turn until the node is ready: see client_ports_open(). */
 static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int events)
 {
@@ -119,7 +128,7 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
     if (is_ready)
         ev_prepare_stop(loop, watcher);
     else if (!admission_is_alone(&cluster->admission) && !cluster->admission.waits_for_keys &&
-             cluster->admission.module_reason == NULL)
+             !module_serves_unready(cluster))
         return;
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         struct client_port *port = &node->client_ports[kind];

@@ -141,6 +141,8 @@ struct module {
     /* Returns a constant text with the reason why clients should connect elsewhere, or NULL. /readyz shows it, and a
      * new node delays its admission to the cluster for up to ADMISSION_WAIT_NS. */
     const char *(*unready)(const struct shard *home);
+    /* The NATS port serves clients during that delay, and the other ports refuse them. Otherwise all clients wait. */
+    bool serves_while_unready;
     /* Ends its work, and returns true once that is done. The node asks again until then, but not for ever. */
     bool (*drain)(struct shard *home, enum drain_stage stage);
     /* Returns sentences about what needs an operator, or NULL. They are valid until the next call. They appear under

@@ -160,5 +160,6 @@ const struct module operator_module = {.section = "Operator mode",
                                        .account_freed = loaded_accounts_note_freed,
                                        .authority = &authority,
                                        .unready = find_unreadiness,
+                                       .serves_while_unready = true,
                                        .problem = find_problem,
                                        .put_metrics = put_metrics};

@@ -33,6 +33,19 @@ it('lets its first client wait until it has all interest of the other node', asy
     await subscriber.hears(/MSG news first 5/);
 });
 
+it('lets its first client wait until it has the last values of the other node', async (t) => {
+    const [rule, patience] = ['last_value: [ "price.*" ]', 'authorization { timeout: 45 }'];
+    const old = await startMember(t, rule, [], patience);
+    const publisher = listen(dial(old.port));
+    const values = Array.from({ length: 200 }, (_, i) => `PUB price.${i} 50000\r\n${'x'.repeat(50_000)}\r\n`).join('');
+    publisher.write(`CONNECT {"verbose":false}\r\n${values}PING\r\n`);
+    await publisher.hears(/PONG/);
+
+    const node = await startMember(t, rule, [old.routePort], patience);
+    assert.equal((await post(node)).status, 204);
+    assert.equal((await node.page('varz')).natter.last_values.values, 200);
+});
+
 it('refuses HTTP, Redis and MQTT while the cluster refuses it, and serves them afterwards', async (t) => {
     const old = await startMember(t, '', [], 'authorization { user: a, password: right }');
     const node = await startMember(t, '', [old.routePort], 'authorization { user: a, password: wrong }');
