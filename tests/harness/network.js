@@ -4,11 +4,12 @@
 const net = require('node:net');
 const { TIMEOUT_MS, until } = require('./wait.js');
 
-// Returns a free port below the range that the kernel uses for outgoing connections.
+// Returns a free port below the range that the kernel uses for outgoing connections. It is above 10080, the last
+// of the "bad ports" that fetch() and browsers refuse.
 let portsTried = 0;
 async function freePort() {
     for (;;) {
-        const port = 10_000 + (process.pid * 61 + portsTried++) % 20_000;
+        const port = 11_000 + (process.pid * 61 + portsTried++) % 20_000;
         const isFree = await new Promise((resolve) => {
             const server = net.createServer();
             server.once('error', () => resolve(false));

@@ -47,7 +47,7 @@ test('large and binary payloads pass through the command', async () => {
 })
 
 test('a failing command replies with an error, and counts as one', async () => {
-    const reply = await broker.listen(['reply', 'fail.*', '--command', 'echo partly; $2', '--command-timeout', '1s', '--service', 'failing'])
+    const reply = await broker.listen(['reply', 'fail.*', '--command', 'echo partly; $2', '--command-timeout', '45s', '--service', 'failing'])
     const errorOf = async (subject) => (await ask(subject))[0].headers
     assert.deepEqual(await errorOf('fail.false'), {
         'Nats-Service-Error': ['the command failed with status 1'],

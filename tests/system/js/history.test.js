@@ -23,7 +23,7 @@ const metric = async (node, name) => Number((await node.metrics()).match(new Reg
 
 async function waitForCluster(nodes) {
     for (const node of nodes)
-        await until(async () => (await node.page('routez')).num_routes === nodes.length - 1 && (await node.fetch('healthz')).ok);
+        await until(async () => (await node.page('routez')).num_routes === nodes.length - 1 && (await node.fetch('readyz')).ok);
 }
 
 const singleNode = (t, options, args) => startNode(options, 'no_tls: true, http: true', { stopAfter: t, args });

@@ -46,7 +46,7 @@ class Site {
             site.nodes.push(await startNode(config, 'no_tls: true, http: true', { killAfter: t }));
         }
         for (const node of site.nodes)
-            await until(async () => (await node.page('routez')).num_routes === count - 1 && (await node.fetch('healthz')).ok);
+            await until(async () => (await node.page('routez')).num_routes === count - 1 && (await node.fetch('readyz')).ok);
         const proxy = http.createServer({ keepAliveTimeout: 0 }, (request, response) => site.forward(request, response));
         await once(proxy.listen(0, '127.0.0.1'), 'listening');
         site.cleanups.push(() => proxy.close(), () => proxy.closeAllConnections());
