@@ -145,6 +145,18 @@ static bool is_dropped(struct bytes line, const struct headers_change *change)
     return false;
 }
 
+struct bytes headers_value(struct bytes block, struct bytes begin)
+{
+    const char *at = block.len == 0 ? NULL : memmem(block.data, block.len, begin.data, begin.len);
+    struct bytes line, name, value;
+
+    if (at == NULL)
+        return bytes_of("", 0);
+    block = bytes_after(block, (size_t)(at + 1 - block.data));
+    return headers_take_line(&block, &line) && headers_split(line, &name, &value) ? value
+                                                                                  : bytes_of("", 0);
+}
+
 bool headers_is_folded(struct bytes line)
 {
     return line.data[0] == ' ' || (line.data[0] >= '\t' && line.data[0] <= '\r');

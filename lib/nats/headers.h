@@ -27,6 +27,12 @@
 /* As in JetStream: with the value "sub", a message removes the earlier kept messages of its subject. */
 #define ROLLUP_HEADER "Nats-Rollup"
 
+/* natter only: how long a job may wait in a work queue, such as "1500ms". JetStream would refuse "Nats-TTL". */
+#define JOB_TTL_HEADER "Natter-TTL"
+
+/* natter only: in a status 503, the name of the reason why the job has reached no worker. */
+#define JOB_LOST_HEADER "Nats-Job-Lost"
+
 /* A copy of a block ends after about so many lines that are malformed, or that mention a name which it leaves out. */
 #define HEADERS_ODD_LINES_MAX 1024
 
@@ -36,6 +42,9 @@ bool headers_take_line(struct bytes *block, struct bytes *line);
 /* Splits a line at its first colon, and removes the blanks around the value. False if the name or the value is
  * empty. */
 bool headers_split(struct bytes line, struct bytes *name, struct bytes *value);
+
+/* Returns the value of the first line that <begin> introduces, such as "\nName:", or an empty text. Case matters. */
+struct bytes headers_value(struct bytes block, struct bytes begin);
 
 /* Whether this line, which is not empty, continues the header before it. */
 bool headers_is_folded(struct bytes line);

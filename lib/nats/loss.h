@@ -38,6 +38,8 @@
       "Start more workers, or raise max_pending of the work queue.")                               \
     X(LOSS_JOB_EXPIRED, "job_expired", "no worker has had room for the job in time",               \
       "Start more workers that may receive the subject, or raise max_wait.")                       \
+    X(LOSS_REQUESTER_GONE, "requester_gone", "the job has waited, and its requester has left",     \
+      "Start more workers, or publish without a reply subject if nobody needs the response.")      \
     X(LOSS_WORKER_GONE, "worker_gone", "its worker has disconnected without a response",           \
       "Let workers unsubscribe and finish their jobs before they exit.")                           \
     X(LOSS_TOO_MANY_QUEUE_GROUPS, "too_many_queue_groups",                                         \
@@ -49,7 +51,7 @@
     X(LOSS_IMPORT_FAILED, "import_failed", "a service import cannot pass it on",                   \
       "Check the service imports for a circle and for invalid subjects and user names.")           \
     X(LOSS_LATE_RESPONSE, "late_response",                                                         \
-      "its job, or its request from another account, was answered or has expired",                 \
+      "its request from another account was answered or has expired",                              \
       "Respond once and sooner, or set response_type and response_threshold of the export.")       \
     X(LOSS_ROUTE_FULL, "route_full", "too much waits for another node",                            \
       "Check the other node ('natter server report routes' names it) and the network, or raise "   \

@@ -38,16 +38,13 @@ static void close_some_clients(struct task *task, struct shard *shard)
     }
 }
 
-/* Connections that have not logged in have nothing to lose. Features give their clients no more work here. */
+/* Connections that have not logged in have nothing to lose. */
 static void close_idle(void *context, struct shard *shard)
 {
     (void)context;
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
         if (client_of(p) != NULL && !client_of(p)->is_logged_in)
             peer_close(p, STATUS_SHUTDOWN);
-        else if (client_of(p) != NULL && client_moves_find_feature(client_of(p)) != NULL &&
-                 !peer_is_ending(p))
-            peer_close_in_order(p, STATUS_SHUTDOWN);
     }
 }
 
@@ -128,6 +125,7 @@ static void start_closing(struct ev_loop *loop, ev_timer *timer, int events)
     }
     duck->closing_seconds -=
         duck->waited_seconds < duck->closing_seconds ? duck->waited_seconds : 0;
+    broker_drain_modules(&duck->node->workers[SHARD_HOME].shard, DRAIN_CLOSING);
     worker_call_all(&duck->node->workers[0].shard, close_idle, NULL);
     duck->step_seconds = duck->closing_seconds / (count == 0 ? 1 : (double)count);
     if (duck->step_seconds > STEP_SECONDS_MAX)
@@ -242,6 +240,7 @@ static void stop_accepting(struct ev_loop *loop, ev_timer *timer, int events)
     struct lame_duck *duck = timer->data;
 
     client_ports_close(duck->node);
+    broker_drain_modules(&duck->node->workers[SHARD_HOME].shard, DRAIN_PORTS);
     leaf_io_hand_over(&duck->node->leaf_io);
     duck->asking_since_ns = clock_now_ns();
     ev_set_cb(timer, on_ask_step);

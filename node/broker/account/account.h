@@ -168,6 +168,7 @@ struct account {
 
     struct subscription **stored; /* see account_set_stored(); they end with NULL. NULL: none */
     _Atomic bool has_last_values; /* one of them is not for retained messages */
+    _Atomic bool has_had_intake;  /* see api/intake.h */
 
     const struct auth_account *configured; /* for the home shard; NULL until account_configure() */
     struct table unannounced;              /* subscriptions: see account_set_announced() */

@@ -34,6 +34,13 @@ bool intake_set(struct intake *intake, enum intake_state state);
 bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
                                const struct event *message);
 
+/* Delivers a message that the intake has taken earlier to a member that it does not stand in for, on any server. False
+ * if there is none, or if a nats-server might also give it to its plain subscribers. Nothing is lost then. */
+bool intake_pass_on(const struct intake *intake, const struct event *message);
+
+/* Whether any client or server is known to subscribe to <subject>. True if the search takes too long. Hold no lock. */
+bool account_has_interest(struct shard *shard, struct account *account, struct bytes subject);
+
 /* --- the members of queue groups -------------------------------------------------------------- */
 
 /* Calls on_member() again for all of them. The account is locked for writing. */
@@ -45,6 +52,9 @@ bool client_may_receive(const struct subscription *sub, struct bytes subject);
 
 /* Returns a hash of the name and origin of its user, or 0 if it has none. Its shard, or while the account is locked. */
 uint32_t client_user_hash(const struct client *client);
+
+/* Sends a PING: see on_pong(). False if its protocol has none. Its shard. */
+bool client_send_ping(struct client *client);
 
 /* --- notes ------------------------------------------------------------------------------------ */
 

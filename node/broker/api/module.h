@@ -9,6 +9,7 @@
 #define NATTER_NODE_BROKER_API_MODULE_H
 
 #include "lib/base/buffer.h"
+#include "lib/nats/loss.h"
 #include "lib/nats/status.h"
 #include "node/config/options.h"
 
@@ -40,8 +41,11 @@ enum account_use {
     ACCOUNT_IN_USE
 };
 
+/* In this order. A node that stops without lame duck mode has only the last. */
 enum drain_stage {
-    DRAIN_CLIENTS, /* a node in lame duck mode is about to close its clients */
+    DRAIN_PORTS,   /* its ports are closed, so a client that it closes goes elsewhere */
+    DRAIN_CLIENTS, /* it waits for the modules before it closes its clients */
+    DRAIN_CLOSING, /* it has stopped waiting */
     DRAIN_NODE     /* the node stops, and is about to close its routes */
 };
 
@@ -96,7 +100,7 @@ struct module {
     /* Only for a client in which the feature has a state. Its subscriptions have ended. Its shard; do not publish. */
     void (*client_freed)(struct client *client);
     /* Such a client must move. The feature gives it no more work, and calls <close> on its shard once it has finished,
-     * which can be at once. <close> is always the same. Lame duck mode closes these clients first, after drain(). */
+     * which can be at once. <close> is always the same. */
     void (*finish_client)(struct client *client, void (*close)(struct client *client));
 
     /* --- messages: see intake.h. Only for accounts in which the feature has a state --- */
@@ -108,14 +112,19 @@ struct module {
      * of another node. Any shard; the account is locked. */
     bool (*stands_in_for)(const struct intake *intake, uint64_t link_cid);
     /* Takes a message; true slows its publisher down. The home shard; do not publish. If <trace> is not NULL, add to it
-     * what happens to the message: now, or before tracing_release(). With trace->is_only, do nothing else. */
+     * what happens to the message: now, or before tracing_release(). With trace->is_only, do nothing else.
+     * <is_rerouted>: it was meant for a member that did not take it. */
     bool (*on_intake)(struct intake *intake, const struct event *message,
-                      struct message_trace *trace);
+                      struct message_trace *trace, bool is_rerouted);
+    /* In its place, if the publisher learns the result from client_confirm_messages(): takes a message, and returns
+     * whether it is lost. The publisher's shard; do not publish. */
+    enum loss (*on_confirmed_intake)(struct shard *shard, struct note *message);
     void (*on_note)(struct shard *shard, const struct note *note);
-    /* A client's messages with this prefix, which begins with "_R_.", go only to on_reply(). They need no permission.
-     * The client's shard; it may publish. */
-    const char *reply_prefix;
-    void (*on_reply)(struct client *client, const struct event *message);
+    /* Sees a client's message before any check: each one after note_deliver() to that client, and otherwise at least
+     * those whose subject begins with '_' or '$'. True: it goes to nobody else. The client's shard; do not publish. */
+    bool (*on_publish)(struct client *client, const struct event *message);
+    /* A client has answered a PING, after note_deliver() to it. Its shard. */
+    void (*on_pong)(struct client *client);
 
     const struct store_callbacks *store; /* keeps messages: see store.h */
     const struct authority *authority;   /* decides about logins: see node/config/authority.h */

@@ -248,8 +248,9 @@ struct published client_publish(struct client *client, struct event *message, un
  * client_publish(), which can then add the message to a batch. NULL when out of memory: the client is closed. */
 char *client_reserve_subject(struct client *client, const struct event *message, size_t bytes_max);
 
-/* Only in input(). Delivers its messages. Its output waits until no later message at this node can overtake them. */
-void client_confirm_messages(struct client *client);
+/* Only in input(). Delivers its messages. Its output waits until no later message at this node can overtake them.
+ * With <takes_requests>, returns why a work queue has refused one of them since the last call, or LOSS_NONE. */
+enum loss client_confirm_messages(struct client *client);
 
 /* Counts a message of the client that the protocol could not pass on. */
 void client_lose(struct client *client, enum loss reason);

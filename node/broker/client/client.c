@@ -405,7 +405,7 @@ void client_regroup(struct peer *p)
 void client_set_checked(struct client *c)
 {
     login_rate_limit_reset(&c->peer);
-    c->is_checked = c->pedantic || c->login.has_dropping_limit ||
+    c->is_checked = c->pedantic || c->peer.is_worker || c->login.has_dropping_limit ||
                     atomic_load(&c->account->mappings) != NULL ||
                     (c->permission_cache != NULL &&
                      (!permission_cache_is_steady(c->permission_cache) ||

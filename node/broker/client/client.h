@@ -44,6 +44,7 @@ struct client {
     bool had_credentials : 1;    /* login.has_credentials before that */
     bool is_other_user : 1;      /* the check has found somebody else than the client is */
     bool is_finishing : 1;       /* see finish_client() in api/module.h */
+    uint8_t intake_loss;         /* enum loss: see client_confirm_messages() */
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */
@@ -120,7 +121,7 @@ bool client_ask_to_move(struct client *c);
 void client_update_info(struct client *c);
 
 /* Updates <is_checked>. Call it when one of these may have changed. Each publish must be checked if
- * the client is pedantic, has allow_responses or a rate limit that drops messages, or if its
+ * the client is pedantic or a worker, has allow_responses or a rate limit that drops messages, or if its
  * account has mappings. Other clients pay nothing for these features: their permissions are checked
  * once for consecutive messages to one subject. */
 void client_set_checked(struct client *c);

@@ -654,6 +654,7 @@ static bool add_queue_match(struct plan *p, struct plan_cache *cache,
     q->has_silent |= match->is_silent;
     if (match->sub->peer->type == PEER_INTERNAL) {
         q->intake = ((struct intake_peer *)match->sub->peer)->intake;
+        q->intake_slot = q->intake->slot;
         return true;
     }
     if (match->place != 0)

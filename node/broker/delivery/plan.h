@@ -89,6 +89,7 @@ struct plan_queue {
     bool has_silent;          /* here or in a remote */
     struct intake
         *intake; /* takes what no member in the plan can receive; only the home shard may read it */
+    unsigned intake_slot;
     uint64_t named_in; /* the last batch that named it: see struct delivery_scratch */
 
     const struct key_rule *key_rule; /* see queue_key.h; NULL: the choice is random */

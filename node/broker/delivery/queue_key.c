@@ -156,15 +156,7 @@ bool queue_key_add_candidates(struct plan *p, struct shard *shard, struct accoun
 
 static struct bytes find_header(const struct message *m, struct bytes begin)
 {
-    struct bytes block = bytes_of(m->tail + m->tail_len - 2 - m->size, m->header_len);
-    const char *at = memmem(block.data, block.len, begin.data, begin.len);
-    struct bytes line, name, value;
-
-    if (at == NULL)
-        return bytes_of("", 0);
-    block = bytes_after(block, (size_t)(at + 1 - block.data));
-    return headers_take_line(&block, &line) && headers_split(line, &name, &value) ? value
-                                                                                  : bytes_of("", 0);
+    return headers_value(bytes_of(m->tail + m->tail_len - 2 - m->size, m->header_len), begin);
 }
 
 bool queue_key_of(const struct plan *p, const struct plan_queue *q, const struct message *m,

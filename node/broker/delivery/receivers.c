@@ -3,6 +3,7 @@
 #include "lib/base/array.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/silent_member.h"
 #include "node/broker/client/stored.h"
@@ -420,6 +421,22 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
     shard_messages_send(shard, &batch);
 }
 
+/* Gives the chain to the feature on this shard, so that the client can learn of a loss. */
+static void confirm_intake(struct client *c, const struct plan_queue *q,
+                           const struct shard_batch *batch)
+{
+    for (uint32_t at = batch->at; at != BATCH_END; at = batch->next[at]) {
+        struct note note = {.account = batch->source.account,
+                            .slot = q->intake_slot,
+                            .group = batch->source.queues,
+                            .message = delivery_event_of(batch->subject, &batch->messages[at])};
+        enum loss loss = modules[note.slot].module->on_confirmed_intake(c->peer.shard, &note);
+
+        if (loss != LOSS_NONE)
+            c->intake_loss = (uint8_t)loss;
+    }
+}
+
 /* Returns the number of messages in the chain. */
 static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *q, uint16_t first)
 {
@@ -427,12 +444,20 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
     struct shard_batch batch =
         delivery_chain_for_shard(d, SHARD_HOME, SOURCE_SHARD_INTAKE,
                                  plan_text(d->current.plan, q->name_at, q->name_len), first);
+    struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
     bool is_behind = false;
 
-    if (batch.count == 0)
+    if (batch.count == 0 || d->source.kind == SOURCE_INTAKE)
         return 0;
-    if (shard->index != SHARD_HOME) {
+    if (shard->index == SHARD_HOME)
+        shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
+    else
         d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
+    if (c != NULL && client_protocols[c->port_kind].takes_requests && shard->trace == NULL) {
+        confirm_intake(c, q, &batch);
+        return batch.count;
+    }
+    if (shard->index != SHARD_HOME) {
         shard_messages_send(shard, &batch);
         return batch.count;
     }
@@ -440,10 +465,10 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         struct event e = delivery_event_of(batch.subject, &d->batch.messages[at]);
 
         e.reply.len -= reply_cut(d, false);
-        is_behind = modules[q->intake->slot].module->on_intake(q->intake, &e, shard->trace);
+        is_behind = modules[q->intake_slot].module->on_intake(q->intake, &e, shard->trace,
+                                                              d->source.reroutes > 0);
     }
     delivery_note_pending(d, is_behind ? PACE_BEHIND_BYTES + 1 : 0, NULL, NULL);
-    shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     return batch.count;
 }
 

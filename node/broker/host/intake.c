@@ -1,8 +1,13 @@
 #include "node/broker/api/intake.h"
 
 #include "lib/nats/subject.h"
+#include "node/broker/client/client_protocol.h"
+#include "node/broker/client/permission_cache.h"
 #include "node/broker/client/subscriber.h"
+#include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/leafnode/leaf.h"
+#include "node/broker/shard/keepalive.h"
 
 #include <stdlib.h>
 
@@ -25,6 +30,7 @@ static bool open_intake(struct intake *intake)
         return false;
     }
     intake->sub = sub;
+    intake->account->has_had_intake = true;
     return true;
 }
 
@@ -51,6 +57,65 @@ bool delivery_publish_to_group(struct shard *home, struct account *account, stru
     struct source from = {.account = account, .kind = SOURCE_ROUTE_REROUTED, .queues = group};
 
     return delivery_publish_at_once(home, &from, message, NULL) > 0;
+}
+
+static bool is_nats_server(struct peer *link)
+{
+    return link != NULL &&
+           !(leaf_of(link) != NULL ? leaf_of(link)->is_natter : route_is_natter(route_of(link)));
+}
+
+static bool may_pass_on(struct shard *home, const struct plan *p, struct bytes group)
+{
+    const struct plan_queue *q = plan_find_queue(p, group);
+
+    for (uint32_t i = 0; q != NULL && i < q->remote_count; i++) {
+        const struct plan_remote *remote = &p->remotes[q->remote_at + i];
+
+        if (remote->is_link && remote->at < p->plain_link_count &&
+            is_nats_server(shard_find(home, p->links[remote->at].cid)))
+            return false;
+    }
+    return q != NULL && q->local_count + q->remote_count > 0;
+}
+
+bool intake_pass_on(const struct intake *intake, const struct event *message)
+{
+    struct source from = {
+        .account = intake->account, .kind = SOURCE_INTAKE, .queues = intake->group, .reroutes = 1};
+    const struct plan *p;
+
+    delivery_flush(intake->home);
+    p = plan_find(intake->home, &from, message->subject);
+    return p != NULL && may_pass_on(intake->home, p, intake->group) &&
+           delivery_publish_at_once(intake->home, &from, message, NULL) > 0;
+}
+
+static bool stop_at_first(struct interest_entry *entry, void *arg)
+{
+    (void)entry;
+    (void)arg;
+    return false;
+}
+
+bool account_has_interest(struct shard *shard, struct account *account, struct bytes subject)
+{
+    uint32_t visited = INTEREST_VISITS_MAX;
+    bool has_none;
+
+    account_read(account);
+    has_none = interest_match(&account->interest, subject, stop_at_first, NULL, &visited);
+    account_read_end(account);
+    step_count(shard, visited);
+    return !has_none;
+}
+
+bool client_send_ping(struct client *c)
+{
+    if (client_protocol_is_module(c->port_kind))
+        return false;
+    keepalive_ping(&c->peer);
+    return true;
 }
 
 static bool review_member(struct interest_entry *entry, void *account)
@@ -112,6 +177,9 @@ enum status note_deliver(struct shard *shard, const struct note *note)
         return STATUS_DENIED;
     if (c->is_finishing || peer_is_ending(&c->peer))
         return STATUS_PEER_CLOSED;
+    c->peer.is_worker = c->is_checked = true;
+    if (c->peer.allows_responses)
+        permission_cache_allow_response(c->permission_cache, e->reply, shard->now_ns);
     shard->last_loss = LOSS_NONE;
     if (shard->trace != NULL) /* first, since its last message frees <sub> */
         tracing_note_subscriber(shard, sub, e->subject);

@@ -288,10 +288,15 @@ void client_lose(struct client *c, enum loss reason)
     lost_count_one(&c->peer, reason, c->account, bytes_of("", 0));
 }
 
-void client_confirm_messages(struct client *c)
+enum loss client_confirm_messages(struct client *c)
 {
+    enum loss loss;
+
     delivery_flush(c->peer.shard);
     c->peer.shard->confirms = true;
+    loss = c->intake_loss;
+    c->intake_loss = LOSS_NONE;
+    return loss;
 }
 
 static void end_copies(struct shard *shard)

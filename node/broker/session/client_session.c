@@ -231,14 +231,20 @@ static bool check_token_user(struct client *c, struct event *e)
     return fault == NULL && st == STATUS_OK;
 }
 
-static const struct module *find_reply_taker(const struct client *c, struct bytes subject)
+/* See on_publish() in api/module.h. */
+static bool is_taken_by_module(struct client *c, const struct event *e)
 {
-    MODULES_WITH (entry, on_reply) {
-        if (c->account->states[entry - modules] != NULL &&
-            bytes_start_with(subject, bytes_of_str(entry->module->reply_prefix)))
-            return entry->module;
+    struct shard *shard = c->peer.shard;
+
+    shard->has_new_interest |= shard->index == SHARD_HOME; /* so its turn_end() runs soon */
+    MODULES_WITH (entry, on_publish) {
+        if (c->account->states[entry - modules] != NULL && entry->module->on_publish(c, e)) {
+            drop_publish(c, e);
+            shard->last_loss = LOSS_NONE; /* client_session_publish() reports it */
+            return true;
+        }
     }
-    return NULL;
+    return false;
 }
 
 /* Checks a publish against quotas, mappings, permissions and reserved subjects. False if it must not
@@ -247,8 +253,9 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
 {
     const struct mappings *mappings = atomic_load(&c->account->mappings);
     bool is_response;
-    const struct module *taker;
 
+    if (c->account->has_had_intake && !tracing_is_only(c->peer.shard) && is_taken_by_module(c, e))
+        return false;
     if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {
         drop_publish(c, e);
         lost_count_one(&c->peer, LOSS_RATE_LIMIT, c->account, e->subject);
@@ -264,9 +271,8 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     if (mappings != NULL && !map_subject(c, mappings, e))
         return false;
     is_response = bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX));
-    taker = is_response && !tracing_is_only(c->peer.shard) ? find_reply_taker(c, e->subject) : NULL;
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
-        (c->permission_cache != NULL && taker == NULL && !is_permitted(c, e->subject))) {
+        (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
         deny_publish(c, "Publish to", e->subject, NULL);
         return false;
     }
@@ -285,15 +291,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         deny_publish(c, "Publish with Reply of", e->reply, NULL);
         return false;
     }
-    if (taker != NULL) {
-        delivery_flush(c->peer.shard);
-        client_send_ok(c);
-        c->peer.shard->last_loss = LOSS_NONE; /* client_session_publish() reports it */
-        taker->on_reply(c, e);
-        c->peer.shard->has_new_interest |=
-            c->peer.shard->index == SHARD_HOME; /* so its turn_end() runs soon */
-    }
-    return taker == NULL;
+    return true;
 }
 
 /* Checks the permission for the first message to a subject, which holds for those that follow. If
@@ -523,6 +521,8 @@ static enum status on_pong(struct client *c, const struct event *e, struct block
     (void)e;
     (void)holder;
     keepalive_pong(&c->peer, c->peer.shard->now_ns);
+    if (c->peer.is_worker)
+        MODULES_CALL(on_pong, c);
     return STATUS_OK;
 }
 

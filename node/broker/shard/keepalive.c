@@ -151,7 +151,7 @@ static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
 {
     bool was_silent = p->watch == WATCH_SILENT;
 
-    p->watch = stage & 127u;
+    p->watch = stage & 63u;
     p->probed_ns = stage == WATCH_IDLE ? 0 : now_ns;
     if (was_silent != (stage == WATCH_SILENT))
         p->kind->set_silent(p, !was_silent);

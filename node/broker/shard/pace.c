@@ -28,6 +28,7 @@ struct report {
     uint8_t ticks;
     uint8_t kind;
     bool is_link; /* the consumer */
+    bool is_intake;
 };
 
 /* --- publishers ------------------------------------------------------------------------------- */
@@ -60,6 +61,12 @@ static unsigned ticks_for(const struct peer *p, const struct report *report)
     return report->ticks < max ? report->ticks : max;
 }
 
+/* An intake advances by the input of its workers, and of the routes that lead to them. */
+static bool is_exempt(const struct peer *p, const struct report *report)
+{
+    return report->is_intake && (p->is_worker || p->type == PEER_ROUTE);
+}
+
 static void handle_report(struct shard *shard, unsigned from, const struct report *report)
 {
     struct peer *p = shard_find(shard, report->cid);
@@ -67,7 +74,7 @@ static void handle_report(struct shard *shard, unsigned from, const struct repor
     if (report->kind == REPORT_CAUGHT_UP) {
         shard->pace.behind &= (uint16_t)~report->bit;
         shard->pace.has_ended_pauses = true;
-    } else if (p != NULL && report->kind == REPORT_KEEPS_UP) {
+    } else if (p != NULL && (report->kind == REPORT_KEEPS_UP || is_exempt(p, report))) {
         p->shards_behind &= ~(UINT64_C(1) << from);
         p->ticks_left = 0;
         shard->pace.has_ended_pauses |= p->is_paused;
@@ -169,6 +176,7 @@ static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t
     struct report report = {.kind = REPORT_BEHIND,
                             .cid = cid,
                             .ticks = 1,
+                            .is_intake = fastest->cid == 0,
                             .is_link = consumer != NULL && consumer->type != PEER_CLIENT};
 
     if (consumer != NULL && watch(&shard->pace, fastest, report.is_link, to)) {

@@ -180,8 +180,9 @@ struct peer {
     bool hides_replies : 1;      /* by permissions_hide_replies() or its format */
     bool is_held : 1;            /* some of its output waits: see peer_writable() */
     bool owes_watch_pong : 1;    /* its next PONG answers the PING of keepalive_watch() */
+    bool is_worker : 1;          /* has got a message from an intake: see api/intake.h */
     bool is_person : 1;          /* as its user: see node/config/user.h */
-    uint8_t watch : 7;           /* enum watch */
+    uint8_t watch : 6;           /* enum watch */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;

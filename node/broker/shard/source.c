@@ -23,6 +23,7 @@ const struct source_rule source_rules[SOURCE_KINDS] = {
     [SOURCE_ROUTE_REROUTED]  = {0,              GROUPS_NAMED, BELOW,                    true,    false, false},
     [SOURCE_LEAF_REROUTED]   = {0,              GROUPS_NAMED, NO_NODES,                 true,    false, false},
     [SOURCE_REFUSED]         = {0,              GROUPS_NAMED, 0,                        true,    false, false},
+    [SOURCE_INTAKE]          = {0,              GROUPS_NAMED, EVERYWHERE,               false,   false, false},
     [SOURCE_STORED]          = {THIS_NODE,      GROUPS_NONE,  0,                        false,   false, false},
     [SOURCE_SHARD]           = {TO_HERE,        GROUPS_NONE,  0,                        false,   false, false},
     [SOURCE_SHARD_QUEUE]     = {0,              GROUPS_NAMED, TO_HERE | TO_NEXT_SHARD,  true,    false, false},

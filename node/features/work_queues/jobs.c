@@ -1,4 +1,6 @@
 /* The jobs that wait, and their losses: see queue.h. */
+#include "lib/base/clock.h"
+#include "lib/base/conf.h"
 #include "lib/base/list.h"
 #include "lib/base/poison.h"
 #include "lib/nats/headers.h"
@@ -10,6 +12,15 @@
 /* All jobs up to this size take as much, and are used again. So they need no allocation. */
 #define SMALL_JOB_BYTES 256
 #define SPARE_JOBS_MAX 1024
+
+/* Confirmed jobs that were on their way when the queue became full may exceed max_pending by so much. */
+#define CONFIRMED_EXCESS_BYTES (UINT64_C(32) << 20)
+
+/* The time between two reviews. It grows with the queue, so that they take a small part of the thread. */
+#define REVIEW_NS (500 * CLOCK_NS_A_MS)
+#define REVIEW_NS_A_JOB (10 * CLOCK_NS_A_US)
+
+#define UNWANTED_NS (5 * CLOCK_NS_A_SECOND) /* a requester has so long to reconnect */
 
 static size_t job_bytes(size_t text_len)
 {
@@ -33,6 +44,15 @@ static struct lost count_loss(struct work_queue *q, enum loss reason, struct byt
     return lost;
 }
 
+static uint64_t read_ttl_ns(const struct event *e)
+{
+    struct bytes text = headers_value(bytes_of(e->payload.data, e->header_len),
+                                      bytes_of_str("\n" JOB_TTL_HEADER ":"));
+    int64_t ns;
+
+    return text.len > 0 && conf_parse_duration(text, &ns) && ns > 0 ? (uint64_t)ns : UINT64_MAX;
+}
+
 struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns)
 {
     struct work_account *all = q->owned_by;
@@ -50,6 +70,7 @@ struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrive
         return NULL;
     }
     *job = (struct job){.arrived_ns = arrived_ns,
+                        .ttl_ns = read_ttl_ns(e),
                         .subject_len = (uint32_t)e->subject.len,
                         .reply_len = (uint32_t)e->reply.len,
                         .header_len = e->header_len,
@@ -99,7 +120,7 @@ struct job *job_copy(struct work_queue *q, const struct job *job, const struct e
     copy = job_new(q, &e, job->arrived_ns);
     if (copy != NULL) {
         copy->refused = job->refused;
-        copy->may_respond = job->may_respond;
+        copy->flags = job->flags;
     }
     return copy;
 }
@@ -144,6 +165,8 @@ void job_unlink(struct work_queue *q, struct job *job)
     job->is_marked = false;
     if (q->inserted == job)
         q->inserted = job->older;
+    if (q->reviewed == job)
+        q->reviewed = job->newer;
     QUEUE_REMOVE(&q->waiting, job);
     q->stats.depth--;
     q->stats.bytes -= bytes_of_job(job);
@@ -206,29 +229,109 @@ void jobs_end_traces(struct work_queue *q)
 
 /* --- new jobs --------------------------------------------------------------------------------- */
 
-/* max_pending applies at the end of the turn, when the workers with room have got their jobs. */
-bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace)
+struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags)
 {
-    struct work_queue *q = (struct work_queue *)intake;
     uint64_t after_ns = q->waiting.newest == NULL ? 0 : q->waiting.newest->arrived_ns + 1;
     uint64_t now_ns = queue_now_ns(q);
     struct job *job;
 
-    if (trace != NULL && trace->is_only) {
-        add_to_trace(q, trace, LOSS_NONE, "would keep the job ", describe_wait(q));
-        return false;
-    }
     if (after_ns <= q->last_arrived_ns)
         after_ns = q->last_arrived_ns + 1;
     q->last_arrived_ns = after_ns > now_ns ? after_ns : now_ns;
     job = job_new(q, e, q->last_arrived_ns);
     if (job != NULL) {
-        job_hold_trace(q, job, trace);
+        job->flags = flags;
         job_insert(q, job);
     }
     q->stats.received++;
     queue_mark_dirty(q);
-    return q->stats.bytes > (uint64_t)q->rule.max_pending / 2;
+    return job;
+}
+
+bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
+               bool is_rerouted)
+{
+    struct work_queue *q = (struct work_queue *)intake;
+    struct job *job;
+
+    if (trace != NULL && trace->is_only)
+        add_to_trace(q, trace, LOSS_NONE, "would keep the job ", describe_wait(q));
+    else if ((job = job_add(q, e, is_rerouted ? JOB_REROUTED : 0)) != NULL)
+        job_hold_trace(q, job, trace);
+    return q->slows_publishers;
+}
+
+bool jobs_are_at_limit(const struct work_queue *q)
+{
+    return q->stats.depth > 0 && q->stats.bytes + SMALL_JOB_BYTES > (uint64_t)q->rule.max_pending;
+}
+
+void jobs_limit(struct work_queue *q)
+{
+    struct job *job;
+
+    while ((job = q->waiting.newest) != NULL &&
+           q->stats.bytes > (uint64_t)q->rule.max_pending +
+                                ((job->flags & JOB_CONFIRMED) != 0 ? CONFIRMED_EXCESS_BYTES : 0)) {
+        job_unlink(q, job);
+        job_lose(q, job, LOSS_WORK_QUEUE_FULL);
+    }
+}
+
+/* --- jobs that wait long ---------------------------------------------------------------------- */
+
+void job_offer(struct work_queue *q, struct job *job)
+{
+    struct event e = job_event(job);
+
+    if (q->has_workers || q->owner != NULL || q->is_removed || (job->flags & JOB_REROUTED) != 0 ||
+        job->trace != NULL || queue_now_ns(q) < q->settled_ns || !intake_pass_on(&q->intake, &e))
+        return;
+    q->stats.handed_over++;
+    q->stats.finished++;
+    job_unlink(q, job);
+    job_free(q, job);
+}
+
+/* Returns why nobody waits for the job any more, or LOSS_NONE. */
+static enum loss review_job(const struct work_queue *q, struct job *job, uint64_t now_ns)
+{
+    struct bytes reply = job_event(job).reply;
+
+    if (job_age_ns(job, now_ns) >= job->ttl_ns)
+        return LOSS_JOB_EXPIRED;
+    if (!bytes_start_with(reply, bytes_of_str("_INBOX")) ||
+        account_has_interest(q->intake.home, q->intake.account, reply))
+        job->unwanted_ns = 0;
+    else if (job->unwanted_ns == 0)
+        job->unwanted_ns = now_ns;
+    return job->unwanted_ns != 0 && now_ns >= job->unwanted_ns + UNWANTED_NS ? LOSS_REQUESTER_GONE
+                                                                             : LOSS_NONE;
+}
+
+void jobs_review(struct work_queue *q)
+{
+    uint64_t now_ns = queue_now_ns(q);
+    struct job *job;
+
+    if (q->reviewed == NULL && now_ns >= q->review_ns) {
+        q->reviewed = q->waiting.oldest;
+        q->review_ns = now_ns + REVIEW_NS + q->stats.depth * REVIEW_NS_A_JOB;
+    }
+    while ((job = q->reviewed) != NULL && queue_has_time(q)) {
+        enum loss loss = review_job(q, job, now_ns);
+
+        q->reviewed = job->newer;
+        shard_count_messages(q->intake.home, 1, 0);
+        if (loss == LOSS_NONE) {
+            job_offer(q, job);
+        } else {
+            job_unlink(q, job);
+            job_lose(q, job, loss);
+        }
+    }
+    if (q->waiting.oldest != NULL)
+        queue_look_at(q, q->review_ns);
 }
 
 /* --- losses ----------------------------------------------------------------------------------- */
@@ -240,8 +343,8 @@ void job_refuse(struct shard *home, struct account *account, struct bytes reply,
 
     if (reply.len == 0)
         return;
-    e.header_len = (uint32_t)snprintf(headers, sizeof headers,
-                                      HEADERS_VERSION " 503\r\nNats-Job-Lost: %s\r\n\r\n", why);
+    e.header_len = (uint32_t)snprintf(
+        headers, sizeof headers, HEADERS_VERSION " 503\r\n" JOB_LOST_HEADER ": %s\r\n\r\n", why);
     e.payload = bytes_of(headers, e.header_len);
     delivery_publish_own(home, account, &e);
 }
@@ -254,7 +357,8 @@ void job_lose(struct work_queue *q, struct job *job, enum loss reason)
 
     shard_count_messages(home, 2, job->size);
     job_end_trace(q, job, reason, NULL, NULL);
-    job_refuse(home, lost.account, e.reply, loss_name(reason));
+    if (reason != LOSS_WORKER_GONE)
+        job_refuse(home, lost.account, e.reply, loss_name(reason));
     if (q->rule.dead_letter != NULL && reason != LOSS_WORKER_GONE)
         unrouted_publish_dead_letter(home, &lost, &e, bytes_of_str(q->rule.dead_letter));
     job_free(q, job);

@@ -11,6 +11,13 @@
 #include "lib/nats/message_trace.h"
 #include "node/features/work_queues/work_queues.h"
 
+/* The flags of a job. They cross routes. */
+enum {
+    JOB_CONFIRMED = 1, /* its publisher was told that it is queued, so it may exceed max_pending */
+    JOB_REROUTED = 2,  /* a member without credit did not take it; only a worker gets it now */
+    JOB_HAS_INBOX = 4  /* the node that has sent it knows a subscriber of its reply subject */
+};
+
 struct job {
     struct job *older;
     struct job *newer;
@@ -18,16 +25,23 @@ struct job {
     struct job_worker *worker;   /* while it is in flight */
     uint64_t arrived_ns;         /* at the first node with the rule; it orders the queue */
     uint64_t sent_ns;            /* to its worker */
-    uint64_t id;                 /* in flight: the random end of its reply subject */
+    uint64_t ttl_ns;             /* from its header; UINT64_MAX: none */
+    uint64_t unwanted_ns;        /* since when its inbox has no subscriber; 0: it has one */
+    uint64_t worker_id;          /* arriving: the worker that the owner has chosen */
+    uint64_t digest;             /* in flight: of its reply subject */
+    struct job *next_alike;      /* in flight: a ring of the jobs with this digest */
+    struct job *previous_alike;
     uint64_t refused; /* the <bit> of each worker on another node that may not receive it */
+    uint32_t serial;  /* in flight: tells it from the others in that ring */
     uint32_t subject_len;
     uint32_t reply_len;
     uint32_t header_len;
-    uint32_t size;    /* headers and payload; a large job drops them when its flight begins */
-    bool is_marked;   /* it may be the <cursor> of a worker */
-    bool may_respond; /* its worker may publish to the requester's reply subject */
-    bool is_awaited;  /* in flight: its worker's client is closed after its last job */
-    char text[];      /* subject, the requester's reply subject, headers, payload */
+    uint32_t size;  /* headers and payload; a large job drops them when its flight begins */
+    bool is_marked; /* it may be the <cursor> of a worker */
+    uint8_t flags;
+    uint8_t loss;       /* failed: enum loss */
+    uint8_t worker_bit; /* arriving: see <refused> */
+    char text[];        /* subject, the requester's reply subject, headers, payload */
 };
 
 struct job_list {
@@ -35,9 +49,28 @@ struct job_list {
     struct job *newest;
 };
 
+/* A client with workers in the account's queues. */
+struct worker_client {
+    uint64_t link_cid; /* of the route to its node; 0: it is on this node */
+    uint64_t cid;
+    struct job_worker *workers; /* linked by <next_sibling> */
+    uint64_t load;              /* the sum for its workers */
+    uint64_t in_flight;         /* the same */
+    bool is_pinged;             /* a job has timed out; it has no room until it answers */
+    bool must_move;             /* close it once it is idle */
+    uint64_t close_ns;          /* it has no room, and is in the account's <moving>; 0: no */
+    struct worker_client *older;
+    struct worker_client *newer;
+};
+
 /* A subscription of a client of this node, or one that another node has given credit for. */
 struct job_worker {
     struct work_queue *queue;
+    struct worker_client *client; /* from worker_enlist() on */
+    struct job_worker *next_sibling;
+    struct job_worker **sibling_back;
+    uint64_t load;                   /* its jobs, also on another node; one more if <is_late> */
+    bool is_late;                    /* its last job has timed out, and may still run */
     struct subscription *sub;        /* locked; NULL: it has ended, or is on another node */
     struct job_worker *next_changed; /* locked */
     bool is_changed;                 /* locked: it is in queue->changed */
@@ -80,6 +113,7 @@ struct queue_node {
     uint64_t score;
     uint64_t rank;
     uint64_t flags;
+    bool announces;           /* locked: the group, for its queue */
     uint64_t last_stamp;      /* <arrived_ns> there of the last job from it */
     uint64_t last_arrived_ns; /* the same here */
 };
@@ -97,15 +131,22 @@ struct work_queue {
     struct work_queue_stats stats;
 
     struct job_list waiting;
-    struct job_list flying;     /* by <sent_ns> */
-    struct job_list abandoned;  /* their workers have gone; the requesters do not know yet */
-    struct job *inserted;       /* where the last job was inserted out of order, or NULL */
-    uint64_t last_arrived_ns;   /* of the last new job; each has a time of its own */
-    uint64_t unserved_since_ns; /* jobs wait at their owner without any worker; UINT64_MAX: no */
-    uint64_t skipped;           /* jobs that workers could not take, in this step */
-    uint32_t traced_count;      /* jobs with a trace */
-    bool has_marks;             /* a worker may have a cursor */
-    bool has_refusals;          /* a job may have <refused> */
+    struct job_list arriving;    /* from the owner: see queue_owner_hand_over() */
+    struct job_list flying;      /* by <sent_ns> */
+    struct job_list failed;      /* lost while nothing could be published */
+    struct job *inserted;        /* where the last job was inserted out of order, or NULL */
+    uint64_t last_arrived_ns;    /* of the last new job; each has a time of its own */
+    uint64_t unserved_since_ns;  /* jobs wait at their owner without any worker; UINT64_MAX: no */
+    struct job *reviewed;        /* the next job of the current review, or NULL */
+    uint64_t review_ns;          /* the next review begins */
+    uint64_t advancing_until_ns; /* shortly after a job has last left for a worker or the owner */
+    uint64_t usual_work_ns;      /* a moving average of this node's workers */
+    bool slows_publishers;
+    _Atomic enum loss refusal; /* for new jobs whose publisher waits for the result */
+    uint64_t skipped;          /* jobs that workers could not take, in this step */
+    uint32_t traced_count;     /* jobs with a trace */
+    bool has_marks;            /* a worker may have a cursor */
+    bool has_refusals;         /* a job may have <refused> */
 
     struct table by_sub;                  /* locked: the workers of this node */
     _Atomic(struct job_worker *) changed; /* locked: they have come or gone */
@@ -118,7 +159,8 @@ struct work_queue {
     struct queue_node *owner; /* NULL: this node */
     int told;                 /* the state that the other nodes know; -1: none */
     bool announces;           /* the group, to other servers */
-    uint64_t withdraw_ns;     /* when to stop announcing the group; 0: not planned */
+    uint64_t settled_ns;  /* until then, the interest of other nodes may be that of their queues */
+    uint64_t withdraw_ns; /* when to stop announcing the group; 0: not planned */
 };
 
 /* The module's state in the node. Any shard may use the atomic members. */
@@ -126,12 +168,15 @@ struct work_node {
     struct work_account *first; /* the accounts that have had a rule */
     _Atomic bool has_work;      /* for the end of the home shard's turn */
     uint64_t due_ns;
-    unsigned rank; /* of this node, at the end of the last turn */
-    bool is_finishing;
-    bool is_stopping;
+    unsigned rank;                                  /* of this node, at the end of the last turn */
+    bool moves_workers;                             /* each when it is idle */
+    bool is_finishing;                              /* its workers get no more jobs */
+    bool is_stopping;                               /* it lets no job wait */
     void (*_Atomic close_client)(struct client *c); /* see finish_client() in struct module */
     char problem[224];
 };
+
+#define REPLY_FILTER_SIZE 512
 
 /* Its state in an account. */
 struct work_account {
@@ -143,10 +188,19 @@ struct work_account {
     struct work_node *node;
     bool has_rules;
     struct work_queue *queues; /* locked */
-    struct table flying;       /* jobs by id */
-    uint64_t last_id;          /* of a worker */
-    struct random random;      /* for job ids. They reveal its state, so it is not the shard's */
-    struct job *spare;         /* small jobs to use again, linked by <newer> */
+    struct table flying;       /* the oldest job with each digest */
+    struct table clients;
+    struct {
+        struct worker_client *oldest;
+        struct worker_client *newest;
+    } moving;
+    /* Jobs in flight by a part of their digest. Any shard sees here that a message is no response. */
+    _Atomic uint32_t reply_filter[REPLY_FILTER_SIZE];
+    uint64_t digest_seed;
+    uint32_t last_serial;
+    uint64_t last_id;     /* of a worker */
+    struct random random; /* for reply subjects, which would reveal the state of the shard's */
+    struct job *spare;    /* small jobs to use again, linked by <newer> */
     uint32_t spare_count;
     uint64_t bytes;   /* of all jobs, also spare ones */
     uint64_t charged; /* the part of it that the account and the shard know of */
@@ -170,12 +224,24 @@ void queue_mark_dirty(struct work_queue *q);
 /* The same, at the latest at <due_ns>. It holds until the home shard next looks at the queue. */
 void queue_look_at(struct work_queue *q, uint64_t due_ns);
 
+/* Counts a little work. False if the step is over; the queue then gets another. */
+bool queue_has_time(struct work_queue *q);
+
+/* Returns the queue whose pattern <fits> the subject, or NULL. Other shards lock the account first. */
+struct work_queue *queue_find(struct account *account, struct bytes subject, struct bytes group,
+                              bool (*fits)(struct bytes pattern, struct bytes subject));
+
 /* --- jobs.c ----------------------------------------------------------------------------------- */
 
 /* Returns a copy of the message, which is in no list. When out of memory, counts the loss and returns NULL. */
 struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns);
 void job_free(struct work_queue *q, struct job *job);
 struct event job_event(const struct job *job);
+
+static inline uint64_t job_age_ns(const struct job *job, uint64_t now_ns)
+{
+    return now_ns > job->arrived_ns ? now_ns - job->arrived_ns : 0;
+}
 
 /* job_new() for a copy of <job> that has the headers and payload of <content>. */
 struct job *job_copy(struct work_queue *q, const struct job *job, const struct event *content);
@@ -187,7 +253,8 @@ void job_unlink(struct work_queue *q, struct job *job);
 /* Answers a request with the status 503. No batch may be in progress, for this and the next two. */
 void job_refuse(struct shard *home, struct account *account, struct bytes reply, const char *why);
 
-/* Counts a job that is in no list as lost, tells its requester, publishes its dead letter, and frees it. */
+/* Counts a job that is in no list as lost, and frees it. Unless a worker has had the job, tells its requester, and
+ * publishes its dead letter. */
 void job_lose(struct work_queue *q, struct job *job, enum loss reason);
 
 /* Delivers a job that has no queue any more to the members of its group. */
@@ -204,33 +271,54 @@ void job_end_trace(struct work_queue *q, struct job *job, enum loss loss, const 
 /* Ends the traces of the jobs that have to wait. */
 void jobs_end_traces(struct work_queue *q);
 
+/* Returns a new job that waits, or NULL when out of memory. */
+struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags);
+
 /* See on_intake() in struct module. */
-bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace);
+bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
+               bool is_rerouted);
+
+/* If the queue has no worker, gives a waiting job to a member without credit, if there is one. */
+void job_offer(struct work_queue *q, struct job *job);
+
+/* About twice a second, and in steps: ends the jobs that nobody waits for, and offers the others. */
+void jobs_review(struct work_queue *q);
+
+/* Applies max_pending. Call it when the workers with room have got their jobs. */
+void jobs_limit(struct work_queue *q);
+
+/* Whether no further job fits into max_pending. */
+bool jobs_are_at_limit(const struct work_queue *q);
 
 /* --- workers.c -------------------------------------------------------------------------------- */
 
 /* Returns a worker that is in no list, or NULL when out of memory. Any shard. */
 struct job_worker *worker_new(struct work_queue *q, struct bytes pattern, struct bytes sid);
 
-/* Adds it to q->workers, and removes it. It is then freed when its last job has ended. */
-void worker_enlist(struct job_worker *w);
+/* Adds it to q->workers, and removes it. It is then freed when its last job has ended. False when out of memory. */
+bool worker_enlist(struct job_worker *w);
 void worker_dismiss(struct job_worker *w);
 
-/* Call it when the worker may have room again. */
+/* Call it when the worker's room may have changed. */
 void worker_wake(struct job_worker *w);
 uint64_t worker_room(const struct job_worker *w);
 
 /* Whether the worker has subscribed to the job, and may receive it. */
-bool worker_accepts(const struct job_worker *w, struct job *job);
+bool worker_accepts(const struct job_worker *w, const struct job *job);
 
-/* Sends a job that is in no list to a worker of this node that accepts it. The job may return to the queue. */
+/* Sends a job that is in no list to a worker of this node that accepts it. The job may return to the queue. It
+ * expires instead if its response would come too late. */
 void worker_hand_over(struct job_worker *w, struct job *job);
 
 /* Ends a job's flight, and returns the worker's room. The job is then in no list. */
 void worker_end_flight(struct job *job);
 
-/* The same, and lets a client go that has only waited for this job. No batch may be in progress. */
-void worker_finish_flight(struct job *job);
+/* A job of this worker has timed out. Its client has no room until it has answered a PING. */
+void worker_ping(struct job_worker *w);
+
+/* Closes the clients that have to move, and have been idle for a moment. Returns when the next is due, or UINT64_MAX.
+ * With UINT64_MAX as <now_ns>, only forgets them. */
+uint64_t workers_move_clients(struct work_account *all, uint64_t now_ns);
 
 /* Enlists and dismisses the workers that workers_on_member() has noted. */
 void workers_take_changes(struct work_queue *q);
@@ -243,11 +331,12 @@ bool workers_on_member(void *state, struct subscription *sub, bool is_added);
 void workers_on_note(struct shard *shard, const struct note *note);
 void workers_client_freed(struct client *c);
 void workers_finish_client(struct client *c, void (*close)(struct client *c));
+void workers_on_pong(struct client *c);
+enum loss workers_on_confirmed_job(struct shard *shard, struct note *note);
 
-/* Ends the job, and passes the response on if the worker may publish to the requester's reply subject. A user with
- * permissions can only respond to the jobs of the same user. Any other response is counted as lost, as is a second or
- * late one. */
-void workers_on_reply(struct client *c, const struct event *e);
+/* A message to the reply subject of a job ends that job. So does a message in which the worker passes that reply subject
+ * on. A client with workers ends only its own jobs, and any other with permissions only those of its user. */
+bool workers_on_publish(struct client *c, const struct event *e);
 
 /* --- queue_owner.c ---------------------------------------------------------------------------- */
 
@@ -259,6 +348,13 @@ bool queue_owner_is_joining(struct work_queue *q);
 
 /* Chooses the owner, announces or withdraws the group, and tells the other nodes of changes. */
 void queue_owner_update(struct work_queue *q);
+
+/* Sets <slows_publishers> and <refusal>, from the state of the queue here or at its owner. */
+void queue_owner_set_pressure(struct work_queue *q);
+
+/* Gives the arriving jobs to their workers, in order. A job that comes through the owner can overtake the subscription
+ * for its response, which comes straight from the requester's node. Such a job waits for that. */
+void queue_owner_hand_over(struct work_queue *q);
 
 /* Tells the owner the credit of a worker of this node, or that the worker has left. */
 void queue_owner_tell_credit(struct job_worker *w);

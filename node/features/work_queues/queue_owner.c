@@ -2,6 +2,7 @@
  * describes the lines. */
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"
+#include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/base/rendezvous.h"
 #include "lib/nats/subject.h"
@@ -19,7 +20,19 @@
 /* Jobs stay in their queue while the route is busy, and try again after this time. */
 #define ROUTE_RETRY_NS CLOCK_NS_A_MS
 
-enum { NODE_ANNOUNCES = 1, NODE_HAS_WORKERS = 2, NODE_FLAGS = 4 };
+/* A job waits for the subscription of its requester until it has this age. */
+#define INBOX_NS (500 * CLOCK_NS_A_MS)
+
+/* A node's interest and its NODE line arrive one after the other. In between, its queue looks like a member. */
+#define SETTLING_NS (500 * CLOCK_NS_A_MS)
+
+enum {
+    NODE_ANNOUNCES = 1,
+    NODE_HAS_WORKERS = 2,
+    NODE_SLOWS = 4,
+    NODE_IS_FULL = 8,
+    NODE_FLAGS = 16
+};
 
 /* --- sending ---------------------------------------------------------------------------------- */
 
@@ -41,9 +54,9 @@ static void put_number(struct buffer *line, uint64_t number)
     buffer_put_u64(line, number);
 }
 
-/* Sends "account subject group verb a b[ pattern]". <link> may be NULL. */
+/* Sends "account subject group verb a b", and for a worker <w> " cid late pattern". <link> may be NULL. */
 static void send_line(const struct work_queue *q, struct link *link, const char *verb,
-                      const uint64_t numbers[2], struct bytes pattern)
+                      const uint64_t numbers[2], const struct job_worker *w)
 {
     char text[AUTH_ACCOUNT_NAME_MAX + 2 * WORK_QUEUE_NAME_MAX + 128];
     struct buffer line = buffer_over(text, sizeof text);
@@ -56,8 +69,12 @@ static void send_line(const struct work_queue *q, struct link *link, const char 
     put_word(&line, bytes_of_str(verb));
     put_number(&line, numbers[0]);
     put_number(&line, numbers[1]);
-    buffer_put(&line, pattern.len > 0 ? bytes_of(" ", 2) : bytes_of("", 1)); /* with the NUL */
-    link_send_line(link, work_queues_slot, text, pattern);
+    if (w != NULL) {
+        put_number(&line, w->cid);
+        buffer_put_str(&line, w->is_late ? " 1 " : " 0 ");
+    }
+    buffer_put(&line, bytes_of("", 1)); /* the NUL */
+    link_send_line(link, work_queues_slot, text, w == NULL ? bytes_of("", 0) : w->pattern);
 }
 
 static void send_state(const struct work_queue *q, struct link *link)
@@ -65,7 +82,7 @@ static void send_state(const struct work_queue *q, struct link *link)
     uint64_t state = q->told < 0 ? 0 : (uint64_t)q->told;
 
     send_line(q, link, q->told < 0 ? "GONE" : "NODE",
-              (uint64_t[]){state / NODE_FLAGS, state % NODE_FLAGS}, bytes_of("", 0));
+              (uint64_t[]){state / NODE_FLAGS, state % NODE_FLAGS}, NULL);
 }
 
 static uint32_t hash_of(uint64_t id, const struct queue_node *node)
@@ -85,8 +102,7 @@ void queue_owner_tell_credit(struct job_worker *w)
         w->id = ++q->owned_by->last_id;
         w->taken = 0;
     }
-    send_line(q, link_to(q, q->owner), "CREDIT", (uint64_t[]){w->id, w->taken + worker_room(w)},
-              w->pattern);
+    send_line(q, link_to(q, q->owner), "CREDIT", (uint64_t[]){w->id, w->taken + worker_room(w)}, w);
 }
 
 void queue_owner_forget(struct job_worker *w)
@@ -97,25 +113,27 @@ void queue_owner_forget(struct job_worker *w)
         return;
     table_remove(&q->by_id, hash_of(w->id, w->node), w);
     if (w->node == NULL && q->owner != NULL)
-        send_line(q, link_to(q, q->owner), "LEFT", (uint64_t[]){w->id, 0}, bytes_of("", 0));
+        send_line(q, link_to(q, q->owner), "LEFT", (uint64_t[]){w->id, 0}, NULL);
     w->id = 0;
 }
 
-/* The words are "group worker bit refused stamp age". */
+/* The words are "group worker bit refused stamp age flags". */
 static enum status send_job(const struct work_queue *q, struct link *link,
                             const struct job_worker *w, const struct job *job)
 {
     char text[WORK_QUEUE_NAME_MAX + 128];
     struct buffer line = buffer_over(text, sizeof text);
     struct event e = job_event(job);
-    uint64_t now_ns = queue_now_ns(q);
+    bool has_inbox = w != NULL && e.reply.len > 0 &&
+                     account_has_interest(q->intake.home, q->intake.account, e.reply);
 
     buffer_put(&line, q->intake.group);
     put_number(&line, w == NULL ? 0 : w->id);
     put_number(&line, w == NULL ? 0 : w->bit);
     put_number(&line, job->refused);
     put_number(&line, job->arrived_ns);
-    put_number(&line, now_ns > job->arrived_ns ? now_ns - job->arrived_ns : 0);
+    put_number(&line, job_age_ns(job, queue_now_ns(q)));
+    put_number(&line, (job->flags & ~(unsigned)JOB_HAS_INBOX) | (has_inbox ? JOB_HAS_INBOX : 0));
     return link_send_message(link, work_queues_slot, q->intake.account, buffer_bytes(&line), &e);
 }
 
@@ -168,11 +186,12 @@ bool queue_owner_is_joining(struct work_queue *q)
     return true;
 }
 
+/* All queues of a group have one owner, which so knows all jobs of a service with several subjects. */
 static uint64_t score_of(const struct work_queue *q, const char *server_id)
 {
     uint64_t key = bytes_digest(bytes_of_str(q->stats.account), 0);
 
-    return rendezvous_score(bytes_digest(q->intake.group, bytes_digest(q->intake.pattern, key)),
+    return rendezvous_score(bytes_digest(q->intake.group, key),
                             bytes_digest(bytes_of_str(server_id), 0));
 }
 
@@ -263,17 +282,43 @@ static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
 {
     uint64_t now_ns = queue_now_ns(q);
 
-    if (q->owner == NULL || (q->owner->flags & NODE_ANNOUNCES) == 0 || !announces) {
+    if (q->owner == NULL || !q->owner->announces || !announces) {
         q->withdraw_ns = 0;
         if (rank == RANK_STOPPING)
             return announces && q->owner != NULL;
-        return q->owner == NULL || (q->owner->flags & NODE_ANNOUNCES) == 0;
+        return q->owner == NULL || !q->owner->announces;
     }
     if (q->withdraw_ns == 0)
         q->withdraw_ns = now_ns + OVERLAP_NS;
     if (now_ns < q->withdraw_ns)
         queue_look_at(q, q->withdraw_ns);
     return now_ns < q->withdraw_ns;
+}
+
+static int own_pressure(const struct work_queue *q)
+{
+    return q->owner != NULL ? 0
+                            : (q->slows_publishers ? NODE_SLOWS : 0) +
+                                  (q->refusal == LOSS_WORK_QUEUE_FULL ? NODE_IS_FULL : 0);
+}
+
+void queue_owner_set_pressure(struct work_queue *q)
+{
+    uint64_t of_owner = q->owner == NULL ? 0 : q->owner->flags;
+    bool slows = q->stats.bytes > (uint64_t)q->rule.max_pending / 2 &&
+                 queue_now_ns(q) < q->advancing_until_ns;
+    bool is_full = jobs_are_at_limit(q) || (of_owner & NODE_IS_FULL) != 0;
+    int before = own_pressure(q);
+
+    if (slows)
+        queue_look_at(q, q->advancing_until_ns);
+    q->slows_publishers = slows || (of_owner & NODE_SLOWS) != 0;
+    if (q->owner == NULL && q->owned_by->node->is_stopping)
+        q->refusal = LOSS_SHUTDOWN;
+    else
+        q->refusal = is_full ? LOSS_WORK_QUEUE_FULL : LOSS_NONE;
+    if (own_pressure(q) != before)
+        queue_mark_dirty(q); /* to tell the other nodes */
 }
 
 void queue_owner_update(struct work_queue *q)
@@ -299,7 +344,7 @@ void queue_owner_update(struct work_queue *q)
     }
     if (!q->is_removed && is_shared(q))
         state = rank * NODE_FLAGS + (q->announces ? NODE_ANNOUNCES : 0) +
-                (q->workers != NULL ? NODE_HAS_WORKERS : 0);
+                (q->workers != NULL ? NODE_HAS_WORKERS : 0) + own_pressure(q);
     if (state == q->told)
         return;
     q->told = state;
@@ -315,6 +360,7 @@ void queue_owner_link_changed(struct link *link)
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
             if (q->told >= 0)
                 send_state(q, link);
+            q->settled_ns = queue_now_ns(q) + SETTLING_NS;
             queue_mark_dirty(q);
         }
     }
@@ -324,7 +370,6 @@ void queue_owner_link_changed(struct link *link)
 
 static bool take_numbers(struct bytes *words, uint64_t *numbers, size_t count)
 {
-
     for (size_t i = 0; i < count; i++) {
         if (!bytes_take_u64(words, UINT64_MAX, &numbers[i]))
             return false;
@@ -360,30 +405,38 @@ static struct job_worker *find_worker(const struct work_queue *q, struct queue_n
 static enum status on_node(struct work_queue *q, struct link *link, const uint64_t numbers[2])
 {
     struct queue_node **at = find_node(q, link);
+    bool is_new = *at == NULL;
+    bool announces = (numbers[1] & NODE_ANNOUNCES) != 0;
+    struct queue_node *node = is_new ? calloc(1, sizeof *node) : *at;
 
-    if (*at == NULL) {
-        struct queue_node *node = calloc(1, sizeof *node);
-
-        if (node == NULL)
-            return STATUS_OUT_OF_MEMORY;
+    if (node == NULL)
+        return STATUS_OUT_OF_MEMORY;
+    if (is_new || announces != node->announces) {
+        lock_plans(q);
         node->cid = link_view(link).cid;
         node->score = score_of(q, link_view(link).info->server_id);
-        lock_plans(q);
+        node->announces = announces;
         *at = node;
         account_lock_write_end(q->owned_by->lock);
-        if (q->told >= 0)
-            send_state(q, link); /* it may have ignored the last one, before it had the rule */
+        q->settled_ns = queue_now_ns(q) + SETTLING_NS;
     }
-    (*at)->rank = numbers[0] < RANK_READY ? numbers[0] : RANK_READY;
-    (*at)->flags = numbers[1];
+    if (is_new && q->told >= 0)
+        send_state(q, link); /* it may have ignored the last one, before it had the rule */
+    node->rank = numbers[0] < RANK_READY ? numbers[0] : RANK_READY;
+    node->flags = numbers[1];
     return STATUS_OK;
 }
 
 static enum status on_credit(struct work_queue *q, struct queue_node *node,
-                             const uint64_t numbers[2], struct bytes pattern)
+                             const uint64_t numbers[2], struct bytes words)
 {
     struct job_worker *w = find_worker(q, node, numbers[0]);
+    uint64_t cid, late;
+    struct bytes pattern;
 
+    if (!take_numbers(&words, &cid, 1) || !take_numbers(&words, &late, 1) ||
+        !bytes_take_word(&words, &pattern))
+        return STATUS_BAD_ARGUMENTS;
     if (w == NULL) {
         uint64_t used = 0;
 
@@ -393,35 +446,22 @@ static enum status on_credit(struct work_queue *q, struct queue_node *node,
         if (w == NULL)
             return STATUS_OUT_OF_MEMORY;
         w->node = node;
-        if (!table_add(&q->by_id, hash_of(numbers[0], node), w)) {
-            worker_dismiss(w);
-            return STATUS_OUT_OF_MEMORY;
-        }
+        w->cid = cid;
         for (struct job_worker *other = q->workers; other != NULL && used != UINT64_MAX;
              other = other->next)
             used |= other->node == NULL ? 0 : UINT64_C(1) << other->bit;
         w->id = numbers[0];
         w->bit = (unsigned)(used == UINT64_MAX ? w->id % 64 : (uint64_t)__builtin_ctzll(~used));
         forget_refusals(q);
-        worker_enlist(w);
+        if (!table_add(&q->by_id, hash_of(w->id, node), w) || !worker_enlist(w)) {
+            worker_dismiss(w);
+            return STATUS_OUT_OF_MEMORY;
+        }
     }
+    w->is_late = late != 0;
     w->total = numbers[1];
     worker_wake(w);
     return STATUS_OK;
-}
-
-/* Returns the queue whose pattern <fits> the subject, or NULL. */
-static struct work_queue *find_queue(struct account *account, struct bytes subject,
-                                     struct bytes group,
-                                     bool (*fits)(struct bytes pattern, struct bytes subject))
-{
-    const struct work_account *all = work_account_of(account);
-    struct work_queue *q = all == NULL ? NULL : all->queues;
-
-    while (q != NULL && (q->is_removed || !bytes_equal(q->intake.group, group) ||
-                         !fits(q->intake.pattern, subject)))
-        q = q->next;
-    return q;
 }
 
 enum status queue_owner_on_line(struct link *link, struct bytes words)
@@ -440,7 +480,7 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
     account = shard_find_account(link_view(link).shard, name);
     if (account == NULL)
         return STATUS_OK;
-    q = find_queue(account, pattern, group, bytes_equal);
+    q = queue_find(account, pattern, group, bytes_equal);
     if (q == NULL && bytes_equal_str(verb, "NODE") && numbers[0] >= RANK_UNREADY) {
         log_ratelimited(LOG_WARN, "work_queue.rule_missing",
                         "account=%s subject=\"%.*s\" group=\"%.*s\" peer=\"%s\" reason=\"%s\"",
@@ -456,8 +496,8 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         return on_node(q, link, numbers);
     if (*at == NULL)
         return STATUS_OK;
-    if (bytes_equal_str(verb, "CREDIT") && bytes_take_word(&words, &pattern))
-        return on_credit(q, *at, numbers, pattern);
+    if (bytes_equal_str(verb, "CREDIT"))
+        return on_credit(q, *at, numbers, words);
     if (bytes_equal_str(verb, "GONE"))
         drop_node(q, at);
     else if (bytes_equal_str(verb, "LEFT") && (w = find_worker(q, *at, numbers[0])) != NULL)
@@ -465,7 +505,7 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
     return STATUS_OK;
 }
 
-enum { JOB_WORKER, JOB_BIT, JOB_REFUSED, JOB_STAMP, JOB_AGE, JOB_NUMBERS };
+enum { JOB_WORKER, JOB_BIT, JOB_REFUSED, JOB_STAMP, JOB_AGE, JOB_FLAGS, JOB_NUMBERS };
 
 /* Returns the job's time on this node's clock. Its way here takes a varying time, which must not change the order. */
 static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
@@ -484,26 +524,60 @@ static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
 }
 
 /* Gives a job to the worker that the owner has chosen. False: it returns to the owner. */
-static bool give_to_named(struct work_queue *q, struct link *link, struct job *job,
-                          const uint64_t numbers[JOB_NUMBERS])
+static bool give_to_named(struct job_worker *w, struct job *job)
 {
-    struct job_worker *w;
-
-    workers_take_changes(q); /* no job may follow NOTE_FENCE to a client that has left */
-    w = find_worker(q, NULL, numbers[JOB_WORKER]);
-    if (w == NULL || q->owner == NULL || q->owner->cid != link_view(link).cid) {
-        send_line(q, link, "LEFT", (uint64_t[]){numbers[JOB_WORKER], 0}, bytes_of("", 0));
-        return false;
-    }
     w->taken++;
     if (worker_room(w) > 0 && worker_accepts(w, job)) {
         worker_hand_over(w, job);
         return true;
     }
     if (worker_room(w) > 0)
-        job->refused |= UINT64_C(1) << numbers[JOB_BIT] % 64;
+        job->refused |= UINT64_C(1) << job->worker_bit;
     worker_wake(w);
     return false;
+}
+
+void queue_owner_hand_over(struct work_queue *q)
+{
+    uint64_t now_ns = queue_now_ns(q);
+    struct job *job;
+
+    workers_take_changes(q); /* no job may follow NOTE_FENCE to a client that has left */
+    while ((job = q->arriving.oldest) != NULL) {
+        struct job_worker *w = find_worker(q, NULL, job->worker_id);
+
+        if (w != NULL && worker_room(w) > 0 && (job->flags & JOB_HAS_INBOX) != 0 &&
+            job_age_ns(job, now_ns) < INBOX_NS &&
+            !account_has_interest(q->intake.home, q->intake.account, job_event(job).reply)) {
+            queue_look_at(q, now_ns + ROUTE_RETRY_NS);
+            return;
+        }
+        QUEUE_REMOVE(&q->arriving, job);
+        if (w == NULL || !give_to_named(w, job))
+            job_insert(q, job);
+    }
+}
+
+static void receive_job(struct work_queue *q, struct link *link, struct job *job,
+                        const uint64_t numbers[JOB_NUMBERS])
+{
+    job->worker_id = numbers[JOB_WORKER];
+    job->worker_bit = numbers[JOB_BIT] % 64;
+    job->flags = (uint8_t)numbers[JOB_FLAGS];
+    job->refused = numbers[JOB_REFUSED];
+    q->has_refusals |= job->refused != 0;
+    queue_mark_dirty(q);
+    if (job->worker_id == 0) {
+        job_insert(q, job);
+        job_offer(q, job);
+    } else if (find_worker(q, NULL, job->worker_id) != NULL && q->owner != NULL &&
+               q->owner->cid == link_view(link).cid) {
+        QUEUE_ADD(&q->arriving, job);
+        queue_owner_hand_over(q);
+    } else {
+        send_line(q, link, "LEFT", (uint64_t[]){job->worker_id, 0}, NULL);
+        job_insert(q, job);
+    }
 }
 
 enum status queue_owner_on_job(struct link *link, struct account *account,
@@ -528,7 +602,7 @@ enum status queue_owner_on_job(struct link *link, struct account *account,
         return STATUS_BAD_ARGUMENTS;
     if (!bytes_take_word(&words, &e.reply))
         e.reply = bytes_of("", 0);
-    q = find_queue(account, e.subject, group, subject_matches);
+    q = queue_find(account, e.subject, group, subject_matches);
     if (e.reply.len > CONTROL_LINE_BYTES_MAX) {
         lost.reason = LOSS_TOO_LARGE;
         lost_count(home, &lost);
@@ -539,11 +613,7 @@ enum status queue_owner_on_job(struct link *link, struct account *account,
     } else if (q == NULL) {
         job_release(home, account, group, &e);
     } else if ((job = job_new(q, &e, arrival_of(q, *find_node(q, link), numbers))) != NULL) {
-        job->refused = numbers[JOB_REFUSED];
-        q->has_refusals |= job->refused != 0;
-        if (numbers[JOB_WORKER] == 0 || !give_to_named(q, link, job, numbers))
-            job_insert(q, job);
-        queue_mark_dirty(q);
+        receive_job(q, link, job, numbers);
     }
     return STATUS_OK;
 }

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "lib/settings/program.h"
 #include "node/config/auth.h"
@@ -11,8 +12,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define ADVANCING_NS (100 * CLOCK_NS_A_MS) /* a slower queue gains nothing from pauses */
 #define RETIRE_NS CLOCK_NS_A_SECOND
-#define UNSERVED_NS (60 * CLOCK_NS_A_SECOND) /* until jobs without any worker are a problem */
+#define UNSERVED_NS (30 * CLOCK_NS_A_SECOND) /* until jobs without any worker are a problem */
 
 void queue_mark_dirty(struct work_queue *q)
 {
@@ -28,7 +30,19 @@ void queue_look_at(struct work_queue *q, uint64_t due_ns)
         q->due_ns = due_ns;
 }
 
-/* Members without credit get jobs only while there is no worker. Another node with the rule is no member. */
+struct work_queue *queue_find(struct account *account, struct bytes subject, struct bytes group,
+                              bool (*fits)(struct bytes pattern, struct bytes subject))
+{
+    const struct work_account *all = work_account_of(account);
+    struct work_queue *q = all == NULL ? NULL : all->queues;
+
+    while (q != NULL && (q->is_removed || !bytes_equal(q->intake.group, group) ||
+                         !fits(q->intake.pattern, subject)))
+        q = q->next;
+    return q;
+}
+
+/* Members without credit get jobs only while there is no worker. The queue of another node is no member. */
 static bool stands_in_for(const struct intake *intake, uint64_t link_cid)
 {
     const struct work_queue *q = (const struct work_queue *)intake;
@@ -37,7 +51,7 @@ static bool stands_in_for(const struct intake *intake, uint64_t link_cid)
         return true;
     for (const struct queue_node *node = q->nodes; node != NULL; node = node->next) {
         if (node->cid == link_cid)
-            return true;
+            return node->announces;
     }
     return false;
 }
@@ -67,7 +81,8 @@ static void free_queue(struct work_queue *q)
     while (q->workers != NULL)
         worker_dismiss(q->workers);
     free_jobs(q, &q->waiting);
-    free_jobs(q, &q->abandoned);
+    free_jobs(q, &q->arriving);
+    free_jobs(q, &q->failed);
     for (struct queue_node *node = q->nodes, *next; node != NULL; node = next) {
         next = node->next;
         free(node);
@@ -102,6 +117,8 @@ static void free_account(void *state)
     }
     free_spare_jobs(all);
     LIST_REMOVE(all);
+    workers_move_clients(all, UINT64_MAX);
+    table_fini(&all->clients);
     table_fini(&all->flying);
     free(all);
 }
@@ -201,6 +218,7 @@ static struct work_account *add_account(struct shard *home, struct account *acco
     *all = (struct work_account){
         .account = account, .lock = account_view(account).lock, .home = home, .node = work};
     random_init(&all->random, random_next(shard_view(home).random));
+    all->digest_seed = random_next(shard_view(home).random);
     while (*end != NULL)
         end = &(*end)->next;
     LIST_ADD(end, all);
@@ -242,7 +260,8 @@ static void configure_queues(struct shard *home, struct account *account,
 
 static bool has_jobs(const struct work_queue *q)
 {
-    return q->stats.depth + q->stats.in_flight > 0 || q->abandoned.oldest != NULL;
+    return q->stats.depth + q->stats.in_flight > 0 || q->arriving.oldest != NULL ||
+           q->failed.oldest != NULL;
 }
 
 static enum account_use find_use(const void *state)
@@ -258,7 +277,7 @@ static enum account_use find_use(const void *state)
 
 /* --- the end of a turn ------------------------------------------------------------------------ */
 
-static bool has_time(struct work_queue *q)
+bool queue_has_time(struct work_queue *q)
 {
     if (!shard_count_work(q->intake.home, 1))
         return true;
@@ -268,7 +287,6 @@ static bool has_time(struct work_queue *q)
 
 static void time_out(struct work_queue *q, struct job *job)
 {
-    struct account *account = q->intake.account;
     struct event e = job_event(job);
 
     log_ratelimited(
@@ -276,11 +294,12 @@ static void time_out(struct work_queue *q, struct job *job)
         "account=%s subject=\"%.*s\" group=\"%s\" cid=%llu max_work_ms=%llu reason=\"%s\"",
         q->stats.account, BYTES_ARG(e.subject), q->rule.group, (unsigned long long)job->worker->cid,
         (unsigned long long)((uint64_t)q->rule.max_work_ns / CLOCK_NS_A_MS),
-        "a worker must respond to each job within max_work; it now has room for the next one");
+        "a worker must respond to each job within max_work; it has room again if it answers a "
+        "PING");
     q->stats.timed_out++;
     shard_count_messages(q->intake.home, 1, 0);
-    worker_finish_flight(job);
-    job_refuse(q->intake.home, account, e.reply, "max_work");
+    worker_ping(job->worker);
+    worker_end_flight(job);
     job_free(q, job);
 }
 
@@ -304,16 +323,16 @@ static void end_old_jobs(struct work_queue *q)
     uint64_t now_ns = queue_now_ns(q);
     struct job *job;
 
-    while ((job = q->abandoned.oldest) != NULL && has_time(q)) {
-        QUEUE_REMOVE(&q->abandoned, job);
-        job_lose(q, job, LOSS_WORKER_GONE);
+    while ((job = q->failed.oldest) != NULL && queue_has_time(q)) {
+        QUEUE_REMOVE(&q->failed, job);
+        job_lose(q, job, job->loss);
     }
     while ((job = q->flying.oldest) != NULL &&
-           job->sent_ns + (uint64_t)q->rule.max_work_ns <= now_ns && has_time(q))
+           job->sent_ns + (uint64_t)q->rule.max_work_ns <= now_ns && queue_has_time(q))
         time_out(q, job);
     for (bool is_first = true;
          (job = q->waiting.oldest) != NULL &&
-         job->arrived_ns + (uint64_t)q->rule.max_wait_ns <= now_ns && has_time(q);
+         job->arrived_ns + (uint64_t)q->rule.max_wait_ns <= now_ns && queue_has_time(q);
          is_first = false) {
         if (is_first && q->owner == NULL)
             warn_without_worker(q, job);
@@ -328,7 +347,7 @@ static void pass_on(struct work_queue *q)
     struct shard *home = q->intake.home;
     struct job *job;
 
-    while ((job = q->waiting.oldest) != NULL && (q->owner == NULL || has_time(q))) {
+    while ((job = q->waiting.oldest) != NULL && (q->owner == NULL || queue_has_time(q))) {
         struct event e = job_event(job);
 
         shard_count_messages(home, 1, job->size);
@@ -349,7 +368,7 @@ static void pass_on(struct work_queue *q)
 
 static void serve_queue(struct work_queue *q)
 {
-    struct job *job;
+    uint64_t depth;
 
     if (q->retire_ns != 0 && q->retire_ns <= queue_now_ns(q)) {
         account_lock_write(q->owned_by->lock);
@@ -361,18 +380,21 @@ static void serve_queue(struct work_queue *q)
     q->due_ns = UINT64_MAX;
     workers_take_changes(q);
     queue_owner_update(q);
+    queue_owner_hand_over(q);
     end_old_jobs(q);
+    depth = q->stats.depth;
     if (!shard_count_work(q->intake.home, 0)) /* otherwise expired jobs may be left */
         workers_dispatch(q);
     else
         queue_mark_dirty(q);
     if (q->owner != NULL || q->is_removed || q->owned_by->node->is_stopping)
         pass_on(q);
-    while (q->stats.bytes > (uint64_t)q->rule.max_pending && (job = q->waiting.newest) != NULL) {
-        job_unlink(q, job);
-        job_lose(q, job, LOSS_WORK_QUEUE_FULL);
-    }
+    if (q->stats.depth < depth)
+        q->advancing_until_ns = queue_now_ns(q) + ADVANCING_NS;
+    jobs_limit(q);
     jobs_end_traces(q);
+    jobs_review(q);
+    queue_owner_set_pressure(q);
     if (q->waiting.oldest == NULL || q->has_workers)
         q->unserved_since_ns = UINT64_MAX;
     else if (q->unserved_since_ns == UINT64_MAX)
@@ -403,10 +425,10 @@ static void serve_account(struct work_account *all, uint64_t now_ns, bool is_for
             free_queue(q);
             continue;
         }
-        if (q->due_ns < all->node->due_ns)
-            all->node->due_ns = q->due_ns;
+        all->node->due_ns = min_of(all->node->due_ns, q->due_ns);
         at = &q->next;
     }
+    all->node->due_ns = min_of(all->node->due_ns, workers_move_clients(all, now_ns));
     if (all->queues == NULL)
         free_spare_jobs(all);
     if (all->bytes != all->charged) {
@@ -448,37 +470,40 @@ static uint64_t find_due_ns(const struct shard *shard, bool is_home)
 
 /* --- stopping, and figures -------------------------------------------------------------------- */
 
-/* Gives this node's workers no more jobs. True once none is in flight. */
-static bool finish_jobs(struct work_node *work)
+static bool is_last_node(const struct shard *home)
 {
-    uint64_t in_flight = 0;
+    struct link *link = link_next(home, NULL);
 
-    for (struct work_account *all = work->first; all != NULL; all = all->next) {
-        for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
-            for (struct job_worker *w = work->is_finishing ? NULL : q->workers; w != NULL;
-                 w = w->next)
-                worker_wake(w); /* to take back its credit */
-            in_flight += q->stats.in_flight;
-        }
-    }
-    work->is_finishing = true;
-    return in_flight == 0;
+    while (link != NULL && link_view(link).info->ldm)
+        link = link_next(home, link);
+    return link == NULL;
 }
 
-/* When the node stops, the waiting jobs go to another node, or are lost if there is none. */
+/* The workers of the last node have nowhere to go, so they get jobs until the end. */
 static bool drain_queues(struct shard *home, enum drain_stage stage)
 {
     struct work_node *work = module_state(home, work_queues_slot);
-    bool is_finished = finish_jobs(work);
+    bool is_last = is_last_node(home);
+    bool is_finishing = stage == DRAIN_NODE || (stage >= DRAIN_CLIENTS && !is_last);
+    bool has_changed = is_finishing != work->is_finishing || stage == DRAIN_PORTS;
     bool is_done = true;
 
-    if (stage == DRAIN_CLIENTS)
-        return is_finished;
-    work->is_stopping = true;
+    work->moves_workers = !is_last && stage != DRAIN_NODE;
+    work->is_finishing = is_finishing;
+    work->is_stopping |= stage == DRAIN_NODE || (stage == DRAIN_CLOSING && is_last);
+    for (struct work_account *all = has_changed ? work->first : NULL; all != NULL;
+         all = all->next) {
+        for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
+            for (struct job_worker *w = q->workers; w != NULL; w = w->next)
+                worker_wake(w);
+        }
+    }
     serve_queues(home);
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
-        for (struct work_queue *q = all->queues; q != NULL; q = q->next)
-            is_done &= q->stats.depth == 0 && (q->is_removed || !q->announces);
+        for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
+            is_done &= stage == DRAIN_NODE ? q->stats.depth == 0 && (q->is_removed || !q->announces)
+                                           : q->stats.in_flight == 0;
+        }
     }
     return is_done;
 }
@@ -493,7 +518,7 @@ static const char *find_problem(const struct shard *home)
                 queue_now_ns(q) < q->unserved_since_ns + UNSERVED_NS)
                 continue;
             snprintf(work->problem, sizeof work->problem,
-                     "Jobs have waited for over a minute without any worker: subject %.48s, group "
+                     "Jobs have waited for over 30 s without any worker: subject %.48s, group "
                      "%.32s, account %.56s.",
                      q->rule.subject, q->rule.group, q->stats.account);
             return work->problem;
@@ -509,10 +534,8 @@ void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
             const struct job *oldest = q->waiting.oldest;
-            uint64_t now_ns = queue_now_ns(q);
 
-            q->stats.oldest_ns =
-                oldest == NULL || oldest->arrived_ns > now_ns ? 0 : now_ns - oldest->arrived_ns;
+            q->stats.oldest_ns = oldest == NULL ? 0 : job_age_ns(oldest, queue_now_ns(q));
             if (!q->is_removed)
                 visit(&q->stats, arg);
         }
@@ -546,8 +569,9 @@ const struct module work_queues_module = {
     .stands_in_for = stands_in_for,
     .on_intake = jobs_take,
     .on_note = workers_on_note,
-    .reply_prefix = JOB_REPLY_PREFIX,
-    .on_reply = workers_on_reply,
+    .on_confirmed_intake = workers_on_confirmed_job,
+    .on_publish = workers_on_publish,
+    .on_pong = workers_on_pong,
     .link_opened = queue_owner_link_changed,
     .link_closed = queue_owner_link_changed,
     .on_line = queue_owner_on_line,

@@ -6,8 +6,8 @@
 
 #include "node/features/work_queues/rules.h"
 
-/* The reply subject of a job is this and a random number. It is valid only on the worker's node. */
-#define JOB_REPLY_PREFIX "_R_.J."
+/* A job without a reply subject gets this and a random number. Messages to such subjects reach no subscriber. */
+#define JOB_REPLY_PREFIX "$JOB."
 
 /* One queue on this node. Each job and each worker counts on one node only, so the sum over all nodes describes the
  * cluster. There, received = handed_over + depth + lost, without LOSS_WORKER_GONE and the jobs on routes. */
@@ -24,8 +24,8 @@ struct work_queue_stats {
     /* Totals since the rule was added. handed_over = in_flight + finished + timed_out + lost[LOSS_WORKER_GONE]. */
     uint64_t received;    /* from publishers, not from other nodes with the rule */
     uint64_t handed_over; /* drops when a job returns from the shard of its worker */
-    uint64_t finished;
-    uint64_t timed_out; /* no response within max_work */
+    uint64_t finished;    /* or passed on to a member without credit */
+    uint64_t timed_out;   /* no response within max_work, or before this node moved the worker */
     uint64_t lost[LOSS_COUNT];
 };
 

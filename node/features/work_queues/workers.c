@@ -1,8 +1,9 @@
 /* The workers of a queue, and their jobs in flight: see queue.h. */
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
-#include "node/config/permissions.h"
+#include "node/broker/api/protocol.h"
 #include "node/features/work_queues/queue.h"
 
 #include <stdlib.h>
@@ -12,6 +13,65 @@
 
 /* How often a queue looks whether its account is still throttled. */
 #define REST_NS (4 * CLOCK_NS_A_MS)
+
+/* A client is moved so long after its last job. It may send further responses, or events about that job. */
+#define QUIET_NS (250 * CLOCK_NS_A_MS)
+
+/* Each job compares so many workers at most. */
+#define CHOICES_MAX 128
+
+/* Added to the load of the workers at a draining node, so that they come last. */
+#define DRAINING_LOAD (UINT64_C(1) << 48)
+
+/* --- clients ---------------------------------------------------------------------------------- */
+
+static uint32_t client_hash(const struct worker_client *c)
+{
+    uint64_t key = c->cid + (c->link_cid << 32);
+
+    return bytes_hash(bytes_of((const char *)&key, sizeof key));
+}
+
+static bool is_same_client(const void *item, const void *key)
+{
+    const struct worker_client *a = item;
+    const struct worker_client *b = key;
+
+    return a->cid == b->cid && a->link_cid == b->link_cid;
+}
+
+static struct worker_client *find_client(const struct work_account *all, struct worker_client key)
+{
+    return table_find(&all->clients, client_hash(&key), is_same_client, &key);
+}
+
+/* Returns NULL when out of memory. */
+static struct worker_client *find_or_add_client(struct work_account *all, struct worker_client key)
+{
+    struct worker_client *c = find_client(all, key);
+
+    if (c != NULL || (c = malloc(sizeof *c)) == NULL)
+        return c;
+    *c = key;
+    if (table_add(&all->clients, client_hash(c), c))
+        return c;
+    free(c);
+    return NULL;
+}
+
+static void free_client_if_unused(struct work_account *all, struct worker_client *c)
+{
+    if (c->workers != NULL || c->close_ns != 0)
+        return;
+    table_remove(&all->clients, client_hash(c), c);
+    free(c);
+}
+
+static void wake_client(const struct worker_client *c)
+{
+    for (struct job_worker *w = c->workers; w != NULL; w = w->next_sibling)
+        worker_wake(w);
+}
 
 /* --- coming and going ------------------------------------------------------------------------- */
 
@@ -37,12 +97,36 @@ static void free_if_unused(struct job_worker *w)
 {
     if (w->back != NULL || w->in_flight > 0)
         return;
+    if (w->client != NULL) {
+        if ((*w->sibling_back = w->next_sibling) != NULL)
+            w->next_sibling->sibling_back = w->sibling_back;
+        w->client->load -= w->load;
+        free_client_if_unused(w->queue->owned_by, w->client);
+    }
     account_charge(w->queue->intake.account, NULL, -worker_bytes(w));
     free(w);
 }
 
+static void update_load(struct job_worker *w)
+{
+    uint64_t max = (uint64_t)w->queue->rule.max_in_flight;
+
+    w->client->load -= w->load;
+    w->load = (w->node == NULL ? w->in_flight : max - min_of(max, worker_room(w))) + w->is_late;
+    w->client->load += w->load;
+}
+
 void worker_wake(struct job_worker *w)
 {
+    struct work_account *all = w->queue->owned_by;
+    struct worker_client *c = w->client;
+
+    update_load(w);
+    if ((c->must_move || all->node->moves_workers) && w->node == NULL && c->in_flight == 0 &&
+        c->close_ns == 0) {
+        c->close_ns = queue_now_ns(w->queue) + QUIET_NS;
+        QUEUE_ADD(&all->moving, c);
+    }
     if (w->back != NULL && !w->is_ready) {
         QUEUE_ADD(&w->queue->ready, w);
         w->is_ready = true;
@@ -50,11 +134,21 @@ void worker_wake(struct job_worker *w)
     queue_mark_dirty(w->queue);
 }
 
-void worker_enlist(struct job_worker *w)
+bool worker_enlist(struct job_worker *w)
 {
+    struct worker_client key = {.link_cid = w->node == NULL ? 0 : w->node->cid, .cid = w->cid};
+
+    w->client = find_or_add_client(w->queue->owned_by, key);
+    if (w->client == NULL)
+        return false;
+    w->sibling_back = &w->client->workers;
+    if ((w->next_sibling = w->client->workers) != NULL)
+        w->next_sibling->sibling_back = &w->next_sibling;
+    w->client->workers = w;
     LIST_ADD(&w->queue->workers, w);
     w->queue->stats.workers += w->node == NULL;
     worker_wake(w);
+    return true;
 }
 
 void worker_dismiss(struct job_worker *w)
@@ -172,10 +266,14 @@ void workers_take_changes(struct work_queue *q)
 
 /* --- notes between the home shard and a worker's shard ---------------------------------------- */
 
-/* <id> is that of the job. A job that returns brings its payload back. */
+/* <id> is the digest of the job, and <detail> its serial. A job that returns brings its payload back. */
 enum note_kind {
     NOTE_JOB,
-    NOTE_RESPONSE, /* only from a user with permissions: with <cid>, and client_user_hash() as <detail> */
+    NOTE_RESPONSE, /* from a client that has had a job */
+    NOTE_OTHER_RESPONSE, /* only from a user with permissions: with <cid>, and client_user_hash() as <detail> */
+    NOTE_CONFIRMED, /* a new job; <detail> is the loss that its publisher was told */
+    NOTE_PING,
+    NOTE_PONG,
     NOTE_RETURNED, /* the job was not delivered: the subscription has ended, moved or changed */
     NOTE_CLOSING,  /* the same, because its client is closing */
     /* A client has left. The second note follows the last job for it, so the third follows the last that returns. */
@@ -197,7 +295,16 @@ static void answer_note(struct shard *shard, unsigned to, const struct note *not
     note_send(shard, to, &answer);
 }
 
-/* --- on the worker's shard -------------------------------------------------------------------- */
+/* A client can move to another shard at any time, so these rare notes go to all. */
+static void tell_client(const struct work_account *all, uint64_t cid, enum note_kind kind)
+{
+    for (uint64_t left = shard_view(all->home).used_shards; left != 0; left &= left - 1) {
+        answer_note(all->home, (unsigned)__builtin_ctzll(left),
+                    &(struct note){.account = all->account, .cid = cid}, kind);
+    }
+}
+
+/* --- on the client's shard -------------------------------------------------------------------- */
 
 static void deliver_job(struct shard *shard, const struct note *note)
 {
@@ -210,19 +317,40 @@ static void deliver_job(struct shard *shard, const struct note *note)
         answer_note(shard, SHARD_HOME, note, st == STATUS_DENIED ? NOTE_RETURNED : NOTE_CLOSING);
 }
 
-void workers_on_reply(struct client *c, const struct event *e)
+static void report_response(struct client *c, struct bytes subject, enum note_kind kind)
 {
     struct client_view view = client_view(c);
-    struct note note = {
-        .account = view.account, .slot = work_queues_slot, .kind = NOTE_RESPONSE, .message = *e};
+    const struct work_account *all = work_account_of(view.account);
+    struct note note = {.account = view.account, .id = bytes_digest(subject, all->digest_seed)};
 
-    if (view.permissions != NULL) {
-        note.cid = view.cid;
-        note.detail = client_user_hash(c);
-    }
-    if (!bytes_to_u64(bytes_after(e->subject, sizeof JOB_REPLY_PREFIX - 1), UINT64_MAX, &note.id))
-        note.id = 0;
-    note_send(view.shard, SHARD_HOME, &note);
+    if (all->reply_filter[note.id % REPLY_FILTER_SIZE] == 0)
+        return;
+    note.cid = kind == NOTE_RESPONSE || view.permissions != NULL ? view.cid : 0;
+    note.detail = kind == NOTE_RESPONSE ? 0 : client_user_hash(c);
+    answer_note(view.shard, SHARD_HOME, &note, kind);
+}
+
+bool workers_on_publish(struct client *c, const struct event *e)
+{
+    bool is_worker = client_states(c)[work_queues_slot] != NULL;
+
+    report_response(c, e->subject, is_worker ? NOTE_RESPONSE : NOTE_OTHER_RESPONSE);
+    if (is_worker && e->reply.len > 0)
+        report_response(c, e->reply, NOTE_RESPONSE);
+    return bytes_start_with(e->subject, bytes_of_str(JOB_REPLY_PREFIX));
+}
+
+enum loss workers_on_confirmed_job(struct shard *shard, struct note *note)
+{
+    struct account_lock *lock = account_view(note->account).lock;
+    const struct work_queue *q;
+
+    account_lock_read(lock);
+    q = queue_find(note->account, note->message.subject, note->group, subject_matches);
+    note->detail = q == NULL ? LOSS_NONE : q->refusal;
+    account_lock_read_end(lock);
+    answer_note(shard, SHARD_HOME, note, NOTE_CONFIRMED);
+    return note->detail;
 }
 
 /* False if a second login has taken the client to an account without queues. */
@@ -235,6 +363,11 @@ static bool tell_home(struct client *c, enum note_kind kind)
     answer_note(view.shard, SHARD_HOME, &(struct note){.account = view.account, .cid = view.cid},
                 kind);
     return true;
+}
+
+void workers_on_pong(struct client *c)
+{
+    tell_home(c, NOTE_PONG);
 }
 
 void workers_client_freed(struct client *c)
@@ -251,13 +384,21 @@ void workers_finish_client(struct client *c, void (*close)(struct client *c))
         close(c);
 }
 
-static void let_client_go(struct shard *shard, uint64_t cid)
+static void ping_or_close(struct shard *shard, const struct note *note)
 {
     struct work_node *work = module_state(shard, work_queues_slot);
-    struct client *c = shard_find_client(shard, cid);
+    struct client *c = shard_find_client(shard, note->cid);
 
-    if (c != NULL)
+    if (c == NULL)
+        return;
+    if (note->kind == NOTE_PING) {
+        if (!client_send_ping(c))
+            workers_on_pong(c);
+    } else if (work->close_client == NULL || shard_view(shard).is_lame_duck) {
+        client_reject(c, STATUS_SHUTDOWN);
+    } else {
         work->close_client(c);
+    }
 }
 
 /* --- jobs in flight --------------------------------------------------------------------------- */
@@ -268,29 +409,64 @@ uint64_t worker_room(const struct job_worker *w)
 
     if (w->node != NULL)
         return w->total > w->taken ? w->total - w->taken : 0;
-    if (w->is_stopped || w->queue->owned_by->node->is_finishing)
+    if (w->is_stopped || w->client->is_pinged || w->client->close_ns != 0 ||
+        w->queue->owned_by->node->is_finishing)
         return 0;
     return max > w->in_flight ? max - w->in_flight : 0;
 }
 
-bool worker_accepts(const struct job_worker *w, struct job *job)
+bool worker_accepts(const struct job_worker *w, const struct job *job)
 {
     struct event e = job_event(job);
-    const struct permissions *p;
     bool accepts;
 
-    job->may_respond = true;
     if (!subject_matches(w->pattern, e.subject))
         return false;
     if (!w->is_restricted)
         return w->node == NULL || (job->refused >> w->bit & 1) == 0;
     account_lock_read(w->queue->owned_by->lock);
     accepts = w->sub != NULL && client_may_receive(w->sub, e.subject);
-    p = accepts && e.reply.len > 0 ? subscription_view(w->sub).permissions : NULL;
-    job->may_respond = p == NULL || permissions_may_publish(p, e.reply) ||
-                       (p->has_responses && !permissions_deny_by_name(p, e.reply));
     account_lock_read_end(w->queue->owned_by->lock);
     return accepts;
+}
+
+static bool has_digest(const void *item, const void *key)
+{
+    return ((const struct job *)item)->digest == *(const uint64_t *)key;
+}
+
+static struct job *find_oldest_alike(const struct work_account *all, uint64_t digest)
+{
+    return table_find(&all->flying, (uint32_t)digest, has_digest, &digest);
+}
+
+/* False when out of memory. */
+static bool watch_reply(struct work_account *all, struct job *job, struct bytes reply)
+{
+    struct job *oldest;
+
+    job->digest = bytes_digest(reply, all->digest_seed);
+    job->serial = ++all->last_serial;
+    oldest = find_oldest_alike(all, job->digest);
+    if (oldest == NULL && !table_add(&all->flying, (uint32_t)job->digest, job))
+        return false;
+    job->next_alike = oldest == NULL ? job : oldest;
+    job->previous_alike = oldest == NULL ? job : oldest->previous_alike;
+    job->previous_alike->next_alike = job;
+    job->next_alike->previous_alike = job;
+    all->reply_filter[job->digest % REPLY_FILTER_SIZE]++;
+    return true;
+}
+
+static void unwatch_reply(struct work_account *all, struct job *job)
+{
+    if (job->next_alike == job)
+        table_remove(&all->flying, (uint32_t)job->digest, job);
+    else /* this does nothing unless it is the oldest */
+        table_replace(&all->flying, (uint32_t)job->digest, job, job->next_alike);
+    job->previous_alike->next_alike = job->next_alike;
+    job->next_alike->previous_alike = job->previous_alike;
+    all->reply_filter[job->digest % REPLY_FILTER_SIZE]--;
 }
 
 static void begin_flight(struct job_worker *w, struct job *job, struct event e,
@@ -301,40 +477,57 @@ static void begin_flight(struct job_worker *w, struct job *job, struct event e,
     char reply[sizeof JOB_REPLY_PREFIX + BYTES_U64_MAX] = JOB_REPLY_PREFIX;
     size_t len = sizeof JOB_REPLY_PREFIX - 1;
 
-    job->id = random_next(&q->owned_by->random) | UINT64_C(1) << 63;
-    if (!table_add(&q->owned_by->flying, (uint32_t)job->id, job)) {
+    if (e.reply.len == 0)
+        e.reply =
+            bytes_of(reply, len + bytes_put_u64(reply + len, random_next(&q->owned_by->random) |
+                                                                 UINT64_C(1) << 63));
+    if (!watch_reply(q->owned_by, job, e.reply)) {
         job_lose(q, job, LOSS_OUT_OF_MEMORY);
         return;
     }
     job->worker = w;
-    job->is_awaited = false;
     job->sent_ns = queue_now_ns(q);
     QUEUE_ADD(&q->flying, job);
     w->in_flight++;
+    w->client->in_flight++;
+    update_load(w);
     q->stats.in_flight++;
     q->stats.handed_over++;
-    e.reply = bytes_of(reply, len + bytes_put_u64(reply + len, job->id));
     note_send(home, w->shard,
               &(struct note){.slot = work_queues_slot,
                              .kind = NOTE_JOB,
                              .account = q->intake.account,
                              .cid = w->cid,
-                             .id = job->id,
+                             .id = job->digest,
+                             .detail = job->serial,
                              .sid = w->sid,
                              .group = q->intake.group,
                              .message = e,
                              .trace = trace});
 }
 
+/* In an overloaded queue, each job would otherwise start just before its requester gives up, and all work is in vain. */
+static bool is_too_late(const struct work_queue *q, const struct job *job)
+{
+    uint64_t work_ns = job->reply_len == 0 ? 0 : q->usual_work_ns + q->usual_work_ns / 4;
+
+    return job->ttl_ns != UINT64_MAX &&
+           job_age_ns(job, queue_now_ns(q)) + min_of(work_ns, job->ttl_ns / 2) >= job->ttl_ns;
+}
+
 void worker_hand_over(struct job_worker *w, struct job *job)
 {
     struct work_queue *q = w->queue;
-    struct job *flying = job->size <= KEPT_PAYLOAD_MAX
-                             ? job
-                             : job_copy(q, job, &(struct event){.payload = bytes_of("", 0)});
-    bool is_copied = flying != job;
     struct message_trace *trace = job->trace;
+    bool is_copied = job->size > KEPT_PAYLOAD_MAX;
+    struct job *flying;
 
+    if (is_too_late(q, job)) {
+        job_lose(q, job, LOSS_JOB_EXPIRED);
+        worker_wake(w);
+        return;
+    }
+    flying = is_copied ? job_copy(q, job, &(struct event){.payload = bytes_of("", 0)}) : job;
     job->trace = NULL;
     q->traced_count -= trace != NULL;
     if (flying != NULL)
@@ -350,65 +543,91 @@ void worker_end_flight(struct job *job)
     struct job_worker *w = job->worker;
     struct work_queue *q = w->queue;
 
-    table_remove(&q->owned_by->flying, (uint32_t)job->id, job);
+    unwatch_reply(q->owned_by, job);
     QUEUE_REMOVE(&q->flying, job);
     q->stats.in_flight--;
     w->in_flight--;
+    w->client->in_flight--;
     worker_wake(w);
     free_if_unused(w);
 }
 
-/* Marks a job that the client still has, or tells its shard that there is none. */
-static void await_jobs(struct shard *home, const struct note *note)
+void worker_ping(struct job_worker *w)
 {
-    for (struct work_queue *q = work_account_of(note->account)->queues; q != NULL; q = q->next) {
-        for (struct job *job = q->flying.newest; job != NULL; job = job->older) {
-            if (job->worker->cid == note->cid) {
-                job->worker->shard = note->from;
-                job->is_awaited = true;
-                return;
-            }
-        }
-    }
-    answer_note(home, note->from, note, NOTE_FINISHED);
-}
-
-void worker_finish_flight(struct job *job)
-{
-    const struct job_worker *w = job->worker;
-    const struct work_account *all = w->queue->owned_by;
-    struct note note = {
-        .kind = NOTE_FINISHING, .account = all->account, .from = w->shard, .cid = w->cid};
-
-    worker_end_flight(job);
-    if (job->is_awaited)
-        await_jobs(all->home, &note);
-}
-
-static void finish_job(struct shard *home, const struct note *note, struct job *job)
-{
-    struct lost lost = {
-        .count = 1, .account = note->account, .subject = note->message.subject, .cid = note->cid};
-    struct event response = note->message;
-    struct work_queue *q;
-
-    if (job == NULL || (note->cid != 0 && note->cid != job->worker->cid &&
-                        (note->detail == 0 || note->detail != job->worker->user))) {
-        lost.reason = job == NULL ? LOSS_LATE_RESPONSE : LOSS_PUBLISH_DENIED;
-        lost_count(home, &lost);
+    w->is_late = true;
+    if (w->client->is_pinged)
         return;
+    w->client->is_pinged = true;
+    tell_client(w->queue->owned_by, w->cid, NOTE_PING);
+}
+
+uint64_t workers_move_clients(struct work_account *all, uint64_t now_ns)
+{
+    struct worker_client *c;
+
+    while ((c = all->moving.oldest) != NULL && c->close_ns <= now_ns) {
+        if (now_ns != UINT64_MAX)
+            tell_client(all, c->cid, NOTE_FINISHED);
+        QUEUE_REMOVE(&all->moving, c);
+        c->close_ns = 0;
+        free_client_if_unused(all, c);
     }
-    q = job->worker->queue;
+    return c == NULL ? UINT64_MAX : c->close_ns;
+}
+
+static bool is_job_of(const struct job *job, const struct note *note)
+{
+    if (note->kind == NOTE_OTHER_RESPONSE)
+        return note->cid == 0 || (note->detail != 0 && note->detail == job->worker->user);
+    return note->kind == NOTE_RESPONSE ? note->cid == job->worker->cid
+                                       : note->detail == job->serial;
+}
+
+/* Returns the oldest job in flight that the note is about, or NULL. */
+static struct job *find_flying(struct shard *home, const struct note *note)
+{
+    struct job *oldest = find_oldest_alike(work_account_of(note->account), note->id);
+    struct job *job = oldest;
+
+    while (job != NULL && !is_job_of(job, note)) {
+        shard_count_work(home, 1);
+        job = job->next_alike == oldest ? NULL : job->next_alike;
+    }
+    return job;
+}
+
+static void finish_job(struct job *job)
+{
+    struct work_queue *q = job->worker->queue;
+    uint64_t work_ns = queue_now_ns(q) - job->sent_ns;
+
+    q->usual_work_ns = q->usual_work_ns == 0 ? work_ns : (7 * q->usual_work_ns + work_ns) / 8;
     q->stats.finished++;
-    worker_finish_flight(job);
-    response.kind = EVENT_PUBLISH;
-    response.subject = lost.subject = job_event(job).reply;
-    lost.reason = LOSS_PUBLISH_DENIED;
-    if (!job->may_respond)
-        lost_count(home, &lost);
-    else if (job->reply_len > 0)
-        delivery_publish_own(home, note->account, &response);
+    job->worker->is_late = false;
+    worker_end_flight(job);
     job_free(q, job);
+}
+
+/* The job is in no list. It is counted at the end of the turn. */
+static void fail_job(struct work_queue *q, struct job *job, enum loss loss)
+{
+    job->loss = (uint8_t)loss;
+    QUEUE_ADD(&q->failed, job);
+}
+
+/* Takes a new job, or one that returns after its flight has ended. */
+static void add_job(struct shard *home, const struct note *note, enum loss loss)
+{
+    struct work_queue *q =
+        queue_find(note->account, note->message.subject, note->group, subject_matches);
+    struct job *job = q == NULL ? NULL : job_add(q, &note->message, JOB_CONFIRMED);
+
+    if (q == NULL && loss == LOSS_NONE)
+        job_release(home, note->account, note->group, &note->message);
+    if (job != NULL && loss != LOSS_NONE) {
+        job_unlink(q, job);
+        fail_job(q, job, loss);
+    }
 }
 
 static void take_back(struct job *job, const struct note *note)
@@ -422,7 +641,7 @@ static void take_back(struct job *job, const struct note *note)
     look_at_client(w);
     account_lock_read_end(q->owned_by->lock);
     q->stats.handed_over--;
-    worker_finish_flight(job);
+    worker_end_flight(job);
     job_free(q, job);
     if (whole != NULL) {
         job_hold_trace(q, whole, note->trace);
@@ -430,23 +649,38 @@ static void take_back(struct job *job, const struct note *note)
     }
 }
 
-/* A client is being freed, so the requesters learn of it at the end of the turn. */
+/* A worker that this node had to close in the middle of a job responds through its next node. */
 static void abandon_jobs(const struct work_account *all, uint64_t cid)
 {
     for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
         for (struct job *job = q->flying.oldest, *next; job != NULL; job = next) {
             next = job->newer;
-            if (job->worker->cid == cid) {
-                worker_end_flight(job);
-                QUEUE_ADD(&q->abandoned, job);
+            if (job->worker->cid != cid)
+                continue;
+            worker_end_flight(job);
+            if (all->node->moves_workers) {
+                q->stats.timed_out++;
+                job_free(q, job);
+            } else {
+                fail_job(q, job, LOSS_WORKER_GONE);
             }
         }
     }
 }
 
-static bool has_id(const void *item, const void *key)
+static void change_client(const struct work_account *all, const struct note *note)
 {
-    return ((const struct job *)item)->id == *(const uint64_t *)key;
+    struct worker_client *c = find_client(all, (struct worker_client){.cid = note->cid});
+
+    if (note->kind == NOTE_FINISHING && c == NULL) {
+        tell_client(all, note->cid, NOTE_FINISHED);
+    } else if (note->kind == NOTE_FINISHING) {
+        c->must_move = true;
+        wake_client(c);
+    } else if (c != NULL && c->is_pinged) {
+        c->is_pinged = false;
+        wake_client(c);
+    }
 }
 
 void workers_on_note(struct shard *shard, const struct note *note)
@@ -455,23 +689,25 @@ void workers_on_note(struct shard *shard, const struct note *note)
 
     if (note->kind == NOTE_JOB) {
         deliver_job(shard, note);
+    } else if (note->kind == NOTE_RESPONSE || note->kind == NOTE_OTHER_RESPONSE) {
+        if ((job = find_flying(shard, note)) != NULL)
+            finish_job(job);
+    } else if (note->kind == NOTE_CONFIRMED) {
+        add_job(shard, note, note->detail);
     } else if (note->kind == NOTE_LEFT) {
         answer_note(shard, note->from, note, NOTE_FENCE);
     } else if (note->kind == NOTE_FENCE) {
         answer_note(shard, SHARD_HOME, note, NOTE_GONE);
     } else if (note->kind == NOTE_GONE) {
         abandon_jobs(work_account_of(note->account), note->cid);
-    } else if (note->kind == NOTE_FINISHING) {
-        await_jobs(shard, note);
-    } else if (note->kind == NOTE_FINISHED) {
-        let_client_go(shard, note->cid);
+    } else if (note->kind == NOTE_FINISHING || note->kind == NOTE_PONG) {
+        change_client(work_account_of(note->account), note);
+    } else if (note->kind == NOTE_FINISHED || note->kind == NOTE_PING) {
+        ping_or_close(shard, note);
+    } else if ((job = find_flying(shard, note)) != NULL) {
+        take_back(job, note);
     } else {
-        job = table_find(&work_account_of(note->account)->flying, (uint32_t)note->id, has_id,
-                         &note->id);
-        if (note->kind == NOTE_RESPONSE)
-            finish_job(shard, note, job);
-        else if (job != NULL)
-            take_back(job, note);
+        add_job(shard, note, LOSS_NONE);
     }
 }
 
@@ -522,6 +758,30 @@ static bool must_rest(struct work_queue *q)
     return true;
 }
 
+/* Returns the ready worker whose client has the fewest jobs; among equals, the one that has waited longest. */
+static struct job_worker *choose_worker(struct work_queue *q)
+{
+    struct job_worker *w = q->ready.oldest;
+    struct job_worker *best = w;
+    uint64_t least = UINT64_MAX;
+
+    for (int i = 0; w != NULL && least > 0 && i < CHOICES_MAX; i++, w = w->newer) {
+        uint64_t rank = w->node == NULL ? q->owned_by->node->rank : w->node->rank;
+        uint64_t load = w->client->load + (rank <= RANK_DRAINING ? DRAINING_LOAD : 0);
+
+        if (load < least) {
+            best = w;
+            least = load;
+        }
+    }
+    /* The next job looks at those that this one has not reached. */
+    for (struct job_worker *seen; w != NULL && least > 0 && (seen = q->ready.oldest) != w;) {
+        QUEUE_REMOVE(&q->ready, seen);
+        QUEUE_ADD(&q->ready, seen);
+    }
+    return best;
+}
+
 void workers_dispatch(struct work_queue *q)
 {
     uint64_t ordinary_skips = 0;
@@ -533,12 +793,17 @@ void workers_dispatch(struct work_queue *q)
     while ((w = q->ready.oldest) != NULL && (q->waiting.oldest != NULL || q->owner != NULL)) {
         bool has_owner_elsewhere = w->node == NULL && q->owner != NULL;
 
+        if (q->owner == NULL)
+            w = choose_worker(q);
         QUEUE_REMOVE(&q->ready, w);
         w->is_ready = !has_owner_elsewhere && worker_room(w) > 0;
         if (has_owner_elsewhere) {
             queue_owner_tell_credit(w);
         } else if (w->is_ready && give_job(w)) {
-            QUEUE_ADD(&q->ready, w);
+            update_load(w);
+            w->is_ready = worker_room(w) > 0;
+            if (w->is_ready)
+                QUEUE_ADD(&q->ready, w);
             ordinary_skips += STEP_VISITS_AN_OPERATION;
         } else if (w->is_ready) {
             QUEUE_ADD(&idle, w);

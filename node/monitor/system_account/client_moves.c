@@ -148,7 +148,8 @@ static void close_now(struct client *client)
     peer_close_in_order(&client->peer, STATUS_KICKED);
 }
 
-const struct module *client_moves_find_feature(const struct client *client)
+/* Returns the feature that has given the client work, or NULL. */
+static const struct module *find_feature(const struct client *client)
 {
     MODULES_WITH (entry, finish_client) {
         if (client->states[entry - modules] != NULL)
@@ -159,7 +160,7 @@ const struct module *client_moves_find_feature(const struct client *client)
 
 void client_moves_close(struct client *client)
 {
-    const struct module *feature = client_moves_find_feature(client);
+    const struct module *feature = find_feature(client);
 
     client->is_finishing = true;
     if (feature != NULL)

@@ -43,9 +43,6 @@ void client_moves_request(struct system_account *system, uint64_t keep);
  * notify() is closed by that protocol, which may let it connect elsewhere first. */
 void client_moves_close(struct client *client);
 
-/* Returns the feature that has given the client work, or NULL: see finish_client() in api/module.h. */
-const struct module *client_moves_find_feature(const struct client *client);
-
 /* Call it for a new connection. On a drained node, true once for each JavaScript client from the same address that
  * was closed in the last CLIENT_MOVES_RETURN_SECONDS. */
 bool client_moves_is_returning(const struct client *client);

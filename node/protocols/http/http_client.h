@@ -122,6 +122,9 @@ void http_subscribe(struct http_client *h, unsigned sid, struct bytes pattern, c
                     bool skips_stored);
 void http_fail_if_not_stored(struct http_client *h, int status);
 
+/* Fails with 503 and the reason why a job has reached no worker, unless <loss> is LOSS_NONE. */
+void http_fail_if_lost(struct http_client *h, enum loss loss);
+
 /* --- http_stream.c --- */
 
 /* These three return false if they have refused the request. <names> end with NULL. A missing parameter leaves *number

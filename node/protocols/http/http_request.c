@@ -48,6 +48,13 @@ static bool read_publish(struct http_client *h, const struct http_request *reque
             !http_add_header(h->exchange, bytes_after(header.name, prefix_len), header.value))
             return http_refuse(h, 400, "invalid header");
     }
+    if (h->exchange->action == HTTP_REQUESTS &&
+        !session_view(h->client).options->no_header_support) {
+        char ttl[32];
+
+        snprintf(ttl, sizeof ttl, "%llums", (unsigned long long)h->exchange->timeout_ms);
+        http_add_header(h->exchange, bytes_of_str(JOB_TTL_HEADER), bytes_of_str(ttl));
+    }
     http_end_headers(h->exchange);
     return true;
 }
@@ -103,8 +110,8 @@ static bool read_action(struct http_client *h, const struct http_request *reques
     if (x->action == HTTP_SUBSCRIBES)
         return http_read_stream(h, request);
     return x->action == HTTP_PUBLISHES_LINES ||
-           (read_publish(h, request, path) &&
-            (x->action == HTTP_PUBLISHES || read_request(h, request)));
+           ((x->action == HTTP_PUBLISHES || read_request(h, request)) &&
+            read_publish(h, request, path));
 }
 
 /* --- the origin and the login ----------------------------------------------------------------- */
@@ -254,6 +261,16 @@ void http_subscribe(struct http_client *h, unsigned sid, struct bytes pattern, c
         http_set_reason(h, "a subject exceeds max_control_line or max_sub_tokens");
 }
 
+void http_fail_if_lost(struct http_client *h, enum loss loss)
+{
+    char text[200];
+
+    if (loss == LOSS_NONE)
+        return;
+    snprintf(text, sizeof text, "a job is lost (%s): %s", loss_name(loss), loss_text(loss));
+    http_fail(h, 503, text);
+}
+
 void http_fail_if_not_stored(struct http_client *h, int status)
 {
     const char *limit = client_take_refusal(h->client);
@@ -294,7 +311,7 @@ static bool finish_body(struct http_client *h)
 
     x->phase = HTTP_IN_REPLY;
     x->due_ns = http_now_ns(h) + x->timeout_ms * CLOCK_NS_A_MS;
-    client_confirm_messages(h->client);
+    http_fail_if_lost(h, client_confirm_messages(h->client));
     http_fail_if_not_stored(h, 507);
     if (x->action != HTTP_REQUESTS && x->status == 0)
         x->status = 204;

@@ -310,6 +310,14 @@ static struct expected job_expired(void)
     return (struct expected){"$G", 2};
 }
 
+static struct expected requester_gone(void)
+{
+    configure("work_queues: {subject: foo, group: w}");
+    say(join(0), "PUB foo _INBOX.a 0\r\n\r\n");
+    pass(6);
+    return (struct expected){"$G", 1};
+}
+
 static struct expected worker_gone(void)
 {
     struct client *c = join(1);
@@ -336,6 +344,7 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_NO_QUEUE_MEMBER] = no_queue_member,
     [LOSS_WORK_QUEUE_FULL] = work_queue_full,
     [LOSS_JOB_EXPIRED] = job_expired,
+    [LOSS_REQUESTER_GONE] = requester_gone,
     [LOSS_WORKER_GONE] = worker_gone,
     [LOSS_TOO_MANY_QUEUE_GROUPS] = too_many_queue_groups,
     [LOSS_TOO_MANY_WILDCARDS] = too_many_wildcards,

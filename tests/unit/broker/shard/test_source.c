@@ -16,6 +16,7 @@ static const char *const kinds[SOURCE_KINDS] = {
     [SOURCE_ROUTE_REROUTED] = "route, rerouted",
     [SOURCE_LEAF_REROUTED] = "leaf node or hub, rerouted",
     [SOURCE_REFUSED] = "refused by this node",
+    [SOURCE_INTAKE] = "a job that has waited",
     [SOURCE_STORED] = "last value from an exchange",
     [SOURCE_SHARD] = "shard",
     [SOURCE_SHARD_QUEUE] = "shard, for a queue group",

@@ -60,7 +60,7 @@ Test(queuez, losses_have_a_sum_and_their_reasons)
     cr_expect_not_null(strstr(get_text("/metrics"), "\nnatter_work_queue_lost_total" LABELS "2\n"));
 }
 
-Test(queuez, jobs_without_any_worker_are_a_problem_after_a_minute)
+Test(queuez, jobs_without_any_worker_are_a_problem_after_30_seconds)
 {
     struct client *bob = join_as(0, "bob");
 

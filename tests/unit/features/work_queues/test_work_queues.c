@@ -52,8 +52,8 @@ static const char *jobs_of(struct client *c)
 {
     const char *letters = "";
 
-    for (const char *at = heard(c); (at = strstr(at, JOB_REPLY_PREFIX)) != NULL; at++) {
-        cr_assert_eq(sscanf(at, "%63s", replies[reply_count++]), 1);
+    for (const char *at = heard(c); (at = strstr(at, "MSG jobs.")) != NULL; at++) {
+        cr_assert_eq(sscanf(at, "MSG %*s %*s %63s", replies[reply_count++]), 1);
         letters = text_of("%s%c", letters, strchr(at, '\n')[1]);
     }
     return letters;
@@ -62,6 +62,12 @@ static const char *jobs_of(struct client *c)
 static void respond(struct client *c, unsigned job)
 {
     sayf(c, "PUB %s 2\r\nok\r\n", replies[job]);
+}
+
+static void wait_for(double seconds)
+{
+    pass(seconds);
+    fixture_carry();
 }
 
 static void copy_stats(const struct work_queue_stats *stats, void *out)
@@ -112,7 +118,7 @@ Test(work_queue, jobs_wait_in_order_until_a_worker_has_room)
     cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
 }
 
-Test(work_queue, request_waits_and_gets_only_the_first_response)
+Test(work_queue, request_waits_and_gets_all_responses)
 {
     struct client *c;
 
@@ -124,8 +130,8 @@ Test(work_queue, request_waits_and_gets_only_the_first_response)
     say(c, "PUB " JOB_REPLY_PREFIX "12345 2\r\nno\r\n");
     respond(c, 0);
     respond(c, 0);
-    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
-    cr_expect_eq(lost(LOSS_LATE_RESPONSE), 2);
+    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\nMSG in 9 2\r\nok\r\n");
+    cr_expect(stats().finished == 1 && usage_lost_total(&fixture.broker.losses) == 0);
 }
 
 Test(work_queue, large_job_with_headers_crosses_shards)
@@ -180,14 +186,15 @@ Test(work_queue, user_with_permissions_can_respond_on_another_connection)
     struct client *c;
 
     configure("accounts { A { users: [ {user: pub, password: x}, {user: ann, password: x, "
-              "permissions: {publish: in}} ]\n" RULE("") "} }");
+              "permissions: {publish: \"_INBOX.>\"}} ]\n" RULE("") "} }");
     publisher = join_as(0, "pub");
     c = join_as(1, "ann");
     say(c, "SUB jobs.> w 1\r\n");
-    say(publisher, "SUB in 9\r\n" REQUEST("1"));
+    say(publisher, "SUB _INBOX.a 9\r\nPUB jobs.a _INBOX.a 1\r\n1\r\n");
     cr_assert_str_eq(jobs_of(c), "1");
     respond(join_as(2, "ann"), 0);
-    cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
+    cr_expect_str_eq(heard(publisher), "MSG _INBOX.a 9 2\r\nok\r\n");
+    cr_expect_eq(stats().finished, 1);
 }
 
 Test(work_queue, other_subscribers_and_groups_get_each_message_at_once)
@@ -360,13 +367,12 @@ Test(work_queue, worker_that_leaves_loses_only_the_jobs_that_it_has_got)
     leave(c);
     fixture.is_still = false;
     fixture_carry();
-    cr_expect_str_eq(heard(publisher),
-                     "HMSG in 9 44 44\r\nNATS/1.0 503\r\nNats-Job-Lost: worker_gone\r\n\r\n\r\n");
+    cr_expect_str_empty(heard(publisher), "the job may have run");
     cr_expect_str_eq(jobs_of(worker_on(1, "jobs.>")), "2");
     cr_expect_eq(lost(LOSS_WORKER_GONE), 1);
 }
 
-Test(work_queue, room_returns_after_max_work_and_the_job_is_not_sent_again)
+Test(work_queue, room_returns_after_max_work_only_to_a_worker_that_answers_a_ping)
 {
     struct client *c = worker_on(0, "jobs.>");
 
@@ -377,8 +383,13 @@ Test(work_queue, room_returns_after_max_work_and_the_job_is_not_sent_again)
     cr_expect_str_eq(jobs_of(c), "1");
     pass(0.2);
     fixture_carry();
+    expect_part(heard(c), "PING");
+    cr_expect_eq(stats().depth, 1);
+    say(c, "PONG\r\n");
     cr_expect_str_eq(jobs_of(c), "2");
-    expect_part(heard(publisher), "503\r\nNats-Job-Lost: max_work\r\n");
+    cr_expect_null(strstr(heard(publisher), "503"));
+    respond(c, 0);
+    expect_part(heard(publisher), "MSG in 9 2\r\nok\r\n");
     expect_part(fixture_log(), "work_queue.no_response");
     cr_expect_eq(stats().timed_out, 1);
 }
@@ -438,20 +449,162 @@ Test(work_queue, reload_keeps_the_jobs_and_a_removed_rule_releases_them)
     cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
 }
 
-Test(work_queue, last_node_finishes_its_jobs_and_counts_those_that_wait)
+Test(work_queue, last_node_hands_out_jobs_and_reports_the_rest_before_it_closes_clients)
 {
     struct client *c = worker_on(0, "jobs.>");
 
     begin_with(RULE(""));
-    say(publisher, JOB("a", "1") REQUEST("2"));
+    say(publisher, JOB("a", "1") JOB("a", "2") REQUEST("3"));
     cr_expect_str_eq(jobs_of(c), "1");
+    broker_drain_modules(fixture.shards[0], DRAIN_PORTS);
     cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_CLIENTS));
     respond(c, 0);
-    cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_CLIENTS));
-    cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
+    cr_expect_str_eq(jobs_of(c), "2");
+    broker_drain_modules(fixture.shards[0], DRAIN_CLOSING);
     fixture_carry();
-    cr_expect_str_empty(heard(c));
     expect_part(heard(publisher), "Nats-Job-Lost: shutdown");
+}
+
+Test(work_queue, response_to_a_shared_reply_subject_ends_only_a_job_of_its_worker)
+{
+    struct client *first = worker_on(0, "jobs.>");
+    struct client *second;
+
+    begin_with(RULE(""));
+    second = worker_on(2, "jobs.>");
+    say(publisher, REQUEST("1") REQUEST("2") REQUEST("3") REQUEST("4"));
+    cr_expect_str_eq(jobs_of(first), "1");
+    cr_expect_str_eq(jobs_of(second), "2");
+    respond(second, 1);
+    cr_expect_str_empty(jobs_of(first));
+    cr_expect_str_eq(jobs_of(second), "3");
+    respond(first, 0);
+    cr_expect_str_eq(jobs_of(first), "4");
+}
+
+Test(work_queue, worker_that_passes_the_reply_subject_on_has_finished)
+{
+    struct client *c = worker_on(2, "jobs.>");
+
+    begin_with(RULE("max_in_flight: 2"));
+    say(publisher, REQUEST("1") JOB("a", "2"));
+    cr_assert_str_eq(jobs_of(c), "12");
+    sayf(c, "PUB next %s 0\r\n\r\nPUB next %s 0\r\n\r\n", replies[0], replies[1]);
+    cr_expect(stats().finished == 2 && usage_lost_total(&fixture.broker.losses) == 0);
+}
+
+Test(work_queue, job_that_returns_after_a_response_of_somebody_else_is_not_lost)
+{
+    struct client *c = worker_on(2, "jobs.>");
+    struct client *near = join(0);
+
+    begin_with(RULE(""));
+    fixture.is_still = true;
+    say(near, "PUB jobs.a _INBOX.a 1\r\n1\r\n");
+    say(near, "PUB _INBOX.a 0\r\n\r\n");
+    leave(c);
+    fixture.is_still = false;
+    cr_expect_str_eq(jobs_of(worker_on(1, "jobs.>")), "1");
+}
+
+Test(work_queue, connection_with_the_fewest_jobs_comes_first)
+{
+    struct client *services[3];
+
+    begin_with(
+        "work_queues: [ {subject: \"jobs.*\", group: w}, {subject: \"jobs.c.d\", group: w} ]");
+    for (unsigned i = 0; i < 3; i++) {
+        services[i] = worker_on(i, "jobs.a");
+        say(services[i], "SUB jobs.b w 2\r\nSUB jobs.c.d w 3\r\n");
+    }
+    say(publisher, JOB("a", "1") JOB("b", "2") JOB("c.d", "3"));
+    for (unsigned i = 0; i < 3; i++)
+        cr_expect_eq(strlen(jobs_of(services[i])), 1);
+}
+
+Test(work_queue, worker_with_a_slow_job_comes_after_an_idle_one)
+{
+    struct client *slow = worker_on(0, "jobs.>");
+    struct client *idle;
+
+    begin_with(RULE("max_work: 1s"));
+    say(publisher, JOB("a", "1"));
+    wait_for(1.1);
+    say(slow, "PONG\r\n");
+    idle = worker_on(0, "jobs.>");
+    say(publisher, JOB("a", "2"));
+    cr_expect_str_eq(jobs_of(idle), "2");
+}
+
+#define WITH_TTL(reply) "HPUB jobs.a " reply " 28 29\r\nNATS/1.0\r\nNatter-TTL: 4s\r\n\r\n1\r\n"
+
+Test(work_queue, job_expires_by_its_header_also_behind_others)
+{
+    begin_with(RULE("dead_letter: in"));
+    say(publisher, JOB("a", "0") WITH_TTL("x"));
+    wait_for(3.9);
+    cr_expect_eq(stats().depth, 2);
+    wait_for(0.7);
+    cr_expect_eq(stats().depth, 1);
+    expect_part(heard(publisher), "Nats-Unrouted-Reason: job_expired");
+}
+
+Test(work_queue, request_does_not_start_if_its_response_would_come_too_late)
+{
+    struct client *c = worker_on(0, "jobs.>");
+
+    begin_with(RULE(""));
+    say(publisher, WITH_TTL("in") WITH_TTL("in") WITH_TTL("in"));
+    for (unsigned i = 0; i < 2; i++) {
+        cr_assert_eq(strlen(jobs_of(c)), 1);
+        wait_for(1.5);
+        respond(c, i);
+    }
+    cr_expect_str_empty(jobs_of(c));
+    expect_part(heard(publisher), "Nats-Job-Lost: job_expired");
+}
+
+Test(work_queue, request_ends_when_its_inbox_has_had_no_subscriber_for_five_seconds)
+{
+    begin_with(RULE("dead_letter: in"));
+    say(publisher, "PUB jobs.a _INBOX.back 1\r\n1\r\nPUB jobs.a _INBOX.gone 1\r\n2\r\n"
+                   "PUB jobs.a results 1\r\n3\r\n" JOB("a", "4"));
+    wait_for(4.9);
+    cr_expect_eq(stats().depth, 4);
+    say(join(2), "SUB _INBOX.back 1\r\n");
+    wait_for(1.2);
+    cr_expect_eq(stats().depth, 3);
+    expect_part(heard(publisher), "requester_gone\r\n\r\n2\r\n");
+}
+
+Test(work_queue, full_queue_pauses_no_worker_and_other_publishers_only_while_it_advances)
+{
+    struct client *c = worker_on(2, "jobs.>");
+
+    begin_with(RULE("max_pending: 1000"));
+    say(publisher, JOB("a", "1") JOB("a", "2") JOB("a", "3"));
+    say(c, JOB("a", "4"));
+    cr_expect_not(c->peer.is_paused);
+    say(publisher, JOB("a", "5"));
+    cr_expect(publisher->peer.is_paused);
+    wait_for(1);
+    publisher = join(1);
+    say(publisher, JOB("a", "6"));
+    cr_expect_not(publisher->peer.is_paused);
+}
+
+Test(work_queue, waiting_jobs_go_to_a_member_behind_a_leaf_node)
+{
+    struct leaf *leaf;
+
+    fake_leafs_begin();
+    begin_with(RULE(""));
+    say(publisher, JOB("a", "1"));
+    leaf = fake_leaf_joins("west");
+    fake_leaf_say(leaf, "LS+ jobs.> w 1\r\n");
+    wait_for(1);
+    expect_part(fake_leaf_heard(leaf), "LMSG jobs.a | w 1\r\n1\r\n");
+    cr_expect_eq(stats().depth, 0);
 }
 
 Test(work_queue, worker_gets_no_more_jobs_and_is_moved_after_its_last_response)
@@ -470,6 +623,7 @@ Test(work_queue, worker_gets_no_more_jobs_and_is_moved_after_its_last_response)
         cr_assert_not(peer_is_ending(&c->peer));
         cr_expect_str_empty(heard(c));
         respond(c, 0);
+        wait_for(0.3);
         cr_expect(peer_is_ending(&c->peer));
         cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
 
@@ -478,6 +632,7 @@ Test(work_queue, worker_gets_no_more_jobs_and_is_moved_after_its_last_response)
         respond(next, 2);
         client_moves_close(next);
         fixture_carry();
+        wait_for(0.3);
         cr_expect(peer_is_ending(&next->peer), "it has no job");
         leave(c);
         leave(next);
@@ -607,14 +762,14 @@ Test(shared_queue, owner_sends_as_many_jobs_as_the_total_allows)
     b = node_with_rule("b", "1 0");
     say(publisher, REQUEST("1") JOB("a", "2") JOB("b", "3"));
     fake_route_heard(b);
-    fake_route_say(b, WQ "CREDIT 7 1 jobs.a\r\n");
+    fake_route_say(b, WQ "CREDIT 7 1 5 0 jobs.a\r\n");
     expect_part(fake_route_heard(b), " in 0 1\r\n1\r\n");
-    fake_route_say(b, WQ "CREDIT 7 1 jobs.a\r\n");
+    fake_route_say(b, WQ "CREDIT 7 1 5 0 jobs.a\r\n");
     cr_expect_str_empty(fake_route_heard(b));
-    fake_route_say(b, WQ "CREDIT 7 9 jobs.a\r\n");
+    fake_route_say(b, WQ "CREDIT 7 9 5 0 jobs.a\r\n");
     expect_part(fake_route_heard(b), "MMSG $G jobs.a work_queues w 7 0 0 ");
     fake_route_say(
-        b, "MMSG $G jobs.a work_queues w 0 0 1 5 5 0 1\r\n2\r\n"); /* it may not receive it */
+        b, "MMSG $G jobs.a work_queues w 0 0 1 5 5 0 0 1\r\n2\r\n"); /* it may not receive it */
     cr_expect_str_empty(fake_route_heard(b));
     cr_expect(stats().depth == 2 && stats().is_owner);
 }
@@ -622,7 +777,7 @@ Test(shared_queue, owner_sends_as_many_jobs_as_the_total_allows)
 Test(shared_queue, trace_names_the_node_of_the_worker)
 {
     begin_with(RULE(""));
-    fake_route_say(node_with_rule("b", "1 0"), WQ "CREDIT 7 1 jobs.a\r\n");
+    fake_route_say(node_with_rule("b", "1 0"), WQ "CREDIT 7 1 5 0 jobs.a\r\n");
     expect_part(trace_job(""), "has sent the job to a worker at ");
 }
 
@@ -635,14 +790,16 @@ Test(shared_queue, other_node_gives_credit_and_returns_what_it_has_no_room_for)
     b = node_with_rule("b", "3 1");
     drain();
     c = worker_on(1, "jobs.>");
-    expect_part(fake_route_heard(b), WQ "CREDIT 1 1 jobs.>\r\n");
-    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 5 0 in 0 1\r\n1\r\nMMSG $G jobs.a "
-                      "work_queues w 1 0 0 6 0 0 1\r\n2\r\n");
+    expect_part(fake_route_heard(b),
+                text_of(WQ "CREDIT 1 1 %u 0 jobs.>\r\n", (unsigned)c->peer.cid));
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 5 0 0 in 0 1\r\n1\r\nMMSG $G jobs.a "
+                      "work_queues w 1 0 0 6 0 0 0 1\r\n2\r\n");
     cr_expect_str_eq(jobs_of(c), "1");
     expect_part(fake_route_heard(b), "MMSG $G jobs.a work_queues w 0 0 0 ");
     respond(c, 0);
     expect_part(heard(publisher), "MSG in 9 2\r\nok\r\n");
-    cr_expect_str_eq(fake_route_heard(b), WQ "CREDIT 1 3 jobs.>\r\n");
+    cr_expect_str_eq(fake_route_heard(b),
+                     text_of(WQ "CREDIT 1 3 %u 0 jobs.>\r\n", (unsigned)c->peer.cid));
     say(c, "UNSUB 1\r\n");
     expect_part(fake_route_heard(b), WQ "LEFT 1 0\r\n");
 }
@@ -656,14 +813,14 @@ Test(shared_queue, job_returns_if_its_worker_has_left_earlier_in_the_turn)
     b = node_with_rule("b", "3 1");
     drain();
     c = worker_on(1, "jobs.>");
-    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 5 0 0 1\r\n1\r\n");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 5 0 0 0 1\r\n1\r\n");
     cr_expect_str_eq(jobs_of(c), "1");
     respond(c, 0);
     fixture.is_still = true;
     leave(c);
     fixture_carry_within_turn(1, 0);
     fixture.is_still = false;
-    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 6 0 0 1\r\n2\r\n");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 6 0 0 0 1\r\n2\r\n");
     expect_part(fake_route_heard(b), "MMSG $G jobs.a work_queues w 0 0 0 ");
     cr_expect_eq(lost(LOSS_WORKER_GONE), 0);
 }
@@ -681,7 +838,7 @@ Test(shared_queue, draining_owner_passes_on_its_jobs_and_announces_until_the_nex
     drain();
     text = fake_route_heard(b);
     expect_part(text, WQ "NODE 1 1\r\nMMSG $G jobs.a work_queues w 0 0 0 ");
-    expect_part(text, " 1000000000 0 1\r\n1\r\n");
+    expect_part(text, " 1000000000 0 0 1\r\n1\r\n");
     pass(1);
     cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
     fake_route_say(b, WQ "NODE 3 1\r\n");
@@ -713,9 +870,100 @@ Test(shared_queue, jobs_from_another_node_keep_their_age_and_order)
     pass(5);
     b = node_with_rule("b", "1 0");
     say(publisher, JOB("a", "4"));
-    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 1 3000000000 0 1\r\n1\r\nMMSG $G jobs.a "
-                      "work_queues w 0 0 0 2 500 0 1\r\n2\r\n"
-                      "MMSG $G jobs.a work_queues w 0 0 0 3 900 0 1\r\n3\r\n");
+    fake_route_say(b,
+                   "MMSG $G jobs.a work_queues w 0 0 0 1 3000000000 0 0 1\r\n1\r\nMMSG $G jobs.a "
+                   "work_queues w 0 0 0 2 500 0 0 1\r\n2\r\n"
+                   "MMSG $G jobs.a work_queues w 0 0 0 3 900 0 0 1\r\n3\r\n");
     cr_expect_str_eq(jobs_of(worker_on(0, "jobs.>")), "234");
     cr_expect_eq(lost(LOSS_JOB_EXPIRED), 1);
+}
+
+Test(shared_queue, connection_at_another_node_with_the_fewest_jobs_comes_first)
+{
+    struct fake_route *b;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "2 0");
+    fake_route_say(b, WQ "CREDIT 1 1 5 0 jobs.a\r\n" WQ "CREDIT 2 1 5 0 jobs.b\r\n" WQ
+                         "CREDIT 3 1 6 0 jobs.b\r\n");
+    say(publisher, JOB("a", "1") JOB("b", "2"));
+    expect_part(fake_route_heard(b), "MMSG $G jobs.b work_queues w 3 ");
+}
+
+Test(shared_queue, workers_at_a_draining_node_come_last)
+{
+    struct client *c;
+
+    begin_with(RULE("max_in_flight: 2"));
+    fake_route_say(node_with_rule("b", "1 0"), WQ "CREDIT 1 2 5 0 jobs.a\r\n");
+    c = worker_on(0, "jobs.>");
+    say(publisher, JOB("a", "1") JOB("a", "2") JOB("a", "3"));
+    cr_expect_str_eq(jobs_of(c), "12");
+    cr_expect_eq(stats().depth, 0);
+}
+
+Test(shared_queue, draining_node_moves_each_worker_when_it_is_idle)
+{
+    struct client *busy = worker_on(1, "jobs.>");
+    struct client *idle;
+
+    begin_with(RULE(""));
+    fake_route_dials_in("b");
+    say(publisher, JOB("a", "1"));
+    cr_assert_str_eq(jobs_of(busy), "1");
+    idle = worker_on(1, "jobs.>");
+    broker_drain_modules(fixture.shards[0], DRAIN_PORTS);
+    say(publisher, JOB("a", "2"));
+    wait_for(0.3);
+    cr_expect(peer_is_ending(&idle->peer) && !peer_is_ending(&busy->peer));
+    respond(busy, 0);
+    wait_for(0.3);
+    cr_expect(peer_is_ending(&busy->peer));
+    cr_expect_eq(stats().depth, 1);
+}
+
+Test(shared_queue, job_waits_for_the_subscription_of_its_requester_at_a_third_node)
+{
+    struct fake_route *b, *third;
+    struct client *c;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "3 1");
+    third = node_with_rule("c", "2 0");
+    drain();
+    c = worker_on(1, "jobs.>");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 1 0 0 5 0 4 far 0 1\r\n1\r\n");
+    cr_expect_str_empty(jobs_of(c));
+    fake_route_say(third, "RS+ $G far\r\n");
+    wait_for(0.01);
+    cr_expect_str_eq(jobs_of(c), "1");
+}
+
+Test(shared_queue, member_without_credit_at_a_node_with_the_rule_gets_a_waiting_job_once)
+{
+    struct fake_route *b;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "2 0");
+    say(publisher, JOB("a", "1"));
+    fake_route_say(b, "RS+ $G jobs.a w 1\r\n");
+    wait_for(1.1);
+    expect_part(fake_route_heard(b), "RMSG $G jobs.a | w w 1\r\n1\r\n");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 5 0 2 0 1\r\n1\r\n");
+    wait_for(1.1);
+    cr_expect_eq(stats().depth, 1);
+}
+
+Test(shared_queue, waiting_job_does_not_reach_the_plain_subscribers_of_a_nats_server_again)
+{
+    struct fake_route *b = fake_route_dials_in("b");
+
+    begin_with(RULE(""));
+    fake_route_say(b, "RS+ $G jobs.a\r\n");
+    say(publisher, JOB("a", "1") JOB("b", "2"));
+    fake_route_heard(b);
+    fake_route_say(b, "RS+ $G jobs.> w 1\r\n");
+    wait_for(1.1);
+    expect_part(fake_route_heard(b), "RMSG $G jobs.b | w 1\r\n");
+    cr_expect_eq(stats().depth, 1);
 }

@@ -102,7 +102,7 @@ Test(http, reply_to_a_job_does_not_get_the_status_of_an_earlier_loss)
     configure("work_queues: {subject: jobs, group: w}");
     fixture.port_kind = PORT_HTTP;
     c = join_saying(1, NULL);
-    say(c, POST("/publish/_GR_.a", "") POST("/publish/_R_.J.1", ""));
+    say(c, POST("/publish/_GR_.a", "") POST("/publish/$JOB.1", ""));
     cr_expect_str_eq(statuses(c), "403 204 ");
 }
 
