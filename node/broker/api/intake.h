@@ -30,13 +30,11 @@ enum intake_state { INTAKE_CLOSED, INTAKE_HIDDEN, INTAKE_ANNOUNCED };
  * closing cannot fail. */
 bool intake_set(struct intake *intake, enum intake_state state);
 
-/* Delivers a message to one member of <group>, as if another server had rerouted it. False if there is none. */
+/* Delivers a message that an intake has taken earlier to one member of <group>, on any server, but not to an intake of
+ * this node. False if there is none, or if a nats-server might also give it to its plain subscribers. That is not
+ * counted as a loss. */
 bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
                                const struct event *message);
-
-/* Delivers a message that the intake has taken earlier to a member that it does not stand in for, on any server. False
- * if there is none, or if a nats-server might also give it to its plain subscribers. Nothing is lost then. */
-bool intake_pass_on(const struct intake *intake, const struct event *message);
 
 /* Whether any client or server is known to subscribe to <subject>. True if the search takes too long. Hold no lock. */
 bool account_has_interest(struct shard *shard, struct account *account, struct bytes subject);

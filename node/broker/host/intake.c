@@ -51,14 +51,6 @@ bool intake_set(struct intake *intake, enum intake_state state)
     return true;
 }
 
-bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
-                               const struct event *message)
-{
-    struct source from = {.account = account, .kind = SOURCE_ROUTE_REROUTED, .queues = group};
-
-    return delivery_publish_at_once(home, &from, message, NULL) > 0;
-}
-
 static bool is_nats_server(struct peer *link)
 {
     return link != NULL &&
@@ -79,16 +71,17 @@ static bool may_pass_on(struct shard *home, const struct plan *p, struct bytes g
     return q != NULL && q->local_count + q->remote_count > 0;
 }
 
-bool intake_pass_on(const struct intake *intake, const struct event *message)
+bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
+                               const struct event *message)
 {
     struct source from = {
-        .account = intake->account, .kind = SOURCE_INTAKE, .queues = intake->group, .reroutes = 1};
+        .account = account, .kind = SOURCE_INTAKE, .queues = group, .reroutes = 1};
     const struct plan *p;
 
-    delivery_flush(intake->home);
-    p = plan_find(intake->home, &from, message->subject);
-    return p != NULL && may_pass_on(intake->home, p, intake->group) &&
-           delivery_publish_at_once(intake->home, &from, message, NULL) > 0;
+    delivery_flush(home);
+    p = plan_find(home, &from, message->subject);
+    return p != NULL && may_pass_on(home, p, group) &&
+           delivery_publish_at_once(home, &from, message, NULL) > 0;
 }
 
 static bool stop_at_first(struct interest_entry *entry, void *arg)

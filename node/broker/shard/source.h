@@ -32,7 +32,7 @@ enum source_kind {
     SOURCE_ROUTE_REROUTED,
     SOURCE_LEAF_REROUTED, /* also from a hub */
     SOURCE_REFUSED,       /* this node cannot or may not deliver it to its queue groups */
-    SOURCE_INTAKE,        /* see intake_pass_on() */
+    SOURCE_INTAKE,        /* see delivery_publish_to_group() */
     SOURCE_STORED,        /* see delivery_publish_stored() */
     /* Another shard has chosen this one. */
     SOURCE_SHARD,

@@ -2,16 +2,14 @@
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/base/list.h"
-#include "lib/base/poison.h"
 #include "lib/nats/headers.h"
+#include "lib/nats/subject.h"
 #include "node/features/work_queues/queue.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-/* All jobs up to this size take as much, and are used again. So they need no allocation. */
-#define SMALL_JOB_BYTES 256
-#define SPARE_JOBS_MAX 1024
+#define SMALL_JOB_BYTES 256 /* a smaller job counts as this much */
 
 /* Confirmed jobs that were on their way when the queue became full may exceed max_pending by so much. */
 #define CONFIRMED_EXCESS_BYTES (UINT64_C(32) << 20)
@@ -55,20 +53,14 @@ static uint64_t read_ttl_ns(const struct event *e)
 
 struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns)
 {
-    struct work_account *all = q->owned_by;
     size_t bytes = job_bytes(e->subject.len + e->reply.len + e->payload.len);
-    struct job *job = bytes == SMALL_JOB_BYTES ? all->spare : NULL;
+    struct job *job = malloc(bytes);
 
-    if (job != NULL) {
-        all->spare = job->newer;
-        all->spare_count--;
-        UNPOISON(job, SMALL_JOB_BYTES);
-    } else if ((job = malloc(bytes)) != NULL) {
-        all->bytes += bytes;
-    } else {
+    if (job == NULL) {
         count_loss(q, LOSS_OUT_OF_MEMORY, e->subject);
         return NULL;
     }
+    q->owned_by->bytes += bytes;
     *job = (struct job){.arrived_ns = arrived_ns,
                         .ttl_ns = read_ttl_ns(e),
                         .subject_len = (uint32_t)e->subject.len,
@@ -83,19 +75,10 @@ struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrive
 
 void job_free(struct work_queue *q, struct job *job)
 {
-    struct work_account *all = q->owned_by;
-
     if (job->trace != NULL && message_trace_unref(job->trace)) /* the node ends */
         message_trace_free(job->trace);
-    if (bytes_of_job(job) == SMALL_JOB_BYTES && all->spare_count < SPARE_JOBS_MAX) {
-        job->newer = all->spare;
-        all->spare = job;
-        all->spare_count++;
-        POISON(&job->worker, SMALL_JOB_BYTES - offsetof(struct job, worker));
-    } else {
-        all->bytes -= bytes_of_job(job);
-        free(job);
-    }
+    q->owned_by->bytes -= bytes_of_job(job);
+    free(job);
 }
 
 struct event job_event(const struct job *job)
@@ -285,7 +268,8 @@ void job_offer(struct work_queue *q, struct job *job)
     struct event e = job_event(job);
 
     if (q->has_workers || q->owner != NULL || q->is_removed || (job->flags & JOB_REROUTED) != 0 ||
-        job->trace != NULL || queue_now_ns(q) < q->settled_ns || !intake_pass_on(&q->intake, &e))
+        job->trace != NULL || queue_now_ns(q) < q->settled_ns ||
+        !delivery_publish_to_group(q->intake.home, q->intake.account, q->intake.group, &e))
         return;
     q->stats.handed_over++;
     q->stats.finished++;
@@ -336,17 +320,27 @@ void jobs_review(struct work_queue *q)
 
 /* --- losses ----------------------------------------------------------------------------------- */
 
-void job_refuse(struct shard *home, struct account *account, struct bytes reply, const char *why)
+static void tell_requester(struct shard *home, struct account *account, struct bytes reply,
+                           enum loss reason)
 {
     char headers[128];
     struct event e = {.kind = EVENT_PUBLISH, .subject = reply, .has_headers = true};
 
     if (reply.len == 0)
         return;
-    e.header_len = (uint32_t)snprintf(
-        headers, sizeof headers, HEADERS_VERSION " 503\r\n" JOB_LOST_HEADER ": %s\r\n\r\n", why);
+    e.header_len = (uint32_t)snprintf(headers, sizeof headers,
+                                      HEADERS_VERSION " 503\r\n" JOB_LOST_HEADER ": %s\r\n\r\n",
+                                      loss_name(reason));
     e.payload = bytes_of(headers, e.header_len);
     delivery_publish_own(home, account, &e);
+}
+
+void job_refuse(struct shard *home, struct account *account, const struct event *e,
+                enum loss reason)
+{
+    lost_count(home, &(struct lost){
+                         .reason = reason, .count = 1, .account = account, .subject = e->subject});
+    tell_requester(home, account, e->reply, reason);
 }
 
 void job_lose(struct work_queue *q, struct job *job, enum loss reason)
@@ -358,7 +352,7 @@ void job_lose(struct work_queue *q, struct job *job, enum loss reason)
     shard_count_messages(home, 2, job->size);
     job_end_trace(q, job, reason, NULL, NULL);
     if (reason != LOSS_WORKER_GONE)
-        job_refuse(home, lost.account, e.reply, loss_name(reason));
+        tell_requester(home, lost.account, e.reply, reason);
     if (q->rule.dead_letter != NULL && reason != LOSS_WORKER_GONE)
         unrouted_publish_dead_letter(home, &lost, &e, bytes_of_str(q->rule.dead_letter));
     job_free(q, job);
@@ -367,6 +361,10 @@ void job_lose(struct work_queue *q, struct job *job, enum loss reason)
 void job_release(struct shard *home, struct account *account, struct bytes group,
                  const struct event *e)
 {
-    if (!delivery_publish_to_group(home, account, group, e))
-        job_refuse(home, account, e->reply, loss_name(LOSS_NO_QUEUE_MEMBER));
+    struct work_queue *successor = queue_find(account, e->subject, group, subject_matches);
+
+    if (successor != NULL)
+        job_add(successor, e, 0);
+    else if (!delivery_publish_to_group(home, account, group, e))
+        job_refuse(home, account, e, LOSS_NO_QUEUE_MEMBER);
 }

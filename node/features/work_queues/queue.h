@@ -200,10 +200,8 @@ struct work_account {
     uint32_t last_serial;
     uint64_t last_id;     /* of a worker */
     struct random random; /* for reply subjects, which would reveal the state of the shard's */
-    struct job *spare;    /* small jobs to use again, linked by <newer> */
-    uint32_t spare_count;
-    uint64_t bytes;   /* of all jobs, also spare ones */
-    uint64_t charged; /* the part of it that the account and the shard know of */
+    uint64_t bytes;       /* of all jobs */
+    uint64_t charged;     /* the part of it that the account and the shard know of */
 };
 
 /* --- work_queues.c ---------------------------------------------------------------------------- */
@@ -250,14 +248,16 @@ struct job *job_copy(struct work_queue *q, const struct job *job, const struct e
 void job_insert(struct work_queue *q, struct job *job);
 void job_unlink(struct work_queue *q, struct job *job);
 
-/* Answers a request with the status 503. No batch may be in progress, for this and the next two. */
-void job_refuse(struct shard *home, struct account *account, struct bytes reply, const char *why);
+/* Counts a job without a queue as lost, and tells its requester. No batch may be in progress, for this and the next
+ * two. */
+void job_refuse(struct shard *home, struct account *account, const struct event *e,
+                enum loss reason);
 
 /* Counts a job that is in no list as lost, and frees it. Unless a worker has had the job, tells its requester, and
  * publishes its dead letter. */
 void job_lose(struct work_queue *q, struct job *job, enum loss reason);
 
-/* Delivers a job that has no queue any more to the members of its group. */
+/* Delivers a job that has no queue any more to a new queue, or else to the members of its group. */
 void job_release(struct shard *home, struct account *account, struct bytes group,
                  const struct event *e);
 

@@ -589,8 +589,6 @@ enum status queue_owner_on_job(struct link *link, struct account *account,
                       .header_len = message->header_len,
                       .has_headers = message->header_len > 0};
     struct shard *home = link_view(link).shard;
-    struct lost lost = {
-        .count = 1, .account = account, .subject = e.subject, .cid = link_view(link).cid};
     struct bytes words = message->args;
     uint64_t numbers[JOB_NUMBERS];
     struct work_queue *q;
@@ -604,12 +602,10 @@ enum status queue_owner_on_job(struct link *link, struct account *account,
         e.reply = bytes_of("", 0);
     q = queue_find(account, e.subject, group, subject_matches);
     if (e.reply.len > CONTROL_LINE_BYTES_MAX) {
-        lost.reason = LOSS_TOO_LARGE;
-        lost_count(home, &lost);
+        e.reply.len = 0;
+        job_refuse(home, account, &e, LOSS_TOO_LARGE);
     } else if (!route_permissions_import(home, account, e.subject)) {
-        lost.reason = LOSS_ROUTE_DENIED;
-        lost_count(home, &lost);
-        job_refuse(home, account, e.reply, loss_name(LOSS_ROUTE_DENIED));
+        job_refuse(home, account, &e, LOSS_ROUTE_DENIED);
     } else if (q == NULL) {
         job_release(home, account, group, &e);
     } else if ((job = job_new(q, &e, arrival_of(q, *find_node(q, link), numbers))) != NULL) {

@@ -92,18 +92,6 @@ static void free_queue(struct work_queue *q)
     free(q);
 }
 
-/* The account has no other jobs. */
-static void free_spare_jobs(struct work_account *all)
-{
-    for (struct job *job = all->spare, *next; job != NULL; job = next) {
-        next = job->newer;
-        free(job);
-    }
-    all->spare = NULL;
-    all->spare_count = 0;
-    all->bytes = 0;
-}
-
 static void free_account(void *state)
 {
     struct work_account *all = state;
@@ -115,7 +103,6 @@ static void free_account(void *state)
         account_lock_write_end(all->lock);
         free_queue(q);
     }
-    free_spare_jobs(all);
     LIST_REMOVE(all);
     workers_move_clients(all, UINT64_MAX);
     table_fini(&all->clients);
@@ -429,8 +416,6 @@ static void serve_account(struct work_account *all, uint64_t now_ns, bool is_for
         at = &q->next;
     }
     all->node->due_ns = min_of(all->node->due_ns, workers_move_clients(all, now_ns));
-    if (all->queues == NULL)
-        free_spare_jobs(all);
     if (all->bytes != all->charged) {
         account_charge(all->account, home, (int64_t)(all->bytes - all->charged));
         all->charged = all->bytes;

@@ -437,14 +437,19 @@ bool http_refuse(struct http_client *h, int status, const char *reason)
     return false;
 }
 
-/* A reply that has arrived is still sent. */
+/* A reply that has arrived is still sent. A request without one may have run, which 503 would deny. */
 void http_send_error(struct client *c, enum status why)
 {
     struct http_client *h = client_state(c);
+    const struct http_exchange *x = h->exchange;
+    int status = http_status_of(why);
 
     if (why == STATUS_AUTH_EXPIRED && h->exchange != NULL) {
         h->exchange->has_expired = true;
         http_set_reason(h, status_text(why));
     }
-    send_last(h, h->exchange != NULL && h->exchange->status == 200 ? 200 : http_status_of(why));
+    if (status == 503 && x != NULL && x->phase == HTTP_IN_REPLY && x->status == 0 &&
+        !x->has_no_responders)
+        status = 504;
+    send_last(h, x != NULL && x->status == 200 ? 200 : status);
 }

@@ -64,7 +64,7 @@ Test(queuez, jobs_without_any_worker_are_a_problem_after_30_seconds)
 {
     struct client *bob = join_as(0, "bob");
 
-    for (int i = 0; i < 3; i++) { /* each job expires earlier */
+    for (int i = 0; i < 2; i++) { /* each job expires earlier */
         cr_expect_not_null(
             strstr(get_text("/metrics"), "natter_problem{kind=\"work_queues\"} 0\n"));
         say(bob, "PUB jobs.a 0\r\n\r\n");

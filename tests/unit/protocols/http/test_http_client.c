@@ -305,6 +305,27 @@ Test(http, request_that_times_out_when_a_ping_is_due_gets_504)
     cr_expect_not(peer_is_closing(&c->peer));
 }
 
+Test(http, request_that_may_have_run_gets_504_when_the_node_stops)
+{
+    struct client *c = page(POST("/request/a?timeout_ms=700", ""));
+
+    expect_in(heard(watcher), "\r\nNatter-TTL: 700ms\r\n");
+    peer_close(&c->peer, STATUS_SHUTDOWN);
+    expect_in(last_words(c), "HTTP/1.1 504 ");
+}
+
+Test(http, lost_job_gets_503_with_the_reason)
+{
+    struct client *c;
+
+    configure("work_queues: {subject: a, group: w, max_pending: 300, max_wait: 1s}");
+    c = page(POST("/request/a", ""));
+    expect_in(heard(page(POST("/publish/a", ""))), "a job is lost (work_queue_full)");
+    pass(1.1);
+    expect_in(heard(c), "a job is lost (job_expired)");
+    expect_in(heard(page(POST("/publish/a", ""))), "HTTP/1.1 204 ");
+}
+
 Test(http, reply_cannot_set_headers_of_the_response)
 {
     struct client *c = page(POST("/request/a", ""));
