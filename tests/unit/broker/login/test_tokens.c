@@ -517,8 +517,8 @@ static void change_all(struct client *c, bool adds)
     char *at = lines;
 
     for (int i = 0; i < 1000; i++)
-        at += adds ? sprintf(at, "SUB user.%s.%d %d\r\n", c->login.user->name, i, i)
-                   : sprintf(at, "UNSUB %d\r\n", i);
+        at += adds ? snprintf(at, 40, "SUB user.%s.%d %d\r\n", c->login.user->name, i, i)
+                   : snprintf(at, 40, "UNSUB %d\r\n", i);
     say(c, lines);
 }
 
