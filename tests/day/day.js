@@ -45,7 +45,7 @@ async function runColumn(site, column, names) {
     const isLeftOver = ({ kind }) => !COLUMNS[column].isFailure || kind === 'node_lost';
     try {
         await site.start();
-        await askAll('connect', site.addresses);
+        await askAll('connect', site.addresses, column);
         await askAll('begin');
         const event = { begin: Date.now() };
         await (column === 'burst' ? askAll('burst') : site[column](noticed));

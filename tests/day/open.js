@@ -10,10 +10,6 @@ module.exports = [
         cause: 'If a node closes a new connection, the proxy answers 502, and `EventSource` gives up for good.',
     },
     {
-        rows: ['jobs'], measures: ['long jobs failed'], measured: { update: 7, scale: 4 },
-        cause: 'A draining node hands out jobs, and closes their workers before they have responded.',
-    },
-    {
         rows: ['instances'], measures: ['instances missing'], measured: { update: 0, scale: 33, kill: 0 },
         cause: 'An instance that `gate.balance` moves to a new node is out of DNS for a moment.',
     },

@@ -9,10 +9,10 @@ const RECOVERY_MS = 30_000;
 const COLUMNS = {
     burst: { title: 'a burst', reconnects: 0 },
     reload: { title: 'a reload', reconnects: 0 },
-    update: { title: 'a rolling update', reconnects: 3 },
-    scale: { title: 'two nodes more, two fewer', reconnects: 1 },
-    kill: { title: 'a node is killed', isFailure: true },
-    hang: { title: 'a node hangs for 20 s', isFailure: true },
+    update: { title: 'a rolling update', reconnects: 3, lastsAMinute: true },
+    scale: { title: 'two nodes more, two fewer', reconnects: 1, lastsAMinute: true },
+    kill: { title: 'a node is killed', isFailure: true, lastsAMinute: true },
+    hang: { title: 'a node hangs for 20 s', isFailure: true, lastsAMinute: true },
 };
 
 // Each has a file in rows/, except for `problems`, which is part of every run.
@@ -21,7 +21,7 @@ const ROWS = {
     pages: 'pages with history and presence',
     crowd: '10,000 readers with tokens',
     hostile: 'a backend and pages beside a hostile person',
-    jobs: 'short and long jobs',
+    jobs: 'jobs of up to a minute',
     instances: 'instances and DNS',
     redis: 'Redis clients',
     mqtt: 'MQTT devices with wills',

@@ -26,6 +26,7 @@ class Connection {
 class Row {
     connections = [];
     activities = [];
+    firstActivities = [];
     finalChecks = [];
     faults = [];
     traffic = {};
@@ -40,10 +41,17 @@ class Row {
     }
 
     // Calls <operation> every <everyMs>, and <burst> times more in a burst, with the argument true. With <isSerial>,
-    // each call waits for the one before. An exception counts as "<name> failed", and may have the member <isExcused>.
+    // each call waits for the one before. An exception counts as "<name> failed". It may have the members <measure>,
+    // <at> and <isExcused>, for fault().
     repeat(name, { everyMs, burst = 0, isSerial = false }, operation) {
         this.traffic[name] = 0;
         this.activities.push({ name, everyMs, burst, isSerial, operation, lastBegin: 0 });
+    }
+
+    // Calls <operation> <count> times at once, before the event. It must last until the event has begun.
+    atBegin(name, count, operation) {
+        this.traffic[name] = 0;
+        this.firstActivities.push(...Array(count).fill({ name, operation }));
     }
 
     // <at> is the time when the operation began. <isExcused>: a reconnect explains the fault.
@@ -59,12 +67,14 @@ class Row {
 
     // --- for day.js
 
-    async connect(addresses) {
+    async connect(addresses, column) {
+        this.lastsAMinute = COLUMNS[column].lastsAMinute;
         await require(`./rows/${process.argv[2]}.js`)(this, addresses);
         await until(() => this.connections.every(({ isUp }) => isUp), 'all clients are connected');
     }
 
     async begin() {
+        for (const activity of this.firstActivities) this.run(activity);
         for (const activity of this.activities) this.keepRunning(activity);
         await this.nextRound();
         for (const name in this.traffic) this.traffic[name] = 0;
@@ -105,7 +115,7 @@ class Row {
                 await activity.operation(isBurst);
                 this.count(activity.name);
             } catch (error) {
-                this.fault(`${activity.name} failed`, error.message, { at, isExcused: error.isExcused });
+                this.fault(error.measure ?? `${activity.name} failed`, error.message, { at: error.at ?? at, isExcused: error.isExcused });
             }
         };
         const done = activity.last = activity.isSerial && activity.last ? activity.last.then(attempt) : attempt();

@@ -4,6 +4,9 @@
 const { connect } = require('@nats-io/transport-node');
 const { TIMEOUT_MS, freePort, onFreePorts, startServer, until } = require('../../harness');
 
+const numbers = (count) => Array.from({ length: count }, (_, i) => String(i));
+const sorted = (jobs) => [...jobs].sort((a, b) => a - b);
+
 class Cluster {
     nodes = [];
     #clients = [];
@@ -114,4 +117,13 @@ async function startWorker(nc, subject, work) {
     };
 }
 
-module.exports = { Cluster, startWorker };
+// Waits until the servers of these clients know each other's earlier subscriptions. They announce them in order.
+async function settle(clients) {
+    const subject = `probe.${Math.random()}`;
+    clients.forEach((nc, i) => nc.subscribe(`${subject}.${i}`, { callback: (_, m) => m.respond() }));
+    for (const nc of clients)
+        for (const i of clients.keys()) await until(() => nc.request(`${subject}.${i}`, '', { timeout: 1000 }));
+    return clients;
+}
+
+module.exports = { Cluster, numbers, settle, sorted, startWorker };

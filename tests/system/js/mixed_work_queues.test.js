@@ -5,7 +5,7 @@ const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const { connect } = require('@nats-io/transport-node');
 const { TIMEOUT_MS, freePort, onFreePorts, pause, startServer, until } = require('../../harness');
-const { Cluster, startWorker } = require('./jobs.js');
+const { Cluster, numbers, settle, sorted, startWorker } = require('./jobs.js');
 
 // Nothing happens by the passing of time, except in "brief.>".
 const OPTIONS = `lame_duck_grace_period: "5m", lame_duck_duration: "10m"
@@ -14,8 +14,6 @@ work_queues: [
     { subject: "brief.>", group: workers, max_wait: 100ms, dead_letter: dead }
 ]`;
 
-const numbers = (count) => Array.from({ length: count }, (_, i) => String(i));
-const sorted = (jobs) => [...jobs].sort((a, b) => a - b);
 const request = (nc, subject, text) => nc.request(subject, text, { timeout: TIMEOUT_MS });
 
 async function queueCluster(t, size) {
@@ -23,15 +21,6 @@ async function queueCluster(t, size) {
     t.after(() => cluster.close());
     while (cluster.nodes.length < size) await cluster.add();
     return cluster;
-}
-
-// Waits until the servers of these clients know each other's earlier subscriptions. They announce them in order.
-async function settle(clients) {
-    const subject = `probe.${Math.random()}`;
-    clients.forEach((nc, i) => nc.subscribe(`${subject}.${i}`, { callback: (_, m) => m.respond() }));
-    for (const nc of clients)
-        for (const i of clients.keys()) await until(() => nc.request(`${subject}.${i}`, '', { timeout: 1000 }));
-    return clients;
 }
 
 const connectEverywhere = async (cluster) => settle(await Promise.all(cluster.nodes.map((_, i) => cluster.connect(i))));
