@@ -54,8 +54,11 @@ test('the parts of two nodes add up, and a worker that stops finishes its job an
 
     const doomed = start(['sub', '-s', one.url, 'jobs.>', '--queue', 'workers', '-n', '1'])
     await shows({ workers: 1 })
-    const req = await run(['req', '-s', one.url, 'jobs.a', '', '-t', '10m'])
-    assert.equal(req.stderr, "natter: the job for 'jobs.a' was lost: worker_gone\n")
+    await run(['pub', '-s', one.url, 'jobs.a', ''])
+    await shows({ lost: 1, in_flight: 0 })
+
+    const req = await run(['req', '-s', one.url, 'jobs.a', '', '-H', 'Natter-TTL: 10ms', '-t', '10m'])
+    assert.equal(req.stderr, "natter: the job for 'jobs.a' was lost: job_expired\n")
     assert.equal(req.status, 4)
     await doomed.ends()
     await cluster.stop()

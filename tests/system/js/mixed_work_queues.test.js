@@ -97,7 +97,7 @@ describe('work queues', () => {
         assert.deepEqual(sorted(begun), numbers(count), `${count} jobs, but ${sorted(begun)}\n${cluster.logs()}`);
     });
 
-    it('a requester learns that its job has expired, or that the worker is gone', async (t) => {
+    it('a requester learns that its job has expired, but gets no notice once a worker has had it', async (t) => {
         const cluster = await queueCluster(t, 2);
         const clients = await connectEverywhere(cluster);
         const dead = [];
@@ -109,8 +109,14 @@ describe('work queues', () => {
             for (const node of cluster.nodes.keys()) {
                 const worker = await cluster.connect(node);
                 worker.subscribe('jobs.>', { queue: 'workers', callback: () => worker.close() });
-                await assert.rejects(request(nc, 'jobs.do', 'fatal'), /no responders/);
+                const [reply, answers] = [`_INBOX.${Math.random()}`, []];
+                nc.subscribe(reply, { callback: (_, m) => answers.push(m.string()) });
+                nc.publish('jobs.do', 'fatal', { reply });
+                await until(() => worker.isClosed());
                 await settle(clients);
+                clients[node].publish(reply, 'from the next connection');
+                await until(() => answers.length > 0);
+                assert.deepEqual(answers, ['from the next connection']);
             }
         }
         await until(() => dead.length >= 2);

@@ -178,8 +178,9 @@ it('does not let a person answer the job of a user with the same name', async (t
     const caller = await backend(node, 'SUB _INBOX.a 1\r\nPUB jobs _INBOX.a 0\r\n\r\n');
     await worker.hears(/MSG jobs 1 \S+ /);
     const [, reply] = worker.text.match(/MSG jobs 1 (\S+) /);
-    await person(node, 'backend', `PUB ${reply} 6\r\nforged\r\n`);
+    assert.match(await say(await person(node, 'backend'), `PUB ${reply} 6\r\nforged\r\n`), /Permissions Violation/);
     await until(async () => (await node.page('varz')).natter.lost_msgs.publish_denied === 1);
+    assert.equal((await node.page('queuez')).queues[0].in_flight, 1);
     await say(worker, `PUB ${reply} 4\r\ndone\r\n`);
     await caller.hears(/done/);
 });

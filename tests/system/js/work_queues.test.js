@@ -3,9 +3,11 @@
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
+const { once } = require('node:events');
+const net = require('node:net');
 const { connect } = require('@nats-io/transport-node');
 const mqtt = require('../mqtt.js');
-const { TIMEOUT_MS, clusterBlock, pause, startNode, startServer, until } = require('../../harness');
+const { TIMEOUT_MS, clusterBlock, dial, pause, startServer, until } = require('../../harness');
 const { numbers, settle, sorted, startWorker } = require('./jobs.js');
 
 const queueAt = async (node) => (await node.page('queuez')).queues[0];
@@ -17,15 +19,39 @@ async function connectTo(t, node) {
     return nc;
 }
 
+// Returns the port of a proxy for routes. It delays a route if <isSlow> is true for the ids of both its nodes.
+async function startProxy(t, port, isSlow) {
+    const proxy = net.createServer({ noDelay: true }, (near) => {
+        const sockets = [near, dial(port)];
+        for (const [from, to] of [sockets, [...sockets].reverse()]) {
+            from.on('error', () => {}).on('close', () => to.destroy());
+            from.on('data', (data) => {
+                from.id ??= /"server_id":"(\w+)"/.exec(data)?.[1];
+                if (isSlow(from.id) && isSlow(to.id)) setTimeout(() => to.write(data), 50);
+                else to.write(data);
+            });
+        }
+    });
+    t.after(() => proxy.close());
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    return proxy.address().port;
+}
+
 // Returns nodes with a queue for "jobs", the owner first. Each has a client in <nc>.
-async function startNodes(t, count, { rule = '', options = '' } = {}) {
+async function startNodes(t, count, { rule = '', options = '', isSlow } = {}) {
     const nodes = [];
-    const config = (node) => `${options}
+    const cluster = async (node) => {
+        node.advertised = isSlow ? await startProxy(t, node.routePort, isSlow) : node.routePort;
+        return clusterBlock(node, nodes.map(({ advertised }) => advertised), `advertise: "127.0.0.1:${node.advertised}"`);
+    };
+    const config = async (node) => `${options}
+        http: "127.0.0.1:${node.httpPort}"
+        websocket { listen: "127.0.0.1:${node.websocketPort}", no_tls: true, http: true, handshake_timeout: 45s }
         work_queues: [ { subject: jobs, group: workers, max_wait: 5m, max_work: 5m\n${rule} } ]
         mqtt { listen: "127.0.0.1:${node.mqttPort}" }
         leafnodes { listen: "127.0.0.1:${node.leafPort}" }
-        ${clusterBlock(node, nodes.map(({ routePort }) => routePort))}`;
-    while (nodes.length < count) nodes.push(await startNode(config, 'no_tls: true, http: true', { killAfter: t }));
+        ${await cluster(node)}`;
+    while (nodes.length < count) nodes.push(await startServer({ config, killAfter: t }));
     for (const node of nodes) node.nc = await connectTo(t, node);
     await settle(nodes.map(({ nc }) => nc));
     return until(async () => {
@@ -87,16 +113,13 @@ describe('requests to a work queue', () => {
 
     // The job travels through the owner, so it can reach the worker's node before the interest in its reply does.
     it('get their response on a new connection, with requester, owner and worker at three nodes', async (t) => {
-        const [, front, back] = await startNodes(t, 3, { rule: 'max_in_flight: 4' });
+        const slow = [];
+        const [, front, back] = await startNodes(t, 3, { isSlow: (id) => slow.includes(id) });
         await startWorker(back.nc, 'jobs', (job) => job);
+        await request(front.nc, 'the owner knows the worker');
 
-        await Promise.all(numbers(4).map(async () => {
-            for (const job of numbers(150)) {
-                const nc = await connectTo(t, front);
-                assert.equal(await request(nc, job), job);
-                await nc.close();
-            }
-        }));
+        slow.push(front.nc.info.server_id, back.nc.info.server_id);
+        for (const job of numbers(5)) assert.equal(await request(await connectTo(t, front), job), job);
     });
 });
 
@@ -104,15 +127,17 @@ describe('a full work queue', () => {
     it('has exactly the jobs that HTTP has confirmed at another node', async (t) => {
         const [owner, other] = await startNodes(t, 2, { rule: 'max_pending: 64kb' });
         const confirmed = [];
-        await Promise.all(numbers(16).map(async (publisher) => {
-            for (const job of numbers(8).map((i) => `${publisher}.${i}`)) {
-                const { status, text } = await post(other, 'publish/jobs', job.padEnd(1000));
-                if (status === 204) confirmed.push(job);
-                else assert.match(`${status} ${text}`, /^503 .*work.queue.*full/is);
-            }
-        }));
+        let count = 0;
+        const refusals = await Promise.all(numbers(16).map(() => until(async () => {
+            const job = String(count++);
+            const { status, text } = await post(other, 'publish/jobs', job.padEnd(1000));
+            if (status === 204) confirmed.push(job);
+            return status !== 204 && `${status} ${text}`;
+        }, 'the node refuses a job')));
+        for (const refusal of refusals) assert.match(refusal, /^503 .*work.queue.*full/is);
         assert.ok(confirmed.length > 0);
-        assert.equal((await queueAt(owner)).depth, confirmed.length);
+        await settle([owner.nc, other.nc]);
+        await until(async () => (await queueAt(owner)).depth === confirmed.length, `${confirmed.length} jobs wait`);
 
         const done = [];
         await startWorker(owner.nc, 'jobs', (job) => { done.push(job.trim()); });
@@ -122,21 +147,28 @@ describe('a full work queue', () => {
 });
 
 describe('the last node of a cluster', () => {
-    it('hands out jobs while it drains', async (t) => {
-        const [node] = await startNodes(t, 1, { options: 'lame_duck_grace_period: "5m", lame_duck_duration: "10m"' });
-        await startWorker(await connectTo(t, node), 'jobs', (job) => job);
+    const options = 'lame_duck_grace_period: "100ms", lame_duck_duration: "10m"';
+
+    it('hands out jobs while it waits for a busy worker', async (t) => {
+        const [node] = await startNodes(t, 1, { options });
+        const held = receive(node.nc, 'jobs', 'workers');
+        node.nc.publish('jobs', 'endless');
+        await until(() => held.length > 0);
+        await startWorker(await connectTo(t, node), 'jobs', (job) => pause(25).then(() => job));
+
         node.signal('SIGUSR2');
         await node.logs('node.lame_duck');
         assert.deepEqual(await Promise.all(numbers(20).map((job) => request(node.nc, job))), numbers(20));
     });
 
     it('reports its waiting jobs as lost before it closes its clients', async (t) => {
-        const [node] = await startNodes(t, 1, { rule: 'dead_letter: dead', options: 'drain_timeout: 4s' });
+        const [node] = await startNodes(t, 1, { rule: 'dead_letter: dead', options });
         const dead = receive(node.nc, 'dead');
         const errors = numbers(5).map((job) => request(node.nc, job).catch((error) => error.message));
         await until(async () => (await queueAt(node)).depth === 5);
 
-        await Promise.all([node.stop(), node.nc.closed()]);
+        node.signal('SIGUSR2');
+        await until(() => node.nc.isClosed());
         for (const error of await Promise.all(errors)) assert.match(error, /no responders/);
         assert.deepEqual(dead, numbers(5));
     });
