@@ -30,7 +30,7 @@ struct subscription {
         uint32_t deliver_max; /* client: maximum set by UNSUB; 0: no limit */
         uint32_t weight;      /* route or leaf node: members of the queue group there */
     };
-    char text[]; /* pattern, sid, queue group */
+    char text[]; /* pattern, sid, queue group; with a group, a byte for account_count_silent() */
 };
 
 static inline struct subscription *subscription_of(struct interest_entry *entry)
@@ -63,7 +63,8 @@ static inline struct bytes subscription_queue(const struct subscription *sub)
 /* Returns where the <extra_bytes> of its request begin in <text>. They are not initialised. Only its shard. */
 static inline size_t subscription_extra(const struct subscription *sub)
 {
-    return (size_t)(subscription_queue(sub).data - sub->text) + subscription_queue(sub).len;
+    return (size_t)(subscription_queue(sub).data - sub->text) + subscription_queue(sub).len +
+           !subscription_is_plain(sub);
 }
 
 /* The <weight> of a subscription of a route or leaf node, with 1 for INTEREST_WEIGHT_SILENT. */

@@ -27,9 +27,11 @@ struct client {
     struct tls_offer tls;
     bool verbose;
     bool is_checked; /* check every single publish: see client_set_checked() */
+    /* See silent_member.h. Any shard reads these two while the account is locked, so no other bit may join them. */
+    bool is_silent : 1;
+    bool is_hung : 1;
     bool no_responders;
-    bool may_wait;  /* it has rules of slow_subscribers, or <waiting> */
-    bool is_silent; /* see silent_member.h; any shard reads it while the account is locked */
+    bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
     bool pedantic : 1;
     bool info_is_due : 1;        /* see client_send_due_info() */
     bool has_urls : 1;           /* has received connect_urls in INFO */

@@ -4,6 +4,9 @@
  * announces a lower weight for its groups (local_interest.h, leaf_interest.h). The client keeps its subscriptions, and
  * still receives the messages that no other member can.
  *
+ * Groups with a rule (queue_key.h) ignore silence. After single_active_timeout the client is also *hung*, and then
+ * groups with single_active treat it in the same way.
+ *
  * Threads    The client's shard.
  * Limits     A change visits all subscriptions of the client under the lock, and its account pays for that. A client
  *            with more than SILENT_MEMBER_SUBSCRIPTIONS_MAX, imported ones included, never becomes silent. */

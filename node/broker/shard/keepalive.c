@@ -33,6 +33,8 @@ static uint64_t watch_stage_ns(const struct peer *p)
 
     if (p->watch == WATCH_ASKED)
         return timeout_ns / 2 + (p->rtt_ns < timeout_ns ? p->rtt_ns : timeout_ns);
+    if (p->watch == WATCH_SILENT)
+        return timeout_ns;
     return p->watch == WATCH_WAITING ? timeout_ns / 2 : WATCH_REST * timeout_ns;
 }
 
@@ -153,8 +155,8 @@ static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
 
     p->watch = stage & 63u;
     p->probed_ns = stage == WATCH_IDLE ? 0 : now_ns;
-    if (was_silent != (stage == WATCH_SILENT))
-        p->kind->set_silent(p, !was_silent);
+    if (was_silent || stage == WATCH_SILENT)
+        p->kind->set_silent(p, stage == WATCH_SILENT);
 }
 
 /* Whether the client's socket has input that waits for its turn. */

@@ -119,7 +119,7 @@ struct peer_kind {
     bool (*is_hurried)(const struct peer *p);
     /* Called when the time of peer_wait_until() has come, and that wait has ended. May be NULL. */
     void (*resumed)(struct peer *p);
-    /* Called when keepalive_watch() finds it silent, and when it answers again. Only for clients. */
+    /* keepalive_watch() calls it after each queue_member_timeout of silence, and when that ends. Only for clients. */
     void (*set_silent)(struct peer *p, bool is_silent);
     /* Called when it begins to close. May be NULL. */
     void (*closed)(struct peer *p);
@@ -192,8 +192,9 @@ struct peer {
     uint64_t shards_behind;      /* where all receivers of its last messages are behind */
 
     uint64_t cid;
-    enum status status; /* why it closes: see peer_close() and peer_close_in_order() */
-    uint32_t pings_out; /* PINGs unanswered since it last showed signs of life */
+    enum status status;       /* why it closes: see peer_close() and peer_close_in_order() */
+    uint16_t pings_out;       /* PINGs unanswered since it last showed signs of life */
+    uint16_t silent_timeouts; /* how often queue_member_timeout has passed in its silence */
     struct peer *next;
     struct peer **back; /* see list.h */
     uint64_t number;    /* order in the shard's list, where the highest comes first */

@@ -15,6 +15,7 @@ static void open_node(void)
 {
     cluster_open(2);
     fixture.options.queue_member_timeout_ns = 500 * (int64_t)CLOCK_NS_A_MS;
+    fixture.options.single_active_timeout_ns = 10 * (int64_t)CLOCK_NS_A_SECOND;
     fixture.options.cluster_ping_interval_ns = 3600 * (int64_t)CLOCK_NS_A_SECOND;
 }
 
@@ -345,4 +346,79 @@ Test(silent_member, silence_moves_no_key_and_a_new_rule_restores_the_weight)
     cr_expect(hung->is_silent);
     say(hung, "PONG\r\n");
     cr_expect_str_eq(fake_route_heard(b), "");
+}
+
+#define SINGLE_ACTIVE "queue_groups: { subject: jobs, group: w, single_active: true }"
+
+Test(silent_member, single_active_leaves_it_after_ten_seconds_until_it_answers)
+{
+    struct fake_route *b = natter_dials_in("b");
+    struct client *active, *standby, *from;
+
+    configure(SINGLE_ACTIVE);
+    active = enlist(join(0));
+    standby = enlist(join(1));
+    from = join(0);
+    publish(from);
+    pass(9.5);
+    publish(from);
+    cr_expect_eq(jobs_of(active), 2 * JOBS);
+    pass(1);
+    publish(from);
+    cr_expect_eq(jobs_of(standby), JOBS);
+    fake_route_heard(b);
+    pass(11);
+    cr_expect_str_eq(fake_route_heard(b), "RS+ $G jobs w 0\r\n");
+    configure(SINGLE_ACTIVE);
+    cr_expect_eq(count_of(fake_route_heard(b), "$G jobs"), 0);
+    say(active, "PONG\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "RS+ $G jobs w 1\r\n");
+    publish(from);
+    cr_expect_eq(jobs_of(active), JOBS);
+}
+
+Test(silent_member, single_active_leaves_a_node_whose_members_all_hang)
+{
+    struct fake_route *b = natter_dials_in("b");
+    struct client *here, *from;
+
+    configure(SINGLE_ACTIVE);
+    here = enlist(join(1));
+    from = join(0);
+    fake_route_say(b, "RS+ $G jobs w 0\r\n");
+    publish(from);
+    cr_expect_eq(jobs_of(here), JOBS);
+    pass(11);
+    fake_route_say(b, "RS+ $G jobs w 1\r\n");
+    publish(from);
+    cr_expect_eq(count_of(fake_route_heard(b), "RMSG $G jobs"), JOBS);
+}
+
+static void expect_no_move(const char *rule)
+{
+    struct fake_route *b = natter_dials_in("b");
+    struct client *one;
+    unsigned before;
+
+    configure(rule);
+    one = enlist(join(0));
+    enlist(join(0));
+    publish(join(0));
+    before = jobs_of(one);
+    fake_route_heard(b);
+    pass(30);
+    publish(join(0));
+    cr_expect_eq(jobs_of(one), before);
+    cr_expect_eq(count_of(fake_route_heard(b), "$G jobs"), 0);
+}
+
+Test(silent_member, stays_active_if_the_timeout_is_zero)
+{
+    fixture.options.single_active_timeout_ns = 0;
+    expect_no_move(SINGLE_ACTIVE);
+}
+
+Test(silent_member, keeps_its_keys_when_it_hangs)
+{
+    expect_no_move("queue_groups: { subject: jobs, group: w, key_token: 1 }");
 }
