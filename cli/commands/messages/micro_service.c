@@ -18,7 +18,6 @@
 static struct {
     pthread_mutex_t lock;
     struct micro_service_options options;
-    char name[NAME_SIZE];
     char id[ID_SIZE];
     char started[CLOCK_TEXT_SIZE];
     uint64_t request_count;
@@ -28,39 +27,16 @@ static struct {
     json_t *check; /* the endpoint's "data"; may be NULL */
 } service = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static bool is_name_character(char c)
-{
-    return isalnum((unsigned char)c) || c == '-' || c == '_';
-}
-
 bool micro_service_check_name(const char *what, const char *name)
 {
     size_t len = 0;
 
-    while (is_name_character(name[len]))
+    while (isalnum((unsigned char)name[len]) || name[len] == '-' || name[len] == '_')
         len++;
     if (len > 0 && len < NAME_SIZE && name[len] == '\0')
         return true;
     report_error("%s takes letters, digits, '-' and '_', not '%.60s'", what, name);
     return false;
-}
-
-/* "weather.*.now" becomes "weather-now". */
-static void make_name(const char *subject, char out[NAME_SIZE])
-{
-    size_t len = 0;
-
-    for (; *subject != '\0' && len < NAME_SIZE - 1; subject++) {
-        if (is_name_character(*subject))
-            out[len++] = *subject;
-        else if (len > 0 && out[len - 1] != '-')
-            out[len++] = '-';
-    }
-    while (len > 0 && out[len - 1] == '-')
-        len--;
-    out[len] = '\0';
-    if (len == 0)
-        snprintf(out, NAME_SIZE, "natter-reply");
 }
 
 /* --- answers ---------------------------------------------------------------------------------- */
@@ -71,18 +47,18 @@ static json_t *make_endpoint(void)
 
     if (o->subject == NULL) {
         return json_pack("{s:s, s:o, s:s}", "name", "check", "subject",
-                         json_sprintf("$SRV.STATS.%s.%s", service.name, service.id), "queue_group",
-                         "");
+                         json_sprintf("$SRV.STATS.%s.%s", service.options.name, service.id),
+                         "queue_group", "");
     }
-    return json_pack("{s:s, s:s, s:s}", "name", service.name, "subject", o->subject, "queue_group",
-                     o->queue);
+    return json_pack("{s:s, s:s, s:s}", "name", service.options.name, "subject", o->subject,
+                     "queue_group", o->queue);
 }
 
 static json_t *make_common(const char *type)
 {
     const struct micro_service_options *o = &service.options;
 
-    return json_pack("{s:s, s:s, s:s, s:s, s:o}", "type", type, "name", service.name, "id",
+    return json_pack("{s:s, s:s, s:s, s:s, s:o}", "type", type, "name", service.options.name, "id",
                      service.id, "version", o->version, "metadata",
                      o->metadata != NULL ? json_deep_copy(o->metadata) : json_object());
 }
@@ -173,10 +149,6 @@ static natsStatus make_identity(const struct micro_service_options *options)
     service.options = *options;
     snprintf(service.id, sizeof service.id, "%.22s", inbox + strlen("_INBOX."));
     natsInbox_Destroy(inbox);
-    if (options->name != NULL)
-        snprintf(service.name, sizeof service.name, "%s", options->name);
-    else
-        make_name(options->subject, service.name);
     clock_write(clock_wall_ns(), service.started);
     return NATS_OK;
 }
@@ -187,8 +159,8 @@ natsStatus micro_service_start(struct connection *c, const struct micro_service_
     char by_id[NAME_SIZE + ID_SIZE + 2];
     natsStatus s = *service.id == '\0' ? make_identity(options) : NATS_OK;
 
-    snprintf(by_name, sizeof by_name, ".%s", service.name);
-    snprintf(by_id, sizeof by_id, ".%s.%s", service.name, service.id);
+    snprintf(by_name, sizeof by_name, ".%s", service.options.name);
+    snprintf(by_id, sizeof by_id, ".%s.%s", service.options.name, service.id);
     for (size_t i = 0; i < sizeof verbs / sizeof verbs[0] && s == NATS_OK; i++) {
         s = subscribe(c, &verbs[i], "");
         if (s == NATS_OK)

@@ -17,7 +17,7 @@
 #define MICRO_SERVICE_QUEUE "q" /* the queue group of services that do not choose one */
 
 struct micro_service_options {
-    const char *name; /* letters, digits, '-' and '_'; NULL: made from <subject> */
+    const char *name; /* letters, digits, '-' and '_' */
     const char *description;
     const char *version;
     json_t *metadata;    /* an object of strings; may be NULL */

@@ -23,7 +23,7 @@ struct reply_options {
     const char *payload;
     const char *queue;
     const char *command;
-    const char *service;     /* NULL: --command makes a name */
+    const char *service;     /* NULL: it is none */
     const char *description; /* of the service */
     struct args_list headers;
     struct template_options templates;
@@ -182,15 +182,11 @@ static bool answer_request(const struct inbox_message *message, uint64_t number,
     return true;
 }
 
-static bool is_service(const struct reply_options *o)
-{
-    return o->service != NULL || o->command != NULL;
-}
-
-/* Instances of a service share the requests. */
+/* Instances of a service or of a command share the requests. */
 static const char *choose_queue(const struct reply_options *o)
 {
-    return o->queue == NULL && is_service(o) ? MICRO_SERVICE_QUEUE : o->queue;
+    return o->queue == NULL && (o->service != NULL || o->command != NULL) ? MICRO_SERVICE_QUEUE
+                                                                          : o->queue;
 }
 
 static enum command_status start_service(struct responder *r)
@@ -203,7 +199,7 @@ static enum command_status start_service(struct responder *r)
         .subject = o->subject,
         .queue = choose_queue(o),
     };
-    natsStatus s = is_service(o) ? micro_service_start(&r->connection, &options) : NATS_OK;
+    natsStatus s = o->service != NULL ? micro_service_start(&r->connection, &options) : NATS_OK;
 
     return s == NATS_OK ? COMMAND_DONE : connection_failed(&r->connection, s, "start the service");
 }
@@ -308,8 +304,7 @@ static const struct args_option own_options[] = {
      "run this for each request, and reply with its output"},
     {0, "command-timeout", "DURATION", ARGS_DURATION, 0, FIELD(command_timeout_ms),
      "kill the command after this time"},
-    {0, "service", "NAME", ARGS_TEXT, 0, FIELD(service),
-     "be a micro-service with this name; --command makes\none from SUBJECT"},
+    {0, "service", "NAME", ARGS_TEXT, 0, FIELD(service), "be a micro-service with this name"},
     {0, "description", "TEXT", ARGS_TEXT, 0, FIELD(description), "description of the service"},
     {'H', "header", "KEY:VALUE", ARGS_LIST, 0, FIELD(headers),
      "add a header to each reply; may be repeated"},
@@ -334,8 +329,8 @@ const struct command command_reply = {
         "\n"
         "--command runs a shell command, one request after another. It gets the payload\n"
         "on standard input and in NATS_REQUEST_BODY, the subject in NATS_REQUEST_SUBJECT,\n"
-        "and the subject's tokens as $1, $2 and so on. It is a NATS micro-service, which\n"
-        "'natter service' and 'nats micro' list. Start several to share the requests.\n"
+        "and the subject's tokens as $1, $2 and so on. Start several to share the\n"
+        "requests. With --service, 'natter service' and 'nats micro' list them.\n"
         "With --queue it is a worker of a work queue. After Ctrl-C or SIGTERM it\n"
         "unsubscribes, and still answers the requests that it has received.\n"
         "\n"

@@ -33,6 +33,7 @@ test('the command gets subject, tokens and payload, and its output is the reply'
     const [answer] = await ask('run.$(id)', "it's \"quoted\" `id`")
     assert.equal(answer.payload, 'run and $(id); run.$(id); it\'s "quoted" `id`; it\'s "quoted" `id`\n')
     assert.deepEqual(answer.headers, { Kind: ['echo'] })
+    assert.equal((await broker.run(['req', '$SRV.PING', ''])).status, 4, 'it is no service without --service')
     await reply.signalled('SIGTERM')
     assert.equal(reply.status, 0)
 })
@@ -73,7 +74,7 @@ test('a command that does not end is killed', async () => {
 test('a service answers $SRV requests, also while its command is running', async () => {
     const fifo = path.join(folder, 'fifo')
     execFileSync('mkfifo', [fifo])
-    const reply = await broker.listen(['reply', 'orders.*.total', '--command', `echo started >&2; cat ${fifo}`, '--description', 'Adds up'])
+    const reply = await broker.listen(['reply', 'orders.*.total', '--command', `echo started >&2; cat ${fifo}`, '--service', 'orders-total', '--description', 'Adds up'])
     const request = broker.start(['req', 'orders.7.total', '', '--raw'])
     await reply.says('stderr', /started/)
     const ping = await askService('$SRV.PING')
