@@ -306,6 +306,8 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
     MODULES_WITH (entry, problem)
         page_str_if(page, entry->name, &(const char *){entry->module->problem(facts->home)});
     page_close(page, '}');
+    MODULES_WITH (entry, put_page)
+        entry->module->put_page(facts->home, NULL, page);
     page_number(page, "memory_used", facts->memory_used_bytes);
     page_number(page, "memory_limit", facts->memory_limit_bytes);
     page_number(page, "members", facts->members);

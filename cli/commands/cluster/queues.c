@@ -50,7 +50,8 @@ const struct command command_queues = {
     .summary = "list the work queues",
     .details = "Shows how many jobs wait (DEPTH), how long the oldest has waited, and how many\n"
                "are with workers (IN FLIGHT). FINISHED, TIMED OUT and LOST count since the\n"
-               "nodes started. --json also has the reasons of the losses.\n",
+               "nodes started. LOST includes the last known depth of a lost node.\n"
+               "--json also has the reasons of the losses.\n",
     .examples = "  natter queues\n"
                 "  natter queues --account SHOP --json | jq '.queues[].depth'\n",
     .groups = (const struct args_group *const[]){&daemon_subjects_group, &daemon_group, NULL},

@@ -102,7 +102,7 @@ static bool is_refusal(const struct request *r, natsMsg *msg, enum command_statu
     if (!natsMsg_IsNoResponders(msg))
         return false;
     if (natsMsgHeader_Get(msg, "Nats-Job-Lost", &reason) == NATS_OK && reason != NULL) {
-        report_error("the job for '%s' was lost: %.*s", r->out.subject,
+        report_error("the job for '%s' has not run: %.*s", r->out.subject,
                      (int)strspn(reason, "abcdefghijklmnopqrstuvwxyz_"), reason);
     } else {
         report_error("no subscribers for '%s'", r->out.subject);
@@ -273,6 +273,8 @@ const struct command command_req = {
     .summary = "send a request and print the reply",
     .details = "Exits with status 0 if all replies arrived (with --replies 0: at least one).\n"
                "With --count, the first request that fails ends the command.\n"
+               "Status 4 means that no worker has received the request, so you can repeat it.\n"
+               "After a timeout, a worker may have received it.\n"
                "A request to $SYS.REQ.LAST_VALUE prints all stored messages that match its\n"
                "payload, whatever --replies says. A refusal ends it with status 1.\n"
                "\n"

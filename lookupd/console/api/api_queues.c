@@ -3,6 +3,7 @@
 #include "lib/json/read.h"
 #include "lookupd/console/api/endpoints.h"
 #include "lookupd/http/call.h"
+#include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 
 #include <stdlib.h>
@@ -13,7 +14,8 @@ static const char *const sums[] = {"depth",       "bytes",    "in_flight", "work
 struct queues {
     char subject[CALL_NAME_SIZE]; /* these two are filters */
     char group[CALL_NAME_SIZE];
-    json_t *rows; /* by "cluster subject group" */
+    json_t *rows;   /* by "cluster subject group" */
+    bool has_nodes; /* also nats-servers */
     bool lacks_memory;
 };
 
@@ -73,6 +75,7 @@ static bool take_parts(struct api_later *later, uint32_t index, struct member *m
         const json_t *part = json_array_get(parts, i);
         const char *subject = json_read_text(part, "subject");
         const char *group = json_read_text(part, "group");
+        uint64_t lost = lost_nodes_note_depth(member, part);
         char *key;
 
         if (!call_wants(queues->subject, subject) || !call_wants(queues->group, group))
@@ -83,8 +86,9 @@ static bool take_parts(struct api_later *later, uint32_t index, struct member *m
         }
         if (json_object_get(queues->rows, key) == NULL) {
             set(queues, queues->rows, key,
-                json_pack("{s:s, s:s, s:s, s:{}}", "subject", subject, "group", group, "cluster",
-                          cluster, "lost_by_reason"));
+                json_pack("{s:s, s:s, s:s, s:I, s:{s:o*}}", "subject", subject, "group", group,
+                          "cluster", cluster, "lost", (json_int_t)lost, "lost_by_reason",
+                          "node_lost", lost > 0 ? json_integer((json_int_t)lost) : NULL));
         }
         add_part(queues, json_object_get(queues->rows, key), part, later->nodes[index].name);
         free(key);
@@ -107,12 +111,13 @@ static void ask_nodes(struct api_call *call, const struct subjects_scope *scope)
     if (later == NULL)
         return;
     queues.rows = json_object();
-    *(struct queues *)later->state = queues;
     json_put_text(&later->question, "acc", scope->account);
     for (struct member *m = call->registry->members; m != NULL; m = m->next) {
+        queues.has_nodes |= call_wants(call->cluster, member_cluster(m));
         if (member_is_natter(m) && call_wants(call->cluster, member_cluster(m)))
             later_ask(later, later_add_node(later, m), m);
     }
+    *(struct queues *)later->state = queues;
 }
 
 static int compare_keys(const void *a, const void *b)
@@ -149,6 +154,18 @@ static void put_answer(struct buffer *out, const struct api_later *later, struct
     free(keys);
 }
 
+/* An autoscaler takes an empty list for "no jobs", so only a daemon that has heard all nodes may send one. */
+static bool knows_enough(const struct api_later *later)
+{
+    const struct queues *queues = later->state;
+    bool is_complete = queues->has_nodes &&
+                       later->registry->now_ns - later->registry->started_ns >= API_SETTLING_NS;
+
+    for (uint32_t i = 0; i < later->node_count; i++)
+        is_complete &= later->nodes[i].has_answered;
+    return is_complete || json_object_size(queues->rows) > 0;
+}
+
 void api_queues(struct api_call *call)
 {
     struct subjects_scope scope;
@@ -158,6 +175,9 @@ void api_queues(struct api_call *call)
         return;
     if (call->later == NULL)
         ask_nodes(call, &scope);
+    else if (!knows_enough(call->later))
+        call_explain(call, 503, "NOT_KNOWN_YET",
+                     "This lookup daemon has no nodes, or has not heard from all of them.");
     else
         put_answer(&call->reply->body, call->later, &page);
 }

@@ -1,7 +1,5 @@
 #include "lookupd/registry/members/condition.h"
 
-#include "lib/json/read.h"
-
 #include <stdio.h>
 
 static uint64_t first_expiry(const json_t *varz)
@@ -43,6 +41,8 @@ static void read_losses(struct condition *condition, const json_t *counts, uint6
 {
     uint64_t most = 0;
 
+    if (now_wall_ns - condition->losses_read_ns < 59 * CLOCK_NS_A_SECOND)
+        return;
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
         uint64_t count = json_read_number(counts, loss_name(reason));
 
@@ -53,8 +53,8 @@ static void read_losses(struct condition *condition, const json_t *counts, uint6
         }
         condition->lost_counts[reason] = count;
     }
-    note(&condition->losing_since_ns, condition->has_lost_counts && most > 0, now_wall_ns);
-    condition->has_lost_counts = true;
+    note(&condition->losing_since_ns, condition->losses_read_ns != 0 && most > 0, now_wall_ns);
+    condition->losses_read_ns = now_wall_ns;
 }
 
 static void read_problems(struct condition *condition, json_t *texts, uint64_t now_wall_ns)
@@ -76,10 +76,8 @@ static void read_problems(struct condition *condition, json_t *texts, uint64_t n
     memcpy(condition->problems, found, sizeof found);
 }
 
-void condition_read(struct condition *condition, struct bytes json, uint64_t now_wall_ns)
+void condition_read(struct condition *condition, const json_t *varz, uint64_t now_wall_ns)
 {
-    json_t *answer = json_read(json);
-    const json_t *varz = json_object_get(answer, "data");
     const json_t *own = json_object_get(varz, "natter");
     uint64_t limit = json_read_number(own, "memory_limit");
     uint64_t used = json_read_number(own, "memory_used");
@@ -99,5 +97,4 @@ void condition_read(struct condition *condition, struct bytes json, uint64_t now
         read_problems(condition, json_object_get(own, "problems"), now_wall_ns);
         read_losses(condition, json_object_get(own, "lost_msgs"), now_wall_ns);
     }
-    json_decref(answer);
 }

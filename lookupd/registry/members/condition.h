@@ -7,14 +7,16 @@
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_CONDITION_H
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_CONDITION_H
 
-#include "lib/base/bytes.h"
+#include "lib/base/clock.h"
+#include "lib/json/read.h"
 #include "lib/nats/loss.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Between two questions to a node. */
-#define CONDITION_INTERVAL_NS (UINT64_C(60) * 1000 * 1000 * 1000)
+/* The least time between two questions to one of <nodes>. They go out every five seconds, so that is ten seconds in a
+ * small cluster. It grows so that each node gets its turn despite the next limit. */
+#define CONDITION_INTERVAL_NS(nodes) ((5500 + 50 * (uint64_t)(nodes)) * CLOCK_NS_A_MS)
 #define CONDITION_ASKED_MAX 100 /* nodes that are asked at the same time */
 
 #define CONDITION_PROBLEMS_MAX 4 /* of one node; further ones are ignored */
@@ -39,15 +41,15 @@ struct condition {
     uint64_t hubs_down;      /* in leafnodes.remotes */
     struct reported_problem problems[CONDITION_PROBLEMS_MAX];
 
-    bool has_lost_counts;
-    uint64_t lost_counts[LOSS_COUNT]; /* in the last answer */
-    uint64_t losing_since_ns; /* wall clock; 0: nothing was lost between the last two answers */
-    enum loss loss;           /* the most frequent reason between them */
+    uint64_t losses_read_ns;          /* wall clock; they are compared once a minute */
+    uint64_t lost_counts[LOSS_COUNT]; /* at that time */
+    uint64_t losing_since_ns;         /* wall clock; 0: nothing was lost in the minute before */
+    enum loss loss;                   /* the most frequent reason in that minute */
 };
 
 #define CONDITION_MEMORY_PERCENT 85 /* from here on the node slows publishers down */
 
-/* Updates *condition, and keeps the times of what was the case before. Does nothing if <json> is no answer to VARZ. */
-void condition_read(struct condition *condition, struct bytes json, uint64_t now_wall_ns);
+/* Updates *condition, and keeps the times of what was the case before. Does nothing if <varz> ("data") is no object. */
+void condition_read(struct condition *condition, const json_t *varz, uint64_t now_wall_ns);
 
 #endif

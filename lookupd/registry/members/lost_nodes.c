@@ -1,6 +1,5 @@
 #include "lookupd/registry/members/lost_nodes.h"
 
-#include "lib/json/read.h"
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
@@ -143,6 +142,34 @@ static uint32_t count_nodes_before(const struct registry *registry, const struct
     return count;
 }
 
+/* --- jobs that waited at a lost node ---------------------------------------------------------- */
+
+uint64_t lost_nodes_note_depth(struct member *member, const json_t *queue)
+{
+    json_t *lost = member->session->registry->lost_depths;
+    uint64_t sum = 0;
+    char key[2048];
+
+    snprintf(key, sizeof key, "%s %s %s %s", member_cluster(member),
+             json_read_text(queue, "account"), json_read_text(queue, "subject"),
+             json_read_text(queue, "group"));
+    if (member->depths == NULL)
+        member->depths = json_object();
+    json_object_set(member->depths, key, json_object_get(queue, "depth"));
+    for (void *at = json_object_iter(lost); at != NULL; at = json_object_iter_next(lost, at))
+        sum += json_read_number(json_object_iter_value(at), key);
+    return sum;
+}
+
+static void keep_depths(json_t **lost, const struct member *member)
+{
+    if (*lost == NULL)
+        *lost = json_object();
+    if (json_object_size(*lost) == LOST_NODES_DEPTHS_MAX)
+        json_object_del(*lost, json_object_iter_key(json_object_iter(*lost)));
+    json_object_set(*lost, member->info.server_id, member->depths);
+}
+
 /* --- joining and leaving ---------------------------------------------------------------------- */
 
 void lost_nodes_joined(struct registry *registry, const struct member *member)
@@ -153,6 +180,7 @@ void lost_nodes_joined(struct registry *registry, const struct member *member)
     if (own != NULL && own->is_lost)
         record_step(registry, own, INCIDENT_RETURNED, NULL);
     tombstones_forget(&registry->tombstones, member->info.server_id);
+    json_object_del(registry->lost_depths, member->info.server_id);
     forget_namesakes(registry, &returned);
     find_replaced(registry, member_cluster(member), NULL);
 }
@@ -173,6 +201,8 @@ void lost_nodes_left(struct registry *registry, const struct member *member, con
         incident.texts[INCIDENT_REASON] = reason;
         incident.nodes = is_back ? 0 : count_nodes_before(registry, member, reason);
     }
+    if (is_lost && member->depths != NULL)
+        keep_depths(&registry->lost_depths, member);
     incident_watch_record(registry, incident);
     if (is_back)
         return;
@@ -260,17 +290,19 @@ static void recall_outage(struct registry *registry, const struct member *witnes
     add_tombstone(registry, &loss, loss.texts[INCIDENT_REASON], LOST_NODES_SHOWN_NS);
 }
 
-void lost_nodes_recall(struct registry *registry, const struct member *witness, struct bytes varz)
+void lost_nodes_read(struct registry *registry, struct member *witness, const json_t *own)
 {
-    json_t *answer = json_read(varz);
-    const json_t *own = json_object_get(json_object_get(answer, "data"), "natter");
     const json_t *outages = json_object_get(own, "outages");
+    const json_t *queues = json_object_get(own, "queues");
 
+    if (queues != NULL)
+        json_object_clear(witness->depths);
+    for (size_t i = 0; i < json_array_size(queues); i++)
+        lost_nodes_note_depth(witness, json_array_get(queues, i));
     /* The replacement may be among the nodes that have not registered yet. */
     if (count_members(registry, member_cluster(witness), UINT64_MAX, witness) >=
         witness->routes.count) {
         for (size_t i = 0; i < json_array_size(outages) && i < LOST_NODES_RECALLED_MAX; i++)
             recall_outage(registry, witness, json_array_get(outages, i));
     }
-    json_decref(answer);
 }

@@ -13,10 +13,12 @@
 #ifndef NATTER_LOOKUPD_REGISTRY_MEMBERS_LOST_NODES_H
 #define NATTER_LOOKUPD_REGISTRY_MEMBERS_LOST_NODES_H
 
+#include "lib/json/read.h"
 #include "lookupd/registry/members/registry.h"
 
 #define LOST_NODES_SHOWN_NS (CLOCK_NS_A_SECOND * 3600 * 24)
 #define LOST_NODES_RECALLED_MAX 64 /* from one answer */
+#define LOST_NODES_DEPTHS_MAX 64   /* the latest nodes whose depths are kept */
 
 /* The member is registered when these are called. <reason> is that of struct tombstone. */
 void lost_nodes_joined(struct registry *registry, const struct member *member);
@@ -31,9 +33,14 @@ void lost_nodes_leaf_seen(struct registry *registry, const char *id);
 /* Frees <tombstone>. <user> may be "". */
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user);
 
-/* Adds the nodes that <witness> had lost before it registered, unless another node has started since. <varz> is its
- * answer to VARZ, or any bytes. The answer has no IDs of these nodes, so their names serve as IDs. */
-void lost_nodes_recall(struct registry *registry, const struct member *witness, struct bytes varz);
+/* <own> is "natter" in the answer of <witness> to VARZ, or any JSON, or NULL. Notes the depths of its work queues. Adds
+ * the nodes that it had lost before it registered, unless another node has started since. The answer has no IDs of
+ * these nodes, so their names serve as IDs. */
+void lost_nodes_read(struct registry *registry, struct member *witness, const json_t *own);
+
+/* Remembers the depth in <queue>, an entry of the member's /queuez, unless memory runs out. Returns the sum of the last
+ * known depths of that queue at lost nodes. A node no longer counts when the same process is back. */
+uint64_t lost_nodes_note_depth(struct member *member, const json_t *queue);
 
 /* Removes the tombstones that are due. Called by registry_tick(). */
 void lost_nodes_expire(struct registry *registry);

@@ -55,6 +55,7 @@ void registry_fini(struct registry *registry)
     account_names_fini(&registry->account_names);
     table_fini(&registry->by_id);
     subjects_fini(&registry->subjects);
+    json_decref(registry->lost_depths);
     tombstones_fini(&registry->tombstones);
     event_log_fini(&registry->events);
     history_fini(&registry->history);
@@ -105,10 +106,13 @@ static void record_load(struct registry *registry, const struct member *member)
 static void on_condition(void *arg, uint32_t tag, struct bytes json)
 {
     struct member *member = arg;
+    json_t *answer = json_read(json);
+    const json_t *varz = json_object_get(answer, "data");
 
     (void)tag;
-    condition_read(&member->condition, json, member->session->registry->wall_ns);
-    lost_nodes_recall(member->session->registry, member, json);
+    condition_read(&member->condition, varz, member->session->registry->wall_ns);
+    lost_nodes_read(member->session->registry, member, json_object_get(varz, "natter"));
+    json_decref(answer);
 }
 
 /* Nodes answer requests in their own system account only. */
@@ -133,7 +137,7 @@ static void ask_for_conditions(struct registry *registry)
          m = m->next) {
         if (registry->now_ns < m->condition_due_ns)
             continue;
-        m->condition_due_ns = registry->now_ns + CONDITION_INTERVAL_NS;
+        m->condition_due_ns = registry->now_ns + CONDITION_INTERVAL_NS(registry->member_count);
         warn_without_load(m);
         requests_send_to_node(registry, m, &question, on_condition, m, 0);
         asked++;

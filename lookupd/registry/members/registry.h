@@ -125,6 +125,7 @@ struct registry {
     struct table by_id; /* members by server ID */
     struct subjects subjects;
     struct account_names account_names;
+    struct json_t *lost_depths; /* <depths> of lost members, by their IDs; may be NULL */
     struct tombstones tombstones;
     struct timer tombstones_end; /* when the first tombstone expires */
     struct event_log events;

@@ -159,7 +159,8 @@ struct module {
     const char *(*problem)(const struct shard *home);
     /* Appends to /metrics: see lib/base/metrics.h. */
     void (*put_metrics)(const struct shard *home, struct buffer *out);
-    /* Writes the members of its page (lib/json/page.h), about one <account>, or about all if that is "". */
+    /* Writes the members of its page (lib/json/page.h), about one <account>, or about all if that is "". NULL asks
+     * for a short extract, which lookup daemons read in /varz. */
     void (*put_page)(const struct shard *home, const char *account, struct page *page);
     const char *page_path;    /* "/namez" */
     const char *page_request; /* "NAMEZ", in the system account */

@@ -18,6 +18,7 @@ static uint64_t count_lost(const struct work_queue_stats *stats)
 
 /* --- the page ---------------------------------------------------------------------------------- */
 
+#define VARZ_QUEUES_MAX 32
 #define FIELD(name, put) {#name, put, offsetof(struct work_queue_stats, name)}
 
 static const struct page_field fields[] = {
@@ -29,7 +30,8 @@ static const struct page_field fields[] = {
 
 struct queuez {
     struct page *page;
-    const char *account; /* "": all */
+    const char *account; /* "": all; NULL: those with waiting jobs, for /varz */
+    unsigned count;
 };
 
 static void put_queue(const struct work_queue_stats *stats, void *arg)
@@ -37,7 +39,8 @@ static void put_queue(const struct work_queue_stats *stats, void *arg)
     struct queuez *z = arg;
     struct page *page = z->page;
 
-    if (z->account[0] != '\0' && strcmp(z->account, stats->account) != 0)
+    if (z->account == NULL ? stats->depth == 0 || z->count++ >= VARZ_QUEUES_MAX
+                           : z->account[0] != '\0' && strcmp(z->account, stats->account) != 0)
         return;
     page_open(page, NULL, '{');
     page_str(page, "account", stats->account);
@@ -56,7 +59,7 @@ static void put_queue(const struct work_queue_stats *stats, void *arg)
 void queuez_put_page(const struct shard *home, const char *account, struct page *page)
 {
     page_open(page, "queues", '[');
-    work_queues_list(home, put_queue, &(struct queuez){page, account});
+    work_queues_list(home, put_queue, &(struct queuez){page, account, 0});
     page_close(page, ']');
 }
 

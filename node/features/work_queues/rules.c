@@ -1,8 +1,10 @@
 #include "node/features/work_queues/rules.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/log.h"
 #include "lib/nats/subject.h"
 #include "node/config/auth_read.h"
+#include "node/config/imports.h"
 #include "node/config/key_rules.h"
 
 #include <stdlib.h>
@@ -130,5 +132,26 @@ void work_queue_read(struct auth_reading *r, const struct conf_value *list,
             auth_report(r, entry->place, "work_queues: an entry needs a subject and a group");
         else
             add_rule(r, entry->place, &rule, account);
+    }
+}
+
+void work_queue_warn_of_imports(const struct auth_account *account)
+{
+    const struct work_queue_option *option = account->of_modules[work_queues_slot];
+
+    for (uint32_t i = 0; option != NULL && account->imports != NULL && i < option->rule_count;
+         i++) {
+        const struct import_list *streams = &account->imports->of[IMPORT_STREAM];
+        const char *subject = option->rules[i].subject;
+
+        for (size_t k = 0; k < streams->count; k++) {
+            if (subject_overlap(bytes_of_str(subject),
+                                subject_transform_source(streams->items[k].outward)))
+                log_ratelimited(
+                    LOG_WARN, "work_queue.imported_stream",
+                    "account=%s subject=\"%s\" from=%s reason=\"the rule does not apply to an "
+                    "imported stream; export the subject as a service instead\"",
+                    account->name, subject, streams->items[k].account);
+        }
     }
 }

@@ -35,4 +35,8 @@ extern const unsigned work_queues_slot;
 void work_queue_read(struct auth_reading *r, const struct conf_value *list,
                      struct auth_account *account);
 
+/* Logs a rule whose subject the account imports as a stream: such messages pass the queue by. This is no error, since
+ * the rule works for the account's own publishers, and with an operator all accounts have the same rules. */
+void work_queue_warn_of_imports(const struct auth_account *account);
+
 #endif

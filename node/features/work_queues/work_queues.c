@@ -238,6 +238,7 @@ static void configure_queues(struct shard *home, struct account *account,
     const struct work_queue_option *option = options->of_modules[work_queues_slot];
     struct work_account *all = work_account_of(account);
 
+    work_queue_warn_of_imports(options);
     if (all == NULL && option != NULL)
         all = add_account(home, account);
     if (all == NULL ? option != NULL : !apply_rules(all, option))

@@ -58,9 +58,38 @@ test('the parts of two nodes add up, and a worker that stops finishes its job an
     await shows({ lost: 1, in_flight: 0 })
 
     const req = await run(['req', '-s', one.url, 'jobs.a', '', '-H', 'Natter-TTL: 10ms', '-t', '10m'])
-    assert.equal(req.stderr, "natter: the job for 'jobs.a' was lost: job_expired\n")
+    assert.equal(req.stderr, "natter: the job for 'jobs.a' has not run: job_expired\n")
     assert.equal(req.status, 4)
     await doomed.ends()
+    await cluster.stop()
+    await daemon.stop()
+})
+
+test('pub --confirm knows delivered and waiting jobs at each node, and those of a killed owner count as lost', async () => {
+    const daemon = await startLookupd('system_account: SYS')
+    assert.equal((await fetch(`${daemon.url}/queues`)).status, 503)
+    const cluster = await Cluster.start(natterNode, `lookupd: ["${daemon.address}"]`,
+        'work_queues: [ { subject: "jobs.>", group: workers, max_wait: 10m, max_work: 10m, max_in_flight: 2 } ]')
+    const shows = (wanted) => until(async () => {
+        const { queues: [queue] } = await (await fetch(`${daemon.url}/queues?account=SHOP`)).json()
+        assert.deepEqual(queue, { ...queue, ...wanted })
+        return queue
+    }, JSON.stringify(wanted))
+    const depthAt = async (server) => (await (await fetch(`http://${server.http}/queuez`)).json()).queues[0].depth
+
+    for (const server of cluster.servers) await server.logs(/cluster\.joined/)
+    const worker = start(['sub', '-s', cluster.servers[0].url, 'jobs.>', '--queue', 'workers'])
+    await shows({ workers: 1 })
+    for (const server of [...cluster.servers, ...cluster.servers]) {
+        const pub = await run(['pub', '-s', server.url, 'jobs.a', '', '--confirm', '--timeout', '1m'])
+        assert.equal(pub.status, 0, pub.stdout)
+    }
+    await shows({ in_flight: 2, depth: 2 })
+    await worker.signalled('SIGTERM')
+    await shows({ workers: 0, in_flight: 0, depth: 2 })
+
+    await cluster.servers[await depthAt(cluster.servers[0]) > 0 ? 0 : 1].kill()
+    await until(async () => (await shows({ depth: 0 })).lost_by_reason.node_lost === 2, 'the last known depth')
     await cluster.stop()
     await daemon.stop()
 })

@@ -65,3 +65,13 @@ it('a job that follows the first CONNECT of an account at once waits for a worke
         assert.deepEqual(jobs, [`jobs.a ${account.name}`]);
     }
 });
+
+it('the node warns of a work queue whose subject an account imports as a stream', async (t) => {
+    const operator = await Operator.create();
+    const stream = { subject: 'jobs.>', type: 'stream' };
+    const shop = await accountWithUsers(operator, 'shop', { exports: [stream] });
+    const bank = await accountWithUsers(operator, 'bank', { imports: [{ ...stream, account: shop.public }] });
+    const node = await operatorServer(t, operator, { resolver: 'MEMORY', preload: operator.accounts, text: RULES, isEmpty: true });
+    await login(t, node, bank.ann);
+    await node.logs(new RegExp(`work_queue.imported_stream account=${bank.public}`));
+});

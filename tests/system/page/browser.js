@@ -121,7 +121,8 @@ async function openBrowser({ hasScrollbars = true, throttlesHiddenTabs = false }
         const look = new Look(page, []);
         look.expectErrors(expected);
         looks.push(look);
-        const note = (text) => { if (!isFromOutside(text) && !look.expected?.test(text)) look.errors.push(text); };
+        const isNotKnown = (text) => /status of 503.*\/queues\?/.test(text); // a node has answered late
+        const note = (text) => { if (!isFromOutside(text) && !isNotKnown(text) && !look.expected?.test(text)) look.errors.push(text); };
         page.on('pageerror', (error) => note(error.stack));
         page.on('console', (message) => {
             if (message.type() === 'error' || message.type() === 'warn') note(`${message.text()} (${message.location().url})`);

@@ -17,7 +17,8 @@ const watch = watched((path) => get(path), { pauseMs: () => Math.max(POLL_MS, cl
 const number = (key, title, { isBad = () => false, ...more } = {}) => ({ key, title, isNumber: true, value: (q) => q[key],
     show: (q) => h('span', { class: isBad(q) ? 'has-errors' : '' }, whole(q[key])), ...more });
 
-const reasons = (queue) => Object.entries(queue.lost_by_reason).map(([reason, count]) => h('span', { class: 'sub' }, `${whole(count)} ${reason}`));
+const reasons = (queue) => Object.entries(queue.lost_by_reason).map(([reason, count]) => h('span', { class: 'sub' },
+    reason === 'node_lost' ? `about ${whole(count)} with a lost node` : `${whole(count)} ${reason}`));
 
 const columnsOf = (account) => [
     { key: 'subject', title: 'Subject', value: (q) => q.subject, show: (q) => linkTo('subjects', q.subject, { account }) },

@@ -75,3 +75,23 @@ Test(queuez, jobs_without_any_worker_are_a_problem_after_30_seconds)
     say(bob, "SUB jobs.> workers 1\r\n");
     cr_expect_null(strstr(get_text("/varz"), "without any worker"));
 }
+
+Test(queuez, varz_has_only_the_queues_with_waiting_jobs)
+{
+    expect_number(item(json_object_get(get_json("/varz"), "natter"), "queues", 0, 1), "depth", 2);
+}
+
+#define IMPORTING(to)                                                                              \
+    "accounts { SHOP { exports: [ {stream: \"new.>\"} ] }\n"                                       \
+    "WEB { imports: [ {stream: {account: SHOP, subject: \"new.>\"}, prefix: " to "} ], " RULE      \
+    " } }"
+
+Test(queuez, rule_for_an_imported_stream_is_logged)
+{
+    fixture_keep_log();
+    configure(IMPORTING("other"));
+    cr_expect_eq(count_of(fixture_log(), "work_queue.imported_stream"), 0);
+    configure(IMPORTING("jobs"));
+    cr_expect_eq(
+        count_of(fixture_log(), "imported_stream account=WEB subject=\"jobs.>\" from=SHOP"), 1);
+}

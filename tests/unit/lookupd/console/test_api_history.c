@@ -203,7 +203,7 @@ Test(api_problems, module_of_a_node_reports_in_its_own_words)
     expect_part("/problems", "problems.1.kind", "\"work_queues\"");
 }
 
-/* Answers the next request for VARZ. */
+/* Answers the first request for VARZ after a minute. */
 static void reports_losses(struct server *server, const char *counts)
 {
     const char *request = NULL;
@@ -213,6 +213,7 @@ static void reports_losses(struct server *server, const char *counts)
         says(server, "PONG\r\n");
         pass(1);
         request = strstr(hears(server), ".VARZ ");
+        request = second < 59 ? NULL : request;
     }
     cr_assert_not_null(request);
     answers_daemon(server, request,

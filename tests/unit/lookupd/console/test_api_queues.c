@@ -63,3 +63,63 @@ Test(api_queues, queue_whose_owner_is_silent_has_no_number_to_scale_by)
     cr_expect_eq(count_of(text, "\"subject\":"), 1, "%s", text);
     cr_expect_eq(count_of(text, "unfinished"), 0, "%s", text);
 }
+
+Test(api_queues, empty_list_needs_the_answers_of_all_nodes)
+{
+    struct server *a;
+
+    pass(20);
+    cr_expect_eq(ask("/queues")->status, 503);
+    a = natter_registers("a", "shop");
+    ask("/queues");
+    answers_daemon(a, hears(a), PAGE(""));
+    cr_expect_str_eq(later_part("/queues", "queues"), "[]");
+    ask("/queues");
+    pass(3);
+    cr_expect_eq(count_of(later_part("/queues", ""), "NOT_KNOWN_YET"), 1);
+}
+
+/* <owner> answers with <page>, and counts three losses itself. Other nodes do not answer. */
+static const char *ask_for_losses(struct server *owner, const char *page)
+{
+    hears(owner);
+    ask("/queues");
+    answers_daemon(owner, hears(owner), page);
+    pass(3);
+    return later_part("/queues", "queues.0.lost");
+}
+
+Test(api_queues, last_known_depth_of_a_lost_node_counts_until_it_is_back)
+{
+    struct server *a = natter_registers("a", "shop");
+    struct server *b = natter_registers("b", "shop");
+
+    cr_expect_str_eq(ask_for_losses(a, PAGE(PART("jobs", true, 900, 0))), "3");
+    server_leaves(a);
+    cr_expect_str_eq(ask_for_losses(b, PAGE(PART("jobs", true, 0, 0))), "903");
+    cr_expect_str_eq(ask_for_losses(b, PAGE(PART("other", true, 0, 0))), "3");
+    natter_registers("a", "shop");
+    cr_expect_str_eq(ask_for_losses(b, PAGE(PART("jobs", true, 0, 0))), "3");
+}
+
+Test(api_queues, daemon_learns_the_depth_every_ten_seconds_without_being_asked)
+{
+    struct server *a = natter_registers("a", "shop");
+    unsigned asked = 0;
+
+    a->is_silent = true;
+    for (int second = 0; second < 30; second++) {
+        const char *request;
+
+        says(a, "PONG\r\n");
+        pass(1);
+        request = strstr(hears(a), ".VARZ ");
+        if (request != NULL && ++asked == 2) /* later questions get no answer */
+            answers_daemon(a, request,
+                           "{\"data\":{\"natter\":{\"queues\":[" PART("jobs", true, 70, 0) "]}}}");
+    }
+    cr_expect_eq(asked, 3);
+    server_leaves(a);
+    cr_expect_str_eq(ask_for_losses(natter_registers("b", "shop"), PAGE(PART("jobs", true, 0, 0))),
+                     "73");
+}

@@ -186,11 +186,12 @@ static struct server *registers_after_start(const char *id, const char *time)
 
 static void reports_outage(struct server *witness, const char *name, const char *is_back)
 {
-    const char *varz = text_of("{\"data\":{\"natter\":{\"outages\":[{\"node\":\"%s\",\"start\":"
-                               "\"2026-11-30T21:00:00Z\",\"is_back\":%s}]}}}",
-                               name, is_back);
+    json_t *own = json_read(bytes_of_str(text_of(
+        "{\"outages\":[{\"node\":\"%s\",\"start\":\"2026-11-30T21:00:00Z\",\"is_back\":%s}]}", name,
+        is_back)));
 
-    lost_nodes_recall(&fixture.registry, member_of(witness), bytes_of_str(varz));
+    lost_nodes_read(&fixture.registry, member_of(witness), own);
+    json_decref(own);
 }
 
 Test(lost_nodes, from_before_the_start_are_reported_once)
