@@ -175,9 +175,10 @@ void api_queues(struct api_call *call)
         return;
     if (call->later == NULL)
         ask_nodes(call, &scope);
-    else if (!knows_enough(call->later))
+    else if (!knows_enough(call->later)) {
         call_explain(call, 503, "NOT_KNOWN_YET",
                      "This lookup daemon has no nodes, or has not heard from all of them.");
-    else
+    } else {
         put_answer(&call->reply->body, call->later, &page);
+    }
 }

@@ -146,12 +146,13 @@ void work_queue_warn_of_imports(const struct auth_account *account)
 
         for (size_t k = 0; k < streams->count; k++) {
             if (subject_overlap(bytes_of_str(subject),
-                                subject_transform_source(streams->items[k].outward)))
+                                subject_transform_source(streams->items[k].outward))) {
                 log_ratelimited(
                     LOG_WARN, "work_queue.imported_stream",
                     "account=%s subject=\"%s\" from=%s reason=\"the rule does not apply to an "
                     "imported stream; export the subject as a service instead\"",
                     account->name, subject, streams->items[k].account);
+            }
         }
     }
 }
