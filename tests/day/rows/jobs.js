@@ -1,5 +1,5 @@
 'use strict';
-// jobs: three work queues with default rules, whose jobs are requests. Half of the workers use nats.js, and half nats.go.
+// jobs: three work queues with default rules, whose jobs are requests. The workers use nats.js and nats.go.
 // Beside each queue, a plain queue group has the same load. Its failed requests are only printed, for comparison.
 
 const readline = require('node:readline');

@@ -22,7 +22,7 @@ func work(worker int, client *nats.Conn, job *nats.Msg) {
 	// nats.go keeps a response while it reconnects. It loses one that it writes to a connection that is just ending.
 	at, reconnects, wasConnected := time.Now(), client.Stats().Reconnects, client.IsConnected()
 	job.Respond(job.Data)
-	isUnconfirmed := client.Flush() != nil || (wasConnected && client.Stats().Reconnects != reconnects)
+	isUnconfirmed := client.FlushTimeout(time.Minute) != nil || (wasConnected && client.Stats().Reconnects != reconnects)
 	fmt.Println(worker, "done", number, at.UnixMilli(), isUnconfirmed)
 }
 
