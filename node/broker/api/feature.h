@@ -263,7 +263,7 @@ bool link_send_line(struct link *link, unsigned slot, const char *words, struct 
 
 /* Sends "MMSG <account> <subject> <name of the module> <words> [reply] <sizes>" and the payload for on_link_message(),
  * in order with the account's other messages. The other node must have sent a line of the module. Hold no lock.
- *   STATUS_MORE    much waits for the link, or it closes: try again later
+ *   STATUS_MORE    much waits for the link, it closes, or this node has just hung: try again later
  *   STATUS_DENIED  by cluster.permissions
  *   STATUS_OUT_OF_MEMORY */
 enum status link_send_message(struct link *link, unsigned slot, struct account *account,

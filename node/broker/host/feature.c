@@ -1,10 +1,12 @@
 #include "node/broker/api/feature.h"
 
+#include "lib/base/minmax.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/auth_read.h"
 
@@ -256,6 +258,11 @@ enum status link_send_message(struct link *link, unsigned slot, struct account *
     outbox = p->is_closing ? NULL : route_queue_outbox(&route->queue, p, account);
     if (outbox == NULL || outbox->pending > LINK_BUSY_BYTES ||
         outbox->pending > link_messages_max(link) / 2)
+        return STATUS_MORE;
+    /* The other node may have closed the route while this one hung. */
+    if (keepalive_was_stopped(p->shard,
+                              min_of(timers_next_due(&p->shard->timers), p->shard->now_ns),
+                              p->shard->now_ns))
         return STATUS_MORE;
     if (!route_permissions_export(p->shard, account, e.subject))
         return STATUS_DENIED;

@@ -334,8 +334,8 @@ void workers_finish_client(struct client *c, void (*close)(struct client *c));
 void workers_on_pong(struct client *c);
 enum loss workers_on_confirmed_job(struct shard *shard, struct note *note);
 
-/* A message to the reply subject of a job ends that job. So does a message in which the worker passes that reply subject
- * on. A client with workers ends only its own jobs, and any other with permissions only those of its user. */
+/* A message to the reply subject of a job ends that job. So does a message in which the worker passes that reply
+ * subject on. A client with workers ends only its own jobs, and any other with permissions only those of its user. */
 bool workers_on_publish(struct client *c, const struct event *e);
 
 /* --- queue_owner.c ---------------------------------------------------------------------------- */

@@ -506,7 +506,7 @@ static void begin_flight(struct job_worker *w, struct job *job, struct event e,
                              .trace = trace});
 }
 
-/* In an overloaded queue, each job would otherwise start just before its requester gives up, and all work is in vain. */
+/* In an overloaded queue, each job would otherwise start just before its requester gives up, and so in vain. */
 static bool is_too_late(const struct work_queue *q, const struct job *job)
 {
     uint64_t work_ns = job->reply_len == 0 ? 0 : q->usual_work_ns + q->usual_work_ns / 4;

@@ -862,6 +862,19 @@ Test(shared_queue, node_owns_the_queue_again_when_the_owner_is_out_of_reach)
     cr_expect_str_eq(jobs_of(c), "1");
 }
 
+Test(shared_queue, node_that_has_hung_sends_no_job_into_a_route_that_may_be_dead)
+{
+    struct fake_route *b;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "3 1");
+    drain();
+    fixture.now_ns += 20 * CLOCK_NS_A_SECOND;
+    say(join(0), JOB("a", "1"));
+    fake_route_leaves(b);
+    cr_expect_eq(stats().depth, 1);
+}
+
 Test(shared_queue, jobs_from_another_node_keep_their_age_and_order)
 {
     struct fake_route *b;
