@@ -356,8 +356,9 @@ static bool is_cluster_flushed(struct node *node)
 
     if (cluster == NULL)
         return true;
-    if (!node->is_flushing && broker_drain_modules(cluster->home, DRAIN_NODE) &&
-        leaf_handover_is_done(&node->leaf_io.leafnodes)) {
+    if (!broker_drain_modules(cluster->home, DRAIN_NODE)) {
+        node->is_flushing = false; /* another node that stops may have sent more to pass on */
+    } else if (!node->is_flushing && leaf_handover_is_done(&node->leaf_io.leafnodes)) {
         node->is_flushing = true;
         cluster_flush(cluster);
     }

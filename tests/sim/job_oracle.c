@@ -21,6 +21,7 @@ struct job {
     uint64_t taken_ns;
     bool is_finished;
     bool is_dead;
+    bool has_response; /* its worker has sent one */
     bool is_answered;
     int on_wire;
     char reply[REPLY_MAX];
@@ -42,7 +43,6 @@ struct watched_node {
     struct counts queue; /* all but <lost> and <perhaps>, which outlive the rule */
     struct counts node;
     struct sim_client *publisher;
-    uint64_t publisher_since_ns;
 };
 
 static struct oracle {
@@ -195,7 +195,8 @@ static void on_finish(struct deadline *deadline, uint64_t now_ns)
 
     (void)now_ns;
     job->is_finished = true;
-    if (!job->taker->is_gone)
+    job->has_response = !job->taker->is_gone;
+    if (job->has_response)
         sim_client_sayf(job->taker, "PUB %s 4\r\n%04d\r\n", job->reply, number_of(job));
 }
 
@@ -218,6 +219,8 @@ static void receive_job(struct sim_client *c, const struct sim_received *m)
 
     while (worker->client != c)
         worker++;
+    if (job->is_answered)
+        sim_fail("job %d runs after it was reported as lost", number_of(job));
     if (!is_for(job, worker))
         sim_fail("c%u gets job %d, which is not for it", c->index, number_of(job));
     if (m->reply.len == 0 || m->reply.len >= REPLY_MAX)
@@ -335,7 +338,9 @@ static void receive_answer(struct sim_client *c, const struct sim_received *m)
         sim_fail("c%u gets an answer too many for job %d", c->index, number_of(job));
     if (is_response && (job_named(m->payload) != job || !job->is_finished))
         sim_fail("job %d gets the response of another job", number_of(job));
-    if (!is_response && (o.promises & JOBS_NONE_LOST) != 0 && (o.promises & JOBS_ALL_FINISHED) != 0)
+    if (!is_response && job->taker != NULL)
+        sim_fail("job %d is reported as lost, but a worker has got it", number_of(job));
+    if (!is_response && (o.promises & JOBS_NONE_LOST) != 0)
         sim_fail("job %d is reported as lost: %.*s", number_of(job), BYTES_ARG(m->headers));
     job->is_answered = true;
 }
@@ -351,13 +356,11 @@ void job_oracle_publish(struct sim_node *node, size_t size)
     if (at->publisher == NULL || at->publisher->is_gone) {
         at->publisher = sim_client_new(o.sim, node->host.index);
         at->publisher->receive = receive_answer;
-        at->publisher_since_ns = o.sim->now_ns;
         sim_client_sayf(at->publisher, "SUB answer.%u.* 1\r\n", at->publisher->index);
     }
     *job = (struct job){
         .finish.act = on_finish, .node = node->host.index, .published_ns = o.sim->now_ns};
-    /* The worker's node must know the subscription for the answers. */
-    if (o.sim->now_ns - at->publisher_since_ns > SIM_SECOND_NS && sim_happens(o.sim, 3)) {
+    if (sim_happens(o.sim, 3)) {
         job->requester = at->publisher;
         snprintf(reply, sizeof reply, "answer.%u.%04u ", at->publisher->index, number);
     }
@@ -429,14 +432,19 @@ void job_oracle_balance(void)
 
 void job_oracle_end(void)
 {
+    int64_t unread = count_phase().handed_over; /* by workers that left at that moment */
+
     job_oracle_balance();
+    for (const struct job *job = o.jobs + o.first; job < o.jobs + o.count; job++)
+        unread -= job->taker != NULL;
     for (const struct job *job = o.jobs + o.first; job < o.jobs + o.count; job++) {
         if (job->taker == NULL && (o.promises & JOBS_NONE_LOST) != 0)
             sim_fail("job %d has reached no worker", number_of(job));
         if (job->taker == NULL && !job->is_dead && (o.promises & JOBS_DEAD_LETTERS) != 0)
             sim_fail("job %d has not become a dead letter", number_of(job));
         if (job->requester != NULL && !job->requester->is_gone && !job->is_answered &&
-            (o.promises & JOBS_ALL_ANSWERED) != 0)
+            (o.promises & JOBS_ALL_ANSWERED) != 0 &&
+            (job->taker == NULL ? --unread < 0 : job->has_response))
             sim_fail("job %d has got no answer", number_of(job));
     }
     if ((o.promises & JOBS_ALL_FINISHED) != 0 && count_phase().unfinished > 0)

@@ -2,6 +2,7 @@
  *
  * At all times:
  *   - No job arrives twice, be it at workers or as a dead letter, and no request gets two answers.
+ *   - A job that is reported as lost to its requester never reaches a worker.
  *   - No worker has more than max_in_flight jobs that are younger than max_work.
  *   - No worker has room for long while jobs wait at a node on its side of the network.
  *
@@ -45,7 +46,7 @@ enum {
     JOBS_IN_ORDER = 1,     /* each worker gets the jobs of a publisher in order */
     JOBS_NONE_LOST = 2,    /* each job reaches a worker */
     JOBS_ALL_FINISHED = 4, /* no job times out or loses its worker */
-    JOBS_ALL_ANSWERED = 8, /* each request gets a response, or the news of its loss */
+    JOBS_ALL_ANSWERED = 8, /* each response arrives, and each loss before a hand-over is reported */
     JOBS_DEAD_LETTERS = 16 /* each job that reaches no worker becomes a dead letter */
 };
 

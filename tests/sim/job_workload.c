@@ -190,12 +190,12 @@ static void run_overflow(struct run *run)
     sim_client_leave(listener);
 }
 
-static bool has_finished(struct sim_node *node)
+static bool drain_modules(struct sim_node *node, enum drain_stage stage)
 {
     bool is_finished;
 
     sim_node_begin(node);
-    is_finished = broker_drain_modules(node->shards[SHARD_HOME], DRAIN_CLIENTS);
+    is_finished = broker_drain_modules(node->shards[SHARD_HOME], stage);
     sim_node_end(node);
     return is_finished;
 }
@@ -203,16 +203,22 @@ static bool has_finished(struct sim_node *node)
 /* Follows node/runtime/lame_duck.c, which skips the waiting if the node has no clients. */
 static void drain(struct run *run, struct sim_node *node)
 {
-    uint64_t end_ns = run->sim->now_ns + JOB_MAX_WORK_NS;
+    uint64_t end_ns;
 
     sim_node_begin_lame_duck(node);
     if (sim_happens(run->sim, 2))
         publish(run, sim_between(run->sim, 1, 500) * SIM_MS_NS);
-    while (!has_finished(node)) {
+    if (sim_happens(run->sim, 2)) { /* with drain_timeout */
+        drain_modules(node, DRAIN_PORTS);
+        publish(run, sim_between(run->sim, 1, 500) * SIM_MS_NS);
+    }
+    end_ns = run->sim->now_ns + JOB_MAX_WORK_NS;
+    while (!drain_modules(node, DRAIN_CLIENTS)) {
         publish(run, 50 * SIM_MS_NS);
         if (run->sim->now_ns > end_ns)
             sim_fail("%s drains, but its workers still get jobs", node->host.name);
     }
+    drain_modules(node, DRAIN_CLOSING);
     sim_node_leave(node);
 }
 
@@ -287,6 +293,30 @@ static void run_restart(struct run *run)
         publish(run, 200 * SIM_MS_NS);
     }
     restore_rule(run);
+}
+
+/* All nodes but one stop without a drain, so jobs pass through nodes that are about to stop. */
+static void run_scale_down(struct run *run)
+{
+    struct sim *sim = run->sim;
+    unsigned stays = sim_below(sim, sim->node_count);
+
+    job_oracle_begin(NO_LOSS);
+    dismiss_workers(NULL);
+    job_oracle_run(SIM_SECOND_NS);
+    for (unsigned i = 0; i < 100; i++)
+        job_oracle_publish(sim_pick_node(sim, HOST_UP), 3000);
+    job_oracle_run(SIM_SECOND_NS);
+    for (unsigned i = 1; i < sim->node_count; i++) {
+        unsigned index = (stays + i) % sim->node_count;
+
+        sim->network.bytes_a_second[index][sim_below(sim, sim->node_count)] = 300000;
+        sim_node_leave(&sim->nodes[index]);
+        job_oracle_run(sim_between(sim, 0, 2 * sim->network.latency_ns));
+    }
+    while (!has_stopped(sim))
+        job_oracle_run(20 * SIM_MS_NS);
+    faults_restore_lines(sim);
 }
 
 static void run_reload(struct run *run)
@@ -377,8 +407,8 @@ static void configure(struct run *run, unsigned max_in_flight)
 void job_workload_run(const struct workload *workload, struct workload_report *report)
 {
     static void (*const phases[])(struct run *run) = {
-        run_calm,    run_shifts, run_failures, run_away,      run_overflow, run_restart,
-        run_restart, run_reload, run_kill,     run_partition, run_partition};
+        run_calm,    run_shifts, run_failures, run_away,      run_overflow,  run_restart,
+        run_restart, run_reload, run_kill,     run_partition, run_partition, run_scale_down};
     struct sim *sim =
         sim_new(&(struct sim_options){.nodes = 1 + (unsigned)(workload->seed % JOB_NODES_MAX),
                                       .seed = workload->seed,

@@ -437,10 +437,11 @@ static void on_leave(struct deadline *deadline, uint64_t now_ns)
     }
     if (!node->has_left_cluster && node->host.state == HOST_UP) {
         sim_node_begin(node);
-        if (!node->is_flushing) {
-            node->is_flushing = broker_drain_modules(node->shards[SHARD_HOME], DRAIN_NODE);
-            if (node->is_flushing)
-                cluster_flush(&node->cluster);
+        if (!broker_drain_modules(node->shards[SHARD_HOME], DRAIN_NODE)) {
+            node->is_flushing = false;
+        } else if (!node->is_flushing) {
+            node->is_flushing = true;
+            cluster_flush(&node->cluster);
         } else if (cluster_is_flushed(&node->cluster)) {
             node->has_left_cluster = true;
             node->host.port = 0;

@@ -13,7 +13,7 @@
 
 /* The flags of a job. They cross routes. */
 enum {
-    JOB_CONFIRMED = 1, /* its publisher was told that it is queued, so it may exceed max_pending */
+    JOB_CONFIRMED = 1, /* to its publisher, or by a former owner, so it may exceed max_pending */
     JOB_REROUTED = 2,  /* a member without credit did not take it; only a worker gets it now */
     JOB_HAS_INBOX = 4  /* the node that has sent it knows a subscriber of its reply subject */
 };
@@ -131,7 +131,7 @@ struct work_queue {
     struct work_queue_stats stats;
 
     struct job_list waiting;
-    struct job_list arriving;    /* from the owner: see queue_owner_hand_over() */
+    struct job_list arriving;    /* from other nodes: see queue_owner_hand_over() */
     struct job_list flying;      /* by <sent_ns> */
     struct job_list failed;      /* lost while nothing could be published */
     struct job *inserted;        /* where the last job was inserted out of order, or NULL */
@@ -168,6 +168,7 @@ struct work_node {
     struct work_account *first; /* the accounts that have had a rule */
     _Atomic bool has_work;      /* for the end of the home shard's turn */
     uint64_t due_ns;
+    uint64_t stopping_since_ns;                     /* only with <is_stopping> */
     unsigned rank;                                  /* of this node, at the end of the last turn */
     bool moves_workers;                             /* each when it is idle */
     bool is_finishing;                              /* its workers get no more jobs */
@@ -346,14 +347,17 @@ enum queue_rank queue_owner_rank(struct shard *home);
  * owner no credit. The queue is looked at again when that ends. */
 bool queue_owner_is_joining(struct work_queue *q);
 
+/* Whether this node leaves, and has jobs for another node that must first load the account from the operator. */
+bool queue_owner_is_sought(struct work_queue *q);
+
 /* Chooses the owner, announces or withdraws the group, and tells the other nodes of changes. */
 void queue_owner_update(struct work_queue *q);
 
 /* Sets <slows_publishers> and <refusal>, from the state of the queue here or at its owner. */
 void queue_owner_set_pressure(struct work_queue *q);
 
-/* Gives the arriving jobs to their workers, in order. A job that comes through the owner can overtake the subscription
- * for its response, which comes straight from the requester's node. Such a job waits for that. */
+/* Gives the arriving jobs to their workers or to the queue, in order. A job that passes a third node can overtake the
+ * subscription for its response, which comes straight from the requester's node. Such a job waits for that. */
 void queue_owner_hand_over(struct work_queue *q);
 
 /* Tells the owner the credit of a worker of this node, or that the worker has left. */

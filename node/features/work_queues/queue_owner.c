@@ -6,9 +6,11 @@
 #include "lib/base/log.h"
 #include "lib/base/rendezvous.h"
 #include "lib/nats/subject.h"
+#include "node/broker/api/store.h"
 #include "node/config/auth.h"
 #include "node/features/work_queues/queue.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* A former owner announces the group for so long after the new one. Third servers learn of both on different routes. */
@@ -26,12 +28,16 @@
 /* A node's interest and its NODE line arrive one after the other. In between, its queue looks like a member. */
 #define SETTLING_NS (500 * CLOCK_NS_A_MS)
 
+/* A node that stops waits so long for another node to load the account. */
+#define LOADING_NS (5 * CLOCK_NS_A_SECOND)
+
 enum {
     NODE_ANNOUNCES = 1,
     NODE_HAS_WORKERS = 2,
     NODE_SLOWS = 4,
     NODE_IS_FULL = 8,
-    NODE_FLAGS = 16
+    NODE_SEEKS_OWNER = 16,
+    NODE_FLAGS = 32
 };
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -124,8 +130,8 @@ static enum status send_job(const struct work_queue *q, struct link *link,
     char text[WORK_QUEUE_NAME_MAX + 128];
     struct buffer line = buffer_over(text, sizeof text);
     struct event e = job_event(job);
-    bool has_inbox = w != NULL && e.reply.len > 0 &&
-                     account_has_interest(q->intake.home, q->intake.account, e.reply);
+    bool has_inbox =
+        e.reply.len > 0 && account_has_interest(q->intake.home, q->intake.account, e.reply);
 
     buffer_put(&line, q->intake.group);
     put_number(&line, w == NULL ? 0 : w->id);
@@ -211,7 +217,8 @@ static void forget_refusals(struct work_queue *q)
     q->has_refusals = false;
 }
 
-/* The workers get new ids, so their totals begin at 0. */
+/* The workers get new ids, so their totals begin at 0. The jobs that this node has accepted as the owner need not
+ * fit into max_pending again. */
 static void set_owner(struct work_queue *q, struct queue_node *owner)
 {
     for (struct job_worker *w = q->workers; w != NULL; w = w->next) {
@@ -219,6 +226,8 @@ static void set_owner(struct work_queue *q, struct queue_node *owner)
             queue_owner_forget(w);
         worker_wake(w);
     }
+    for (struct job *job = q->waiting.oldest; job != NULL && q->owner == NULL; job = job->newer)
+        job->flags |= JOB_CONFIRMED;
     forget_refusals(q);
     q->owner = owner;
 }
@@ -321,6 +330,23 @@ void queue_owner_set_pressure(struct work_queue *q)
         queue_mark_dirty(q); /* to tell the other nodes */
 }
 
+bool queue_owner_is_sought(struct work_queue *q)
+{
+    struct shard *home = q->intake.home;
+    const struct work_node *work = q->owned_by->node;
+    struct link *link = NULL;
+
+    if (work->rank > RANK_DRAINING || q->owner != NULL || q->is_removed || q->stats.depth == 0 ||
+        !auth_is_external(shard_view(home).options->auth) ||
+        (work->is_stopping && queue_now_ns(q) >= work->stopping_since_ns + LOADING_NS))
+        return false;
+    while ((link = link_next(home, link)) != NULL) {
+        if (link_view(link).info->natter_proto != 0 && !link_view(link).info->stopping)
+            return true;
+    }
+    return false;
+}
+
 void queue_owner_update(struct work_queue *q)
 {
     struct shard *home = q->intake.home;
@@ -344,7 +370,8 @@ void queue_owner_update(struct work_queue *q)
     }
     if (!q->is_removed && is_shared(q))
         state = rank * NODE_FLAGS + (q->announces ? NODE_ANNOUNCES : 0) +
-                (q->workers != NULL ? NODE_HAS_WORKERS : 0) + own_pressure(q);
+                (q->workers != NULL ? NODE_HAS_WORKERS : 0) + own_pressure(q) +
+                (queue_owner_is_sought(q) ? NODE_SEEKS_OWNER : 0);
     if (state == q->told)
         return;
     q->told = state;
@@ -477,6 +504,12 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         !bytes_take_word(&words, &group) || !bytes_take_word(&words, &verb) ||
         !take_numbers(&words, numbers, 2))
         return STATUS_BAD_ARGUMENTS;
+    if (bytes_equal_str(verb, "NODE") && (numbers[1] & NODE_SEEKS_OWNER) != 0) {
+        char key[AUTH_ACCOUNT_NAME_MAX + 1];
+
+        snprintf(key, sizeof key, "%.*s", BYTES_ARG(name));
+        account_is_loading(link_view(link).shard, key, true);
+    }
     account = shard_find_account(link_view(link).shard, name);
     if (account == NULL)
         return STATUS_OK;
@@ -546,15 +579,17 @@ void queue_owner_hand_over(struct work_queue *q)
     while ((job = q->arriving.oldest) != NULL) {
         struct job_worker *w = find_worker(q, NULL, job->worker_id);
 
-        if (w != NULL && worker_room(w) > 0 && (job->flags & JOB_HAS_INBOX) != 0 &&
-            job_age_ns(job, now_ns) < INBOX_NS &&
+        if ((job->worker_id == 0 || (w != NULL && worker_room(w) > 0)) &&
+            (job->flags & JOB_HAS_INBOX) != 0 && job_age_ns(job, now_ns) < INBOX_NS &&
             !account_has_interest(q->intake.home, q->intake.account, job_event(job).reply)) {
             queue_look_at(q, now_ns + ROUTE_RETRY_NS);
             return;
         }
         QUEUE_REMOVE(&q->arriving, job);
-        if (w == NULL || !give_to_named(w, job))
-            job_insert(q, job);
+        if (w != NULL && give_to_named(w, job))
+            continue;
+        job_insert(q, job);
+        job_offer(q, job);
     }
 }
 
@@ -567,11 +602,8 @@ static void receive_job(struct work_queue *q, struct link *link, struct job *job
     job->refused = numbers[JOB_REFUSED];
     q->has_refusals |= job->refused != 0;
     queue_mark_dirty(q);
-    if (job->worker_id == 0) {
-        job_insert(q, job);
-        job_offer(q, job);
-    } else if (find_worker(q, NULL, job->worker_id) != NULL && q->owner != NULL &&
-               q->owner->cid == link_view(link).cid) {
+    if (job->worker_id == 0 || (find_worker(q, NULL, job->worker_id) != NULL && q->owner != NULL &&
+                                q->owner->cid == link_view(link).cid)) {
         QUEUE_ADD(&q->arriving, job);
         queue_owner_hand_over(q);
     } else {

@@ -375,7 +375,8 @@ static void serve_queue(struct work_queue *q)
         workers_dispatch(q);
     else
         queue_mark_dirty(q);
-    if (q->owner != NULL || q->is_removed || q->owned_by->node->is_stopping)
+    if (q->owner != NULL || q->is_removed ||
+        (q->owned_by->node->is_stopping && !queue_owner_is_sought(q)))
         pass_on(q);
     if (q->stats.depth < depth)
         q->advancing_until_ns = queue_now_ns(q) + ADVANCING_NS;
@@ -476,6 +477,8 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
 
     work->moves_workers = !is_last && stage != DRAIN_NODE;
     work->is_finishing = is_finishing;
+    if (!work->is_stopping)
+        work->stopping_since_ns = shard_view(home).now_ns;
     work->is_stopping |= stage == DRAIN_NODE || (stage == DRAIN_CLOSING && is_last);
     for (struct work_account *all = has_changed ? work->first : NULL; all != NULL;
          all = all->next) {
@@ -487,7 +490,8 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
     serve_queues(home);
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
-            is_done &= stage == DRAIN_NODE ? q->stats.depth == 0 && (q->is_removed || !q->announces)
+            is_done &= stage == DRAIN_NODE ? q->stats.depth == 0 && q->arriving.oldest == NULL &&
+                                                 (q->is_removed || !q->announces)
                                            : q->stats.in_flight == 0;
         }
     }

@@ -66,6 +66,17 @@ it('a job that follows the first CONNECT of an account at once waits for a worke
     }
 });
 
+it('jobs survive the stop of the only node that has loaded their account', async (t) => {
+    const { accounts: [shop], first, second } = await twoNodes(t);
+    const publisher = await login(t, first, shop.ann);
+    publisher.publish('jobs.a', Buffer.from('1'));
+    await publisher.flush();
+    await first.stop();
+    const jobs = collect(await login(t, second, shop.bob), 'jobs.>', 'workers');
+    await until(() => jobs.length > 0, 'the job arrives');
+    assert.deepEqual(jobs, ['jobs.a 1']);
+});
+
 it('the node warns of a work queue whose subject an account imports as a stream', async (t) => {
     const operator = await Operator.create();
     const stream = { subject: 'jobs.>', type: 'stream' };
