@@ -172,6 +172,7 @@ struct work_node {
     unsigned rank;                                  /* of this node, at the end of the last turn */
     bool moves_workers;                             /* each when it is idle */
     bool is_finishing;                              /* its workers get no more jobs */
+    bool has_sent_jobs;                             /* to other nodes, since the last drain() */
     bool is_stopping;                               /* it lets no job wait */
     void (*_Atomic close_client)(struct client *c); /* see finish_client() in struct module */
     char problem[224];

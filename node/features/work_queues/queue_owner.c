@@ -158,6 +158,7 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
         job_lose(q, job, st == STATUS_DENIED ? LOSS_ROUTE_DENIED : LOSS_OUT_OF_MEMORY);
         return true;
     }
+    q->owned_by->node->has_sent_jobs = true;
     if (w != NULL)
         w->taken++;
     job_end_trace(q, job, LOSS_NONE,

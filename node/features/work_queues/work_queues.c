@@ -473,7 +473,7 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
     bool is_last = is_last_node(home);
     bool is_finishing = stage == DRAIN_NODE || (stage >= DRAIN_CLIENTS && !is_last);
     bool has_changed = is_finishing != work->is_finishing || stage == DRAIN_PORTS;
-    bool is_done = true;
+    bool is_done;
 
     work->moves_workers = !is_last && stage != DRAIN_NODE;
     work->is_finishing = is_finishing;
@@ -488,6 +488,9 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
         }
     }
     serve_queues(home);
+    /* The node must flush its routes after the last job. With lanes, the other node may not read the rest. */
+    is_done = stage != DRAIN_NODE || !work->has_sent_jobs;
+    work->has_sent_jobs = false;
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
             is_done &= stage == DRAIN_NODE ? q->stats.depth == 0 && q->arriving.oldest == NULL &&

@@ -846,6 +846,13 @@ Test(shared_queue, draining_owner_passes_on_its_jobs_and_announces_until_the_nex
     pass(0.3);
     expect_part(fake_route_heard(b), "RS- $G jobs.> w\r\n");
     cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
+
+    /* A late job from a third node needs another flush of the routes. */
+    fake_route_say(node_with_rule("c", "0 0"),
+                   "MMSG $G jobs.a work_queues w 0 0 0 5 0 1 0 1\r\n2\r\n");
+    expect_part(fake_route_heard(b), " 1 0 1\r\n2\r\n");
+    cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
+    cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
 }
 
 Test(shared_queue, node_owns_the_queue_again_when_the_owner_is_out_of_reach)
