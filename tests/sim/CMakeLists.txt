@@ -36,6 +36,9 @@ foreach(seed 493 655 1191 1543 1711 4735 11612733166 81809196017 106624120046 40
 endforeach()
 natter_add_test(sim/work_queues LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --fixed --part 0/${parts})
+# A node that has just become ready must not take itself for hung, and keep its jobs.
+natter_add_test(sim/work_queues_new_owner LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 484974295532)
 natter_add_test(sim/keys LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --keys --fixed --part 0/${parts})
 

@@ -894,8 +894,8 @@ void waiting_follow_client(struct client *c)
     for (uint32_t at = 0; (state = table_next(&w->subs, &at)) != NULL;) {
         for (struct waiting_queue *q = state->queues; q != NULL; q = q->next) {
             timers_cancel(&w->shard->timers, &q->deadline.timer);
-            is_set &=
-                timers_set(&shard->timers, &q->deadline.timer, 0); /* on_due() sets it again */
+            is_set &= timers_set(&shard->timers, &q->deadline.timer,
+                                 shard->now_ns); /* on_due() sets it again */
             if (w->bytes == w->own_bytes)
                 continue;
             is_set &= copy_shared(c, q, q->ready.oldest);

@@ -55,7 +55,8 @@ static void set_timer(struct cluster *cluster, uint64_t due_ns)
 
     if (pause_ns > 0 && due_ns < cluster->ticked_ns + pause_ns)
         due_ns = cluster->ticked_ns + pause_ns;
-    timers_set(&cluster->home->timers, &cluster->deadline.timer, due_ns);
+    timers_set(&cluster->home->timers, &cluster->deadline.timer,
+               max_of(due_ns, cluster->home->now_ns));
 }
 
 /* Sets the timer to the earliest time when something is due. */
