@@ -317,6 +317,7 @@ static void run_scale_down(struct run *run)
     while (!has_stopped(sim))
         job_oracle_run(20 * SIM_MS_NS);
     faults_restore_lines(sim);
+    job_oracle_excuse(SIM_SECOND_NS); /* a new node gives no credit until it is ready */
 }
 
 static void run_reload(struct run *run)
