@@ -113,7 +113,7 @@ struct module {
     bool (*stands_in_for)(const struct intake *intake, uint64_t link_cid);
     /* Takes a message; true slows its publisher down. The home shard; do not publish. If <trace> is not NULL, add to it
      * what happens to the message: now, or before tracing_release(). With trace->is_only, do nothing else.
-     * <is_rerouted>: it was meant for a member that did not take it. */
+     * <is_rerouted>: it may have been meant for a member that did not take it. */
     bool (*on_intake)(struct intake *intake, const struct event *message,
                       struct message_trace *trace, bool is_rerouted);
     /* In its place, if the publisher learns the result from client_confirm_messages(): takes a message, and returns

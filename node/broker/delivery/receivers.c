@@ -16,6 +16,7 @@
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
+#include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
@@ -445,10 +446,14 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         delivery_chain_for_shard(d, SHARD_HOME, SOURCE_SHARD_INTAKE,
                                  plan_text(d->current.plan, q->name_at, q->name_len), first);
     struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
+    const struct leaf *leaf = d->source.peer == NULL ? NULL : leaf_of(d->source.peer);
     bool is_behind = false;
 
     if (batch.count == 0 || d->source.kind == SOURCE_INTAKE)
         return 0;
+    /* A nats-server drops the mark, so the intakes of two of its leaf nodes would exchange a message for ever. */
+    if (leaf != NULL && leaf->is_hub && !leaf->is_natter)
+        batch.source.reroutes = 1;
     if (shard->index == SHARD_HOME)
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
@@ -466,7 +471,7 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
 
         e.reply.len -= reply_cut(d, false);
         is_behind = modules[q->intake_slot].module->on_intake(q->intake, &e, shard->trace,
-                                                              d->source.reroutes > 0);
+                                                              batch.source.reroutes > 0);
     }
     delivery_note_pending(d, is_behind ? PACE_BEHIND_BYTES + 1 : 0, NULL, NULL);
     return batch.count;

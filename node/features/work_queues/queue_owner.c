@@ -574,6 +574,7 @@ static bool give_to_named(struct job_worker *w, struct job *job)
 void queue_owner_hand_over(struct work_queue *q)
 {
     uint64_t now_ns = queue_now_ns(q);
+    bool may_wait = true;
     struct job *job;
 
     workers_take_changes(q); /* no job may follow NOTE_FENCE to a client that has left */
@@ -581,10 +582,14 @@ void queue_owner_hand_over(struct work_queue *q)
         struct job_worker *w = find_worker(q, NULL, job->worker_id);
 
         if ((job->worker_id == 0 || (w != NULL && worker_room(w) > 0)) &&
-            (job->flags & JOB_HAS_INBOX) != 0 && job_age_ns(job, now_ns) < INBOX_NS &&
+            (job->flags & JOB_HAS_INBOX) != 0 && may_wait &&
             !account_has_interest(q->intake.home, q->intake.account, job_event(job).reply)) {
-            queue_look_at(q, now_ns + ROUTE_RETRY_NS);
-            return;
+            if (job_age_ns(job, now_ns) < INBOX_NS) {
+                queue_look_at(q, now_ns + ROUTE_RETRY_NS);
+                return;
+            }
+            /* The requesters behind it may have given up meanwhile. To wait for them would keep the delay for ever. */
+            may_wait = false;
         }
         QUEUE_REMOVE(&q->arriving, job);
         if (w != NULL && give_to_named(w, job))

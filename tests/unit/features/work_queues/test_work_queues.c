@@ -607,6 +607,20 @@ Test(work_queue, waiting_jobs_go_to_a_member_behind_a_leaf_node)
     cr_expect_eq(stats().depth, 0);
 }
 
+/* The member behind the hub may be another queue without workers, which would do the same. */
+Test(work_queue, job_from_a_hub_that_is_a_nats_server_does_not_go_back)
+{
+    struct leaf *hub;
+
+    fake_leafs_begin();
+    begin_with(RULE(""));
+    hub = fake_hub_accepts("");
+    fake_leaf_say(hub, "LS+ jobs.> w 1\r\nLMSG jobs.a | w 1\r\n1\r\n");
+    wait_for(1.1);
+    cr_expect_null(strstr(fake_leaf_heard(hub), "LMSG"));
+    cr_expect_str_eq(jobs_of(worker_on(1, "jobs.>")), "1");
+}
+
 Test(work_queue, worker_gets_no_more_jobs_and_is_moved_after_its_last_response)
 {
     begin_with(RULE("max_in_flight: 3"));
@@ -957,6 +971,22 @@ Test(shared_queue, job_waits_for_the_subscription_of_its_requester_at_a_third_no
     fake_route_say(third, "RS+ $G far\r\n");
     wait_for(0.01);
     cr_expect_str_eq(jobs_of(c), "1");
+}
+
+Test(shared_queue, requesters_that_have_left_hold_up_other_jobs_only_once)
+{
+    struct client *c = worker_on(1, "jobs.>");
+    struct fake_route *b;
+
+    begin_with(RULE("max_in_flight: 9"));
+    b = node_with_rule("b", "2 0");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 5 0 4 gone 0 1\r\n1\r\n");
+    wait_for(0.3);
+    fake_route_say(b, "RS+ $G far\r\nMMSG $G jobs.a work_queues w 0 0 0 6 0 4 far 0 1\r\n2\r\n");
+    wait_for(0.1);
+    fake_route_say(b, "RS- $G far\r\nMMSG $G jobs.a work_queues w 0 0 0 7 0 0 0 1\r\n3\r\n");
+    wait_for(0.15);
+    cr_expect_str_eq(jobs_of(c), "123");
 }
 
 Test(shared_queue, member_without_credit_at_a_node_with_the_rule_gets_a_waiting_job_once)
