@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/base/list.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "node/features/work_queues/queue.h"
@@ -9,7 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SMALL_JOB_BYTES 256 /* a smaller job counts as this much */
+#define SMALL_JOB_BYTES ((size_t)256) /* a smaller job counts as this much */
 
 /* Confirmed jobs that were on their way when the queue became full may exceed max_pending by so much. */
 #define CONFIRMED_EXCESS_BYTES (UINT64_C(32) << 20)
@@ -20,19 +21,12 @@
 
 #define UNWANTED_NS (5 * CLOCK_NS_A_SECOND) /* a requester has so long to reconnect */
 
-static size_t job_bytes(size_t text_len)
-{
-    size_t bytes = sizeof(struct job) + text_len;
-
-    return bytes < SMALL_JOB_BYTES ? SMALL_JOB_BYTES : bytes;
-}
-
 static size_t bytes_of_job(const struct job *job)
 {
-    return job_bytes((size_t)job->subject_len + job->reply_len + job->size);
+    return max_of(sizeof *job + job->subject_len + job->reply_len + job->size, SMALL_JOB_BYTES);
 }
 
-static struct lost count_loss(struct work_queue *q, enum loss reason, struct bytes subject)
+struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes subject)
 {
     struct lost lost = {
         .reason = reason, .count = 1, .account = q->intake.account, .subject = subject};
@@ -53,14 +47,12 @@ static uint64_t read_ttl_ns(const struct event *e)
 
 struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns)
 {
-    size_t bytes = job_bytes(e->subject.len + e->reply.len + e->payload.len);
-    struct job *job = malloc(bytes);
+    struct job *job = malloc(sizeof *job + e->subject.len + e->reply.len + e->payload.len);
 
     if (job == NULL) {
-        count_loss(q, LOSS_OUT_OF_MEMORY, e->subject);
+        job_count_loss(q, LOSS_OUT_OF_MEMORY, e->subject);
         return NULL;
     }
-    q->owned_by->bytes += bytes;
     *job = (struct job){.arrived_ns = arrived_ns,
                         .ttl_ns = read_ttl_ns(e),
                         .subject_len = (uint32_t)e->subject.len,
@@ -70,6 +62,7 @@ struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrive
     memcpy(job->text, e->subject.data, e->subject.len);
     memcpy(job->text + e->subject.len, e->reply.data, e->reply.len);
     memcpy(job->text + e->subject.len + e->reply.len, e->payload.data, e->payload.len);
+    q->owned_by->bytes += bytes_of_job(job);
     return job;
 }
 
@@ -347,13 +340,12 @@ void job_lose(struct work_queue *q, struct job *job, enum loss reason)
 {
     struct shard *home = q->intake.home;
     struct event e = job_event(job);
-    struct lost lost = count_loss(q, reason, e.subject);
+    struct lost lost = job_count_loss(q, reason, e.subject);
 
     shard_count_messages(home, 2, job->size);
     job_end_trace(q, job, reason, NULL, NULL);
-    if (reason != LOSS_WORKER_GONE)
-        tell_requester(home, lost.account, e.reply, reason);
-    if (q->rule.dead_letter != NULL && reason != LOSS_WORKER_GONE)
+    tell_requester(home, lost.account, e.reply, reason);
+    if (q->rule.dead_letter != NULL)
         unrouted_publish_dead_letter(home, &lost, &e, bytes_of_str(q->rule.dead_letter));
     job_free(q, job);
 }

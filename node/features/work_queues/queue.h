@@ -142,6 +142,7 @@ struct work_queue {
     uint64_t advancing_until_ns; /* shortly after a job has last left for a worker or the owner */
     uint64_t usual_work_ns;      /* a moving average of this node's workers */
     bool slows_publishers;
+    int pressure; /* at the owner: the flags that tell other nodes this and <refusal> */
     _Atomic enum loss refusal; /* for new jobs whose publisher waits for the result */
     uint64_t skipped;          /* jobs that workers could not take, in this step */
     uint32_t traced_count;     /* jobs with a trace */
@@ -218,6 +219,14 @@ static inline uint64_t queue_now_ns(const struct work_queue *q)
     return shard_view(q->intake.home).now_ns;
 }
 
+/* For tables: a number that is unique at the node behind this route, or with 0 at this node. */
+static inline uint32_t queue_hash(uint64_t number, uint64_t link_cid)
+{
+    uint64_t key = number + (link_cid << 32);
+
+    return bytes_hash(bytes_of((const char *)&key, sizeof key));
+}
+
 /* Any shard: the home shard looks at the queue at the end of its turn. */
 void queue_mark_dirty(struct work_queue *q);
 
@@ -250,13 +259,16 @@ struct job *job_copy(struct work_queue *q, const struct job *job, const struct e
 void job_insert(struct work_queue *q, struct job *job);
 void job_unlink(struct work_queue *q, struct job *job);
 
+/* Only counts a lost job, and publishes nothing. */
+struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes subject);
+
 /* Counts a job without a queue as lost, and tells its requester. No batch may be in progress, for this and the next
  * two. */
 void job_refuse(struct shard *home, struct account *account, const struct event *e,
                 enum loss reason);
 
-/* Counts a job that is in no list as lost, and frees it. Unless a worker has had the job, tells its requester, and
- * publishes its dead letter. */
+/* Counts a job that is in no list, and that no worker has had, as lost. Tells its requester, publishes its dead letter,
+ * and frees it. */
 void job_lose(struct work_queue *q, struct job *job, enum loss reason);
 
 /* Delivers a job that has no queue any more to a new queue, or else to the members of its group. */
@@ -312,7 +324,7 @@ bool worker_accepts(const struct job_worker *w, const struct job *job);
  * expires instead if its response would come too late. */
 void worker_hand_over(struct job_worker *w, struct job *job);
 
-/* Ends a job's flight, and returns the worker's room. The job is then in no list. */
+/* Frees a job in flight, and returns the worker's room. */
 void worker_end_flight(struct job *job);
 
 /* A job of this worker has timed out. Its client has no room until it has answered a PING. */

@@ -91,19 +91,12 @@ static void send_state(const struct work_queue *q, struct link *link)
               (uint64_t[]){state / NODE_FLAGS, state % NODE_FLAGS}, NULL);
 }
 
-static uint32_t hash_of(uint64_t id, const struct queue_node *node)
-{
-    uint64_t key = node == NULL ? id : id + (node->cid << 32);
-
-    return bytes_hash(bytes_of((const char *)&key, sizeof key));
-}
-
 void queue_owner_tell_credit(struct job_worker *w)
 {
     struct work_queue *q = w->queue;
 
     if (w->id == 0) {
-        if (!table_add(&q->by_id, hash_of(q->owned_by->last_id + 1, NULL), w))
+        if (!table_add(&q->by_id, queue_hash(q->owned_by->last_id + 1, 0), w))
             return;
         w->id = ++q->owned_by->last_id;
         w->taken = 0;
@@ -117,7 +110,7 @@ void queue_owner_forget(struct job_worker *w)
 
     if (w->id == 0)
         return;
-    table_remove(&q->by_id, hash_of(w->id, w->node), w);
+    table_remove(&q->by_id, queue_hash(w->id, w->node == NULL ? 0 : w->node->cid), w);
     if (w->node == NULL && q->owner != NULL)
         send_line(q, link_to(q, q->owner), "LEFT", (uint64_t[]){w->id, 0}, NULL);
     w->id = 0;
@@ -305,20 +298,13 @@ static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
     return now_ns < q->withdraw_ns;
 }
 
-static int own_pressure(const struct work_queue *q)
-{
-    return q->owner != NULL ? 0
-                            : (q->slows_publishers ? NODE_SLOWS : 0) +
-                                  (q->refusal == LOSS_WORK_QUEUE_FULL ? NODE_IS_FULL : 0);
-}
-
 void queue_owner_set_pressure(struct work_queue *q)
 {
     uint64_t of_owner = q->owner == NULL ? 0 : q->owner->flags;
     bool slows = q->stats.bytes > (uint64_t)q->rule.max_pending / 2 &&
                  queue_now_ns(q) < q->advancing_until_ns;
     bool is_full = jobs_are_at_limit(q) || (of_owner & NODE_IS_FULL) != 0;
-    int before = own_pressure(q);
+    int pressure = q->owner != NULL ? 0 : (slows ? NODE_SLOWS : 0) + (is_full ? NODE_IS_FULL : 0);
 
     if (slows)
         queue_look_at(q, q->advancing_until_ns);
@@ -327,8 +313,9 @@ void queue_owner_set_pressure(struct work_queue *q)
         q->refusal = LOSS_SHUTDOWN;
     else
         q->refusal = is_full ? LOSS_WORK_QUEUE_FULL : LOSS_NONE;
-    if (own_pressure(q) != before)
+    if (pressure != q->pressure)
         queue_mark_dirty(q); /* to tell the other nodes */
+    q->pressure = pressure;
 }
 
 bool queue_owner_is_sought(struct work_queue *q)
@@ -371,7 +358,7 @@ void queue_owner_update(struct work_queue *q)
     }
     if (!q->is_removed && is_shared(q))
         state = rank * NODE_FLAGS + (q->announces ? NODE_ANNOUNCES : 0) +
-                (q->workers != NULL ? NODE_HAS_WORKERS : 0) + own_pressure(q) +
+                (q->workers != NULL ? NODE_HAS_WORKERS : 0) + q->pressure +
                 (queue_owner_is_sought(q) ? NODE_SEEKS_OWNER : 0);
     if (state == q->told)
         return;
@@ -426,7 +413,7 @@ static bool is_same_worker(const void *item, const void *key)
 static struct job_worker *find_worker(const struct work_queue *q, struct queue_node *node,
                                       uint64_t id)
 {
-    return table_find(&q->by_id, hash_of(id, node), is_same_worker,
+    return table_find(&q->by_id, queue_hash(id, node == NULL ? 0 : node->cid), is_same_worker,
                       &(struct job_worker){.id = id, .node = node});
 }
 
@@ -481,7 +468,7 @@ static enum status on_credit(struct work_queue *q, struct queue_node *node,
         w->id = numbers[0];
         w->bit = (unsigned)(used == UINT64_MAX ? w->id % 64 : (uint64_t)__builtin_ctzll(~used));
         forget_refusals(q);
-        if (!table_add(&q->by_id, hash_of(w->id, node), w) || !worker_enlist(w)) {
+        if (!table_add(&q->by_id, queue_hash(w->id, node->cid), w) || !worker_enlist(w)) {
             worker_dismiss(w);
             return STATUS_OUT_OF_MEMORY;
         }

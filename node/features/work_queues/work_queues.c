@@ -26,8 +26,7 @@ void queue_mark_dirty(struct work_queue *q)
 
 void queue_look_at(struct work_queue *q, uint64_t due_ns)
 {
-    if (due_ns < q->due_ns)
-        q->due_ns = due_ns;
+    q->due_ns = min_of(q->due_ns, due_ns);
 }
 
 struct work_queue *queue_find(struct account *account, struct bytes subject, struct bytes group,
@@ -72,12 +71,8 @@ static void free_queue(struct work_queue *q)
     q->owner = NULL;
     atomic_store(&q->is_dirty, true);
     workers_take_changes(q);
-    while (q->flying.oldest != NULL) {
-        struct job *job = q->flying.oldest;
-
-        worker_end_flight(job);
-        job_free(q, job);
-    }
+    while (q->flying.oldest != NULL)
+        worker_end_flight(q->flying.oldest);
     while (q->workers != NULL)
         worker_dismiss(q->workers);
     free_jobs(q, &q->waiting);
@@ -288,7 +283,6 @@ static void time_out(struct work_queue *q, struct job *job)
     shard_count_messages(q->intake.home, 1, 0);
     worker_ping(job->worker);
     worker_end_flight(job);
-    job_free(q, job);
 }
 
 /* Explains an expired job that more room would not have saved. */

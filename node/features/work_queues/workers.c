@@ -25,13 +25,6 @@
 
 /* --- clients ---------------------------------------------------------------------------------- */
 
-static uint32_t client_hash(const struct worker_client *c)
-{
-    uint64_t key = c->cid + (c->link_cid << 32);
-
-    return bytes_hash(bytes_of((const char *)&key, sizeof key));
-}
-
 static bool is_same_client(const void *item, const void *key)
 {
     const struct worker_client *a = item;
@@ -42,7 +35,7 @@ static bool is_same_client(const void *item, const void *key)
 
 static struct worker_client *find_client(const struct work_account *all, struct worker_client key)
 {
-    return table_find(&all->clients, client_hash(&key), is_same_client, &key);
+    return table_find(&all->clients, queue_hash(key.cid, key.link_cid), is_same_client, &key);
 }
 
 /* Returns NULL when out of memory. */
@@ -53,7 +46,7 @@ static struct worker_client *find_or_add_client(struct work_account *all, struct
     if (c != NULL || (c = malloc(sizeof *c)) == NULL)
         return c;
     *c = key;
-    if (table_add(&all->clients, client_hash(c), c))
+    if (table_add(&all->clients, queue_hash(c->cid, c->link_cid), c))
         return c;
     free(c);
     return NULL;
@@ -63,14 +56,8 @@ static void free_client_if_unused(struct work_account *all, struct worker_client
 {
     if (c->workers != NULL || c->close_ns != 0)
         return;
-    table_remove(&all->clients, client_hash(c), c);
+    table_remove(&all->clients, queue_hash(c->cid, c->link_cid), c);
     free(c);
-}
-
-static void wake_client(const struct worker_client *c)
-{
-    for (struct job_worker *w = c->workers; w != NULL; w = w->next_sibling)
-        worker_wake(w);
 }
 
 /* --- coming and going ------------------------------------------------------------------------- */
@@ -169,11 +156,6 @@ static bool has_sub(const void *item, const void *key)
     return ((const struct job_worker *)item)->sub == key;
 }
 
-static uint32_t hash_of(const struct subscription *sub)
-{
-    return bytes_hash(bytes_of((const char *)&sub, sizeof(void *)));
-}
-
 /* Without memory, the subscription stays an ordinary member of its group. */
 static struct job_worker *add_worker(struct work_queue *q, struct subscription *sub)
 {
@@ -185,7 +167,7 @@ static struct job_worker *add_worker(struct work_queue *q, struct subscription *
     w->sub = sub;
     w->cid = member.cid;
     w->user = client_user_hash(member.client);
-    if (table_add(&q->by_sub, hash_of(sub), w))
+    if (table_add(&q->by_sub, queue_hash((uintptr_t)sub, 0), w))
         return w;
     free_if_unused(w);
     return NULL;
@@ -194,12 +176,12 @@ static struct job_worker *add_worker(struct work_queue *q, struct subscription *
 /* Returns whether <sub> is a worker now. */
 static bool note_worker(struct work_queue *q, struct subscription *sub, bool is_added)
 {
-    struct job_worker *w = table_find(&q->by_sub, hash_of(sub), has_sub, sub);
+    struct job_worker *w = table_find(&q->by_sub, queue_hash((uintptr_t)sub, 0), has_sub, sub);
 
     if (w == NULL && (!is_added || (w = add_worker(q, sub)) == NULL))
         return false;
     if (!is_added) {
-        table_remove(&q->by_sub, hash_of(sub), w);
+        table_remove(&q->by_sub, queue_hash((uintptr_t)sub, 0), w);
         w->sub = NULL;
     }
     if (!w->is_changed)
@@ -550,6 +532,7 @@ void worker_end_flight(struct job *job)
     w->client->in_flight--;
     worker_wake(w);
     free_if_unused(w);
+    job_free(q, job);
 }
 
 void worker_ping(struct job_worker *w)
@@ -605,14 +588,6 @@ static void finish_job(struct job *job)
     q->stats.finished++;
     job->worker->is_late = false;
     worker_end_flight(job);
-    job_free(q, job);
-}
-
-/* The job is in no list. It is counted at the end of the turn. */
-static void fail_job(struct work_queue *q, struct job *job, enum loss loss)
-{
-    job->loss = (uint8_t)loss;
-    QUEUE_ADD(&q->failed, job);
 }
 
 /* Takes a new job, or one that returns after its flight has ended. */
@@ -626,7 +601,8 @@ static void add_job(struct shard *home, const struct note *note, enum loss loss)
         job_release(home, note->account, note->group, &note->message);
     if (job != NULL && loss != LOSS_NONE) {
         job_unlink(q, job);
-        fail_job(q, job, loss);
+        job->loss = (uint8_t)loss;
+        QUEUE_ADD(&q->failed, job);
     }
 }
 
@@ -642,7 +618,6 @@ static void take_back(struct job *job, const struct note *note)
     account_lock_read_end(q->owned_by->lock);
     q->stats.handed_over--;
     worker_end_flight(job);
-    job_free(q, job);
     if (whole != NULL) {
         job_hold_trace(q, whole, note->trace);
         job_insert(q, whole);
@@ -657,13 +632,11 @@ static void abandon_jobs(const struct work_account *all, uint64_t cid)
             next = job->newer;
             if (job->worker->cid != cid)
                 continue;
-            worker_end_flight(job);
-            if (all->node->moves_workers) {
+            if (all->node->moves_workers)
                 q->stats.timed_out++;
-                job_free(q, job);
-            } else {
-                fail_job(q, job, LOSS_WORKER_GONE);
-            }
+            else
+                job_count_loss(q, LOSS_WORKER_GONE, job_event(job).subject);
+            worker_end_flight(job);
         }
     }
 }
@@ -672,15 +645,16 @@ static void change_client(const struct work_account *all, const struct note *not
 {
     struct worker_client *c = find_client(all, (struct worker_client){.cid = note->cid});
 
-    if (note->kind == NOTE_FINISHING && c == NULL) {
+    if (note->kind == NOTE_FINISHING && c == NULL)
         tell_client(all, note->cid, NOTE_FINISHED);
-    } else if (note->kind == NOTE_FINISHING) {
+    if (c == NULL || (note->kind == NOTE_PONG && !c->is_pinged))
+        return;
+    if (note->kind == NOTE_FINISHING)
         c->must_move = true;
-        wake_client(c);
-    } else if (c != NULL && c->is_pinged) {
+    else
         c->is_pinged = false;
-        wake_client(c);
-    }
+    for (struct job_worker *w = c->workers; w != NULL; w = w->next_sibling)
+        worker_wake(w);
 }
 
 void workers_on_note(struct shard *shard, const struct note *note)
