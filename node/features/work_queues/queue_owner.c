@@ -356,10 +356,11 @@ void queue_owner_update(struct work_queue *q)
             q->announces = announces;
         account_lock_write_end(q->owned_by->lock);
     }
-    if (!q->is_removed && is_shared(q))
+    if (!q->is_removed && is_shared(q)) {
         state = rank * NODE_FLAGS + (q->announces ? NODE_ANNOUNCES : 0) +
                 (q->workers != NULL ? NODE_HAS_WORKERS : 0) + q->pressure +
                 (queue_owner_is_sought(q) ? NODE_SEEKS_OWNER : 0);
+    }
     if (state == q->told)
         return;
     q->told = state;

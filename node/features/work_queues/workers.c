@@ -459,10 +459,11 @@ static void begin_flight(struct job_worker *w, struct job *job, struct event e,
     char reply[sizeof JOB_REPLY_PREFIX + BYTES_U64_MAX] = JOB_REPLY_PREFIX;
     size_t len = sizeof JOB_REPLY_PREFIX - 1;
 
-    if (e.reply.len == 0)
+    if (e.reply.len == 0) {
         e.reply =
             bytes_of(reply, len + bytes_put_u64(reply + len, random_next(&q->owned_by->random) |
                                                                  UINT64_C(1) << 63));
+    }
     if (!watch_reply(q->owned_by, job, e.reply)) {
         job_lose(q, job, LOSS_OUT_OF_MEMORY);
         return;
