@@ -81,13 +81,20 @@ enum freshness {
     FRESHNESS_ENDED /* the same: the value has ended, and its notice may have come first */
 };
 
-/* The runtime sets the members, except for the last one. */
+/* All stores together may use this part of the node's memory. The node keeps it free for them. It is no larger because
+ * the holes that small messages leave in the heap do not fit large ones, so a store can occupy twice its size. */
+#define STORE_MEMORY_PART 4
+
 struct store_settings {
+    /* set by the runtime */
     int64_t retained_count_max; /* of each account; -1: no limit; 0: the node retains nothing */
     int64_t retained_bytes_max;
     _Atomic uint64_t memory_bytes; /* the budget of the node; 0: it has none */
-    _Atomic bool is_memory_short;
-    _Atomic bool wants_trim; /* the feature has freed much memory */
+
+    /* set by the feature */
+    _Atomic bool has_stores;
+    _Atomic uint64_t stored_bytes; /* in all stores */
+    _Atomic bool wants_trim;       /* it has freed much memory */
 };
 
 enum link_event {

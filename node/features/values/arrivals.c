@@ -100,6 +100,7 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
                          struct arrival *arrival)
 {
     struct addition a = {0};
+    bool has_hole = false;
 
     for (uint32_t i = arrival->is_kept ? 0 : arrival->count - 1; i < arrival->count; i++) {
         a = (struct addition){.message = delivery_message(shard, i),
@@ -111,8 +112,12 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
             arrivals_mark_if_overdue(store, &a.stamp, false);
         if (a.refusal != NULL)
             arrival->refusal = a.refusal;
+        has_hole |= a.is_missing;
     }
-    runs_note_messages(store, &arrival->stamp, arrival->count);
+    if (has_hole)
+        runs_note_time(store, a.stamp.run, a.stamp.time_ns);
+    else
+        runs_note_messages(store, &arrival->stamp, arrival->count);
     return a.has_won;
 }
 

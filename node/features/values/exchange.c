@@ -12,7 +12,7 @@
 #define REMIND_NS (10 * CLOCK_NS_A_SECOND)
 #define SILENT_NS CLOCK_NS_A_SECOND        /* then the next node is asked, too */
 #define COMPARE_NS (2 * CLOCK_NS_A_SECOND) /* after a server without runs has come or gone */
-#define PAUSE_NS CLOCK_NS_A_SECOND         /* before a leaf connection makes up for a loss */
+#define PAUSE_NS CLOCK_NS_A_SECOND         /* before a link makes up for a loss */
 #define DOUBLINGS_MAX 6
 /* Instead of more, a leaf connection wants all values. */
 #define PATTERNS_BYTES_MAX ((size_t)8 << 10)
@@ -66,7 +66,7 @@ static void write_want(struct exchange *x, struct buffer *out)
 {
     const struct store *store = x->store;
 
-    x->must_ask = false;
+    x->must_ask = x->has_missed_entry = false;
     x->is_asked = exchange_is_route(x);
     x->ask_ns = store->now_ns;
     exchange_begin_line(x, "WANT", out);
@@ -230,7 +230,7 @@ static const struct exchange *choose_node_to_ask(struct store *store)
     for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
         if (x->is_asked && store->now_ns < x->ask_ns + SILENT_NS)
             return NULL;
-        if (exchange_is_route(x) && x->must_ask && !x->is_asked &&
+        if (exchange_is_route(x) && x->must_ask && !x->is_asked && store->now_ns >= x->ask_ns &&
             (chosen == NULL || exchange_is_equal(x)))
             chosen = x;
     }
@@ -394,6 +394,12 @@ static enum status on_done(struct exchange *x, struct bytes words)
 
     if (!bytes_take_u64(&words, STAMP_NS_MAX, &horizon_ns))
         return STATUS_BAD_ARGUMENTS;
+    if (x->has_missed_entry) { /* this node does not have what the rows say, so it asks again */
+        x->is_asked = false;
+        x->must_ask = x->wants_values = true;
+        x->ask_ns += PAUSE_NS;
+        return STATUS_OK;
+    }
     store_write(store, x->partner->home);
     while (row_take(&words, &row)) {
         struct run *run = exchange_accept_row(x, &row);

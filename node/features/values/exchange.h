@@ -76,12 +76,13 @@ struct exchange {
     /* what it sends */
     struct holder *holder;
     bool must_ask;
-    bool wants_history;   /* also what this node's runs cover */
-    bool wants_values;    /* also the values of its local runs */
-    uint32_t wanted_run;  /* also all of this run; 0: none */
-    bool may_lack_values; /* that changed during its transfer; it has named no runs since */
-    bool is_asked;        /* DONE is due */
-    /* Asked: when it last sent something. A leaf connection: it is not asked before. */
+    bool wants_history;    /* also what this node's runs cover */
+    bool wants_values;     /* also the values of its local runs */
+    uint32_t wanted_run;   /* also all of this run; 0: none */
+    bool may_lack_values;  /* that changed during its transfer; it has named no runs since */
+    bool is_asked;         /* DONE is due */
+    bool has_missed_entry; /* since it was asked, for lack of memory */
+    /* Asked: when it last sent something. Otherwise it is not asked before this time. */
     uint64_t ask_ns;
     unsigned doublings; /* of the pause after a rate limit */
     uint64_t taken;     /* entries since it was asked */

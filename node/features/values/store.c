@@ -7,7 +7,8 @@
 
 #define MARK_BYTES_MAX (UINT64_C(16) << 20) /* about 80,000 marks */
 #define MARK_NS (CLOCK_NS_A_SECOND * 24 * 3600)
-#define SMALL_MEMORY_PART 16 /* a store with less may grow while memory is short */
+#define MARKS_PART 16 /* of a full store that its marks may take */
+#define SLACK_PART 32 /* of the node's memory: see must_evict_now() */
 /* New values of known subjects may exceed max_retained_bytes by this part. */
 #define REPLACING_PART 8
 #define EVICTIONS_MIN 64 /* that one message may cause; large ones may cause more */
@@ -59,8 +60,8 @@ void store_write_end(struct store *store, struct shard *shard)
     if (growth != 0) {
         store->charged_bytes += growth;
         account_charge(store->account, NULL, (int64_t)growth);
-        store->node->bytes += growth;
-        must_wake |= store->node->bytes > values_memory(store->node, MEMORY_PART);
+        store->node->settings->stored_bytes += growth;
+        must_wake |= values_excess_bytes(store->node) > 0;
     }
     account_lock_write_end(&store->lock);
     if (must_wake)
@@ -86,6 +87,13 @@ uint64_t values_memory(const struct values *node, uint64_t part)
     uint64_t bytes = atomic_load_explicit(&node->settings->memory_bytes, memory_order_relaxed);
 
     return bytes == 0 ? UINT64_MAX : bytes / part;
+}
+
+uint64_t values_excess_bytes(const struct values *node)
+{
+    uint64_t bytes = node->settings->stored_bytes;
+
+    return bytes - min_of(bytes, values_memory(node, STORE_MEMORY_PART));
 }
 
 /* --- removals --------------------------------------------------------------------------------- */
@@ -215,10 +223,21 @@ bool store_give_way(struct store *store)
 {
     struct mark *mark = mark_after(store, 0);
 
-    if (mark == NULL || store->mark_bytes < store->figures.bytes / SMALL_MEMORY_PART)
+    if (mark == NULL || store->mark_bytes < store->figures.bytes / MARKS_PART)
         return evict(store, victim_in_account(store, false), "max_memory");
     mark_forget(store, mark);
     return true;
+}
+
+/* The home shard evicts from the largest store, for the sake of the node's memory. If publishers outrun it, each store
+ * that grows has to evict its own messages. Small stores are spared. */
+static bool must_evict_now(const struct store *store)
+{
+    uint64_t slack = values_memory(store->node, SLACK_PART);
+    uint64_t bytes = store->figures.bytes + store->mark_bytes;
+
+    return bytes > slack && bytes >= store->charged_bytes &&
+           values_excess_bytes(store->node) > slack;
 }
 
 /* Removes one thing for the narrowest limit that is exceeded. False if there is no need, or nothing that may go. */
@@ -241,18 +260,6 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t per
     return limit != NULL && evict(store, victim_in_account(store, true), limit);
 }
 
-/* The home shard evicts from the largest store. So others are refused only if it does not keep up. */
-static bool lacks_memory(const struct store *store, uint64_t bytes)
-{
-    const struct values *node = store->node;
-    uint64_t small = values_memory(node, SMALL_MEMORY_PART);
-
-    return bytes > values_memory(node, MEMORY_PART) ||
-           (store->figures.bytes + bytes > small &&
-            (node->settings->is_memory_short ||
-             node->bytes > values_memory(node, MEMORY_PART) + small));
-}
-
 /* Returns the limit that <e> exceeds together with all that cannot make room for it, or NULL. */
 static const char *find_refusal(const struct store *store, const struct entry *e)
 {
@@ -269,7 +276,8 @@ static const char *find_refusal(const struct store *store, const struct entry *e
 
     if (old != NULL && e->size <= old->size && (replaces || !rule->is_retained))
         return NULL;
-    if (lacks_memory(store, size.bytes))
+    if (size.bytes > values_memory(store->node, STORE_MEMORY_PART) ||
+        (rule->grace_ns > 0 && must_evict_now(store) && victim_in_account(store, false) == NULL))
         return "max_memory";
     if (rule->is_retained) {
         return exceeded_in_rule(
@@ -421,6 +429,8 @@ static struct entry *new_entry(const struct store *store, const struct addition 
     return e;
 }
 
+static const char out_of_memory[] = "out_of_memory";
+
 /* A subject then has no value, and never an older one. Only a held value stays. */
 static void refuse_addition(struct store *store, const struct rule *rule, struct addition *a)
 {
@@ -428,6 +438,8 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     struct bytes name = a->message.subject;
     bool ends_value = rule->grace_ns == 0 && a->has_won && a->refusal != share_limit;
 
+    a->is_missing =
+        a->refusal == out_of_memory && (a->stamp.run & RUN_NODE_MASK) != store->runs.own;
     store->figures.refused++;
     log_ratelimited(LOG_WARN, "last_value.refused",
                     "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->name,
@@ -435,7 +447,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     if (a->refusal != share_limit && (s != NULL || a->stamp.person == 0))
         store_report(store, "Messages were delivered, but not stored. Raise the limit that "
                             "last_value.refused in the log names.");
-    if (run_is_kept(a->stamp.run) && name.len <= LAST_VALUE_SUBJECT_MAX)
+    if (run_is_kept(a->stamp.run) && name.len <= LAST_VALUE_SUBJECT_MAX && !a->is_missing)
         mark_add(store, s, a->stamp.run, a->stamp.time_ns);
     /* Otherwise subscribers would show a value that the store does not have. */
     if (subject_has_value(s) ? ends_value && !rule->is_retained : rule->grace_ns > 0)
@@ -469,7 +481,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
 
     if (s == NULL) {
         a->refusal =
-            a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long" : "out_of_memory";
+            a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long" : out_of_memory;
         refuse_addition(store, rule, a);
         return;
     }
@@ -482,7 +494,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     if (e != NULL || (!a->has_won && !is_kept))
         return;
     e = new_entry(store, a, is_kept);
-    a->refusal = e == NULL ? "out_of_memory" : find_refusal(store, e);
+    a->refusal = e == NULL ? out_of_memory : find_refusal(store, e);
     if (a->refusal != NULL) {
         free(e);
         refuse_addition(store, rule, a);
@@ -494,7 +506,8 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     if (is_kept)
         roll_up(store, e);
     store_trim(store, s);
-    while (evictions-- > 0 && make_room(store, rule, a->stamp.person))
+    while (evictions-- > 0 && (make_room(store, rule, a->stamp.person) ||
+                               (must_evict_now(store) && store_give_way(store))))
         continue;
     store_tend_in(store, TICK_NS);
 }

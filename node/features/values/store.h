@@ -237,7 +237,6 @@ struct values {
     _Atomic uint64_t gaps[GAP_CAUSES];
     struct guest *waiters[SHARDS_MAX]; /* see confirm.h; each list belongs to its shard */
     _Atomic uint64_t number;           /* see struct arrival */
-    _Atomic uint64_t bytes;
 };
 
 enum note_kind { NOTE_REWIND, NOTE_ID, NOTE_FLUSH, NOTE_FLUSHED, NOTE_CONFIRMED };
@@ -266,7 +265,9 @@ void store_report(struct store *store, const char *problem);
 
 /* Returns this <part> of the node's memory; UINT64_MAX if it has no budget. */
 uint64_t values_memory(const struct values *node, uint64_t part);
-#define MEMORY_PART 2 /* for all stores together */
+
+/* Returns by how much all stores together exceed STORE_MEMORY_PART. It needs no lock. */
+uint64_t values_excess_bytes(const struct values *node);
 
 /* --- subjects and entries: entries.c ---------------------------------------------------------- */
 
@@ -377,6 +378,8 @@ struct addition {
     bool has_won;        /* it is the subject's value, perhaps since an earlier call */
     bool is_new;         /* it was added now */
     const char *refusal; /* the limit that has kept it out, or NULL */
+    /* An allocation has failed, and another node has the message. Its run must keep a hole, so it is fetched later. */
+    bool is_missing;
 };
 
 /* Finds or adds a subject, and pins it until store_write_end(). Returns its rule; NULL: it has none. store->pinned is

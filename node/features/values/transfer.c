@@ -422,6 +422,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     if (a->stamp.run == 0)
         enter_value(x, rule, a);
     store_add(store, rule, a);
+    x->has_missed_entry |= a->is_missing;
     if (a->is_new && a->age_ns < rule->max_age_ns)
         arrivals_mark_if_overdue(store, &a->stamp, x->wants_history);
     x->taken += a->is_new;

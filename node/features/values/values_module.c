@@ -31,6 +31,7 @@ static struct store *new_store(struct values *node, struct account *account)
     store->lock.callbacks = view.lock->callbacks;
     store->offered_ns = NEVER;
     LIST_ADD(&node->stores, store);
+    node->settings->has_stores = true;
     view.states[values_slot] = store;
     return store;
 }
@@ -146,13 +147,13 @@ static void tend_store(struct store *store, struct shard *home)
 /* The largest store gives way. Freed entries stay resident, so the runtime has to trim the heap. */
 static void limit_memory(struct values *node, struct shard *home)
 {
-    uint64_t excess = node->bytes - min_of(node->bytes, values_memory(node, MEMORY_PART));
+    uint64_t bytes = node->settings->stored_bytes;
+    uint64_t excess = values_excess_bytes(node);
     struct store *largest = node->stores;
 
-    node->peak_bytes = max_of(node->peak_bytes, node->bytes);
-    if (node->peak_bytes >= TRIM_BYTES_MIN &&
-        (node->bytes <= node->peak_bytes / 2 || node->settings->is_memory_short)) {
-        node->peak_bytes = node->bytes;
+    node->peak_bytes = max_of(node->peak_bytes, bytes);
+    if (node->peak_bytes >= TRIM_BYTES_MIN && bytes <= node->peak_bytes / 2) {
+        node->peak_bytes = bytes;
         node->settings->wants_trim = true;
     }
     if ((int64_t)excess <= 0)
@@ -187,7 +188,7 @@ static void tend_stores(struct shard *home)
     if (node->stores == NULL)
         return;
     now_ns = shard_view(home).now_ns;
-    if (find_due_ns(home, true) > now_ns && node->bytes <= values_memory(node, MEMORY_PART))
+    if (find_due_ns(home, true) > now_ns && values_excess_bytes(node) == 0)
         return;
     shard_begin_step(home, NULL);
     limit_memory(node, home);

@@ -494,8 +494,6 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
         struct store_settings *settings = &shard->broker->accounts.store_settings;
 
         atomic_store_explicit(&settings->memory_bytes, end->budget.bytes, memory_order_relaxed);
-        atomic_store_explicit(&settings->is_memory_short, end->budget.level >= MEMORY_SHORT,
-                              memory_order_relaxed);
     }
     if (end->budget.bytes == MEMORY_BUDGET_NONE && end->logged == MEMORY_NORMAL)
         return;

@@ -54,7 +54,7 @@ static inline struct figures probe_figures(const struct account *account)
 /* Returns the memory of all stores of the node. <account> has one of them. */
 static inline uint64_t probe_node_bytes(const struct account *account)
 {
-    return store_of(account)->node->bytes;
+    return store_of(account)->node->settings->stored_bytes;
 }
 
 static inline void probe_count_subject(const struct subject *s, struct figures *sum)

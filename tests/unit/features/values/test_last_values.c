@@ -252,12 +252,11 @@ Test(last_values, refusal_shows_in_the_trace_the_log_and_the_problems)
     cr_expect_null(values_module.problem(fixture.shards[0]));
 }
 
-Test(last_values, largest_store_gives_way_at_half_of_the_nodes_memory)
+Test(last_values, largest_store_gives_way_at_a_quarter_of_the_nodes_memory)
 {
-
     begin("accounts { A { users: [ {user: ann, password: x} ], " PRICES
           "}, B { users: [ {user: bob, password: x} ], " PRICES "} }");
-    fixture.broker.accounts.store_settings.memory_bytes = 200000;
+    fixture.broker.accounts.store_settings.memory_bytes = 400000;
     put_many(2000, 1);
     use_account_of("bob");
     put_many(50, 1);
@@ -265,8 +264,8 @@ Test(last_values, largest_store_gives_way_at_half_of_the_nodes_memory)
     put_many(2000, 2);
     cr_expect(stats().bytes > 85000 && probe_node_bytes(account) <= 100000);
 
-    fixture.broker.accounts.store_settings.is_memory_short = true;
-    cr_expect_not(put("p.new", "1"));
+    cr_expect_eq(stats().refused, 0);
+    cr_expect(put("p.new", "1"));
     cr_expect(put(numbered(1999, 2), "2"));
     use_account_of("bob");
     cr_expect(put("p.new", "1"));
