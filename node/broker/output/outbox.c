@@ -5,38 +5,28 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#define SLAB_SLICES 255
 #define SMALL_SLICE_BYTES 1024 /* copying these is cheaper than an iovec entry for each */
 
-struct slice_slab {
-    struct slice_slab *next;
-    struct slice slices[SLAB_SLICES];
-};
-
-void slice_pool_fini(struct slice_pool *pool)
+/* Returns NULL when out of memory. */
+static struct slice *slice_take(struct slice_pool *pool)
 {
-    while (pool->slabs != NULL) {
-        struct slice_slab *slab = pool->slabs;
+    struct slice *s = pool->spare;
 
-        pool->slabs = slab->next;
-        free(slab);
+    if (s == NULL) {
+        s = malloc(sizeof *s);
+        pool->count += s != NULL;
+        return s;
     }
-    pool->spare = NULL;
+    UNPOISON(s, sizeof *s);
+    pool->spare = s->next;
+    pool->spare_count--;
+    return s;
 }
 
-static bool slice_pool_grow(struct slice_pool *pool)
+void slice_pool_trim(struct slice_pool *pool)
 {
-    struct slice_slab *slab = malloc(sizeof *slab);
-
-    if (slab == NULL)
-        return false;
-    slab->next = pool->slabs;
-    pool->slabs = slab;
-    for (size_t i = 0; i < SLAB_SLICES; i++) {
-        slab->slices[i].next = pool->spare;
-        pool->spare = &slab->slices[i];
-    }
-    return true;
+    for (; pool->spare != NULL; pool->count--)
+        free(slice_take(pool));
 }
 
 static void slice_drop(struct slice_pool *pool, struct slice *s)
@@ -44,7 +34,8 @@ static void slice_drop(struct slice_pool *pool, struct slice *s)
     block_unref(s->block);
     s->next = pool->spare;
     pool->spare = s;
-    POISON(s, sizeof *s);
+    pool->spare_count++;
+    POISON(&s->block, sizeof *s - offsetof(struct slice, block)); /* LeakSanitizer follows <next> */
 }
 
 void writer_fini(struct writer *w)
@@ -89,11 +80,9 @@ bool outbox_append(struct outbox *o, struct slice_pool *slices, struct block *bl
         o->pending += len;
         return true;
     }
-    if (slices->spare == NULL && !slice_pool_grow(slices))
+    s = slice_take(slices);
+    if (s == NULL)
         return false;
-    s = slices->spare;
-    UNPOISON(s, sizeof *s);
-    slices->spare = s->next;
     block_ref(block);
     *s = (struct slice){.block = block, .data = data, .len = len};
     add_slice(o, s);

@@ -29,10 +29,14 @@ struct slice {
 /* The shard's spare slices, so that appending rarely allocates. */
 struct slice_pool {
     struct slice *spare;
-    struct slice_slab *slabs;
+    size_t spare_count;
+    size_t count; /* spare, and in outboxes */
 };
 
-void slice_pool_fini(struct slice_pool *pool); /* all slices must have been returned */
+#define SLICE_BYTES (sizeof(struct slice) + sizeof(size_t)) /* with the allocator's header */
+
+/* Frees the spare slices. A crowd that stalls can leave millions of them. */
+void slice_pool_trim(struct slice_pool *pool);
 
 /* Memory for rendering outgoing text: the unused end of one block. */
 struct writer {
