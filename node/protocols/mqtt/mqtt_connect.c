@@ -19,7 +19,8 @@ static void send_connack(struct mqtt_client *m, enum mqtt_code code, struct byte
     client_send(m->client, buffer_bytes(&out));
 }
 
-/* Returns MQTT_OK if the connection ends without a packet. */
+/* Returns MQTT_OK if the connection ends without a packet. That includes a node that is full, still joins its cluster
+ * or cannot check the login: the device must try again, and mqtt.js gives up for good after any refusal in CONNACK. */
 static enum mqtt_code code_of(const struct mqtt_client *m, enum status st)
 {
     bool is_connected = m->stage == MQTT_IS_CONNECTED;
@@ -33,8 +34,6 @@ static enum mqtt_code code_of(const struct mqtt_client *m, enum status st)
         return MQTT_NOT_AUTHORIZED;
     case STATUS_TOO_MANY_CONNECTIONS:
     case STATUS_ACCOUNT_FULL:
-    case STATUS_NOT_JUDGED:
-    case STATUS_NOT_JOINED:
     case STATUS_NO_SUBSCRIPTIONS_LEFT:
         return is_connected ? MQTT_QUOTA_EXCEEDED : MQTT_UNAVAILABLE;
     case STATUS_STALE:

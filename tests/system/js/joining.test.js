@@ -53,8 +53,8 @@ it('refuses HTTP, Redis and MQTT while the cluster refuses it, and serves them a
     assert.equal(response.status, 503);
     assert.match(await response.text(), /Cluster Not Joined/);
     assert.match(await (await resp.connect(node.redisPort)).closed(), /^-LOADING/);
-    await assert.rejects(mqtt.connect(node.mqttPort), /code 3/);
-    await assert.rejects(mqtt.connect(node.mqttPort, { level: 5 }), /code 136/);
+    await assert.rejects(mqtt.connect(node.mqttPort), /closed/);
+    await assert.rejects(mqtt.connect(node.mqttPort, { level: 5 }), /closed/);
 
     await old.kill(); // now it is the first node
     await until(async () => (await post(node)).status === 204);

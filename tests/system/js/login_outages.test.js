@@ -39,7 +39,7 @@ async function serve(t, answer) {
 it('calls no login wrong while the callout service is absent', async (t) => {
     const node = await startMember(t, CALLOUT);
     await assertUnjudged(node.port, { user: 'ann', pass: 'x' });
-    await assert.rejects(mqtt.connect(node.mqttPort, { user: 'ann', password: 'x' }), /code 3/);
+    await assert.rejects(mqtt.connect(node.mqttPort, { user: 'ann', password: 'x' }), /closed/);
     assert.equal((await fetch(`http://127.0.0.1:${node.websocketPort}/publish/a`, { method: 'POST' })).status, 503);
     assert.match((await node.page('varz')).natter.problems.logins, /could not check some logins/);
 });
