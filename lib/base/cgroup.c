@@ -84,19 +84,29 @@ static uint64_t memory_limit_v1(const char *folder)
     return limit < V1_MEMORY_NONE ? limit : CGROUP_NO_LIMIT;
 }
 
-/* Adds up the lines "kernel 1234" and "sock 1234" of memory.stat. Linux before 5.18 has no "kernel". */
-static uint64_t kernel_memory_v2(const char *folder)
+/* Reads a line such as "sock 1234" of memory.stat. <key> ends with a space. */
+static uint64_t memory_stat_v2(const char *folder, const char *key)
 {
     char room[FILE_SIZE_MAX];
-    uint64_t sum = 0;
 
     for (struct bytes text = read_file_in(folder, "memory.stat", room); text.len > 0;) {
         struct bytes line = bytes_take_until(&text, '\n');
 
-        if (bytes_skip(&line, "kernel ") || bytes_skip(&line, "sock "))
-            sum += take_number(&line);
+        if (bytes_skip(&line, key))
+            return take_number(&line);
     }
-    return sum;
+    return 0;
+}
+
+/* Linux before 5.18 has no "kernel". */
+static uint64_t kernel_objects_v2(const char *folder)
+{
+    return memory_stat_v2(folder, "kernel ");
+}
+
+static uint64_t kernel_memory_v2(const char *folder)
+{
+    return kernel_objects_v2(folder) + memory_stat_v2(folder, "sock ");
 }
 
 static uint64_t tighter_limit(uint64_t a, uint64_t b)
@@ -174,4 +184,9 @@ uint64_t cgroup_memory_limit_bytes(const struct system_folders *folders)
 uint64_t cgroup_kernel_memory_bytes(const struct system_folders *folders)
 {
     return tightest_limit(folders, "", kernel_memory_v2);
+}
+
+uint64_t cgroup_kernel_object_bytes(const struct system_folders *folders)
+{
+    return tightest_limit(folders, "", kernel_objects_v2);
 }

@@ -24,4 +24,7 @@ uint64_t cgroup_memory_limit_bytes(const struct system_folders *folders);
  * with version 1, which has a separate limit for that. */
 uint64_t cgroup_kernel_memory_bytes(const struct system_folders *folders);
 
+/* The part of that without the buffers. Each socket needs a few kilobytes of it, even if it is idle. */
+uint64_t cgroup_kernel_object_bytes(const struct system_folders *folders);
+
 #endif

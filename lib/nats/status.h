@@ -48,6 +48,7 @@ enum status_fate {
     X(STATUS_ACCOUNT_CHANGED, NULL, CLOSES, "Authentication Failure") /* user moved by reload */   \
     X(STATUS_TOO_MANY_CONNECTIONS, "maximum connections exceeded", CLOSES_AND_LOGS,                \
       "Maximum Connections Exceeded")                                                              \
+    X(STATUS_NODE_FULL, "maximum connections exceeded", CLOSES, "No Memory For More Clients")      \
     X(STATUS_ACCOUNT_FULL, "maximum account active connections exceeded", CLOSES_AND_LOGS,         \
       "Maximum Account Connections Exceeded")                                                      \
     X(STATUS_AUTH_TIMEOUT, "Authentication Timeout", CLOSES_AND_LOGS, "Authentication Timeout")    \

@@ -24,7 +24,7 @@ static bool is_nearly_full(const struct member *m)
 {
     uint64_t max = m->condition.max_connections;
 
-    return max != 0 && m->load.connections >= max - max / 10;
+    return m->condition.is_full || (max != 0 && m->load.connections >= max - max / 10);
 }
 
 /* Only clients that have logged in count. Clients on their way from the gate do not: anybody can connect to it. */

@@ -10,7 +10,7 @@
  * Nodes that have not reported their load do not count. Shares apply only when no node of the cluster has joined or
  * been stopping for gate.balance_after. During a rolling update, clients would be moved to nodes that stop next.
  *
- * A node near its max_connections does not lower the share of others.
+ * A node near its max_connections, or without memory for new clients, does not lower the share of others.
  *
  * The request contains the number of clients to keep. So several daemons can ask at the same time, and old load reports
  * do no harm. docs/internals/lookupd-protocol.md describes the request.

@@ -48,6 +48,8 @@ struct monitor_facts {
     enum admission_state admission; /* whether other nodes accept this one */
     uint64_t memory_used_bytes;     /* what counts against the limit */
     uint64_t memory_limit_bytes;    /* 0: none */
+    bool is_full;                   /* it refuses new clients for lack of memory */
+    uint64_t refused_for_memory;    /* clients since the start */
     uint64_t shards;
     uint64_t lock_wait_ns[SHARDS_MAX]; /* time that each shard has waited for locks */
     uint64_t port;                     /* for clients */

@@ -38,6 +38,8 @@ static const struct metric metrics[] = {
     METRIC("resident_memory_bytes", "gauge", usage.mem_bytes, "Resident memory of the process."),
     METRIC("memory_used_bytes", "gauge", memory_used_bytes,
            "Memory that counts against natter_memory_limit_bytes."),
+    METRIC("memory_refused_clients_total", "counter", refused_for_memory,
+           "New clients that were refused for lack of memory."),
     METRIC("cluster_members", "gauge", members, "Nodes of the cluster, this one included."),
     METRIC("cluster_members_unreachable", "gauge", members_unreachable,
            "Nodes of the cluster that this node has no route to."),
@@ -276,6 +278,8 @@ void metrics_write(struct request *request)
                        facts->is_stopping);
     metrics_put_single(out, "natter_reload_refused", "gauge",
                        "1 while the configuration file is invalid.", facts->is_reload_refused);
+    metrics_put_single(out, "natter_memory_full", "gauge",
+                       "1 while the node has no memory for new clients.", facts->is_full);
     if (facts->memory_limit_bytes != 0) {
         metrics_put_single(out, "natter_memory_limit_bytes", "gauge",
                            "The node slows publishers down from 85% of this, and closes slow "

@@ -289,6 +289,7 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
         entry->module->put_page(facts->home, NULL, page);
     page_number(page, "memory_used", facts->memory_used_bytes);
     page_number(page, "memory_limit", facts->memory_limit_bytes);
+    page_flag(page, "memory_full", facts->is_full);
     page_number(page, "members", facts->members);
     page_number(page, "members_unreachable", facts->members_unreachable);
     page_open(page, "lock_wait_ns", '[');

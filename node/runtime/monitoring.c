@@ -53,6 +53,17 @@ static const char *find_login_problem(struct node *node)
     return NULL;
 }
 
+/* A full node accepts a client whenever another one has left. It still counts as full for this long. */
+#define FULL_NS (5 * CLOCK_NS_A_SECOND)
+
+static bool is_full(const struct broker *broker)
+{
+    uint64_t refused_ns = atomic_load(&broker->refused_for_memory_ns);
+
+    return atomic_load(&broker->base_memory_percent) >= FULL_FOR_PEOPLE_PERCENT ||
+           (refused_ns != 0 && clock_now_ns() < refused_ns + FULL_NS);
+}
+
 /* <cluster> is NULL if the node is alone. */
 static void collect_cluster(const struct cluster *cluster, struct monitor_facts *facts)
 {
@@ -86,6 +97,8 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .logins_not_judged = atomic_load(&broker->unjudged_logins),
         .keys_problem = key_sources_find_problem(&node->key_sources, false),
         .login_problem = find_login_problem(node),
+        .is_full = is_full(broker),
+        .refused_for_memory = atomic_load(&broker->refused_for_memory),
         .reloads_refused = node->reloads_refused,
         .connections = atomic_load(&broker->connections),
         .total_connections = atomic_load(&broker->total_connections),

@@ -275,6 +275,7 @@ static bool start_workers(struct node *node)
 bool node_start(struct node *node)
 {
     pressure_choose(&node->pressure, node_options(node)->max_memory_bytes, node->workers[0].loop);
+    pressure_start(&node->pressure);
     for (unsigned i = 0; i < node->worker_count; i++)
         pressure_attach(&node->workers[i].pressure, &node->pressure);
     node_make_accounts(node);

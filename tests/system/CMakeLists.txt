@@ -291,6 +291,18 @@ natter_timed_test(lookupd/membership COMMAND ${lookupd_test} "--test-name-patter
 natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within api.test.js)
 natter_add_test(system/lookupd/origin LABELS system clients lookupd slow COMMAND ${lookupd_test} origin.test.js)
 
+# Nodes at their memory limit. A sanitizer needs memory of its own, and replaces the allocator that the node asks.
+if(NOT NATTER_SANITIZE)
+    set(memory_test NATTER_BIN=$<TARGET_FILE_DIR:natter-node> ${CMAKE_CURRENT_SOURCE_DIR}/js/run)
+    foreach(shards 1 4)
+        natter_add_test(system/js/memory/shards_${shards} LABELS system clients slow
+            COMMAND env NATTER_SHARDS=${shards} ${memory_test} memory.test.js)
+    endforeach()
+    natter_timed_test(memory COMMAND env ${memory_test} "--test-name-pattern=full speed|leaks" memory.test.js)
+    natter_add_test(system/frameworks/full_node LABELS system clients slow
+        COMMAND env NATTER_BIN=$<TARGET_FILE_DIR:natter-node> ${CMAKE_CURRENT_SOURCE_DIR}/frameworks/run full_node.test.js)
+endif()
+
 # Libraries and frameworks for Redis and MQTT.
 foreach(name applications mqtt socket_io tools)
     natter_add_test(system/frameworks/${name} LABELS system clients slow COMMAND ${CMAKE_COMMAND} -E env NATTER_SHARDS=2

@@ -124,7 +124,7 @@ Test(pressure, clients_with_unfinished_messages_are_closed_first)
 
 /* --- routes --- */
 
-enum { ROUTE_MESSAGES = 2000, ROUTE_PAYLOAD = 4096, ROUTE_MS_MAX = 3000 };
+enum { ROUTE_MESSAGES = 1200, ROUTE_PAYLOAD = 4096, ROUTE_MS_MAX = 3000 };
 
 /* Joins the cluster "test" as another node. */
 static void join_as_node(struct wire *route, uint16_t port)
@@ -136,11 +136,11 @@ static void join_as_node(struct wire *route, uint16_t port)
                           "\"version\":\"2.10.0\",\"headers\":true,\"cluster\":\"test\"}\r\n");
 }
 
-/* Publishes to a consumer that reads nothing, until the node slows down publishers. */
+/* Publishes jobs that find no worker, until the node slows down publishers. */
 static void fill_memory(struct wire *publisher)
 {
     static char message[PAYLOAD + 64];
-    int len = snprintf(message, 64, "PUB slow.0 %d\r\n", PAYLOAD);
+    int len = snprintf(message, 64, "PUB jobs %d\r\n", PAYLOAD);
 
     memcpy(message + len + PAYLOAD, "\r\n", 2);
     for (int i = 0; i < ROUNDS * SLOW_CONSUMERS; i++) {
@@ -160,6 +160,7 @@ static void start_node_with_routes(void)
 
     snprintf(config, sizeof config,
              "max_memory: 64mb\nwrite_deadline: \"60s\"\n"
+             "work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]\n"
              "cluster { name: test, listen: \"127.0.0.1:%u\" }\n",
              port);
     node = node_start_with(&(struct node_options){.config = config, .route_port = port});
@@ -183,7 +184,7 @@ Test(pressure_with_routes, memory_pressure_slows_clients_but_not_routes)
     join_as_node(&route, route_port);
     wait_for_pong(&route);
 
-    int len = snprintf(message, 64, "RMSG $G news %d\r\n", ROUTE_PAYLOAD);
+    int len = snprintf(message, 64, "RMSG $G slow.0 %d\r\n", ROUTE_PAYLOAD);
     memcpy(message + len + ROUTE_PAYLOAD, "\r\n", 2);
     int64_t began = now_ms();
     for (int i = 0; i < ROUTE_MESSAGES; i++)

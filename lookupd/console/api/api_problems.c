@@ -218,8 +218,16 @@ static void check_memory(struct problems *problems, const struct member *m)
         return;
     if (percent >= MEMORY_CRITICAL_PERCENT)
         problem.severity = CRITICAL;
-    problems_add(problems, problem, "The node uses %u%% of its memory, and slows publishers down.",
-                 percent);
+    if (m->condition.is_full) {
+        problems_add(problems, problem,
+                     "Connections and subscriptions fill the node, so it refuses new clients: add "
+                     "nodes or memory.");
+    } else {
+        problems_add(problems, problem,
+                     "The node uses %u%% of its memory. It slows publishers down if their messages "
+                     "have to wait.",
+                     percent);
+    }
 }
 
 static void check_reported(struct problems *problems, const struct member *m)

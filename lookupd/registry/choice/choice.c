@@ -125,8 +125,9 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         struct candidate candidate = {
             .member = m,
-            .is_full = m->condition.max_connections != 0 &&
-                       member_expected_connections(m) >= m->condition.max_connections,
+            .is_full = m->condition.is_full ||
+                       (m->condition.max_connections != 0 &&
+                        member_expected_connections(m) >= m->condition.max_connections),
             .is_near = wish->zone.len > 0 && bytes_equal_str(wish->zone, m->zone),
             .load = member_expected_connections(m),
             .chance = random_next(&registry->random),

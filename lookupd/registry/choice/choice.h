@@ -4,7 +4,7 @@
  * connections in the node's last load report, plus the clients sent there since. Equal nodes are
  * ordered at random, so many clients asking at once spread evenly. Nodes that are draining or
  * tombstoned, or that name no usable client URL (client_url.h), are never picked. Nodes whose load
- * has reached their max_connections come last.
+ * has reached their max_connections come last, and so do those without memory for new clients.
  *
  * If the request names no cluster, the cluster with the most nodes is used, and the first by
  * name among equals. That choice does not depend on the load, so clients always end up in the

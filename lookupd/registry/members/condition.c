@@ -88,10 +88,12 @@ void condition_read(struct condition *condition, const json_t *varz, uint64_t no
         condition->max_connections = json_read_number(varz, "max_connections");
         condition->unreachable = json_read_number(own, "members_unreachable");
         condition->memory_percent = limit == 0 ? 0 : (unsigned)((double)used / (double)limit * 100);
+        condition->is_full = json_is_true(json_object_get(own, "memory_full"));
         note(&condition->reload_refused_since_ns,
              json_is_true(json_object_get(own, "reload_refused")), now_wall_ns);
         note(&condition->memory_short_since_ns,
-             condition->memory_percent >= CONDITION_MEMORY_PERCENT, now_wall_ns);
+             condition->is_full || condition->memory_percent >= CONDITION_MEMORY_PERCENT,
+             now_wall_ns);
         note(&condition->no_route_since_ns, condition->unreachable > 0, now_wall_ns);
         condition->hubs_down = count_hubs_down(varz);
         note(&condition->no_hub_since_ns, condition->hubs_down > 0, now_wall_ns);

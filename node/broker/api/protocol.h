@@ -208,6 +208,11 @@ struct login_request {
  *   STATUS_PEER_CLOSED     the broker has closed the client, after send_error() */
 enum status client_login(struct client *client, const struct login_request *request);
 
+/* False if the node has no memory for one more lasting connection: the broker has then closed the client with
+ * STATUS_NODE_FULL. client_login() asks this itself, except with <takes_requests>. A full node still answers requests,
+ * so such a protocol asks before it opens a stream. */
+bool client_may_stay(struct client *client);
+
 /* --- subscriptions ---------------------------------------------------------------------------- */
 
 struct subscribing {

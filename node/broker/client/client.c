@@ -513,7 +513,8 @@ void client_note_login(struct client *c)
     _Atomic uint64_t *counts = c->peer.shard->broker->port_counts[c->port_kind];
 
     /* no_auth_user admits a client before its CONNECT, which may then be refused. */
-    if (!c->login.is_admitted || c->login.verification != NULL || c->login.has_failed)
+    if (!c->login.is_admitted || c->login.verification != NULL || c->login.has_failed ||
+        c->peer.status == STATUS_NODE_FULL)
         return;
     c->has_new_login = false;
     if (c->is_logged_in)

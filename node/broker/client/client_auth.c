@@ -149,6 +149,10 @@ static enum status accept_client(struct peer *p, const struct user *user)
     client_options_changed(p); /* the user may have its own max_payload */
     if (st == STATUS_OK)
         st = login_check_subscription_limit(p);
+    /* client_login() asks for the other protocols, since their clients need not send a login. */
+    if (st == STATUS_OK && !client_of(p)->is_logged_in &&
+        !client_protocol_is_module(client_of(p)->port_kind) && !login_has_memory(p))
+        st = STATUS_NODE_FULL;
     if (st == STATUS_OK)
         client_send_ok(client_of(p));
     return st;

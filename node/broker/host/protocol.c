@@ -280,6 +280,13 @@ static enum status end_check(struct client *c)
     return login->has_failed ? STATUS_NOT_AUTHORIZED : STATUS_DENIED;
 }
 
+bool client_may_stay(struct client *c)
+{
+    if (!login_has_memory(&c->peer))
+        peer_close(&c->peer, STATUS_NODE_FULL);
+    return !c->peer.is_closing;
+}
+
 enum status client_login(struct client *c, const struct login_request *request)
 {
     struct peer *p = &c->peer;
@@ -290,6 +297,8 @@ enum status client_login(struct client *c, const struct login_request *request)
     st = c->is_logging_in ? end_check(c) : STATUS_OK;
     if (st != STATUS_OK)
         return st;
+    if (!c->is_logged_in && !protocol_of(c)->takes_requests && !client_may_stay(c))
+        return STATUS_PEER_CLOSED;
     c->login.has_failed = false;
     step_set_payer(p->shard, c->account);
     client_note_login(c);

@@ -466,6 +466,22 @@ void login_leave_node(struct peer *p)
     login->is_counted_by_address = false;
 }
 
+bool login_has_memory(struct peer *p)
+{
+    struct broker *broker = p->shard->broker;
+    unsigned percent = atomic_load(&broker->base_memory_percent);
+
+    if (percent < (p->is_person ? FULL_FOR_PEOPLE_PERCENT : FULL_FOR_BACKENDS_PERCENT) ||
+        (p->type == PEER_LEAF && !p->is_person) || p->kind->account_of(p) == &broker->system)
+        return true;
+    atomic_fetch_add(&broker->refused_for_memory, 1);
+    atomic_store(&broker->refused_for_memory_ns, p->shard->now_ns);
+    log_ratelimited(LOG_WARN, "memory.full", "cid=%llu ip=%s percent=%u reason=\"%s\"",
+                    (unsigned long long)p->cid, p->ip, percent,
+                    "a new client was refused; add nodes or memory");
+    return false;
+}
+
 bool login_enter_account(struct peer *p, struct account *account)
 {
     bool is_listed;

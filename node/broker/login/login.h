@@ -164,6 +164,15 @@ bool login_enter_address(struct peer *p, uint64_t network);
 /* Takes that back. It does nothing the second time. */
 void login_leave_node(struct peer *p);
 
+/* Whether the node has memory for a new connection, whose user is known. If not, this counts and logs the refusal, and
+ * the caller closes the peer with STATUS_NODE_FULL.
+ *
+ * The limits are in percent of the node's budget, for the memory that stays when no message waits. The system account
+ * and the leaf nodes of backends always get in. */
+#define FULL_FOR_PEOPLE_PERCENT 75
+#define FULL_FOR_BACKENDS_PERCENT 80
+bool login_has_memory(struct peer *p);
+
 /* With AUTH_EXTERNAL, lists the peer in account->load, so that accounts_renew() finds it. False when out of
  * memory. Call the second function when the peer changes its account, or is freed. It accepts an unlisted peer. */
 bool login_enter_account(struct peer *p, struct account *account);

@@ -31,6 +31,8 @@ enum status leaf_login_enter(struct leaf *leaf)
     atomic_fetch_add(&leaf->account->leaf_logins, 1);
     if (!login_enter_node(&leaf->peer))
         return STATUS_TOO_MANY_CONNECTIONS;
+    if (!login_has_memory(&leaf->peer))
+        return STATUS_NODE_FULL;
     return account_has_too_many_leafs(leaf->account) ? STATUS_ACCOUNT_FULL
                                                      : login_check_subscription_limit(&leaf->peer);
 }

@@ -80,11 +80,14 @@ struct broker {
     _Atomic uint32_t connections; /* connected clients */
     _Atomic uint32_t turned_away; /* further ones: see client_session_turn_away() */
     _Atomic uint32_t leaf_logins; /* leaf nodes that have logged in, and are still connected */
-    _Atomic uint64_t total_connections; /* clients since the start */
-    _Atomic bool has_system_changes;    /* other shards have some: see struct shard */
-    _Atomic uint64_t event_seq;         /* number of the last event in the system account */
-    _Atomic uint64_t unjudged_logins;   /* that have ended with STATUS_NOT_JUDGED */
-    _Atomic uint64_t unjudged_ns;       /* the last of them; 0: none */
+    _Atomic uint64_t total_connections;     /* clients since the start */
+    _Atomic bool has_system_changes;        /* other shards have some: see struct shard */
+    _Atomic uint64_t event_seq;             /* number of the last event in the system account */
+    _Atomic uint64_t unjudged_logins;       /* that have ended with STATUS_NOT_JUDGED */
+    _Atomic uint64_t unjudged_ns;           /* the last of them; 0: none */
+    _Atomic unsigned base_memory_percent;   /* see login_has_memory(); set by the runtime */
+    _Atomic uint64_t refused_for_memory;    /* clients since the start */
+    _Atomic uint64_t refused_for_memory_ns; /* the last of them; 0: none */
     _Atomic bool lacks_jetstream;   /* it was logged that no server in the cluster has JetStream */
     _Atomic uint32_t held_clients;  /* see client_hold() */
     _Atomic uint64_t release_by_ns; /* see struct shard_view */

@@ -207,7 +207,7 @@ struct work_account {
     uint64_t last_id;     /* of a worker */
     struct random random; /* for reply subjects, which would reveal the state of the shard's */
     uint64_t bytes;       /* of all jobs */
-    uint64_t charged;     /* the part of it that the account and the shard know of */
+    uint64_t charged;     /* to the account and the shard; freed jobs count until the turn ends */
 };
 
 /* --- work_queues.c ---------------------------------------------------------------------------- */

@@ -316,7 +316,7 @@ void http_open_stream(struct http_client *h, const struct http_request *request)
     char queue[UINT8_MAX + 1];
     unsigned sid = 1;
 
-    if (!hold_presences(h, request->query))
+    if ((!h->ends_when_live && !client_may_stay(h->client)) || !hold_presences(h, request->query))
         return;
     begin_reader(h, request);
     http_request_parameter(request, "queue", queue, sizeof queue);

@@ -19,7 +19,7 @@ void redis_send_error(struct client *c, enum status st)
     const struct redis_client *r = client_state(c);
 
     /* A client would take any other text for the answer to its next command. */
-    if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL)
+    if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL || st == STATUS_NODE_FULL)
         client_send(c, bytes_of_str("-ERR max number of clients reached\r\n"));
     else if (st == STATUS_UNSUPPORTED)
         client_send(c, bytes_of_str("-ERR not supported; refuse_unsupported is set\r\n"));

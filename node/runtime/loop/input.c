@@ -318,6 +318,7 @@ static void on_input_end(struct connection *conn)
 bool input_read(struct connection *conn)
 {
     struct worker *worker = conn->worker;
+    uint64_t message_bytes = pressure_message_bytes(&worker->shard);
     struct block *input = input_block(worker);
     uint64_t in_msgs = conn->peer->in_msgs;
     uint64_t out_msgs = worker->shard.stats.out_msgs;
@@ -345,7 +346,7 @@ bool input_read(struct connection *conn)
     if (conn->peer->in_msgs == in_msgs && conn->cut_need == 0 && conn->cut_len < GATHER_BYTES)
         return false;
     pressure_update(&worker->pressure, &worker->shard);
-    if (pressure_must_pause(&worker->pressure, conn->peer)) {
+    if (pressure_must_pause(&worker->pressure, conn->peer, message_bytes)) {
         conn->paused_until_ns = worker->shard.now_ns + PRESSURE_PAUSE_MS * CLOCK_NS_A_MS;
         peer_pause(conn->peer);
     }

@@ -4,9 +4,12 @@
 #include "lib/base/cgroup.h"
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/cluster/route.h"
+#include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
@@ -16,10 +19,13 @@
 #include "node/runtime/loop/input.h"
 #include "node/runtime/loop/worker.h"
 
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define SAMPLE_NS (100 * CLOCK_NS_A_MS)
+#define SAMPLE_CONNECTIONS 64 /* so many new ones cause a sample, too */
+#define BASE_TIME_PART 50 /* measuring the base memory may take this part of one thread's time */
 #define FOLLOW_SECONDS 1.0
 
 /* The count of a shard's blocks may be wrong by this much, and the counts of all by this part of the budget. */
@@ -29,13 +35,20 @@
 /* A connection that holds less is not closed because memory is short, except if is_full_of_messages(). */
 #define HELD_BYTES_MIN ((size_t)64 << 10)
 
-/* A client that has not sent the rest of a message for this long is closed before others. */
-#define UNFINISHED_NS CLOCK_NS_A_SECOND
+/* Nor is a link that holds less than this part of the budget, unless the node exceeds the budget by as much. Closing
+ * clients has not helped then, so many links hold the memory together. */
+#define LINK_PART 8
+
+/* A client has stalled if it has read nothing for this long, or has not sent the rest of a message. */
+#define STALLED_NS (2 * CLOCK_NS_A_SECOND)
+
+/* A message to one or two receivers that keep up needs no more new memory. */
+#define HARMLESS_BYTES (2 * SLICE_BYTES)
 
 /* Finding each takes a walk through all connections, and messages wait meanwhile. */
 #define CLOSED_A_TURN_MAX 16
 
-/* Nor is a subscriber with less memory for subscriptions. */
+/* A subscriber with less memory for subscriptions never counts as leaking. */
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
 
 #define PERSON_BYTES_MIN (UINT64_C(16) << 20) /* see close_stalled_people() */
@@ -70,6 +83,17 @@ void pressure_choose(struct pressure *pressure, int64_t max_memory_bytes, struct
     }
     follow_cgroup(loop, &pressure->follower, 0);
     ev_timer_start(loop, &pressure->follower);
+}
+
+void pressure_start(struct pressure *pressure)
+{
+    uint64_t resident;
+
+    /* With an arena for each thread, no shard could use the memory that another one has freed. */
+    if (atomic_load(&pressure->budget_bytes) != MEMORY_BUDGET_NONE)
+        mallopt(M_ARENA_MAX, 1);
+    if (memory_used_bytes(&system_folders_usual, &resident))
+        pressure->program_bytes = (int64_t)(resident - memory_allocated_bytes());
 }
 
 void pressure_stop(struct pressure *pressure, struct ev_loop *loop)
@@ -113,12 +137,70 @@ uint64_t pressure_used_bytes(struct pressure *pressure)
            sum_block_bytes(pressure);
 }
 
+uint64_t pressure_message_bytes(const struct shard *shard)
+{
+    return shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled + shard->waiting_bytes +
+           (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES;
+}
+
+/* The same for the whole node, with the buffers of its sockets. */
+static uint64_t sum_message_bytes(struct pressure *pressure)
+{
+    uint64_t kernel = atomic_load(&pressure->kernel_bytes);
+
+    return sum_block_bytes(pressure) + kernel -
+           min_of(kernel, atomic_load(&pressure->kernel_object_bytes));
+}
+
+/* Returns the base memory in percent of the budget, if the process uses <bytes>. Stores count as full, so new clients
+ * never take their room, and are never refused because they have grown. */
+static unsigned base_percent(const struct pressure_end *end, const struct store_settings *stores,
+                             uint64_t bytes)
+{
+    struct pressure *pressure = end->pressure;
+    uint64_t others = sum_block_bytes(pressure) + stores->stored_bytes;
+
+    bytes = bytes - min_of(bytes, others) + atomic_load(&pressure->kernel_object_bytes);
+    return (unsigned)(bytes * 100 / end->budget.bytes) +
+           (stores->has_stores ? 100 / STORE_MEMORY_PART : 0);
+}
+
+/* Clients that leave make holes in the heap, which stay resident and take new clients. Only the allocator knows them.
+ * Asking it is slow, so the node does that only if it seems to be full. */
+static void sample_base(const struct pressure_end *end, const struct shard *shard,
+                        uint64_t resident)
+{
+    const struct store_settings *stores = &shard->broker->accounts.store_settings;
+    struct pressure *pressure = end->pressure;
+    unsigned percent = base_percent(end, stores, resident);
+    uint64_t holes = 0;
+
+    if (percent >= FULL_FOR_PEOPLE_PERCENT) {
+        uint64_t begun_ns = clock_thread_ns();
+        uint64_t needed;
+
+        if (shard->now_ns < atomic_load(&pressure->base_due_ns))
+            return;
+        needed = memory_allocated_bytes() + (uint64_t)pressure->program_bytes;
+        for (unsigned i = 0; i < pressure->shard_count; i++)
+            needed -= min_of(needed, atomic_load(&pressure->spare_bytes[i]));
+        holes = resident - min_of(resident, needed);
+        percent = base_percent(end, stores, resident - holes);
+        atomic_store(&pressure->base_due_ns,
+                     shard->now_ns + (clock_thread_ns() - begun_ns) * BASE_TIME_PART);
+    }
+    atomic_store(&pressure->hole_bytes, holes);
+    atomic_store(&pressure->hole_bytes_min, min_of(holes, atomic_load(&pressure->hole_bytes_min)));
+    atomic_store(&shard->broker->base_memory_percent, percent);
+}
+
 /* Reads from the system what the workers do not count themselves. One worker does it for all, every SAMPLE_NS.
  *
  * The allocator keeps the memory of freed blocks for the next ones. So it belongs to the blocks, as many as there were.
  * Messages that wait at subscriptions count as blocks. */
-static void sample_if_due(struct pressure *pressure, const struct shard *shard)
+static void sample_if_due(const struct pressure_end *end, const struct shard *shard)
 {
+    struct pressure *pressure = end->pressure;
     uint64_t blocks = atomic_load(&pressure->block_bytes_peak);
     uint64_t sampled_ns = atomic_load_explicit(&pressure->sampled_ns, memory_order_relaxed);
     uint64_t kernel = 0;
@@ -130,47 +212,66 @@ static void sample_if_due(struct pressure *pressure, const struct shard *shard)
     if (memory_used_bytes(&system_folders_usual, &used)) {
         atomic_store(&pressure->resident_bytes, used);
         atomic_store(&pressure->besides_bytes, used > blocks ? used - blocks : 0);
+        sample_base(end, shard, used);
     }
     if (atomic_load(&pressure->follows_cgroup))
         kernel = cgroup_kernel_memory_bytes(&system_folders_usual);
     atomic_store(&pressure->kernel_bytes, kernel);
+    atomic_store(&pressure->kernel_object_bytes,
+                 kernel == 0 ? 0 : cgroup_kernel_object_bytes(&system_folders_usual));
     if (kernel > 0)
         atomic_store(&pressure->counts_kernel, true);
 }
 
-/* All shards read these counts after each input, so they skip small changes while there is enough memory. */
-static void report_blocks(struct pressure_end *end, const struct shard *shard)
+/* The system provides the pages of an unfinished message, or of the slots for plans, only when they are written. */
+static uint64_t spare_bytes_of(const struct shard *shard)
 {
-    _Atomic uint64_t *reported = &end->pressure->block_bytes[shard->index];
+    return shard->blocks.spare_count * BLOCK_BYTES + shard->slices.spare_count * SLICE_BYTES +
+           shard->blocks.bytes_unfilled +
+           (shard->delivery->plans.plans == NULL ? 0 : PLAN_CACHE_SLOTS * sizeof(struct plan));
+}
+
+/* All shards read these counts after each input, so they skip small changes while there is enough memory. */
+static void report_bytes(const struct pressure_end *end, _Atomic uint64_t *reported, uint64_t bytes)
+{
     uint64_t before = atomic_load_explicit(reported, memory_order_relaxed);
-    uint64_t bytes =
-        shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled + shard->waiting_bytes;
     uint64_t change = bytes > before ? bytes - before : before - bytes;
 
-    if (end->budget.level != MEMORY_NORMAL || change >= UNREPORTED_BYTES_MAX ||
+    if (end->level != MEMORY_NORMAL || change >= UNREPORTED_BYTES_MAX ||
         change * end->pressure->shard_count >= end->budget.bytes / UNREPORTED_SHARE)
         atomic_store_explicit(reported, bytes, memory_order_release);
 }
 
-static uint64_t measure(struct pressure_end *end, struct shard *shard)
+static void measure(struct pressure_end *end, struct shard *shard)
 {
     struct pressure *pressure = end->pressure;
     uint64_t blocks;
 
     report_transit(pressure, shard);
-    report_blocks(end, shard);
+    report_bytes(end, &pressure->block_bytes[shard->index], pressure_message_bytes(shard));
+    report_bytes(end, &pressure->spare_bytes[shard->index], spare_bytes_of(shard));
     blocks = sum_block_bytes(pressure);
     if (blocks > atomic_load_explicit(&pressure->block_bytes_peak, memory_order_relaxed))
         atomic_store(&pressure->block_bytes_peak, blocks);
-    sample_if_due(pressure, shard);
-    return pressure_used_bytes(pressure);
+    sample_if_due(end, shard);
+    end->level = memory_budget_update(&end->budget, pressure_used_bytes(pressure));
+    if (end->level != MEMORY_NORMAL)
+        end->level = memory_budget_level_for_messages(&end->budget, sum_message_bytes(pressure));
 }
 
 void pressure_update(struct pressure_end *end, struct shard *shard)
 {
     if (end->budget.bytes != MEMORY_BUDGET_NONE)
-        memory_budget_update(&end->budget, measure(end, shard));
-    shard->must_end_turn = end->budget.level == MEMORY_CRITICAL;
+        measure(end, shard);
+    shard->must_end_turn = end->level == MEMORY_CRITICAL;
+}
+
+uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *shard)
+{
+    if (end->budget.bytes == MEMORY_BUDGET_NONE ||
+        (shard->peers == NULL && shard->index != SHARD_HOME))
+        return TIMERS_NEVER;
+    return (shard->now_ns / CLOCK_NS_A_SECOND + 1) * CLOCK_NS_A_SECOND;
 }
 
 bool pressure_wants_trim(const struct pressure_end *end)
@@ -178,10 +279,11 @@ bool pressure_wants_trim(const struct pressure_end *end)
     struct pressure *pressure = end->pressure;
     struct memory_budget resident = {.bytes = end->budget.bytes};
     uint64_t used = atomic_load(&pressure->resident_bytes) + atomic_load(&pressure->kernel_bytes);
+    uint64_t much = end->budget.bytes / 8;
 
     return memory_budget_update(&resident, used) != MEMORY_NORMAL &&
-           atomic_load(&pressure->block_bytes_peak) >
-               sum_block_bytes(pressure) + end->budget.bytes / 8;
+           (atomic_load(&pressure->block_bytes_peak) > sum_block_bytes(pressure) + much ||
+            atomic_load(&pressure->hole_bytes) > atomic_load(&pressure->hole_bytes_min) + much);
 }
 
 bool pressure_begin_trim(struct pressure_end *end, uint64_t now_ns)
@@ -195,6 +297,7 @@ bool pressure_begin_trim(struct pressure_end *end, uint64_t now_ns)
 void pressure_end_trim(struct pressure_end *end)
 {
     atomic_store(&end->pressure->block_bytes_peak, sum_block_bytes(end->pressure));
+    atomic_store(&end->pressure->hole_bytes_min, atomic_load(&end->pressure->hole_bytes));
     atomic_store(&end->pressure->sampled_ns, 0);
 }
 
@@ -222,6 +325,8 @@ void pressure_add_socket(const struct pressure_end *end, const struct peer *p, i
 {
     if (end->socket_bytes != 0 && p->type == PEER_CLIENT)
         tcp_socket_limit_buffers(fd, end->socket_bytes);
+    if (p->cid % SAMPLE_CONNECTIONS == 0)
+        atomic_store(&end->pressure->sampled_ns, 0);
 }
 
 /* Does not double the share, only raises it further: so a few clients that come and go change nothing. */
@@ -290,7 +395,7 @@ bool pressure_count_accounts(struct pressure_end *end, struct worker *worker, bo
 static void sample_accounts(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
-    bool is_short = end->budget.level >= MEMORY_SHORT;
+    bool is_short = end->level >= MEMORY_SHORT;
 
     if (is_short ? end->sampled_ns != 0 &&
                        shard->now_ns - end->sampled_ns < PRESSURE_PAUSE_MS * CLOCK_NS_A_MS
@@ -311,12 +416,17 @@ static bool uses_much_memory(const struct pressure_end *end, const struct accoun
     return account_memory_bytes(account) >= end->most_bytes / 2;
 }
 
-bool pressure_must_pause(const struct pressure_end *end, struct peer *p)
+bool pressure_must_pause(const struct pressure_end *end, struct peer *p, uint64_t bytes_before)
 {
-    const struct account *account = leaf_or_client_account(p);
+    const struct account *account;
 
-    return account == NULL ? end->budget.level >= MEMORY_CRITICAL
-                           : end->budget.level >= MEMORY_SHORT && uses_much_memory(end, account);
+    /* This shard cannot tell what its messages need on other shards. */
+    if (end->level == MEMORY_NORMAL ||
+        ((p->receiver_shards & ~(UINT64_C(1) << p->shard->index)) == 0 &&
+         pressure_message_bytes(p->shard) <= bytes_before + HARMLESS_BYTES))
+        return false;
+    account = leaf_or_client_account(p);
+    return account == NULL ? end->level == MEMORY_CRITICAL : uses_much_memory(end, account);
 }
 
 /* The memory for the subscriptions of a client or a leaf node. 0 for others: a route or hub serves many tenants. */
@@ -327,25 +437,29 @@ static uint64_t subscription_bytes_of(struct peer *p)
     return client_of(p) == NULL ? 0 : client_of(p)->subscription_bytes;
 }
 
-/* Closes the peer whose subscriptions use most memory, at most one a second: it takes time until memory is free
- * again. */
-static void close_largest_subscriber(struct pressure_end *end, struct shard *shard)
+/* In a full node, a subscriber leaks if its subscriptions use more memory than is left: a quarter of the budget at 75
+ * %, and a tenth at 90 %. So the largest one goes first, although each shard looks only at its own. */
+static void close_leaking_subscriber(struct pressure_end *end, struct shard *shard)
 {
+    unsigned percent = atomic_load(&shard->broker->base_memory_percent);
     struct peer *largest = NULL;
-    uint64_t largest_bytes = LARGE_SUBSCRIBER_BYTES - 1;
+    uint64_t largest_bytes;
 
-    if (shard->now_ns - end->closed_ns < CLOCK_NS_A_SECOND)
+    if (percent == end->base_percent)
         return;
+    end->base_percent = percent;
+    if (percent < FULL_FOR_PEOPLE_PERCENT)
+        return;
+    largest_bytes =
+        max_of(LARGE_SUBSCRIBER_BYTES, end->budget.bytes / 100 * (100 - min_of(percent, 100)));
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        if (!peer_is_closing(p) && subscription_bytes_of(p) > largest_bytes &&
-            uses_much_memory(end, p->kind->account_of(p))) {
+        if (subscription_bytes_of(p) > largest_bytes) {
             largest = p;
             largest_bytes = subscription_bytes_of(p);
         }
     }
-    if (largest == NULL)
+    if (largest == NULL || peer_is_closing(largest)) /* then its memory is free soon */
         return;
-    end->closed_ns = shard->now_ns;
     log_event(LOG_WARN, "memory.subscriptions", "cid=%llu account=\"%s\" count=%llu bytes=%llu",
               (unsigned long long)largest->cid, largest->kind->account_of(largest)->name,
               (unsigned long long)(client_of(largest) != NULL
@@ -361,15 +475,40 @@ static void close_largest_subscriber(struct pressure_end *end, struct shard *sha
  * reason, although little waits for each of them. A few bytes can keep a whole block in use. */
 static bool is_full_of_messages(const struct pressure_end *end)
 {
-    uint64_t kernel_bytes = atomic_load(&end->pressure->kernel_bytes);
-
-    return sum_block_bytes(end->pressure) + kernel_bytes > end->budget.bytes / 2;
+    return sum_message_bytes(end->pressure) > end->budget.bytes / 2;
 }
 
-/* Whether the client has sent a part of a message, and then nothing for some time. */
-static bool is_unfinished(const struct connection *conn, uint64_t now_ns)
+static bool has_stalled(const struct connection *conn, uint64_t now_ns)
 {
-    return conn->cut_len >= HELD_BYTES_MIN && now_ns >= conn->peer->heard_ns + UNFINISHED_NS;
+    const struct peer *p = conn->peer;
+
+    return (conn->cut_len >= HELD_BYTES_MIN && now_ns >= p->heard_ns + STALLED_NS) ||
+           (p->blocked_ns != 0 && now_ns >= p->blocked_ns + STALLED_NS);
+}
+
+/* The memory that a protocol holds outside of blocks, such as the body of an HTTP request. */
+static size_t protocol_bytes_of(const struct client *c)
+{
+    return c == NULL || client_protocols[c->port_kind].held_bytes == NULL
+               ? 0
+               : client_protocols[c->port_kind].held_bytes(c);
+}
+
+/* Whether memory is short enough to close a connection that holds <held_bytes>. A link serves many clients. */
+static bool may_close(const struct pressure_end *end, const struct connection *conn,
+                      size_t held_bytes, uint64_t now_ns)
+{
+    const struct client *c = client_of(conn->peer);
+
+    if (c == NULL) {
+        return end->level == MEMORY_CRITICAL &&
+               (held_bytes >= end->budget.bytes / LINK_PART ||
+                pressure_used_bytes(end->pressure) >
+                    end->budget.bytes + end->budget.bytes / LINK_PART);
+    }
+    return end->level == MEMORY_CRITICAL ||
+           (end->level == MEMORY_SHORT && has_stalled(conn, now_ns)) ||
+           (end->budget.level == MEMORY_CRITICAL && protocol_bytes_of(c) >= HELD_BYTES_MIN);
 }
 
 /* The connection with the highest rank is closed first. 0: closing it would not help. */
@@ -384,11 +523,13 @@ static uint64_t rank_of(const struct pressure_end *end, struct connection *conn,
     if (p == NULL || peer_is_closing(p))
         return 0;
     held_bytes = p->outbox.pending + conn->cut_len +
-                 (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p)));
-    if (held_bytes < HELD_BYTES_MIN && !(is_any_slow && p->blocked_ns != 0))
+                 (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p))) +
+                 (route_of(p) == NULL ? 0 : route_of(p)->queue.pending);
+    if ((held_bytes < HELD_BYTES_MIN && !(is_any_slow && p->blocked_ns != 0)) ||
+        !may_close(end, conn, held_bytes, now_ns))
         return 0;
     rank = held_bytes + 1;
-    if (is_unfinished(conn, now_ns))
+    if (has_stalled(conn, now_ns))
         rank |= UINT64_C(1) << 62;
     account = leaf_or_client_account(p);
     if (account == NULL || uses_much_memory(end, account))
@@ -396,8 +537,8 @@ static uint64_t rank_of(const struct pressure_end *end, struct connection *conn,
     return rank;
 }
 
-/* Finds the connection to close: first those of accounts that use much memory, first among these those with an
- * unfinished message, and first among these the one that holds most. */
+/* Finds the connection to close: first those of accounts that use much memory, first among these those that
+ * have stalled, and first among these the one that holds most. */
 static struct connection *find_largest(const struct pressure_end *end, struct worker *worker)
 {
     bool is_any_slow = is_full_of_messages(end);
@@ -429,8 +570,7 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     struct client *c = client_of(conn->peer);
 
     subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
-    if (c != NULL && client_protocols[c->port_kind].held_bytes != NULL)
-        subtract(&pressure->besides_bytes, client_protocols[c->port_kind].held_bytes(c));
+    subtract(&pressure->besides_bytes, protocol_bytes_of(c));
     if (conn->cut_len > conn->peer->outbox.pending) {
         log_ratelimited(LOG_WARN, "memory.unfinished", "cid=%llu ip=%s account=\"%s\" bytes=%u",
                         (unsigned long long)conn->peer->cid, conn->peer->ip,
@@ -467,7 +607,28 @@ static void close_stalled_people(struct pressure_end *end, struct shard *shard)
     }
 }
 
-static void log_level(struct pressure_end *end, uint64_t used, const struct shard *shard)
+/* Before closing more, it waits until the memory of the last ones is free: see shard_discard(). */
+static void close_holders(struct pressure_end *end, struct worker *worker)
+{
+    struct shard *shard = &worker->shard;
+
+    if (end->level != MEMORY_CRITICAL && shard->now_ns < end->holders_due_ns)
+        return;
+    for (int i = 0; i < CLOSED_A_TURN_MAX && end->budget.level != MEMORY_NORMAL &&
+                    shard->discarded.first == NULL;
+         i++) {
+        struct connection *largest = find_largest(end, worker);
+
+        if (largest == NULL) {
+            end->holders_due_ns = shard->now_ns + SAMPLE_NS;
+            return;
+        }
+        close_connection(end->pressure, largest);
+        measure(end, shard);
+    }
+}
+
+static void log_level(struct pressure_end *end, const struct shard *shard)
 {
     static const char *const actions[] = {
         [MEMORY_NORMAL] = "none",
@@ -475,45 +636,38 @@ static void log_level(struct pressure_end *end, uint64_t used, const struct shar
         [MEMORY_CRITICAL] = "close_slowest",
     };
 
-    log_event(end->budget.level > end->logged ? LOG_WARN : LOG_INFO, "memory.pressure",
-              "action=%s used=%llu budget=%llu shard=%u", actions[end->budget.level],
-              (unsigned long long)used, (unsigned long long)end->budget.bytes, shard->index);
-    end->logged = end->budget.level;
+    if (end->level == end->logged)
+        return;
+    log_event(end->level > end->logged ? LOG_WARN : LOG_INFO, "memory.pressure",
+              "action=%s used=%llu budget=%llu shard=%u", actions[end->level],
+              (unsigned long long)pressure_used_bytes(end->pressure),
+              (unsigned long long)end->budget.bytes, shard->index);
+    end->logged = end->level;
 }
 
 void pressure_turn(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
-    struct connection *largest;
-    uint64_t used;
+    uint64_t budget_bytes = atomic_load(&end->pressure->budget_bytes);
 
-    end->budget.bytes = atomic_load(&end->pressure->budget_bytes);
+    if (budget_bytes != end->budget.bytes) {
+        end->budget = (struct memory_budget){.bytes = budget_bytes};
+        end->level = MEMORY_NORMAL;
+        if (budget_bytes == MEMORY_BUDGET_NONE)
+            atomic_store(&shard->broker->base_memory_percent, 0);
+        if (shard->index == SHARD_HOME)
+            atomic_store(&shard->broker->accounts.store_settings.memory_bytes, budget_bytes);
+    }
     report_transit(end->pressure, shard); /* also without a budget: a reload can set one */
     share_sockets(end, shard);
-    if (shard->index == SHARD_HOME) {
-        struct store_settings *settings = &shard->broker->accounts.store_settings;
-
-        atomic_store_explicit(&settings->memory_bytes, end->budget.bytes, memory_order_relaxed);
-    }
-    if (end->budget.bytes == MEMORY_BUDGET_NONE && end->logged == MEMORY_NORMAL)
+    if (budget_bytes == MEMORY_BUDGET_NONE)
         return;
-    if (end->budget.level == MEMORY_CRITICAL) /* rather than close another client */
+    if (end->level != MEMORY_NORMAL) /* rather than close another client */
         waiting_free_discarded(shard, false);
-    used = measure(end, shard);
-    memory_budget_update(&end->budget, used);
+    measure(end, shard);
+    log_level(end, shard);
     sample_accounts(end, worker);
-    if (end->budget.bytes != MEMORY_BUDGET_NONE)
-        close_stalled_people(end, shard);
-    /* Before closing more, wait until the memory of the last ones is free: see shard_discard(). */
-    for (int i = 0; i < CLOSED_A_TURN_MAX && end->budget.level == MEMORY_CRITICAL &&
-                    shard->discarded.first == NULL && (largest = find_largest(end, worker)) != NULL;
-         i++) {
-        close_connection(end->pressure, largest);
-        used = measure(end, shard);
-        memory_budget_update(&end->budget, used);
-    }
-    if (end->budget.level == MEMORY_CRITICAL)
-        close_largest_subscriber(end, shard);
-    if (end->budget.level != end->logged)
-        log_level(end, used, shard);
+    close_stalled_people(end, shard);
+    close_holders(end, worker);
+    close_leaking_subscriber(end, shard);
 }

@@ -1,12 +1,16 @@
-/* pressure: keeps the node within its memory budget.
+/* pressure: keeps the node within its memory budget. docs/internals/overload.md gives the reasons.
  *
- * Workers count the bytes in their blocks, and in those that are on their way to another shard. Several times a second,
- * one of them reads the rest of the process's memory from the system, including the rings between shards, and what the
- * kernel holds in sockets. The sum decides (memory_budget.h):
+ * Workers count the memory of the *messages* that wait at them, or are on their way to another shard. Several times a
+ * second, one of them reads the rest of the process's memory from the system, and what the kernel holds in sockets. If
+ * messages are a real part of it, the sum decides (memory_budget.h):
  *
- *     from 85 %   clients that publish are read only every PRESSURE_PAUSE_MS, if their account uses much memory
- *     from 95 %   routes too, and the node closes connections that hold much of it: the unfinished part of a message,
- *                 or output that the other side does not read; or the client with the most subscriptions
+ *     from 85 %   the node closes clients that have stalled with much output, or within a message. Clients whose
+ *                 messages need more memory are read only every PRESSURE_PAUSE_MS, if their account uses much
+ *     from 95 %   routes too, and the node closes the connections that hold most, even if they still make progress
+ *
+ * The *base memory* is all that stays when no message waits: the program, connections, subscriptions, and the part that
+ * is reserved for stores. If it fills the node, slowing helps nobody. The node then closes a subscriber that leaks, and
+ * refuses new clients (login_has_memory()).
  *
  * An account uses much memory if it uses at least half as much as the one that uses most. So accounts that did not
  * cause the shortage go on as before, and their connections are closed last.
@@ -44,7 +48,11 @@ struct worker;
 struct pressure_end {
     struct pressure *pressure;
     struct memory_budget budget;
-    enum memory_level logged; /* the level that was logged last */
+    enum memory_level
+        level; /* for publishers and consumers; it can be lower than that of <budget> */
+    enum memory_level logged; /* the one that was logged last */
+    uint64_t holders_due_ns;  /* when to look again for connections that hold messages */
+    unsigned base_percent;    /* at the last search for a subscriber that leaks */
     uint64_t people_due_ns;   /* when to look for stalled people again */
     uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */
 
@@ -53,7 +61,6 @@ struct pressure_end {
     uint32_t counted_cap;
     uint64_t most_bytes; /* memory of the account that uses most */
     uint64_t sampled_ns; /* when that was measured; 0: not yet */
-    uint64_t closed_ns;  /* when a client was closed for its subscriptions */
 };
 
 struct pressure {
@@ -62,8 +69,14 @@ struct pressure {
     _Atomic uint64_t besides_bytes;  /* resident memory that no block needs */
     _Atomic uint64_t resident_bytes; /* all, with free memory that was not returned to the system */
     _Atomic uint64_t kernel_bytes;   /* mostly in sockets; 0 if it does not count */
-    _Atomic uint64_t sampled_ns;     /* when the last three were read */
-    _Atomic uint64_t block_bytes[SHARDS_MAX];
+    _Atomic uint64_t kernel_object_bytes; /* the part of that without the buffers of sockets */
+    _Atomic uint64_t sampled_ns;          /* when the last four were read */
+    int64_t program_bytes;                /* resident minus allocated memory at the start */
+    _Atomic uint64_t base_due_ns;         /* when the allocator may be asked again */
+    _Atomic uint64_t hole_bytes;          /* resident, but free or spare; 0: it was not measured */
+    _Atomic uint64_t hole_bytes_min;      /* least since the last trim */
+    _Atomic uint64_t block_bytes[SHARDS_MAX]; /* see pressure_message_bytes() */
+    _Atomic uint64_t spare_bytes[SHARDS_MAX]; /* allocated, but unused */
     /* of blocks between two shards; briefly negative if the receiver reports first */
     _Atomic int64_t transit_bytes;
     _Atomic uint64_t trimmed_ns; /* when free memory was last returned to the system; 0: never */
@@ -78,6 +91,9 @@ struct pressure {
 void pressure_choose(struct pressure *pressure, int64_t max_memory_bytes, struct ev_loop *loop);
 void pressure_stop(struct pressure *pressure, struct ev_loop *loop);
 
+/* Call this once, after pressure_choose() and before other threads allocate. */
+void pressure_start(struct pressure *pressure);
+
 /* Connects a worker. Call it for all workers before they run. */
 void pressure_attach(struct pressure_end *end, struct pressure *pressure);
 
@@ -86,6 +102,12 @@ uint64_t pressure_used_bytes(struct pressure *pressure);
 
 /* Call this for each new socket. */
 void pressure_add_socket(const struct pressure_end *end, const struct peer *p, int fd);
+
+/* Returns the memory for the messages that wait at this shard: their blocks, slices and copies. */
+uint64_t pressure_message_bytes(const struct shard *shard);
+
+/* Returns when even an idle shard needs a turn, since its clients may hold the memory that others lack. */
+uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *shard);
 
 /* Call this after reading messages, before pressure_must_pause(): one turn can read from very many publishers. */
 void pressure_update(struct pressure_end *end, struct shard *shard);
@@ -108,7 +130,8 @@ void pressure_turn(struct pressure_end *end, struct worker *worker);
  * it again. False if memory runs out. Call it for each worker on its own thread. */
 bool pressure_count_accounts(struct pressure_end *end, struct worker *worker, bool is_wanted);
 
-/* True if <p>, which has just published, must not be read for PRESSURE_PAUSE_MS. */
-bool pressure_must_pause(const struct pressure_end *end, struct peer *p);
+/* True if <p>, which has just published, must not be read for PRESSURE_PAUSE_MS. <bytes_before> is the result of
+ * pressure_message_bytes() before its input. */
+bool pressure_must_pause(const struct pressure_end *end, struct peer *p, uint64_t bytes_before);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
@@ -164,6 +165,10 @@ static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
     (void)loop;
     (void)events;
     block_pool_trim(&worker->shard.blocks);
+    slice_pool_trim(&worker->shard.slices);
+    if (worker->pressure.base_percent >=
+        FULL_FOR_PEOPLE_PERCENT) /* old plans must keep no client out */
+        plan_cache_clear(&worker->shard.delivery->plans);
     if (!pressure_begin_trim(&worker->pressure, clock_now_ns())) {
         /* another worker has just done it, perhaps too early for this one */
         worker_trim_soon(worker);
@@ -254,7 +259,8 @@ void worker_free_closing(struct worker *worker)
 /* Makes the loop wake up at the shard's earliest deadline. */
 static void reschedule_ticker(struct worker *worker)
 {
-    uint64_t due = turn_next_due(&worker->shard);
+    uint64_t due =
+        min_of(turn_next_due(&worker->shard), pressure_next_due(&worker->pressure, &worker->shard));
     double in_seconds;
 
     if (due == worker->ticker_due_ns)
@@ -330,7 +336,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     turn_serve(shard, &turn_callbacks, has_handshakes(worker));
     handshake_turn(worker);
     pressure_turn(&worker->pressure, worker);
-    if (worker->pressure.budget.level == MEMORY_CRITICAL)
+    if (worker->pressure.level == MEMORY_CRITICAL)
         connection_drop_unsent(worker);
     trim_if_short(worker);
     trim_after_last_values(worker);

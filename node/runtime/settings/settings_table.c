@@ -188,8 +188,9 @@ static const struct option options_table[] = {
     {"max_memory", NULL, "max_memory", "<size>", SECTION_RESOURCES, OPTION_SIZE,
      FIELD(max_memory_bytes), .min = 0, .max = INT64_MAX,
      .default_label = "3/4 of the cgroup's limit, if there is one", .is_reloadable = true,
-     .help = "Memory limit of the whole node, such as 2gb. Close to the limit, the node slows down "
-             "publishers, then closes the slowest consumers. 0 means the default, which follows "
+     .help = "Memory limit of the whole node, such as 2gb. Close to the limit, the node refuses "
+             "new clients, slows down publishers, or closes the slowest consumers. 0 means the "
+             "default, which follows "
              "changes of the cgroup's limit"},
 
     /* logging */

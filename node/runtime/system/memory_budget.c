@@ -3,6 +3,7 @@
 #include "lib/base/cgroup.h"
 
 #include <assert.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -38,6 +39,21 @@ enum memory_level memory_budget_update(struct memory_budget *budget, uint64_t us
     else
         budget->level = MEMORY_NORMAL;
     return budget->level;
+}
+
+enum memory_level memory_budget_level_for_messages(const struct memory_budget *budget,
+                                                   uint64_t message_bytes)
+{
+    if (budget->level == MEMORY_NORMAL || message_bytes < budget->bytes / MESSAGES_UNSLOWED_PART)
+        return MEMORY_NORMAL;
+    return message_bytes < budget->bytes / MESSAGES_UNCLOSED_PART ? MEMORY_SHORT : budget->level;
+}
+
+uint64_t memory_allocated_bytes(void)
+{
+    struct mallinfo2 info = mallinfo2();
+
+    return info.uordblks + info.hblkhd;
 }
 
 /* The second number in statm is the count of resident pages. */

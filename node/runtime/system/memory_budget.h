@@ -8,7 +8,7 @@
  *                              |<---- SHORT ---------------->|
  *                                                 |<--------- CRITICAL
  *
- * This module only computes the level; pressure.h acts on it. Only memory_used_bytes() reads from the system.
+ * This module only computes the level; pressure.h acts on it. Only the last two functions read from the system.
  *
  * Threads   A budget belongs to one thread. */
 #ifndef NATTER_NODE_RUNTIME_SYSTEM_MEMORY_BUDGET_H
@@ -44,6 +44,18 @@ uint64_t memory_budget_default(uint64_t cgroup_limit_bytes);
 
 /* Returns the level for <used_bytes>. */
 enum memory_level memory_budget_update(struct memory_budget *budget, uint64_t used_bytes);
+
+/* Returns the level that applies to publishers and consumers, if waiting messages use <message_bytes>. Slowing or
+ * closing them frees only that memory. So messages may always use these parts of the budget, whatever fills the
+ * rest. */
+#define MESSAGES_UNSLOWED_PART 12
+#define MESSAGES_UNCLOSED_PART 6
+enum memory_level memory_budget_level_for_messages(const struct memory_budget *budget,
+                                                   uint64_t message_bytes);
+
+/* The bytes that this process has allocated and not freed; 0 with a sanitizer. It visits each hole in the heap, which
+ * can take milliseconds. Other threads wait meanwhile if they allocate. */
+uint64_t memory_allocated_bytes(void);
 
 /* The resident memory of this process. False if the system does not say. */
 bool memory_used_bytes(const struct system_folders *folders, uint64_t *out);

@@ -76,6 +76,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await addNode('sender', 'cluster { max_pending: 1mb }', { ...known, cluster: 'slow' });
         await addNode('stopped', 'debug: false', { ...known, cluster: 'slow' });
         await addNode('small', 'max_memory: 64mb, max_pending: 1gb, write_deadline: 5m', { daemons: [] });
+        await addNode('tiny', 'max_memory: 16mb', { daemons: [] });
         await addNode('impatient', 'max_pending: 1mb', { daemons: [] });
         await addNode('shared', 'accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }\nno_auth_user: a', { daemons: [] });
         const full = await cluster.daemon({ lines: 'max_subjects: 100' });
@@ -149,7 +150,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
     });
 
     it('nothing fires without a cause', async () => {
-        const isHealthy = (alert) => / (a|b|killed|sender|stopped|small|impatient|daemon|lonely)$/.test(alert);
+        const isHealthy = (alert) => / (a|b|killed|sender|stopped|small|tiny|impatient|daemon|lonely)$/.test(alert);
         assert.deepEqual((await prometheus.firing()).filter(isHealthy), []);
     });
 
@@ -188,17 +189,29 @@ describe('monitoring', { timeout: 280_000 }, () => {
         publisher.destroy();
     });
 
+    // One message at a time, because the node closes the subscriber at 85%.
     it('NatterMemoryNearlyUsedUp: messages wait for a subscriber', async () => {
         const subscriber = await client(nodes.small.port, 'SUB news 1\r\n', true);
         const publisher = await client(nodes.small.port, '');
         await until(async () => {
             if (await metric('small', 'memory_used_bytes') > 0.82 * await metric('small', 'memory_limit_bytes')) return true;
-            publisher.write(message('news', 500_000));
+            publisher.write(`${message('news', 500_000)}PING\r\n`);
+            await new Promise((resolve) => publisher.once('data', resolve));
             return false;
         }, 'the memory is nearly used up');
         await prometheus.fires('NatterMemoryNearlyUsedUp small');
         subscriber.destroy();
         publisher.destroy();
+    });
+
+    it('NatterNodeFull: clients and their subscriptions fill a node', async () => {
+        const sockets = [];
+        while (await metric('tiny', 'memory_full') === 0) {
+            sockets.push(net.connect(nodes.tiny.port, '127.0.0.1').on('error', () => {}).resume());
+            sockets.at(-1).write(Array.from({ length: 500 }, (_, i) => `SUB news.${sockets.length}.${i} ${i}\r\n`).join(''));
+        }
+        await prometheus.fires('NatterNodeFull tiny');
+        for (const socket of sockets) socket.destroy();
     });
 
     it('NatterMessagesLost: another node is stopped', async () => {

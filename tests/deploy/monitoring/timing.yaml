@@ -339,6 +339,23 @@ tests:
               description: From 85% the node slows publishers down, and from 95% it disconnects clients.
               runbook: docs/guides/alerts.md#nattermemorynearlyusedup
 
+  - name: a node that is full for a moment, and then for good
+    interval: 15s
+    input_series:
+      - series: natter_memory_full{instance="a:8222"}
+        values: 0 1 1 0 1x20
+    alert_rule_test:
+      - alertname: NatterNodeFull
+        eval_time: 1m45s
+      - alertname: NatterNodeFull
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "a:8222"}
+            exp_annotations:
+              summary: Node a:8222 refuses new clients
+              description: Connections and subscriptions fill its memory, so add nodes or memory.
+              runbook: docs/guides/alerts.md#natternodefull
+
   - name: jobs that keep waiting, also when another node becomes the owner
     interval: 1m
     input_series:

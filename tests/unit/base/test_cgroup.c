@@ -101,6 +101,7 @@ Test(cgroup, kernel_memory_is_that_of_the_own_group)
     write_machine_file("cgroup/pod/natter/memory.stat",
                        "anon 123\nfile 456\nkernel 1000\nkernel_stack 77\nsock 2000\nshmem 5\n");
     cr_expect_eq(cgroup_kernel_memory_bytes(&folders), 3000);
+    cr_expect_eq(cgroup_kernel_object_bytes(&folders), 1000);
 }
 
 Test(cgroup, version_1_does_not_count_kernel_memory)

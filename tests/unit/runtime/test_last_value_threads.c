@@ -58,7 +58,7 @@ static void add_figures(struct worker *worker, void *arg)
         sum->refused += store->figures.refused;
         account_lock_read_end(&store->lock);
     }
-    cr_expect_eq(sum->bytes, values->bytes);
+    cr_expect_eq(sum->bytes, values->settings->stored_bytes);
 }
 
 /* It does not wake a worker while it waits. */
@@ -67,7 +67,7 @@ static struct figures await_bytes(uint64_t bytes_max)
     const struct values *values = module_state(&node.workers[0].shard, values_slot);
     struct figures sum = {0};
 
-    while (values->bytes > bytes_max)
+    while (values->settings->stored_bytes > bytes_max)
         sched_yield();
     run_on_worker(0, add_figures, &sum);
     return sum;

@@ -86,3 +86,14 @@ Test(memory_budget, fails_without_proc_statm)
     cr_expect_not(memory_used_bytes(&nowhere, &used));
     cr_expect_eq(used, 7);
 }
+
+Test(memory_budget, few_messages_are_neither_slowed_nor_closed_in_a_full_node)
+{
+    budget.bytes = 1200;
+    memory_budget_update(&budget, 1190);
+    cr_expect_eq(memory_budget_level_for_messages(&budget, 99), MEMORY_NORMAL);
+    cr_expect_eq(memory_budget_level_for_messages(&budget, 199), MEMORY_SHORT);
+    cr_expect_eq(memory_budget_level_for_messages(&budget, 200), MEMORY_CRITICAL);
+    memory_budget_update(&budget, 900);
+    cr_expect_eq(memory_budget_level_for_messages(&budget, 800), MEMORY_NORMAL);
+}

@@ -153,6 +153,16 @@ groups:
           description: From 85% the node slows publishers down, and from 95% it disconnects clients.
           runbook: docs/guides/alerts.md#nattermemorynearlyusedup
 
+      - alert: NatterNodeFull
+        expr: natter_memory_full == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} refuses new clients
+          description: Connections and subscriptions fill its memory, so add nodes or memory.
+          runbook: docs/guides/alerts.md#natternodefull
+
       - alert: NatterLookupdFull
         expr: natter_lookupd_nodes_incomplete > 0
         for: 5m

@@ -182,7 +182,8 @@ Test(api_problems, reported_by_the_node_itself)
            "\"leaf\":{\"remotes\":[{\"connected\":false},{\"connected\":true},{}]}}}");
     a->is_silent = false;
     expect_part("/problems", "problems.0.text",
-                "\"The node uses 96% of its memory, and slows publishers down.\"");
+                "\"The node uses 96% of its memory. It slows publishers down if their messages "
+                "have to wait.\"");
     expect_part("/problems", "problems.1.text",
                 "\"A certificate of the node expires in 24 hours.\"");
     expect_part("/problems", "problems.2.kind", "\"reload_refused\"");
