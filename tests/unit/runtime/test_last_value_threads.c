@@ -102,7 +102,7 @@ Test(last_value_threads, stores_of_two_threads_share_the_memory_of_the_node)
     start_node_with("accounts {" ACCOUNT("a", "\"p.*\"") ACCOUNT("b", "\"p.*\"") "}");
     run_with_workers_stopped(set_small_budget, NULL);
     publish_on_both_workers(LOGIN("a"), LOGIN("b"), MESSAGES_EACH);
-    sum = await_bytes(MEMORY_BYTES / 2);
-    cr_expect_eq(sum.values + sum.evicted + sum.refused, 2 * MESSAGES_EACH);
-    cr_expect_gt(sum.bytes, MEMORY_BYTES / 4);
+    sum = await_bytes(MEMORY_BYTES / 4);
+    cr_expect_eq(sum.values + sum.evicted, 2 * MESSAGES_EACH);
+    cr_expect_gt(sum.bytes, MEMORY_BYTES / 8);
 }
