@@ -186,10 +186,11 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
     return moved;
 }
 
-/* Whether the slice keeps a much larger block in memory. */
+/* Whether the slice keeps a much larger block in memory. If a crowd shares the block, their copies would need more. */
 static bool slice_wastes_memory(const struct slice *s)
 {
-    return s->len * OUTBOX_PIN_FACTOR < s->block->capacity;
+    return s->len * OUTBOX_PIN_FACTOR < s->block->capacity &&
+           s->len * s->block->refs < s->block->capacity;
 }
 
 /* Whether the message that begins with <s> has at most <room> bytes. */

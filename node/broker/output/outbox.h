@@ -101,7 +101,9 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
 /* Call this if the socket did not take everything. Copies small slices out of large blocks, which
  * they would otherwise keep in memory. Afterwards, the outbox holds at most OUTBOX_PIN_FACTOR times
  * <pending> plus OUTBOX_OWN_BYTES. Slices handled by an earlier call cost nothing. Does nothing if
- * memory runs out. False if there are too many slices for one call. */
+ * memory runs out. False if there are too many slices for one call.
+ *
+ * It leaves slices that a crowd shares. Set <compacted> to NULL now and then: the others may have written theirs. */
 #define OUTBOX_PIN_FACTOR 8
 #define OUTBOX_COMPACT_MAX 4096
 #define OUTBOX_OWN_BYTES ((size_t)4 << 10)

@@ -153,7 +153,7 @@ static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
 {
     bool was_silent = p->watch == WATCH_SILENT;
 
-    p->watch = stage & 63u;
+    p->watch = stage & 7u;
     p->probed_ns = stage == WATCH_IDLE ? 0 : now_ns;
     if (was_silent || stage == WATCH_SILENT)
         p->kind->set_silent(p, stage == WATCH_SILENT);
@@ -411,6 +411,7 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)
 {
     bool was_blocked = p->blocked_ns != 0;
+    uint8_t second = now_ns / CLOCK_NS_A_SECOND & 7u;
 
     outbox_consume(&p->outbox, &p->shard->slices, n);
     if (p->is_held && p->kind->writable != NULL)
@@ -420,6 +421,10 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
     if (!is_blocked) {
         p->blocked_ns = 0;
         return;
+    }
+    if (p->compacted_s != second) {
+        p->compacted_s = second & 7u;
+        p->outbox.compacted = NULL;
     }
     if (!outbox_compact(&p->outbox, &p->shard->slices, &p->shard->blocks))
         peer_mark_dirty(p); /* continue in the next turn */

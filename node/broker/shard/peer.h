@@ -185,7 +185,9 @@ struct peer {
     bool owes_watch_pong : 1;    /* its next PONG answers the PING of keepalive_watch() */
     bool is_worker : 1;          /* has got a message from an intake: see api/intake.h */
     bool is_person : 1;          /* as its user: see node/config/user.h */
-    uint8_t watch : 6;           /* enum watch */
+    uint8_t watch : 3;           /* enum watch */
+    uint8_t
+        compacted_s : 3; /* the second in which its whole outbox was last compacted; it wraps around */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;

@@ -352,6 +352,25 @@ Test(outbox, compact_keeps_slices_that_fill_their_block)
     block_unref(b);
 }
 
+Test(outbox, compact_copies_the_text_of_a_crowd_only_when_most_have_written_it)
+{
+    static struct outbox crowd[500];
+    struct block *b = block_take(&blocks);
+
+    memset(b->data, 'x', 1000);
+    append(b, 0, 1000);
+    for (int i = 0; i < 500; i++)
+        cr_assert(outbox_append(&crowd[i], &slices, b, b->data, 1000));
+    block_unref(b);
+    for (int i = 0; i < 500; i++)
+        outbox_compact(&crowd[i], &slices, &blocks);
+    cr_expect_eq(blocks.bytes_in_use, BLOCK_BYTES);
+    for (int i = 0; i < 500; i++)
+        outbox_clear(&crowd[i], &slices);
+    compact();
+    cr_expect_eq(blocks.bytes_in_use, OUTBOX_OWN_BYTES);
+}
+
 Test(outbox, compact_keeps_the_order)
 {
     struct block *big = block_take(&blocks);
