@@ -482,6 +482,18 @@ bool login_has_memory(struct peer *p)
     return false;
 }
 
+bool login_has_memory_to_subscribe(const struct peer *p)
+{
+    const struct broker *broker = p->shard->broker;
+
+    if (broker->base_memory_percent < FULL_FOR_SUBSCRIPTIONS_PERCENT ||
+        p->kind->account_of(p) == &broker->system)
+        return true;
+    log_ratelimited(LOG_WARN, "memory.subscription_refused", "cid=%llu ip=%s",
+                    (unsigned long long)p->cid, p->ip);
+    return false;
+}
+
 bool login_enter_account(struct peer *p, struct account *account)
 {
     bool is_listed;

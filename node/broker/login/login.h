@@ -173,6 +173,10 @@ void login_leave_node(struct peer *p);
 #define FULL_FOR_BACKENDS_PERCENT 80
 bool login_has_memory(struct peer *p);
 
+/* The same for a further subscription of a client, since many small leaks can fill a node, too. It logs a refusal. */
+#define FULL_FOR_SUBSCRIPTIONS_PERCENT 95
+bool login_has_memory_to_subscribe(const struct peer *p);
+
 /* With AUTH_EXTERNAL, lists the peer in account->load, so that accounts_renew() finds it. False when out of
  * memory. Call the second function when the peer changes its account, or is freed. It accepts an unlisted peer. */
 bool login_enter_account(struct peer *p, struct account *account);

@@ -61,6 +61,8 @@ enum status client_session_check_subscription(const struct client *c, struct byt
     if (options->max_sub_tokens > 0 &&
         (int64_t)subject_token_count(pattern) > options->max_sub_tokens)
         return STATUS_LINE_TOO_LONG;
+    if (count > 0 && !login_has_memory_to_subscribe(&c->peer)) /* a request needs one */
+        return STATUS_TOO_MANY_SUBSCRIPTIONS;
     return login_is_at_subscription_limit(&c->peer, count) ? STATUS_TOO_MANY_SUBSCRIPTIONS
                                                            : STATUS_OK;
 }

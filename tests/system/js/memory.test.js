@@ -186,9 +186,10 @@ it('slows only publishers whose messages have to wait', { skip: process.env.NATT
 
 // --- subscriptions
 
+const subscribe = (prefix, count) => times(count, (i) => `SUB ${prefix}.${i} ${prefix}.${i}\r\n`).join('');
+
 it('closes a client that leaks subscriptions, but no route and no other client', async (t) => {
     const nodes = await threeNodes(t, 'max_memory: 128mb');
-    const subscribe = (prefix, count) => times(count, (i) => `SUB ${prefix}.${i} ${prefix}.${i}\r\n`).join('');
     const honest = await Promise.all([...nodes, nodes[0]].map((node, i) => join(node, {}, subscribe(`honest.${i}`, 5000))));
     const leaker = await join(nodes[0]);
     let count = 0;
@@ -200,4 +201,15 @@ it('closes a client that leaks subscriptions, but no route and no other client',
     for (const node of nodes) assert.doesNotMatch(node.log, /memory.closed/);
     assert.ok(honest.every((socket) => !socket.destroyed));
     assertInTime(await roundTripMs(nodes[0], await join(nodes[0])), 1);
+});
+
+it('refuses further subscriptions when many clients leak a little', async (t) => {
+    const node = await startMember(t, 'max_memory: 64mb');
+    const fleet = await Promise.all(times(200, () => join(node)));
+    for (let round = 0; round < 100 && !/maximum subscriptions/.test(fleet[0].tail); round++)
+        for (const [i, socket] of fleet.entries()) assert.ok(await say(socket, subscribe(`leak.${i}.${round}`, 20)));
+    assert.match(fleet[0].tail, /maximum subscriptions exceeded/);
+    await node.logs('memory.subscription_refused');
+    closeAll(fleet);
+    await until(async () => !(await condition(node)).memory_full);
 });
