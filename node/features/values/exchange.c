@@ -135,6 +135,7 @@ struct run *exchange_accept_row(const struct exchange *x, const struct row *row)
         ((id & RUN_NODE_MASK) != x->node && !exchange_is_equal(x) &&
          exchange_knows_node(store, id)))
         return NULL;
+    x->partner->has_missed_line |= !runs_reserve(store, id, row->passed_ns);
     return runs_note_time(store, id, row->passed_ns);
 }
 
@@ -314,6 +315,8 @@ void exchange_tend(struct store *store, struct shard *home)
     asked = choose_node_to_ask(store);
     store_write_end(store, home);
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
+        if (x->partner->link != NULL && x->partner->has_missed_line)
+            link_close(x->partner->link, STATUS_OUT_OF_MEMORY);
         while (x->partner->link != NULL && send_due_line(x, x == asked))
             continue;
         if (x->partner->link != NULL && x->is_sending && !link_wait_for_room(x->partner->link))

@@ -31,6 +31,8 @@ struct partner {
     struct table exchanges;      /* by store */
     struct exchange *oldest;     /* those with something to send, in the order of their turns */
     struct exchange *newest;
+    /* An allocation has failed for a row or a hold. The other side sends these only once, so the link must close. */
+    bool has_missed_line;
 };
 
 /* The entries that the other side gets now. */

@@ -102,6 +102,15 @@ static bool has_room(const struct store *store, const struct shelf *share)
            (share == NULL || share->used.bytes < room_of(store) / SHARE_PART);
 }
 
+bool presence_has_room(const struct store *store, const struct subject *s)
+{
+    uint64_t person = s->value == NULL ? 0 : s->value->person;
+    const struct presence *p = store->presence;
+
+    return p == NULL ||
+           has_room(store, s->held != NULL ? s->held->share : share_find(&p->shares, person));
+}
+
 /* Returns NULL if there is no room. */
 static struct held *get_held(struct store *store, struct subject *s)
 {

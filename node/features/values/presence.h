@@ -22,6 +22,9 @@ enum hold_direction { HOLDS_UP, HOLDS_DOWN, HOLD_DIRECTIONS };
 /* The holds of one connection in one store. Its pointer begins as NULL. */
 struct holder;
 
+/* Whether the limits allow another hold of <s>. A hold then fails only for an allocation. */
+bool presence_has_room(const struct store *store, const struct subject *s);
+
 /* <direction> is always the same for a holder. False if there is no room. */
 bool presence_hold(struct store *store, struct holder **holder, enum hold_direction direction,
                    struct subject *s);

@@ -78,6 +78,11 @@ struct run *runs_get(struct store *store, uint32_t id)
     return run;
 }
 
+bool runs_reserve(struct store *store, uint32_t id, uint64_t time_ns)
+{
+    return time_ns <= store->runs.horizon_ns || runs_get(store, id) != NULL;
+}
+
 void runs_free(struct store *store)
 {
     runs_adopt_horizon(store, NEVER);

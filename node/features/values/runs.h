@@ -87,6 +87,9 @@ static inline struct row row_of(const struct run *run)
 struct run *runs_find(const struct runs *runs, uint32_t id);
 struct run *runs_get(struct store *store, uint32_t id);
 
+/* Adds the run if it is missing, and this time is later than the horizon. False when out of memory. */
+bool runs_reserve(struct store *store, uint32_t id, uint64_t time_ns);
+
 /* Sets the clock, and the node's part of ids. A clock that was corrected by much begins new runs. */
 void runs_follow_clock(struct store *store, const char *server_id);
 

@@ -493,7 +493,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
                                            entry_key_compare(key, entry_key_of(s->value)) > 0);
     if (e != NULL || (!a->has_won && !is_kept))
         return;
-    e = new_entry(store, a, is_kept);
+    e = runs_reserve(store, key.run, key.time_ns) ? new_entry(store, a, is_kept) : NULL;
     a->refusal = e == NULL ? out_of_memory : find_refusal(store, e);
     if (a->refusal != NULL) {
         free(e);

@@ -327,6 +327,7 @@ static bool may_take(const struct exchange *x, struct bytes subject)
 void transfer_on_hold(struct exchange *x, struct bytes words)
 {
     struct bytes subject = bytes_take_until(&words, ' ');
+    enum hold_direction inward = x->partner->outward == HOLDS_UP ? HOLDS_DOWN : HOLDS_UP;
     bool is_held = bytes_equal_str(words, "yes");
     struct store *store = x->store;
     const struct rule *rule;
@@ -340,9 +341,10 @@ void transfer_on_hold(struct exchange *x, struct bytes words)
                          bytes_equal_str(words, value_end_names[VALUE_NODE_LOST])
                              ? VALUE_NODE_LOST
                              : VALUE_CLIENT_GONE);
-    } else if (store->pinned != NULL && rule != NULL && rule->grace_ns > 0) {
-        presence_hold(store, &x->holder, x->partner->outward == HOLDS_UP ? HOLDS_DOWN : HOLDS_UP,
-                      store->pinned);
+    } else if (rule != NULL && rule->grace_ns > 0 && subject.len <= LAST_VALUE_SUBJECT_MAX) {
+        if (store->pinned == NULL || (!presence_hold(store, &x->holder, inward, store->pinned) &&
+                                      presence_has_room(store, store->pinned)))
+            x->partner->has_missed_line = true;
     }
     store_write_end(store, x->partner->home);
 }
@@ -423,6 +425,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
         enter_value(x, rule, a);
     store_add(store, rule, a);
     x->has_missed_entry |= a->is_missing;
+    x->partner->has_missed_line |= a->is_missing && rule->grace_ns > 0;
     if (a->is_new && a->age_ns < rule->max_age_ns)
         arrivals_mark_if_overdue(store, &a->stamp, x->wants_history);
     x->taken += a->is_new;
@@ -490,5 +493,5 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     store_write_end(store, home);
     if (is_news)
         news_publish_value(store, home, entry->subject, 0);
-    return STATUS_OK;
+    return x->partner->has_missed_line ? STATUS_OUT_OF_MEMORY : STATUS_OK;
 }

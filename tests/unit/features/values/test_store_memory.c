@@ -1,0 +1,188 @@
+/* Stores that are full, and allocations that fail. tests/sim plays both between whole nodes. */
+#include "tests/unit/features/values/value_lines.h"
+#include "tests/unit/support/out_of_memory.h"
+
+#define RULES                                                                                      \
+    "last_value: [ {subject: \"c.>\", keep: 1000}, {subject: \"p.>\", ends_with_client: true} ]\n"
+#define OF_B run_of("b", RUN_KEPT)
+#define MEMORY_BYTES 400000
+/* A quarter, the slack of a 32nd, and a few messages. */
+#define STORED_BYTES_MAX (MEMORY_BYTES / 4 + MEMORY_BYTES / 32 + 5000)
+
+static struct fake_route *b;
+static unsigned long long time_ns; /* of b's message */
+
+TestSuite(store_memory, .fini = fixture_close);
+
+static struct figures figures(void)
+{
+    probe_check(&fixture.broker.global);
+    return probe_figures(&fixture.broker.global);
+}
+
+/* --- failed allocations ----------------------------------------------------------------------- */
+
+/* Each attempt has a new node. */
+static void begin_attempt(uint32_t nth)
+{
+    if (nth > 1)
+        fixture_close();
+    begin(1, RULES);
+    b = met_node("b");
+    time_ns = in(0);
+}
+
+/* Returns whether an allocation has failed. */
+static bool receive_without_memory(uint32_t nth, bool for_good, const char *text)
+{
+    out_of_memory_begin(nth, for_good);
+    fake_route_say(b, text);
+    return out_of_memory_end();
+}
+
+static const char *live_message(void)
+{
+    return text_of("LVER 1 %llu %u 0 %llu 0\r\nRMSG $G c.a 1\r\n1\r\n", time_ns, OF_B, time_ns);
+}
+
+static const char *check_line(void)
+{
+    return text_of("LVSYNC $G CHECK 7%s\r\n", row(OF_B, time_ns));
+}
+
+static const char *heard_after(double seconds)
+{
+    pass(seconds);
+    settle();
+    return fake_route_heard(b);
+}
+
+static void expect_confirmation_after_transfer(void)
+{
+    fake_route_say(b, entry_in(OF_B, "c.a", time_ns, "1"));
+    done(b, row(OF_B, time_ns));
+    cr_expect_eq(count_of(fake_route_heard(b), "GOT 7"), 1);
+    cr_expect_str_eq(probe_history(&fixture.broker.global, "c.a"), "1 ");
+}
+
+Test(store_memory, live_message_that_fails_is_fetched_before_it_is_confirmed)
+{
+    for (uint32_t nth = 1; nth == 1 || figures().refused == 0; nth++) {
+        begin_attempt(nth);
+        cr_assert(receive_without_memory(nth, false, live_message()));
+    }
+    fake_route_say(b, check_line());
+    cr_assert_eq(count_of(heard_after(0.05), "GOT"), 0);
+    cr_assert_eq(count_of(heard_after(0.3), " WANT "), 1);
+    expect_confirmation_after_transfer();
+}
+
+Test(store_memory, transfer_with_a_failed_entry_is_repeated_after_a_pause)
+{
+    const char *text;
+
+    for (uint32_t nth = 1; nth == 1 || figures().refused == 0; nth++) {
+        begin_attempt(nth);
+        fake_route_say(b, check_line());
+        cr_assert_eq(count_of(heard_after(0.3), " WANT "), 1);
+        cr_assert(receive_without_memory(nth, false, entry_in(OF_B, "c.a", time_ns, "1")));
+    }
+    done(b, row(OF_B, time_ns));
+    text = heard_after(0.5);
+    cr_assert_eq(count_of(text, "GOT") + count_of(text, " WANT "), 0, "%s", text);
+    text = heard_after(0.7);
+    cr_assert_eq(count_of(text, " WANT all 0\r\n"), 1, "%s", text);
+    expect_confirmation_after_transfer();
+}
+
+Test(store_memory, check_of_a_run_that_cannot_be_added_is_not_confirmed)
+{
+    bool has_failed = true;
+
+    for (uint32_t nth = 1; has_failed; nth++) {
+        begin_attempt(nth);
+        has_failed = receive_without_memory(nth, false, check_line());
+        if (fake_route_status(b) == STATUS_OK)
+            cr_assert_eq(count_of(heard_after(0.05), "GOT"), 0);
+    }
+}
+
+Test(store_memory, value_is_not_stored_without_the_run_that_transfers_need)
+{
+    bool has_failed = true;
+
+    for (uint32_t nth = 1; has_failed; nth++) {
+        begin_attempt(nth);
+        has_failed = receive_without_memory(nth, false,
+                                            text_of("%sRMSG $G p.a 1\r\nx\r\n", lver(time_ns, 1)));
+        if (version_of("p.a") != 0)
+            cr_assert_eq(count_of(fetch(met_node("c"), ""), "LVAL $G p.a"), 1);
+    }
+}
+
+Test(store_memory, failed_hold_or_held_value_closes_the_route)
+{
+    bool has_failed = true;
+
+    for (uint32_t nth = 1; has_failed; nth++) {
+        begin_attempt(nth);
+        has_failed = receive_without_memory(
+            nth, false, text_of("LVSYNC $G HOLD p.a yes\r\n%s", entry("p.a", time_ns, "x")));
+        if (fake_route_status(b) == STATUS_OK)
+            cr_assert_str_eq(value_of("p.a"), "x");
+    }
+}
+
+/* --- full stores ------------------------------------------------------------------------------ */
+
+static void begin_limited(void)
+{
+    begin(2, RULES);
+    fixture.broker.accounts.store_settings.memory_bytes = MEMORY_BYTES;
+}
+
+/* Publishes 300 kB in one input. The home shard gets no turn. */
+static void flood(const char *prefix)
+{
+    struct buffer text = {.max = SIZE_MAX / 2};
+    struct client *c = join(1);
+
+    for (int i = 0; i < 150; i++)
+        buffer_printf(&text, "PUB %s.%d 2000\r\n%2000d\r\n", prefix, i, i);
+    fixture.is_still = true;
+    say_bytes(c, buffer_bytes(&text));
+    fixture.is_still = false;
+    buffer_fini(&text);
+}
+
+Test(store_memory, input_that_outruns_the_home_shard_evicts_and_is_not_refused)
+{
+    begin_limited();
+    flood("c");
+    cr_expect_gt(probe_node_bytes(&fixture.broker.global), MEMORY_BYTES / 4);
+    cr_expect_leq(probe_node_bytes(&fixture.broker.global), STORED_BYTES_MAX);
+    cr_expect_eq(figures().refused, 0);
+    cr_expect_str_not_empty(value_of("c.149"));
+    settle();
+    cr_expect_leq(probe_node_bytes(&fixture.broker.global), MEMORY_BYTES / 4);
+}
+
+Test(store_memory, presence_values_alone_cannot_exceed_the_bound)
+{
+    begin_limited();
+    flood("p");
+    settle();
+    cr_expect_leq(probe_node_bytes(&fixture.broker.global), STORED_BYTES_MAX);
+    cr_expect(figures().refused > 0 && figures().evicted == 0);
+    cr_expect_str_not_empty(value_of("p.0"));
+}
+
+Test(store_memory, holds_beyond_their_limit_leave_the_route_open)
+{
+    begin_limited();
+    b = met_node("b");
+    for (int i = 0; i < 1000; i++)
+        fake_route_sayf(b, "LVSYNC $G HOLD p.%d yes\r\n", i);
+    cr_expect_null(probe_subject(&fixture.broker.global, "p.999"));
+    cr_expect_eq(fake_route_status(b), STATUS_OK);
+}
