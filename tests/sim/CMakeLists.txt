@@ -1,10 +1,15 @@
 # Whole clusters in one process: natter-sim runs random workloads, test_* single situations.
-set(sources client.c dial.c faults.c history_oracle.c host.c job_oracle.c job_workload.c key_workload.c knowledge.c
-    leaf.c lookupd.c losses.c mesh.c network.c node.c oracle.c pick.c sim.c socket.c stores.c trace.c users.c
-    value_oracle.c value_workload.c ways.c wishes.c workload.c)
+set(sources allocations.c client.c dial.c faults.c history_oracle.c host.c job_oracle.c job_workload.c
+    key_workload.c knowledge.c leaf.c lookupd.c losses.c mesh.c network.c node.c oracle.c pick.c sim.c socket.c
+    stores.c trace.c users.c value_oracle.c value_workload.c ways.c wishes.c workload.c)
 
 add_library(natter_sim OBJECT ${sources})
 target_link_libraries(natter_sim PRIVATE natter_broker natter_lookupd_discovery)
+# The product's allocations can fail, and the simulator's own cannot: see allocations.h.
+foreach(function malloc calloc realloc strdup)
+    target_link_options(natter_sim INTERFACE LINKER:--wrap=${function})
+    target_compile_definitions(natter_sim PRIVATE ${function}=__real_${function})
+endforeach()
 add_library(natter_sim_main OBJECT main.c figure.c leaf_figure.c lookupd_figure.c)
 target_link_libraries(natter_sim_main PRIVATE natter_broker natter_lookupd_console natter_lookupd_discovery)
 set(natter_sim_parts natter_sim_main natter_sim natter_broker natter_lookupd_console natter_lookupd_discovery)

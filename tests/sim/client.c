@@ -2,6 +2,7 @@
 
 #include "node/broker/client/client.h"
 #include "node/broker/session/client_session.h"
+#include "tests/sim/allocations.h"
 #include "tests/sim/sim.h"
 
 #include <assert.h>
@@ -304,6 +305,7 @@ struct sim_client *sim_client_new(struct sim *sim, unsigned index)
     assert(sim->clients != NULL);
     sim->clients[sim->client_count++] = c;
     sim_log(&sim->trace, "c%u connects to %s", c->index, node->host.name);
+    allocations_begin_safe();
     sim_node_begin(node);
     setup.cid = atomic_fetch_add(&node->broker.last_cid, 1) + 1;
     client = client_session_begin(&setup);
@@ -312,6 +314,7 @@ struct sim_client *sim_client_new(struct sim *sim, unsigned index)
     sim_node_end(node);
     sim_client_say(c, bytes_of_str("CONNECT {\"verbose\":false,\"pedantic\":false,\"headers\":true,"
                                    "\"no_responders\":true,\"protocol\":1}\r\nPING\r\n"));
+    allocations_end_safe();
     return c;
 }
 
@@ -341,7 +344,9 @@ void sim_client_join(struct sim_client *c, unsigned account, bool is_restricted)
     sim_log(&c->sim->trace, "c%u joins account %s%s", c->index, sim_accounts[account],
             c->is_restricted ? ", restricted" : "");
     if (c->sim->users.auth != NULL) {
+        allocations_begin_safe();
         log_in(c);
+        allocations_end_safe();
         return;
     }
     sim_node_begin(c->socket.node);

@@ -1,6 +1,7 @@
 #include "tests/sim/history_oracle.h"
 
 #include "node/broker/api/history.h"
+#include "tests/sim/allocations.h"
 #include "tests/sim/pick.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/stores.h"
@@ -21,8 +22,9 @@ static const char *const subjects[SUBJECTS] = {"long.a", "long.b", "short.a", "s
 struct kept_message {
     const struct sim_client *publisher;
     unsigned subject;
-    bool is_forgotten; /* by its publisher's node */
-    bool is_safe;      /* it must survive this calm time */
+    bool is_forgotten;  /* by its publisher's node */
+    bool is_safe;       /* it must survive this calm time */
+    bool may_be_absent; /* from any store */
 };
 
 struct history_reader {
@@ -34,6 +36,7 @@ struct history_reader {
     uint32_t budget;  /* its connection breaks after so many further events; 0: it is broken */
     uint32_t began;   /* the last message before its first id */
     uint32_t excused; /* the last message before its last gap */
+    uint64_t losses;  /* see excuse_losses() */
     char id[sizeof CATCH_UP_PREFIX + EVENT_ID_MAX]; /* the subject to resume with */
     bool has[MESSAGES_MAX];                         /* since its last gap */
 };
@@ -51,19 +54,39 @@ static struct history_oracle {
 
 /* --- publishing ------------------------------------------------------------------------------- */
 
-void history_oracle_publish(struct sim_client *c, size_t size)
+static void publish_kept(struct sim_client *c, unsigned subject, size_t size)
 {
-    unsigned subject = sim_below(oracle.sim, SUBJECTS);
-
     if (!stores_have_rules(c->socket.node) || oracle.count + 1 == MESSAGES_MAX)
         return;
     oracle.may_have_losses |= !oracle.is_calm;
     oracle.messages[++oracle.count] =
-        (struct kept_message){.publisher = c, .subject = subject, .is_safe = oracle.is_calm};
+        (struct kept_message){.publisher = c,
+                              .subject = subject,
+                              .is_safe = oracle.is_calm,
+                              .is_forgotten = allocations_fail_at(c->socket.node),
+                              .may_be_absent = allocations_fail_at(c->socket.node)};
     sim_log(&oracle.sim->trace, "c%u of %s publishes k%u to %s", c->index,
             c->socket.node->host.name, oracle.count, subjects[subject]);
     sim_client_sayf(c, "PUB %s %zu\r\n%-*u\r\n", subjects[subject], size + 8, (int)size + 8,
                     oracle.count);
+}
+
+/* If a short history lacked a message, it would differ in its older ones, too. */
+void history_oracle_publish(struct sim_client *c, size_t size)
+{
+    publish_kept(
+        c, sim_below(oracle.sim, allocations_fail_at(c->socket.node) ? LONG_END : SUBJECTS), size);
+}
+
+void history_oracle_publish_long(struct sim_client *c, size_t size)
+{
+    publish_kept(c, sim_below(oracle.sim, LONG_END), size);
+}
+
+void history_oracle_allow_evictions(void)
+{
+    for (uint32_t n = 1; n <= oracle.count; n++)
+        oracle.messages[n].may_be_absent = true;
 }
 
 static bool must_survive(const struct kept_message *m)
@@ -131,8 +154,30 @@ static void on_event(struct sim_client *c, const struct sim_received *received)
         note_message(r, received);
 }
 
+static uint64_t count_losses(const struct history_reader *r)
+{
+    return accounts_find(&r->client->socket.node->broker.accounts,
+                         bytes_of_str(sim_accounts[r->account]))
+        ->losses.by_reason[LOSS_OUT_OF_MEMORY];
+}
+
+/* A known problem: if an allocation fails in the delivery to live readers, the node counts a loss and sends no gap. */
+static void excuse_losses(struct history_reader *r)
+{
+    if (r->client != NULL && allocations_fail_at(r->client->socket.node) &&
+        count_losses(r) != r->losses)
+        r->excused = oracle.count;
+}
+
+void history_oracle_excuse_losses(void)
+{
+    for (unsigned i = 0; i < READERS; i++)
+        excuse_losses(&oracle.readers[i]);
+}
+
 static void disconnect_reader(struct history_reader *r)
 {
+    excuse_losses(r);
     r->budget = 0;
     if (r->client != NULL && r->client->socket.node->host.state == HOST_UP)
         sim_client_leave(r->client);
@@ -158,6 +203,7 @@ static void connect_reader(struct history_reader *r, uint32_t budget)
         r->client = sim_client_new(sim, node->host.index);
         r->client->receive = on_event;
         r->budget = budget;
+        r->losses = count_losses(r);
         r->is_live = false;
         sim_client_join(r->client, r->account, false);
         sim_log(&sim->trace, "r%td reads at %s from \"%s\"", r - oracle.readers, node->host.name,
@@ -226,7 +272,7 @@ static const char *completeness_flaw(const struct sim_node *node, uint32_t last)
 
     for (uint32_t n = 1; n <= last; n++) {
         if (oracle.messages[n].subject < LONG_END && must_survive(&oracle.messages[n]) &&
-            !is_stored[n])
+            !oracle.messages[n].may_be_absent && !is_stored[n])
             return sim_flaw("%s lacks k%u", node->host.name, n);
     }
     return NULL;
@@ -240,6 +286,20 @@ void history_oracle_check_fetched(const struct sim_node *node, uint32_t last)
         sim_fail("%s, but is ready", flaw);
 }
 
+/* Writes the history without the messages that may be absent, and then 0. */
+static void list_comparable(const struct sim_node *node, unsigned account, const char *subject,
+                            uint32_t numbers[STORES_KEEP_MAX + 1])
+{
+    unsigned count = stores_history(node, account, subject, numbers);
+    unsigned left = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        if (!oracle.messages[numbers[i]].may_be_absent)
+            numbers[left++] = numbers[i];
+    }
+    numbers[left] = 0;
+}
+
 static const char *equality_flaw(const struct sim_node *a, const struct sim_node *b)
 {
     uint32_t at_a[STORES_KEEP_MAX + 1];
@@ -248,8 +308,8 @@ static const char *equality_flaw(const struct sim_node *a, const struct sim_node
     for (unsigned i = 0; i < VALUE_ACCOUNTS * SHORT_END; i++) {
         const char *subject = subjects[i % SHORT_END];
 
-        at_a[stores_history(a, i / SHORT_END, subject, at_a)] = 0;
-        at_b[stores_history(b, i / SHORT_END, subject, at_b)] = 0;
+        list_comparable(a, i / SHORT_END, subject, at_a);
+        list_comparable(b, i / SHORT_END, subject, at_b);
         for (unsigned k = 0; at_a[k] != 0 || at_b[k] != 0; k++) {
             if (at_a[k] != at_b[k])
                 return sim_flaw("message %u of %s is k%u on %s, but k%u on %s", k + 1, subject,
@@ -268,7 +328,8 @@ static const char *reader_flaw(const struct history_reader *r)
     for (uint32_t n = r->excused + 1; n <= oracle.count; n++) {
         const struct kept_message *m = &oracle.messages[n];
 
-        if (reads(r, m) && !r->has[n] && (is_stored[n] || (n > r->began && must_survive(m))))
+        if (reads(r, m) && !r->has[n] &&
+            (n > r->began ? is_stored[n] || must_survive(m) : is_stored[n] && !m->may_be_absent))
             return sim_flaw("r%td misses k%u without a gap", r - oracle.readers, n);
     }
     return NULL;

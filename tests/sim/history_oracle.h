@@ -17,14 +17,25 @@ struct sim;
 struct sim_client;
 struct sim_node;
 
-#define HISTORY_RULES                                                                              \
-    "{subject: \"long.*\", keep: 1000}, {subject: \"short.*\", keep: 3}, "                         \
+/* <limit> is further text for the rule of the long histories. */
+#define HISTORY_RULES(limit)                                                                       \
+    "{subject: \"long.*\", keep: 1000" limit "}, {subject: \"short.*\", keep: 3}, "                \
     "{subject: \"expiring.*\", keep: 5, max_age: \"1s\"}"
 
 void history_oracle_init(struct sim *sim);
 
-/* Publishes to a random subject, if the client's node has the rules. */
+/* Publishes to a random subject, if the client's node has the rules. If allocations fail at that node, any node may
+ * lack the message. */
 void history_oracle_publish(struct sim_client *c, size_t size);
+
+/* The same for a long history. */
+void history_oracle_publish_long(struct sim_client *c, size_t size);
+
+/* Any node may lack the messages up to now. Readers must still get each of them, or a gap. */
+void history_oracle_allow_evictions(void);
+
+/* Call this before allocations stop failing. Readers at that node may miss messages if it has counted losses. */
+void history_oracle_excuse_losses(void);
 
 /* Connects a random reader to a random node with its last id, or replaces it by a new reader. */
 void history_oracle_move_reader(void);

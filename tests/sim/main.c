@@ -195,6 +195,8 @@ struct sums {
     uint64_t published;
     uint64_t received;
     uint64_t lost;
+    uint64_t evicted;
+    uint64_t failed_allocations;
 };
 
 static void run_seed(const struct arguments *args, uint64_t seed, struct sums *sums)
@@ -218,6 +220,8 @@ static void run_seed(const struct arguments *args, uint64_t seed, struct sums *s
     sums->published += report.published;
     sums->received += report.received;
     sums->lost += report.lost;
+    sums->evicted += report.evicted;
+    sums->failed_allocations += report.failed_allocations;
     if (report.formed_seconds > sums->formed_seconds_max)
         sums->formed_seconds_max = report.formed_seconds;
     if (report.healed_seconds > sums->healed_seconds_max)
@@ -259,5 +263,8 @@ int main(int argc, char **argv)
            sums.runs, (unsigned long long)sums.nodes, sums.virtual_seconds,
            (unsigned long long)sums.published, (unsigned long long)sums.received,
            (unsigned long long)sums.lost, sums.formed_seconds_max, sums.healed_seconds_max);
+    if (args.kind == &last_values)
+        printf("%llu messages evicted, %llu allocations failed\n", (unsigned long long)sums.evicted,
+               (unsigned long long)sums.failed_allocations);
     return 0;
 }

@@ -6,6 +6,7 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/route_session.h"
 #include "node/broker/session/turn.h"
+#include "tests/sim/allocations.h"
 #include "tests/sim/dial.h"
 #include "tests/sim/sim.h"
 #include "tests/unit/support/account_lock.h"
@@ -301,8 +302,10 @@ static void open_route(struct sim_end *end)
     end->owner = socket;
     sim_node_begin(node);
     setup.cid = atomic_fetch_add(&node->broker.last_cid, 1) + 1;
+    allocations_begin_safe();
     peer = end->wire->is_leaf ? sim_leaf_open(&node->leaf, end, &setup)
                               : &route_session_open(&node->cluster, &setup, end->dial_target)->peer;
+    allocations_end_safe();
     end->dial_target = NULL;
     assert(peer != NULL);
     sim_socket_open(&socket->socket, peer);

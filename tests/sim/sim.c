@@ -1,6 +1,7 @@
 #include "tests/sim/sim.h"
 
 #include "lib/base/log.h"
+#include "tests/sim/allocations.h"
 #include "tests/sim/dial.h"
 
 #include <assert.h>
@@ -14,8 +15,11 @@
 
 void sim_set(struct sim *sim, struct deadline *deadline, uint64_t in_ns)
 {
-    bool is_set = timers_set(&sim->timers, &deadline->timer, sim->now_ns + in_ns);
+    bool is_set;
 
+    allocations_begin_safe();
+    is_set = timers_set(&sim->timers, &deadline->timer, sim->now_ns + in_ns);
+    allocations_end_safe();
     assert(is_set);
 }
 

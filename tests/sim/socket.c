@@ -3,6 +3,7 @@
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
+#include "tests/sim/allocations.h"
 #include "tests/sim/sim.h"
 
 #include <assert.h>
@@ -61,10 +62,13 @@ static void keep_rest(struct sim_socket *s, struct bytes rest)
 static void pass_input(struct sim_socket *s, struct bytes more, bool is_shared)
 {
     size_t len = s->kept_len + more.len;
-    struct block *block = block_take_sized(&s->peer->shard->blocks, len);
+    struct block *block;
     struct bytes in;
     size_t taken;
 
+    allocations_begin_safe();
+    block = block_take_sized(&s->peer->shard->blocks, len);
+    allocations_end_safe();
     assert(block != NULL);
     if (s->kept_len > 0)
         memcpy(block->data, s->kept, s->kept_len);

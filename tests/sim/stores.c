@@ -3,6 +3,7 @@
 #include "node/features/values/exchange.h"
 #include "tests/sim/client.h"
 #include "tests/sim/node.h"
+#include "tests/unit/features/values/store_probe.h"
 
 #include <assert.h>
 
@@ -55,6 +56,33 @@ bool stores_are_at_rest(const struct sim_node *node)
         }
     }
     return true;
+}
+
+struct stores_figures stores_figures(const struct sim_node *node)
+{
+    struct stores_figures f = {0};
+
+    for (const struct store *s = find_store(node, 0)->node->stores; s != NULL; s = s->next) {
+        f.bytes += s->figures.bytes + s->mark_bytes;
+        f.evicted += s->figures.evicted;
+        f.refused += s->figures.refused;
+        f.account_count = max_of(f.account_count, s->used.count);
+        f.account_bytes = max_of(f.account_bytes, s->figures.bytes);
+        for (const struct rule *rule = s->rules; rule != NULL; rule = rule->next) {
+            f.rule_count = max_of(f.rule_count, rule->shelves[MESSAGES].used.count);
+            f.rule_bytes = max_of(f.rule_bytes, rule->shelves[MESSAGES].used.bytes);
+        }
+    }
+    return f;
+}
+
+void stores_check(const struct sim_node *node)
+{
+    if (!stores_have_rules(node))
+        return;
+    for (const struct store *s = find_store(node, 0)->node->stores; s != NULL; s = s->next)
+        probe_check(s->account);
+    assert(stores_figures(node).bytes == probe_node_bytes(&node->broker.global));
 }
 
 uint64_t stores_change(const struct sim_node *node)

@@ -17,6 +17,22 @@ bool stores_have_rules(const struct sim_node *node);
 /* Whether the node has no hole, and neither fetches nor sends stored messages. */
 bool stores_are_at_rest(const struct sim_node *node);
 
+/* Of all stores of a node with rules. */
+struct stores_figures {
+    uint64_t bytes; /* with marks */
+    uint64_t evicted;
+    uint64_t refused;
+    uint64_t account_count; /* this and the rest: of the account or rule that has most */
+    uint64_t account_bytes;
+    uint64_t rule_count;
+    uint64_t rule_bytes;
+};
+
+struct stores_figures stores_figures(const struct sim_node *node);
+
+/* Asserts that the subjects, rules and figures of each store agree. */
+void stores_check(const struct sim_node *node);
+
 /* Returns a number that grows when a value changes. */
 uint64_t stores_change(const struct sim_node *node);
 

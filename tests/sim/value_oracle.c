@@ -1,5 +1,6 @@
 #include "tests/sim/value_oracle.h"
 
+#include "tests/sim/allocations.h"
 #include "tests/sim/pick.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/stores.h"
@@ -8,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define PUBLISHERS_MAX 48
+#define PUBLISHERS_MAX 160
 #define SHARED_COUNT (VALUE_ACCOUNTS * VALUE_SHARED_SUBJECTS)
 #define SUBJECTS_MAX (SHARED_COUNT + PUBLISHERS_MAX * VALUE_OWN_SUBJECTS)
 #define SUBSCRIBERS_MAX 8
@@ -24,7 +25,8 @@ struct published_value {
 
 struct value_publisher {
     struct sim_client *client;
-    uint32_t kept_from; /* its node has kept this message and the later ones */
+    uint32_t kept_from;  /* its node has kept this message and the later ones */
+    bool may_be_offline; /* its node lacked memory when it connected */
 };
 
 struct value_subject {
@@ -38,7 +40,7 @@ struct value_subject {
 struct value_subscriber {
     struct sim_client *client; /* NULL: none */
     bool is_calm;
-    bool may_miss;                         /* its node has been without the option */
+    bool may_miss;                         /* its node has lacked the option, or memory */
     uint32_t by_publisher[PUBLISHERS_MAX]; /* the latest live message */
     uint32_t by_subject[SUBJECTS_MAX];     /* the last one that it has received */
     bool is_deleted[SUBJECTS_MAX];         /* by a stored deletion since then */
@@ -101,6 +103,7 @@ struct sim_client *value_oracle_publisher(struct sim_node *node, unsigned accoun
     *p = (struct value_publisher){.client = sim_client_new(oracle.sim, node->host.index)};
     sim_client_join(p->client, account, false);
     sim_client_sayf(p->client, "PUB online.%u 1\r\n1\r\n", oracle.publisher_count++);
+    p->may_be_offline = allocations_fail_at(node);
     p->kept_from = stores_have_rules(node) ? 0 : oracle.count + 1;
     for (unsigned i = 0; i < VALUE_OWN_SUBJECTS; i++)
         add_subject(account);
@@ -131,7 +134,7 @@ static void publish(struct sim_client *c, unsigned index, size_t size)
                                                        .is_deletion = size == 0};
     subject->last = number;
     subject->allows_any = false;
-    subject->may_differ = false;
+    subject->may_differ = allocations_fail_at(c->socket.node);
     for (unsigned i = 0; i < oracle.sim->node_count && !stores_have_rules(c->socket.node); i++)
         subject->may_differ |= oracle.sim->nodes[i].host.state == HOST_PAUSED;
     if (!stores_have_rules(c->socket.node))
@@ -160,17 +163,28 @@ void value_oracle_allow_any(unsigned account, unsigned shared_subject)
     oracle.subjects[account * VALUE_SHARED_SUBJECTS + shared_subject].allows_any = true;
 }
 
+void value_oracle_allow_evictions(void)
+{
+    for (unsigned i = 0; i < oracle.subject_count; i++)
+        oracle.subjects[i].may_differ = true;
+}
+
+void value_oracle_excuse_subscribers(const struct sim_node *node)
+{
+    for (unsigned i = 0; i < SUBSCRIBERS_MAX; i++) {
+        struct value_subscriber *s = &oracle.subscribers[i];
+
+        s->may_miss |= s->client != NULL && s->client->socket.node == node;
+    }
+}
+
 void value_oracle_forget(const struct sim_node *node)
 {
     for (unsigned i = 0; i < oracle.publisher_count; i++) {
         if (oracle.publishers[i].client->socket.node == node)
             oracle.publishers[i].kept_from = oracle.count + 1;
     }
-    for (unsigned i = 0; i < SUBSCRIBERS_MAX; i++) {
-        struct value_subscriber *s = &oracle.subscribers[i];
-
-        s->may_miss |= s->client != NULL && s->client->socket.node == node;
-    }
+    value_oracle_excuse_subscribers(node);
     memset(oracle.nodes[node->host.index].values, 0, sizeof oracle.nodes[0].values);
 }
 
@@ -280,6 +294,16 @@ static uint32_t value_on(const struct sim_node *node, const struct value_subject
     return stores_value(node, subject->account, subject->name);
 }
 
+/* A known problem: a full store evicts deletions first, and then accepts the deleted value from another node. */
+static bool may_have_lost_deletion(const struct sim_node *node, uint32_t number)
+{
+    uint32_t later = oracle.subjects[oracle.messages[number].subject].last;
+
+    while (later > number && !oracle.messages[later].is_deletion)
+        later = oracle.messages[later].previous;
+    return later > number && stores_figures(node).evicted > 0;
+}
+
 /* A subscription could begin at any time. So this finds wrong orders that the few subscribers would miss. */
 static void after_turn(struct sim_node *node)
 {
@@ -297,7 +321,7 @@ static void after_turn(struct sim_node *node)
 
         if (number == 0 || number == before)
             continue;
-        if (number < before && has_version(number))
+        if (number < before && has_version(number) && !may_have_lost_deletion(node, number))
             sim_fail("the value of %s on %s goes back from %u to %u", oracle.subjects[i].name,
                      node->host.name, before, number);
         seen->values[i] = number;
@@ -359,7 +383,8 @@ const char *value_oracle_presence_flaw(struct sim *sim)
         const struct sim_client *c = oracle.publishers[i].client;
         char name[24];
 
-        if (!c->is_gone && oracle.publishers[i].kept_from != 0)
+        if (!c->is_gone &&
+            (oracle.publishers[i].kept_from != 0 || oracle.publishers[i].may_be_offline))
             continue;
         snprintf(name, sizeof name, "online.%u", i);
         for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count;

@@ -39,6 +39,12 @@ void value_oracle_publish_shared(struct sim_client *c, unsigned shared_subject, 
 /* Any message to this shared subject may win, until the next one is published. */
 void value_oracle_allow_any(unsigned account, unsigned shared_subject);
 
+/* Any node may lack the value of any subject, until the next one is published. */
+void value_oracle_allow_evictions(void);
+
+/* The present subscribers of the node may have missed values. */
+void value_oracle_excuse_subscribers(const struct sim_node *node);
+
 /* Connects a client that subscribes to all values of the account. Only the newest few stay. */
 void value_oracle_subscribe(struct sim_node *node, unsigned account);
 

@@ -2,6 +2,7 @@
 
 #include "lib/base/conf.h"
 #include "node/config/auth.h"
+#include "tests/sim/allocations.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/history_oracle.h"
 #include "tests/sim/pick.h"
@@ -10,6 +11,7 @@
 #include "tests/sim/value_oracle.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 /* In virtual seconds. */
 #define HEAL_SECONDS 40.0
@@ -23,14 +25,22 @@
 #define WALL_ERROR_MAX_NS (120 * SIM_SECOND_NS)
 #define TREE_WALL_ERROR_MAX_NS (29 * SIM_SECOND_NS) /* hubs believe less than nodes do */
 
-/* The users of users.h. Without them, a reload would move all clients to the global account. */
-#define CONFIGURATION(option)                                                                      \
-    option "authorization { users: [ {user: \"$G\", password: x} ] }\n"                            \
-           "accounts { shop { " option "users: [ {user: shop, password: x} ] } }"
+#define FULL_COUNT 40
+#define FULL_BYTES 40000 /* more than the largest message */
+#define ROUNDS_MAX 20    /* of a phase that repeats until it has had its effect */
 
-#define RULES(keep)                                                                                \
-    "last_value: [{subject: \"v.>\"" keep "}, " HISTORY_RULES                                      \
-    ", {subject: \"online.*\", ends_with_client: true}]\n"
+/* The limit at which stores are full. */
+enum limit { NODE_BYTES, ACCOUNT_COUNT, ACCOUNT_BYTES, RULE_COUNT, RULE_BYTES, NO_LIMIT };
+
+/* The users of users.h. Without them, a reload would move all clients to the global account. */
+#define CONFIGURATION(option, limits)                                                              \
+    option "authorization { " limits "users: [ {user: \"$G\", password: x} ] }\n"                  \
+           "accounts { shop { " option limits "users: [ {user: shop, password: x} ] } }"
+
+#define PRESENCE_RULE "{subject: \"online.*\", ends_with_client: true}"
+#define RULES(keep, limit)                                                                         \
+    "last_value: [{subject: \"v.>\"" keep limit "}, " HISTORY_RULES(limit) ", " PRESENCE_RULE "]"  \
+                                                                           "\n"
 
 struct configuration {
     struct conf *conf;
@@ -41,6 +51,8 @@ struct run {
     struct sim *sim;
     struct configuration with;
     struct configuration without;
+    struct configuration limited;
+    enum limit limit;
     struct sim_node *plain; /* never has the option; NULL: none */
     bool has_wrong_clocks;
     bool has_reloaded;
@@ -74,6 +86,32 @@ static bool is_tree(const struct sim *sim)
 static bool keeps_values(const struct sim *sim)
 {
     return sim->options.seed % 4 == 0;
+}
+
+static unsigned bound_of(enum limit limit)
+{
+    return limit == ACCOUNT_COUNT || limit == RULE_COUNT ? FULL_COUNT : FULL_BYTES;
+}
+
+static struct configuration read_rules(const struct sim *sim, enum limit limit)
+{
+    char of_account[64] = "";
+    char of_rule[32] = "";
+    char rules[400];
+    char text[1200];
+
+    if (limit == ACCOUNT_COUNT || limit == ACCOUNT_BYTES) {
+        snprintf(of_account, sizeof of_account, "limits { %s: %u }\n",
+                 limit == ACCOUNT_COUNT ? "max_last_values" : "max_last_value_bytes",
+                 bound_of(limit));
+    }
+    if (limit == RULE_COUNT || limit == RULE_BYTES)
+        snprintf(of_rule, sizeof of_rule, ", %s: %u",
+                 limit == RULE_COUNT ? "max_messages" : "max_bytes", bound_of(limit));
+    snprintf(rules, sizeof rules, RULES("%s", "%s"), keeps_values(sim) ? ", keep: 3" : "", of_rule,
+             of_rule);
+    snprintf(text, sizeof text, CONFIGURATION("%s", "%s"), rules, of_account, rules, of_account);
+    return read_configuration(text);
 }
 
 /* Leaf nodes connect only the first account. */
@@ -188,6 +226,7 @@ static void wait_until_agreed(struct run *run)
     for (unsigned i = 0; i < sim->node_count; i++) {
         if (sim_node_runs(&sim->nodes[i]))
             sim_node_check(&sim->nodes[i]);
+        stores_check(&sim->nodes[i]);
     }
     if (!nodes_agree(sim))
         sim_fail("%s", find_flaw(sim));
@@ -485,6 +524,155 @@ static void run_idle(struct run *run)
     run_rolling(run);
 }
 
+/* --- the last phase: lack of memory ----------------------------------------------------------- */
+
+static struct sim_node *pick_node_with_rules(struct run *run)
+{
+    struct sim_node *node;
+
+    do
+        node = sim_pick_node(run->sim, HOST_UP);
+    while (node == run->plain);
+    return node;
+}
+
+static void check_bounds(const struct run *run)
+{
+    for (unsigned i = 0; i < run->sim->node_count; i++) {
+        const struct sim_node *node = &run->sim->nodes[i];
+        struct stores_figures f =
+            stores_have_rules(node) ? stores_figures(node) : (struct stores_figures){0};
+        const uint64_t used[] = {[NODE_BYTES] = f.bytes,
+                                 [ACCOUNT_COUNT] = f.account_count,
+                                 [ACCOUNT_BYTES] = f.account_bytes,
+                                 [RULE_COUNT] = f.rule_count,
+                                 [RULE_BYTES] = f.rule_bytes};
+
+        if (f.refused > 0)
+            sim_fail("a full store of %s has refused a message", node->host.name);
+        if (used[run->limit] > bound_of(run->limit))
+            sim_fail("%s stores %llu, but its limit is %u", node->host.name,
+                     (unsigned long long)used[run->limit], bound_of(run->limit));
+    }
+}
+
+static void apply_limit(struct run *run, struct sim_node *node)
+{
+    if (run->limit == NODE_BYTES) {
+        node->broker.accounts.store_settings.memory_bytes =
+            (uint64_t)FULL_BYTES * STORE_MEMORY_PART;
+    } else if (node != run->plain && node->options.auth != run->limited.auth) {
+        sim_node_reload(node, run->limited.auth);
+    }
+}
+
+/* Publishes more than fits, and then a few messages that each node must keep. */
+static void overfill_stores(struct run *run)
+{
+    struct sim *sim = run->sim;
+
+    for (unsigned i = 0; i < 30; i++) {
+        struct sim_node *node = pick_node_with_rules(run);
+        struct sim_client *c = value_oracle_publisher(node, i % VALUE_ACCOUNTS);
+
+        for (unsigned k = 0; k < 4; k++)
+            history_oracle_publish_long(c, sim_between(sim, 600, 1500));
+        publish_at(sim, node, 2, 4000);
+        if (sim_happens(sim, 4))
+            value_oracle_subscribe(node, pick_account(sim));
+        sim_run(sim, sim_between(sim, 0, 3 * sim->network.latency_ns));
+        check_bounds(run);
+    }
+    sim_run_seconds(sim, 3); /* so the next messages are the newest, whatever the clocks say */
+    value_oracle_allow_evictions();
+    history_oracle_allow_evictions();
+    for (unsigned i = 0; i < VALUE_OWN_SUBJECTS; i++) {
+        struct sim_client *c = value_oracle_publisher(pick_node_with_rules(run), pick_account(sim));
+
+        value_oracle_publish(c, i, 500);
+        history_oracle_publish_long(c, 500);
+    }
+}
+
+static void run_full(struct run *run)
+{
+    struct sim *sim = run->sim;
+    struct sim_node *absent = pick_node_with_rules(run);
+
+    for (unsigned i = 0; i < sim->node_count; i++)
+        apply_limit(run, &sim->nodes[i]);
+    sim_run_seconds(sim, NEW_ID_SECONDS);
+    overfill_stores(run);
+    wait_until_agreed(run);
+    for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count; node++) {
+        if (node == run->plain)
+            continue;
+        if (stores_figures(node).evicted == 0)
+            sim_fail("%s has evicted nothing", node->host.name);
+        run->report->evicted += stores_figures(node).evicted;
+    }
+
+    (sim_happens(sim, 2) ? sim_node_pause : sim_node_stop)(absent);
+    sim_run_seconds(sim, sim_happens(sim, 2) ? ROUTE_CLOSES_SECONDS : 0);
+    overfill_stores(run);
+    (sim_node_runs(absent) ? sim_node_resume : sim_node_start)(absent);
+    apply_limit(run, absent);
+    wait_until_agreed(run);
+    check_bounds(run);
+}
+
+static void fail_allocations(struct run *run, struct sim_node *node)
+{
+    static const uint32_t one_in[] = {1, 3, 10, 10, 30, 100};
+    struct sim *sim = run->sim;
+
+    allocations_begin_failing(node, one_in[sim_below(sim, sizeof one_in / sizeof one_in[0])]);
+    for (unsigned i = 0; i < 30; i++) {
+        publish_at(sim, pick_node_with_rules(run), 1 + sim_below(sim, 6),
+                   sim_happens(sim, 8) ? 20000 : 100);
+        if (sim_happens(sim, 4))
+            value_oracle_subscribe(sim_pick_node(sim, HOST_UP), pick_account(sim));
+        sim_run(sim, sim_between(sim, 0, sim_happens(sim, 4) ? SIM_SECOND_NS : 10 * SIM_MS_NS));
+    }
+    history_oracle_excuse_losses();
+    run->report->failed_allocations += allocations_end_failing();
+    value_oracle_excuse_subscribers(node);
+}
+
+/* Goes on until an allocation has failed in a store. */
+static void run_out_of_memory(struct run *run)
+{
+    struct sim_node *node = pick_node_with_rules(run);
+
+    if (sim_happens(run->sim, 3)) { /* so it has to fetch everything */
+        sim_node_stop(node);
+        sim_node_start(node);
+    }
+    for (unsigned i = 0; i < 2 || stores_figures(node).refused == 0; i++) {
+        if (i == ROUNDS_MAX)
+            sim_fail("no allocation has failed in the stores of %s", node->host.name);
+        fail_allocations(run, node);
+        wait_until_agreed(run);
+    }
+}
+
+static void wait_for_presence(struct sim *sim)
+{
+    if (sim_run_until(sim, presence_is_right, HEAL_SECONDS) < 0)
+        sim_fail("%s", value_oracle_presence_flaw(sim));
+}
+
+/* It comes last, because the stores differ afterwards. Seeds with a step of 4, as with sanitizers, get both kinds. */
+static void run_memory_phase(struct run *run)
+{
+    struct sim *sim = run->sim;
+
+    faults_start_all_nodes(sim);
+    wait_until_agreed(run);
+    (sim->options.seed % 3 == 1 ? run_full : run_out_of_memory)(run);
+    wait_for_presence(sim);
+}
+
 /* --- a run ------------------------------------------------------------------------------------ */
 
 static struct sim *sim_new_from_seed(const struct workload *workload)
@@ -535,15 +723,17 @@ void value_workload_run(const struct workload *workload, struct workload_report 
                                                       run_burst,  run_crash,     run_pause,
                                                       run_calm,   run_rolling};
     struct sim *sim = sim_new_from_seed(workload);
-    struct run run = {
-        .sim = sim,
-        .with = read_configuration(keeps_values(sim) ? CONFIGURATION(RULES(", keep: 3"))
-                                                     : CONFIGURATION(RULES(""))),
-        .without = read_configuration(CONFIGURATION("")),
-        .plain = !is_tree(sim) && sim_happens(sim, 3) ? &sim->nodes[sim_below(sim, sim->node_count)]
-                                                      : NULL,
-        .has_wrong_clocks = sim_happens(sim, 2),
-        .report = report};
+    enum limit limit = (enum limit)(workload->seed % NO_LIMIT);
+    struct run run = {.sim = sim,
+                      .with = read_rules(sim, NO_LIMIT),
+                      .without = read_configuration(CONFIGURATION("", "")),
+                      .limited = read_rules(sim, limit),
+                      .limit = limit,
+                      .plain = !is_tree(sim) && sim_happens(sim, 3)
+                                   ? &sim->nodes[sim_below(sim, sim->node_count)]
+                                   : NULL,
+                      .has_wrong_clocks = sim_happens(sim, 2),
+                      .report = report};
     uint64_t error_max_ns = is_tree(sim) ? TREE_WALL_ERROR_MAX_NS : WALL_ERROR_MAX_NS;
 
     *report = (struct workload_report){.nodes = sim->node_count};
@@ -572,8 +762,9 @@ void value_workload_run(const struct workload *workload, struct workload_report 
             phases[sim_below(sim, sizeof phases / sizeof phases[0])](&run);
         wait_until_agreed(&run);
     }
-    if (sim_run_until(sim, presence_is_right, HEAL_SECONDS) < 0)
-        sim_fail("%s", value_oracle_presence_flaw(sim));
+    wait_for_presence(sim);
+    if (!is_tree(sim))
+        run_memory_phase(&run);
     report->virtual_seconds = (double)sim->now_ns / 1e9;
     report->steps = sim->steps;
     value_oracle_count(&report->published, &report->received);
@@ -582,6 +773,8 @@ void value_workload_run(const struct workload *workload, struct workload_report 
     value_oracle_fini();
     auth_free(run.with.auth);
     auth_free(run.without.auth);
+    auth_free(run.limited.auth);
     conf_free(run.with.conf);
     conf_free(run.without.conf);
+    conf_free(run.limited.conf);
 }

@@ -17,6 +17,12 @@
  *     calm       Nothing is broken, and a node joins. No message may be missing.
  *     rolling    The nodes restart one after another, sometimes after a long idle time. No kept message may be missing.
  *
+ * One of two phases ends the run. Each fails if it has had no effect.
+ *
+ *     full           The stores reach the limit of the node's memory, of their accounts or of their rules. Then one
+ *                    node pauses or restarts, and has to catch up.
+ *     out of memory  Allocations fail at one node, for a few seconds at a time.
+ *
  * Every third run has a tree of leaf nodes instead, and one account. Its connections are cut, slow and full, and its
  * nodes restart, crash and pause. Their clocks differ by less than a minute. Only last values and presence must agree.
  *

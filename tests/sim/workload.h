@@ -38,6 +38,8 @@ struct workload_report {
     uint64_t published;
     uint64_t received;
     uint64_t lost;
+    uint64_t evicted; /* by full stores */
+    uint64_t failed_allocations;
 };
 
 /* Runs the workload. Any error ends the process: see trace.h. */
