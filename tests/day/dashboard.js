@@ -7,7 +7,7 @@ const { Prometheus, panelQueries } = require('../deploy/monitoring/prometheus.js
 const STEP_SECONDS = 5;
 
 // This site does not produce these. tests/deploy/monitoring does.
-const ABSENT = /leafnode_rtt|certificate|heavy_work|memory_limit|log_events/;
+const ABSENT = /leafnode_rtt|certificate|heavy_work|log_events/;
 
 // These panels must rise above 0 while a row works.
 const BUSY = {
@@ -21,7 +21,7 @@ class Dashboard {
     nodes = []; // Prometheus.start() adds its process
 
     async start() {
-        const targets = [1, 2, 3, 4, 5, 6].flatMap((i) => [[`node-${i}`, `127.0.1.${i}:8222`], [`daemon-${i}`, `127.0.2.${i}:4161`]]);
+        const targets = [1, 2, 3, 4, 5, 6].flatMap((i) => [[`node-${i}`, `10.0.1.${i}:8222`], [`daemon-${i}`, `10.0.2.${i}:4161`]]);
         this.begun = Date.now() / 1000;
         this.prometheus = await Prometheus.start(this, Object.fromEntries(targets), `${STEP_SECONDS}s`);
     }

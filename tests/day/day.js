@@ -3,15 +3,18 @@
 
 const { fork } = require('node:child_process');
 const path = require('node:path');
-const { pause, until } = require('../harness');
+const { pause } = require('../harness');
 const { Dashboard } = require('./dashboard.js');
-const { COLUMNS, RECOVERY_MS, ROWS, openIn } = require('./promises.js');
+const { Problems } = require('./problems.js');
+const { COLUMNS, RECOVERY_MS, ROWS, SPREAD_MS, openIn } = require('./promises.js');
+const SABOTAGES = require('./sabotages.js');
 
 const IS_HELM = process.env.NATTER_SITE === 'helm';
 const { Site } = require(IS_HELM ? './helm-site.js' : './site.js');
 
 const LOGS = path.join(__dirname, '../../build/logs', IS_HELM ? 'day-helm' : 'day');
-const AFTERMATH_MS = 12_000; // longer than the grace of presence, and than the time that an instance has to move
+const AFTERMATH_MS = 12_000; // longer than the time that an instance has to move
+const JUDGED_MS = 5000; // of traffic after the recovery from a failure
 const ANSWER_TIMEOUT_MS = 600_000;
 
 // Each row has a process, so that the crowd does not delay the other clients. ask() calls a method of its Row.
@@ -27,41 +30,40 @@ function forkRow(name) {
     return { name, ask, end: () => { child.kill('SIGKILL'); return ended; } };
 }
 
-// Adds a fault to <cell> unless the problems of each daemon soon satisfy <isRight>.
-async function expectProblems(site, cell, measure, isRight) {
-    let lists = [];
-    cell.traffic.checks++;
-    await until(async () => (lists = await site.problems()).every(isRight), measure, RECOVERY_MS).catch(() => {
-        cell.broken[measure] = 1;
-        cell.examples[measure] = lists.flat().map(({ kind, text }) => `${kind}: ${text}`).join(' ');
-    });
-}
-
-// Returns the cells of one column, by row.
-async function runColumn(site, column, names) {
-    const rows = names.filter((name) => name !== 'problems').map(forkRow);
+// Returns the cells of one column, by row. <name> is that of a column, or of a sabotage.
+async function runColumn(site, name, names) {
+    const sabotage = SABOTAGES[name];
+    const column = COLUMNS[sabotage?.column ?? name];
+    const rows = names.filter((row) => row !== 'problems').map(forkRow);
     const askAll = (...args) => Promise.all(rows.map((row) => row.ask(...args)));
-    const problems = { traffic: { checks: 0 }, allowed: {}, broken: {}, examples: {} };
-    const noticed = (node) => expectProblems(site, problems, 'failure not named',
-        (list) => list.some((problem) => problem.node === node));
-    // The losses of a failure stay in the list for a while, on purpose.
-    const isLeftOver = ({ kind }) => !COLUMNS[column].isFailure || kind === 'node_lost';
-    const dashboard = column === 'update' && !IS_HELM ? new Dashboard() : null;
+    const problems = new Problems(site, column);
+    const noticed = () => problems.expectFailure();
+    const dashboard = name === 'update' && !IS_HELM ? new Dashboard() : null;
     try {
         await site.start();
         await dashboard?.start();
-        await askAll('connect', site.addresses, column);
+        let expiry;
+        for (const row of rows) { // one after another, so that the proxy gives each node some clients of each row
+            if (column.expiresTokens && ROWS[row.name].hasPods) expiry ??= site.expireTokens?.();
+            await row.ask('connect', site.addresses, column);
+        }
+        await pause(SPREAD_MS);
         await askAll('begin');
-        const event = { begin: Date.now() };
-        await (column === 'burst' ? askAll('burst') : site[column](noticed));
+
+        const [queues] = Object.values(await site.askDaemons('queues'));
+        const event = { begin: Date.now(), owners: Object.fromEntries(queues.map(({ subject, owner }) => [subject, owner])) };
+        if (!IS_HELM) problems.watch(); // kubectl is too slow for that
+        await askAll('announce', event);
+        await Promise.all([expiry, sabotage?.event(site, noticed) ?? (name === 'burst' ? askAll('burst') : site[name](noticed))]);
         event.end = Date.now();
-        await pause(COLUMNS[column].isFailure ? RECOVERY_MS : AFTERMATH_MS);
-        const [cells] = await Promise.all([askAll('finish', column, event),
-            expectProblems(site, problems, 'problems left', (list) => !list.some(isLeftOver))]);
-        await dashboard?.check(problems, names);
-        return { ...Object.fromEntries(rows.map(({ name }, i) => [name, cells[i]])), problems };
+        await pause(column.harms ? RECOVERY_MS + JUDGED_MS : AFTERMATH_MS);
+        const [cells] = await Promise.all([askAll('finish', event), problems.expectNone()]);
+        await dashboard?.check(problems.cell, names);
+        console.log(`  The event began at ${new Date(event.begin).toISOString()}, and took ${Math.round((event.end - event.begin) / 1000)} s.`);
+        return { ...Object.fromEntries(rows.map((row, i) => [row.name, cells[i]])), problems: structuredClone(problems.cell) };
     } finally {
-        await Promise.all([site.end(path.join(LOGS, column)), dashboard?.end(), ...rows.map((row) => row.end())]);
+        problems.isStopped = true;
+        await Promise.all([site.end(path.join(LOGS, name)), dashboard?.end(), ...rows.map((row) => row.end())]);
     }
 }
 
@@ -82,9 +84,11 @@ function judge(row, column, { traffic, allowed, broken, examples, seconds }) {
 }
 
 async function main(words) {
-    const [rows, columns] = [Object.keys(ROWS), Site.columns ?? Object.keys(COLUMNS)];
+    const isSabotage = words[0] === '--sabotage' && Boolean(words.shift());
+    const events = isSabotage ? SABOTAGES : COLUMNS;
+    const [rows, columns] = [Object.keys(ROWS), Site.columns ?? Object.keys(events)];
     if (!words.every((word) => rows.includes(word) || columns.includes(word))) {
-        console.error(`usage: tests/day/run [ROW | COLUMN]...\n  rows: ${rows.join(' ')}`
+        console.error(`usage: tests/day/run [--sabotage] [ROW | COLUMN]...\n  rows: ${rows.join(' ')}`
             + `\n  columns: ${columns.join(' ')}`);
         return 2;
     }
@@ -92,15 +96,20 @@ async function main(words) {
     const table = { '': chosen(columns) };
     const summary = [];
     for (const [i, column] of chosen(columns).entries()) {
-        console.log(`[${i + 1}/${chosen(columns).length}] ${COLUMNS[column].title}`);
+        console.log(`[${i + 1}/${chosen(columns).length}] ${events[column].title} (after ${Math.round(process.uptime())} s)`);
         for (const [row, cell] of Object.entries(await runColumn(new Site(), column, chosen(rows)))) {
-            const { entry, lines } = judge(row, column, cell);
+            const { entry, lines } = judge(row, events[column].column ?? column, cell);
             (table[row] ??= []).push(entry);
             summary.push(...lines);
         }
     }
     console.log(`\nAfter ${Math.round(process.uptime())} s. A cell shows the seconds from the end of its event until all was well.`);
     for (const row in table) console.log([row, ...table[row]].map((text) => text.padEnd(14)).join('').trimEnd());
+    if (isSabotage) {
+        const unnoticed = Object.values(table).slice(1).flat().filter((entry) => !entry.startsWith('FAILED')).length;
+        console.log(unnoticed > 0 ? `${unnoticed} cells have not noticed their sabotage.` : 'Each cell has failed, as it must.');
+        return unnoticed > 0 ? 1 : 0;
+    }
     for (const line of summary.sort().reverse()) console.log(line);
     return summary.some((line) => line.startsWith('FAILED')) ? 1 : 0;
 }

@@ -1,7 +1,8 @@
 'use strict';
-// feed: numbered messages that each reader must get once, and in the order of each publishing connection.
+// feed: numbered messages that each reader must get once, in time, and in the order of each publishing connection.
 
 const { pause } = require('../harness');
+const { ANY_NODE, SPREAD_MS } = require('./promises.js');
 
 const PAYLOAD_BYTES = 100;
 
@@ -10,22 +11,25 @@ class Feed {
     readers = [];
 
     // With <isKept>, neither a reconnect nor a failure excuses a missing message. Only the reader's <hasGap> does.
-    constructor(row, name, { isKept = false } = {}) {
-        Object.assign(this, { row, name, isKept });
+    // A node may hold a message back for <heldMs>.
+    constructor(row, name, { isKept = false, heldMs = 0 } = {}) {
+        Object.assign(this, { row, name, isKept, delayMsMax: heldMs + row.slackMs });
         row.count(`${name} received`, 0);
         row.atEnd(() => this.readers.flatMap((reader) => [...this.faultsOf(reader)]));
     }
 
     // <send> gets a payload and its number, and returns when the node has confirmed it. If the publisher's <connection>
-    // was down meanwhile, the library may have dropped or repeated the message.
+    // was down meanwhile, the library may have dropped or repeated the message. A publisher that stays at no node
+    // returns { node } from <send>, or has that member in its error.
     async publish(connection, send) {
         const message = { number: this.messages.length, at: Date.now(), source: connection?.breaks.at(-1) ?? connection };
         this.messages.push(message);
+        const nodesOf = (result) => (connection?.node ? connection.nodesIn(message.at) : [result?.node ?? ANY_NODE]);
         try {
-            await send(String(message.number).padEnd(PAYLOAD_BYTES), message.number);
+            message.nodes = nodesOf(await send(String(message.number).padEnd(PAYLOAD_BYTES), message.number));
         } catch (error) {
             await pause(0); // a library may report the error before the disconnect
-            throw Object.assign(new Error(error.message), { isExcused: connection?.wasAway(message.at) });
+            throw Object.assign(new Error(error.message), { nodes: nodesOf(error), isExcused: connection?.wasAway(message.at) });
         }
         message.isInterrupted = connection?.wasAway(message.at);
         message.isConfirmed = !message.isInterrupted;
@@ -36,39 +40,50 @@ class Feed {
         const reader = { connection, arrivals: [] };
         reader.receive = (payload) => {
             this.row.count(`${this.name} received`);
-            reader.arrivals.push({ message: this.messages[Number(payload)], breaks: connection.breaks.length });
+            reader.arrivals.push({ message: this.messages[Number(payload)], arrivedAt: Date.now(), breaks: connection.breaks.length });
         };
         this.readers.push(reader);
         return reader;
     }
 
     * faultsOf(reader) {
-        const fault = (what, { number, at }, more) => ({ measure: `${this.name} ${what}`, example: `number ${number}`, at, ...more });
-        const seen = new Set();
+        const { connection } = reader;
+        const fault = (what, { number, at }, more) => ({ measure: `${this.name} ${what}`, example: `number ${number}`, at, isFinal: what !== 'missing', ...more });
+        const wayOf = ({ nodes, at }) => [...nodes, ...connection.nodesIn(at, at + this.delayMsMax)];
+        const seen = new Map(); // with the number of the reader's breaks until then
         const newest = new Map();
-        for (const { message } of reader.arrivals) {
+        for (const { message, arrivedAt, breaks } of reader.arrivals) {
             if (seen.has(message)) {
-                yield fault('twice', message, { isExcused: message.isInterrupted });
-            } else if (message.isConfirmed && message.source) {
-                if (message.number < newest.get(message.source)) yield fault('out of order', message);
-                else newest.set(message.source, message.number);
+                // A reader that reconnects quickly can overtake a plain message on its way to the next node.
+                const mayRepeat = this.isKept ? reader.hasGap : seen.get(message) < breaks;
+                yield fault('twice', message, { isExcused: message.isInterrupted || mayRepeat });
+            } else if (message.isConfirmed) {
+                // Confirmations skip a node that is late or cut off, so kept messages on such a way can change places.
+                if (message.number < newest.get(message.source)) yield fault('out of order', message, { nodes: this.isKept ? wayOf(message) : undefined });
+                else if (message.source) newest.set(message.source, message.number);
+
+                const ms = arrivedAt - Math.max(message.at, ...connection.breaksIn(message.at, arrivedAt).map(({ to }) => to));
+                const late = { at: message.at, nodes: wayOf(message) };
+                if (!this.row.isAllowed(late)) this.row.peak(`longest way of ${this.name} in ms`, ms);
+                if (ms > this.delayMsMax) yield fault('late', message, late);
             }
-            seen.add(message);
+            seen.set(message, breaks);
         }
         for (const message of this.messages) {
             if (!message.isConfirmed || seen.has(message)) continue;
-            yield fault('missing', message, this.isKept ? { at: undefined, isExcused: reader.hasGap }
-                : { isExcused: fellIntoBreak(message, reader, this.row.patienceMs) });
+            // A PONG confirms only that one node has the message, so a kept one can die with that node.
+            const hasDied = this.row.column.endsConnections && message.source?.wasAway?.(message.at, message.at + this.delayMsMax);
+            yield fault('missing', message, this.isKept ? { isExcused: reader.hasGap || hasDied }
+                : { nodes: wayOf(message), isExcused: this.fellIntoBreak(message, reader) });
         }
     }
-}
 
-// Whether <message> was sent before the reader was back, and after the last message that its old connection got from
-// the same source. A reader that stays away for <patienceMs> has no excuse.
-function fellIntoBreak({ number, at, source }, { connection, arrivals }, patienceMs) {
-    const next = source && arrivals.find(({ message }) => message.source === source && message.number > number);
-    return connection.breaks.slice(0, next?.breaks)
-        .some(({ from, to }) => to < Infinity && at <= to && Math.abs(at - from) <= patienceMs);
+    // Whether <message> was sent before the reader was back, and after the last message that its old connection got
+    // from the same source. The row limits the number and the length of the breaks.
+    fellIntoBreak({ number, at, source }, { connection, arrivals }) {
+        const next = source && arrivals.find(({ message }) => message.source === source && message.number > number);
+        return connection.breaks.slice(0, next?.breaks).some(({ from, to }) => from - this.delayMsMax <= at && at <= to + SPREAD_MS);
+    }
 }
 
 module.exports = { Feed };

@@ -5,7 +5,7 @@
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
-const { COLUMNS, OPEN, RECOVERY_MS, ROWS, openIn } = require('./promises.js');
+const { COLUMNS, OPEN, ROWS, SLACK_MS, openIn } = require('./promises.js');
 
 const PAGE = path.join(__dirname, '../../docs/reference/guarantees.md');
 const GENERATED = /(?<=<!-- written by tests\/day\/guarantees.js -->\n)[^]*(?=<!-- end -->)/;
@@ -13,23 +13,39 @@ const GENERATED = /(?<=<!-- written by tests\/day\/guarantees.js -->\n)[^]*(?=<!
 const line = (cells) => `| ${cells.join(' | ')} |\n`;
 const table = (head, rows) => `${line(head)}|${'---|'.repeat(head.length)}\n${rows.map(line).join('')}`;
 
-function promise({ isFailure, reconnects }) {
-    if (isFailure) return `right again within ${RECOVERY_MS / 1000} s`;
-    return reconnects === 0 ? 'no reconnect, no loss' : `at most ${reconnects} reconnect${reconnects > 1 ? 's' : ''}`;
+const seconds = (ms) => `${Math.ceil(ms / 100) / 10} s`;
+
+// What a failure may cost a row.
+function harm(row, { harms, blindDaemon }) {
+    const way = harms.length > 1 ? 'across the link' : 'through that node';
+    if (ROWS[row].isKept) return `delay or \`gap\` only ${way}`;
+    if (row !== 'instances') return `loss only ${way}`;
+    if (harms.length > 1) return 'none missing';
+    return blindDaemon ? 'only those of the other side missing' : 'only those of that node missing';
+}
+
+function bound(row, column) {
+    if (row === 'problems') return column.problem ? `\`${column.problem}\` within ${seconds(column.namedMs)}` : column.leaves ? 'only slow consumers and their losses' : 'empty afterwards';
+    const { delayMs, isKept, slackMs = SLACK_MS } = ROWS[row];
+    const away = `away ${seconds(delayMs + slackMs)}`;
+    if (column.harms) return column.endsConnections ? `${away}; ${harm(row, column)}` : harm(row, column);
+    const whole = row === 'instances' ? 'none missing' : 'no loss';
+    if (column.reconnects > 0) return `${column.reconnects} × ${away}; ${isKept || row === 'instances' ? whole : 'loss only then'}`;
+    return ['jobs', 'instances'].includes(row) ? whole : `${whole}; delay ${seconds(column.slackMs ?? slackMs)}`;
 }
 
 function cell(row, column) {
     const notes = openIn(row, column).map((entry) => OPEN.indexOf(entry) + 1);
-    return notes.length > 0 ? `**open**: ${notes.join(', ')}` : 'holds';
+    return bound(row, COLUMNS[column]) + (notes.length > 0 ? ` (**open**: ${notes.join(', ')})` : '');
 }
+
+const tableOf = (columns) => table(['', ...columns.map((column) => COLUMNS[column].title)],
+    Object.entries(ROWS).map(([row, { title }]) => [title, ...columns.map((column) => cell(row, column))]));
 
 for (const { rows, measured, cause } of OPEN)
     assert.ok(rows.every((row) => row in ROWS) && Object.keys(measured).every((column) => column in COLUMNS), `no such cell: ${cause}`);
 
-const cells = table(['', ...Object.values(COLUMNS).map(({ title }) => title)], [
-    ['**the promise**', ...Object.values(COLUMNS).map(promise)],
-    ...Object.entries(ROWS).map(([row, title]) => [title, ...Object.keys(COLUMNS).map((column) => cell(row, column))]),
-]);
+const cells = [false, true].map((isFailure) => tableOf(Object.keys(COLUMNS).filter((name) => 'harms' in COLUMNS[name] === isFailure))).join('\n');
 const notes = table(['open', 'you may see', 'cause'], OPEN.map(({ measures, cause }, i) => [i + 1, measures.join(', '), cause]));
 const expected = OPEN.length > 0 ? `${cells}\n${notes}` : cells;
 

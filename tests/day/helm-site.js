@@ -2,33 +2,26 @@
 // helm-site: the servers of tests/day as a release of the chart, in tests/deploy/chart/kubernetes.
 //
 // The release has a namespace of its own, and the chart's default timings. Clients use its Services directly.
+// Its stores begin empty, and no token expires: Kubernetes issues none for less than ten minutes.
 
+const assert = require('node:assert/strict');
 const { execFile } = require('node:child_process');
 const crypto = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
 const { promisify } = require('node:util');
 const { Process, TIMEOUT_MS, until } = require('../harness');
+const { CHART, PODS, makeCertificate, makeValues } = require('./values.js');
 
-const CHART = path.join(__dirname, '../../deploy/helm/natter');
 const RESOLVER = process.env.NATTER_RESOLVER; // the address in /etc/resolv.conf
 const [repository, tag] = process.env.NATTER_IMAGE.split(':');
 const SMALL = { requests: { cpu: '20m', memory: '64Mi' } }; // for machines with two cores
 const LOGIN_SECONDS = 30; // on a busy machine, the process of a row can stall between its connect and its request
+const SLACK_MS = 15_000; // Kubernetes and two releases keep the machine busy
 
-const VALUES = {
-    image: { repository, tag },
-    resources: SMALL,
-    lookupd: { resources: SMALL },
-    websocket: { enabled: true },
-    redis: { enabled: true },
-    mqtt: { enabled: true },
-    dns: { enabled: true, accounts: ['SHOP'] },
-    config: { websocket: { http: true, token_cookie: 'token', handshake_timeout: `${LOGIN_SECONDS}s` } },
-    accessSecret: 'access',
-    extraVolumes: [{ name: 'day', secret: { secretName: 'access' } }],
-    extraVolumeMounts: [{ name: 'day', mountPath: '/day' }],
-};
+const VALUES = { ...makeValues(), image: { repository, tag }, resources: SMALL, lookupd: { resources: SMALL } };
+VALUES.config.websocket.handshake_timeout = `${LOGIN_SECONDS}s`;
+VALUES.config.authorization.timeout = LOGIN_SECONDS;
 
 const zone = (name, server) => `${name}:53 {\n bind ${RESOLVER}\n forward . ${server}\n}\n`;
 
@@ -41,23 +34,23 @@ class Site {
 
     async start() {
         const tokenSecret = crypto.randomBytes(32).toString('hex');
-        const access = fs.readFileSync(path.join(__dirname, 'access.conf'), 'utf8').replace('$SECRET_FILE', '"/day/token"')
-            .replace('authorization {', `$& timeout: ${LOGIN_SECONDS}`);
         await this.run('kubectl', 'create', 'namespace', this.namespace);
-        await this.run('kubectl', 'create', 'secret', 'generic', 'access',
-            `--from-literal=access.conf=${access}`, `--from-literal=token=${tokenSecret}`);
+        await this.createSecret('people', { secret: tokenSecret });
+        await this.createSecret('certificate', makeCertificate('DNS:day-natter-lookupd'));
+        for (const pod of PODS) await this.writeToken(pod);
         await this.upgrade();
         this.password = atob((await this.get('secret/day-natter-passwords')).data['operator-password']);
-        await until(async () => (await this.askDaemons('nodes')).every((nodes) => nodes.length === 3));
+        await until(async () => Object.values(await this.askDaemons('nodes')).every((nodes) => nodes.length === 3));
 
-        const [nodes, dns] = (await this.get('service/day-natter', 'service/day-natter-dns')).items.map(({ spec }) => spec.clusterIP);
+        const [nodes, dns, api] = (await this.get('service/day-natter', 'service/day-natter-dns', 'service/day-natter-api'))
+            .items.map(({ spec }) => spec.clusterIP);
         const corefile = path.join(this.resolver.folder, 'Corefile');
         fs.writeFileSync(corefile, zone('natter', dns) + zone('.', process.env.NODE_ADDRESS));
         await this.resolver.start(['-conf', corefile]).logs('CoreDNS');
         const web = `http://${nodes}:8080`;
         await until(() => fetch(`${web}/natter.js`), 'the Service has its nodes');
         this.addresses = { nats: `${nodes}:4222`, redis: `${nodes}:6379`, mqtt: `${nodes}:1883`, web, webForCrowd: web,
-            dns: `${RESOLVER}:53`, tokenSecret };
+            dns: `${RESOLVER}:53`, api: `http://${api}:4161`, tokenSecret, tokens: process.env.TMPDIR, slackMs: SLACK_MS };
     }
 
     // Saves the logs in <folder>. Throws if a server has ended by itself.
@@ -70,9 +63,6 @@ class Site {
         await this.run('kubectl', 'delete', 'namespace', this.namespace, '--wait=false');
         if (crashed) throw new Error(`${crashed.metadata.name} has restarted: ${JSON.stringify(crashed.status.containerStatuses)}`);
     }
-
-    // Returns one list for each daemon.
-    problems() { return this.askDaemons('problems'); }
 
     // --- events
 
@@ -102,6 +92,19 @@ class Site {
         return (await this.get('pods', `--selector=app.kubernetes.io/component in (${components})`)).items;
     }
 
+    createSecret(name, files) {
+        return this.run('kubectl', 'create', 'secret', 'generic', name, ...Object.entries(files).map(([key, text]) => `--from-literal=${key}=${text}`));
+    }
+
+    // Runs that share a Kubernetes share the ServiceAccounts, too.
+    async writeToken(pod) {
+        const [namespace, name] = pod.split('.');
+        const create = (...args) => this.run('kubectl', 'create', ...args, '--namespace', namespace);
+        for (const object of [['namespace', namespace], ['serviceaccount', name]])
+            await create(...object).catch((error) => assert.match(error.message, /already exists/));
+        fs.writeFileSync(path.join(process.env.TMPDIR, pod), (await create('token', name, '--audience=natter')).trim());
+    }
+
     async upgrade(values) {
         const file = path.join(process.env.TMPDIR, 'values.json');
         fs.writeFileSync(file, JSON.stringify({ ...VALUES, ...values }));
@@ -116,12 +119,13 @@ class Site {
         for (const { metadata } of pods) await this.run('kubectl', 'wait', '--for=delete', '--timeout=5m', `pod/${metadata.name}`);
     }
 
+    // Returns a list of the API, such as `problems`, by the name of each daemon.
     async askDaemons(list) {
         const headers = { authorization: `Basic ${btoa(`operator:${this.password}`)}` };
-        return Promise.all((await this.pods('lookupd')).map(async ({ status }) => {
+        return Object.fromEntries(await Promise.all((await this.pods('lookupd')).map(async ({ metadata, status }) => {
             const response = await fetch(`http://${status.podIP}:4161/${list}`, { headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
-            return (await response.json())[list];
-        }));
+            return [metadata.name, (await response.json())[list]];
+        })));
     }
 }
 

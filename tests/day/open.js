@@ -4,4 +4,59 @@
 // <measured> has the open columns, each with the highest count of one cell in a run on two processors. A count of 0
 // means that the cause applies to that column, but needs an unlucky moment.
 
-module.exports = [];
+module.exports = [{
+    rows: ['nats', 'jobs', 'instances'],
+    measures: ['pods closed at the expiry'],
+    measured: { reload: 28, update: 32 },
+    cause: 'A node closes a pod when its token expires.',
+}, {
+    rows: ['nats'],
+    measures: ['no responders at the expiry'],
+    measured: { reload: 4, update: 4 },
+    cause: 'The tokens of replicas that have started together expire together, so all replicas are away at once.',
+}, {
+    rows: ['nats'],
+    measures: ['false errors in a reconnect'],
+    measured: { reload: 0, update: 5, scale: 0, kill: 2 },
+    cause: 'The chart advertises the gate, which redirects a client by two errors. nats.js reports them, and waits 2 s.',
+}, {
+    rows: ['jobs'],
+    measures: ['responses refused after a reconnect'],
+    measured: { update: 6, scale: 4, kill: 2 },
+    cause: 'A pod may respond only on the connection that got the request. The job is done, but its caller times out.',
+}, {
+    rows: ['jobs'],
+    measures: ['posted jobs lost after a 204'],
+    measured: { hang: 0, partition: 12, link: 0 },
+    cause: 'A node confirms a job before the owner of its queue has it, and needs nine seconds to notice a silent owner.',
+}, {
+    rows: ['mqtt'],
+    measures: ['statuses of devices without an id wrong'],
+    measured: { update: 6, scale: 6 },
+    cause: 'A node that stops holds a will for 5 s. If the device returns with another client id, that will replaces its new status.',
+}, {
+    rows: ['mqtt'],
+    measures: ['wills at the end of a drain'],
+    measured: { update: 8, scale: 0 },
+    cause: 'A node that stops waits only 1.25 s for the last devices that it closes. mqtt.js needs a little over 1 s to return.',
+}, {
+    rows: ['pages'],
+    measures: ['reconnects', 'slow reconnects'],
+    measured: { hang: 3 },
+    cause: 'The script replaces its stream to renew a token or presence. If the proxy chooses the hung node, the old stream ends first.',
+}, {
+    rows: ['pages'],
+    measures: ['people left over after a change of nodes'],
+    measured: { update: 1, scale: 0, kill: 0, hang: 7, partition: 36, link: 24 },
+    cause: 'The script moves to a node that no longer has a person, or never had. It gets no notice, and compares its list only after ten minutes.',
+}, {
+    rows: ['instances'],
+    measures: ['services denied', 'lookups of a database failed'],
+    measured: { partition: 36 },
+    cause: 'A daemon that is cut off takes the other nodes for dead. For their services it gives SERVFAIL, and NXDOMAIN after 20 s.',
+}, {
+    rows: ['instances'],
+    measures: ['instances missing', 'services denied', 'lookups of a database failed'],
+    measured: { link: 106 },
+    cause: 'A daemon asks an instance only through the node of that instance. Without this link, its check is too old after 10 s. If a route is broken too, the daemon takes the node for dead.',
+}];

@@ -1,26 +1,44 @@
 'use strict';
 // row: the process of one row. It repeats the operations of rows/NAME.js, and counts their faults.
 
-const { TIMEOUT_MS, pause, until } = require('../harness');
-const { COLUMNS, isAllowed } = require('./promises.js');
+const { pause, until } = require('../harness');
+const { ROWS, SLACK_MS, SPREAD_MS, isHarmed } = require('./promises.js');
 
-// The times in which a client was away, as its library reports them.
+const NAME = process.argv[2];
+const FINAL_CHECKS_MS = 30_000; // longer than the grace of presence
+
+// The times in which a client was away, as its library reports them, and the nodes that it has used.
 class Connection {
     breaks = [];
+    stays = [];
     isUp = false;
 
-    // The client has connected, and the node has confirmed its subscriptions.
+    // The client has connected, and its node has the subscriptions.
     up() {
         if (!this.isUp && this.breaks.length > 0) this.breaks.at(-1).to = Date.now();
         this.isUp = true;
     }
 
-    down() {
-        if (this.isUp) this.breaks.push({ from: Date.now(), to: Infinity });
+    // <isExpiry>: the node has closed the connection because its token has expired.
+    down(isExpiry = false) {
+        if (this.isUp) this.breaks.push({ from: Date.now(), to: Infinity, node: this.node, isExpiry });
         this.isUp = false;
     }
 
-    wasAway(from, to = Date.now()) { return this.breaks.some((away) => away.from <= to && away.to >= from); }
+    arrive(node) {
+        if (this.stays.length > 0) this.stays.at(-1).to = Date.now();
+        this.stays.push({ node, from: this.stays.at(-1)?.to ?? 0, to: Infinity });
+        this.node = node;
+    }
+
+    breaksIn(from, to = Date.now()) { return this.breaks.filter((away) => away.from <= to && away.to >= from); }
+
+    wasAway(from, to) { return this.breaksIn(from, to).length > 0; }
+
+    // Like wasAway(), but includes the moment in which other nodes did not know its subscriptions yet.
+    wasDeaf(from, to) { return this.wasAway(from - SPREAD_MS, to); }
+
+    nodesIn(from, to = Date.now()) { return this.stays.filter((stay) => stay.from <= to && stay.to >= from).map(({ node }) => node); }
 }
 
 class Row {
@@ -31,7 +49,7 @@ class Row {
     faults = [];
     traffic = {};
     running = new Set();
-    patienceMs = 20_000; // for a reconnect, and for the final checks
+    peaks = {};
 
     // --- for the files in rows/
 
@@ -42,7 +60,7 @@ class Row {
 
     // Calls <operation> every <everyMs>, and <burst> times more in a burst, with the argument true. With <isSerial>,
     // each call waits for the one before. An exception counts as "<name> failed". It may have the members <measure>,
-    // <at> and <isExcused>, for fault().
+    // <at>, <nodes> and <isExcused>, for fault(). With <isJudgedLater>, a final check reports it instead.
     repeat(name, { everyMs, burst = 0, isSerial = false }, operation) {
         this.traffic[name] = 0;
         this.activities.push({ name, everyMs, burst, isSerial, operation, lastBegin: 0 });
@@ -50,16 +68,22 @@ class Row {
 
     // Calls <operation> <count> times at once, before the event. It must last until the event has begun.
     atBegin(name, count, operation) {
-        this.traffic[name] = 0;
         this.firstActivities.push(...Array(count).fill({ name, operation }));
     }
 
     // <at> is the time when the operation began. <isExcused>: a reconnect explains the fault.
-    fault(measure, example, { at = Date.now(), isExcused = false } = {}) {
-        this.faults.push({ measure, example, at, isExcused });
+    // <nodes> are those that the operation has passed. Without them, no failure explains the fault.
+    fault(measure, example, { at = Date.now(), nodes, isExcused = false } = {}) {
+        this.faults.push({ measure, example, at, nodes, isExcused });
     }
 
-    // <check> returns faults. When the traffic has stopped, the row calls it until the promise allows all of them.
+    // Call it only in final checks.
+    isAllowed(fault) { return fault.isExcused || isHarmed(this.column, this.event, fault); }
+
+    // The output shows the highest <value>, so that a reader sees how much room a bound has.
+    peak(name, value) { this.peaks[name] = Math.max(this.peaks[name] ?? 0, value); }
+
+    // <check> returns faults. When the traffic has stopped, the row calls it until each is allowed, or <isFinal>.
     atEnd(check) { this.finalChecks.push(check); }
 
     // Counts what the clients have done or received since the event began. A count that stays 0 fails the cell.
@@ -68,8 +92,10 @@ class Row {
     // --- for day.js
 
     async connect(addresses, column) {
-        this.lastsAMinute = COLUMNS[column].lastsAMinute;
-        await require(`./rows/${process.argv[2]}.js`)(this, addresses);
+        this.column = column;
+        this.slackMs = Math.max(ROWS[NAME].slackMs ?? SLACK_MS, column.slackMs ?? 0, addresses.slackMs ?? 0);
+        this.awayMsMax = ROWS[NAME].delayMs + this.slackMs;
+        await require(`./rows/${NAME}.js`)(this, addresses);
         await until(() => this.connections.every(({ isUp }) => isUp), 'all clients are connected');
     }
 
@@ -80,29 +106,32 @@ class Row {
         for (const name in this.traffic) this.traffic[name] = 0;
     }
 
+    announce(event) {
+        this.event = event;
+        this.onEvent?.();
+    }
+
     async burst() {
         await Promise.all(this.activities.flatMap((activity) => Array.from({ length: activity.burst }, () => this.run(activity, true))));
     }
 
     // Returns the cell.
-    async finish(column, event) {
+    async finish(event) {
+        this.event = event;
         await this.nextRound();
         this.isStopped = true;
         await Promise.all(this.running);
-        this.atEnd(() => this.connections.filter(({ breaks, isUp }) => !isUp && Date.now() - breaks.at(-1).from > this.patienceMs)
-            .map(() => ({ measure: 'clients gone', example: 'a client has not returned' })));
 
-        const cell = { traffic: this.traffic, allowed: {}, broken: {}, examples: {}, seconds: 0 };
-        const last = await this.finalFaults((fault) => isAllowed(column, event, fault));
-        for (const fault of [...this.faults, ...last, ...this.trafficFaults(COLUMNS[column], event)]) {
-            const counts = isAllowed(column, event, fault) ? cell.allowed : cell.broken;
+        const cell = { traffic: this.traffic, allowed: this.peaks, broken: {}, examples: {}, seconds: 0 };
+        const last = await this.finalFaults();
+        for (const fault of [...this.faults, ...last, ...this.trafficFaults()]) {
+            const counts = this.isAllowed(fault) ? cell.allowed : cell.broken;
+            const where = fault.nodes ? ` at ${[...new Set(fault.nodes)].join(', ')}` : '';
             const when = fault.at ? ` (${((fault.at - event.begin) / 1000).toFixed(1)} s after the event began)` : '';
             counts[fault.measure] = (counts[fault.measure] ?? 0) + 1;
-            if (counts === cell.broken) cell.examples[fault.measure] ??= fault.example + when;
+            if (counts === cell.broken) cell.examples[fault.measure] ??= fault.example + where + when;
             if (fault.at) cell.seconds = Math.max(cell.seconds, Math.ceil((fault.at - event.end) / 1000));
         }
-        const breaksMs = this.connections.flatMap(({ breaks }) => breaks.map(({ from, to }) => Math.min(to, Date.now()) - from));
-        if (breaksMs.length > 0) cell.allowed['longest reconnect in ms'] = breaksMs.reduce((a, b) => Math.max(a, b));
         return cell;
     }
 
@@ -115,7 +144,8 @@ class Row {
                 await activity.operation(isBurst);
                 this.count(activity.name);
             } catch (error) {
-                this.fault(error.measure ?? `${activity.name} failed`, error.message, { at: error.at ?? at, isExcused: error.isExcused });
+                if (error.isJudgedLater) return;
+                this.fault(error.measure ?? `${activity.name} failed`, error.message, { ...error, at: error.at ?? at });
             }
         };
         const done = activity.last = activity.isSerial && activity.last ? activity.last.then(attempt) : attempt();
@@ -133,24 +163,31 @@ class Row {
     // Waits until each operation has begun once more.
     nextRound() {
         const now = Date.now();
-        return until(() => this.activities.every(({ lastBegin }) => lastBegin > now), 'each operation begins again',
-            TIMEOUT_MS + this.patienceMs);
+        return until(() => this.activities.every(({ lastBegin }) => lastBegin > now), 'each operation begins again');
     }
 
-    async finalFaults(isAcceptable) {
-        for (const end = Date.now() + this.patienceMs; ; await pause(1000)) {
+    async finalFaults() {
+        for (const end = Date.now() + FINAL_CHECKS_MS; ; await pause(1000)) {
             const faults = (await Promise.all(this.finalChecks.map((check) => check()))).flat();
-            if (faults.every(isAcceptable) || Date.now() > end) return faults;
+            if (faults.every((fault) => fault.isFinal || this.isAllowed(fault)) || Date.now() > end) return faults;
         }
     }
 
-    * trafficFaults({ reconnects = Infinity }, event) {
+    * trafficFaults() {
+        const { reconnects, harms, endsConnections, delaysConnections } = this.column;
         for (const name in this.traffic)
             if (this.traffic[name] === 0) yield { measure: 'no traffic', example: name };
         for (const { breaks } of this.connections) {
-            const count = breaks.filter(({ from }) => from >= event.begin).length;
-            for (let i = 0; i < count; i++)
-                yield { measure: 'reconnects', example: `one client had ${count}`, isExcused: i < reconnects };
+            let count = 0;
+            for (const { from: at, to, node, isExpiry } of breaks) {
+                const ms = Math.min(to, Date.now()) - at;
+                const example = `a client of ${node} was away for ${ms} ms`;
+                const limit = (endsConnections || delaysConnections) && harms.includes(node) ? 1 : reconnects;
+                this.peak('longest reconnect in ms', ms);
+                if (ms > this.awayMsMax) yield { measure: to < Infinity ? 'slow reconnects' : 'clients gone', example, at };
+                if (isExpiry) yield { measure: 'pods closed at the expiry', example, at };
+                else yield { measure: 'reconnects', example, at, isExcused: ++count <= limit };
+            }
         }
     }
 }

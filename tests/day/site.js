@@ -1,154 +1,113 @@
 'use strict';
 // site: the servers of tests/day on one machine, and the events that happen to them.
 //
-// It does what Kubernetes does with the chart. Each server has a loopback address of its own, /etc/hosts has the
-// headless Services, and HAProxy is the other Services and the Ingress.
+// The servers get the files, variables, timings and memory of the rendered chart.
 
+const { execFile } = require('node:child_process');
 const crypto = require('node:crypto');
 const fs = require('node:fs');
+const net = require('node:net');
 const path = require('node:path');
-const { Process, TIMEOUT_MS, pause, tcpResponse, until } = require('../harness');
+const { promisify } = require('node:util');
+const nats = require('@nats-io/transport-node');
+const { environment, find, mount, parse } = require('../deploy/chart/render.js');
+const { Process, TIMEOUT_MS, pause, until } = require('../harness');
+const { BACKEND } = require('./clients.js');
+const { ADDRESSES, DAEMON, HOST, NODE, Platform, inside, podsOf } = require('./platform.js');
+const { CUT_MS, HANG_MS } = require('./promises.js');
+const { CHART, PODS, makeCertificate, makeValues } = require('./values.js');
 
 const SHARDS = process.env.NATTER_SHARDS ?? 4;
-const HANG_MS = 20_000;
-const SERVERS_MAX = 6; // of each kind, including those that have stopped
-const ROUTE_LOGIN = 'name: natter, authorization { user: natter, password: example }';
-
-const manifests = fs.readFileSync(path.join(__dirname, '../../deploy/kubernetes/natter.yaml'), 'utf8').split('\n---\n');
-
-// Returns the value of <key> in the object of the rendered chart that contains <marker>.
-const chart = (marker, key) => manifests.find((text) => text.includes(marker)).match(`\\b${key}: (.*)`)?.[1];
-
-const NODE = {
-    program: 'natter-node', network: '127.0.1', service: 'natter-nodes', httpPort: 8222,
-    config: ({ name, ip }, site) => `
-        server_name: ${name}, listen: "${ip}:4222", http: "${ip}:8222", shards: ${SHARDS}
-        cluster { listen: "${ip}:6222", routes: [ "nats-route://natter-nodes:6222" ], ${ROUTE_LOGIN} }
-        lookupd: [ "natter-lookupd:4160" ]
-        drain_timeout: ${chart('node.conf: |', 'drain_timeout')}
-        reload_on_change: true
-        websocket { listen: "${ip}:8080", no_tls: true, http: true, token_cookie: token, ping_interval: 30s }
-        redis { listen: "${ip}:6379" }
-        mqtt { listen: "${ip}:1883" }
-        SECRET_FILE: "${site.secretFile}"
-        ${site.access}`,
-};
-
-const DAEMON = {
-    program: 'natter-lookupd', network: '127.0.2', service: 'natter-lookupd', httpPort: 4161,
-    config: ({ name, ip, isFirst }) => `
-        server_name: ${name}, listen: "${ip}:4160"
-        cluster { ${ROUTE_LOGIN} }
-        drain_timeout: ${chart('lookupd.conf: |', 'drain_timeout')}
-        gate {
-            listen: "${ip}:4162", advertise: "127.0.0.1:4162", balance: ${chart('lookupd.conf: |', 'balance') ?? false}
-            advertise_after: ${isFirst ? '0s' : chart('lookupd.conf: |', 'advertise_after')}
-        }
-        http { listen: "${ip}:4161", public_reads: true, users: [ { user: operator, password: example, role: operator } ] }
-        dns { listen: "${ip}:4163", accounts: [ SHOP ] }`,
-};
-
-// Two processes share the crowd, since each may open only 20,000 files. Other clients do not queue behind it.
-const PROXIES = [
-    { adminPort: 9000, kind: NODE, mode: 'http', ports: [8080], ip: '127.0.0.2' },
-    { adminPort: 9001, kind: NODE, mode: 'http', ports: [8080], ip: '127.0.0.2' },
-    { adminPort: 9002, kind: NODE, mode: 'http', ports: [8080] },
-    { adminPort: 9003, kind: NODE, mode: 'tcp', ports: [4222, 6379, 1883] },
-    { adminPort: 9004, kind: DAEMON, mode: 'tcp', ports: [4162, 4163] },
-];
-
-const deploymentMs = (kind, key) => 1000 * (chart(`command: [/${kind.program}]`, key) ?? 0);
-
-// Without the first line, a closed page stays until the node writes to it. The others are from the guide for browsers.
-const HTTP_OPTIONS = `option abortonclose
-        retry-on conn-failure empty-response
-        http-request disable-l7-retry unless METH_GET`;
-
-const proxySection = (kind, mode, ip, port) => `
-    listen ${port}
-        bind ${ip}:${port}
-        ${mode === 'http' ? HTTP_OPTIONS : ''}
-        default-server disabled check port ${kind.httpPort} inter 2s fall 3 rise 1
-        ${Array.from({ length: SERVERS_MAX }, (_, i) => `server s${i + 1} ${kind.network}.${i + 1}:${port}`).join('\n')}`;
-
-const proxyConfig = ({ adminPort, kind, mode, ports, ip = '127.0.0.1' }) => `
-    global
-        maxconn 9000
-        nbthread 1
-        stats socket ipv4@127.0.0.1:${adminPort} level admin
-    defaults
-        mode ${mode}
-        balance roundrobin
-        option httpchk GET /readyz
-        option redispatch 1
-        timeout connect 5s
-        timeout check 5s
-        timeout client 1h
-        timeout server 1h
-    ${ports.map((port) => proxySection(kind, mode, ip, port)).join('')}\n`;
-
-// HAProxy passes on no UDP.
-const COREFILE = 'natter:53 {\n bind 127.0.0.1\n forward . 127.0.0.1:4163 {\n force_tcp\n }\n}\n';
+const PASSWORD = 'example'; // of the cluster and of the operator
+const HOUR_MS = 3_600_000;
+const SHORT_TOKEN_MS = 20_000;
+const HISTORY = { people: 20_000, payload: Buffer.alloc(1000, 'x'), batch: 5000 };
+const STALL = { subscribers: 12, subscriptions: 50, payload: Buffer.alloc(500, 'x'), batch: 30, everyMs: 100, forMs: 15_000 };
 
 async function get({ ip, kind }, page) {
-    const response = await fetch(`http://${ip}:${kind.httpPort}/${page}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const headers = kind === DAEMON ? { authorization: `Basic ${btoa(`operator:${PASSWORD}`)}` } : {};
+    const response = await fetch(`http://${ip}:${kind.httpPort}/${page}`, { headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
     const text = await response.text();
     if (!response.ok) throw new Error(`${ip}/${page}: ${response.status} ${text}`);
     return text;
 }
 
-function writeConfig({ folder }, text) {
-    fs.writeFileSync(`${folder}/new`, text);
-    fs.renameSync(`${folder}/new`, `${folder}/config`);
-    return `${folder}/config`;
+const metric = async (node, name) => Number((await get(node, 'metrics')).match(`\n${name}(?:\\{.*\\})? (.*)`)?.[1] ?? 0);
+
+function replaceFile(file, text) {
+    fs.writeFileSync(`${file}.new`, text);
+    fs.renameSync(`${file}.new`, file);
 }
 
 class Site {
-    // The rows know nothing else of a site.
-    addresses = {
-        nats: '127.0.0.1:4222', web: 'http://127.0.0.1:8080', redis: '127.0.0.1:6379', mqtt: '127.0.0.1:1883',
-        webForCrowd: 'http://127.0.0.2:8080', dns: '127.0.0.1:53', tokenSecret: crypto.randomBytes(32).toString('hex'),
+    // The rows know nothing else of a site. <tokens> is the folder with the tokens of pods.
+    addresses = { ...ADDRESSES, tokenSecret: crypto.randomBytes(32).toString('hex'), tokens: process.env.TMPDIR };
+    platform = new Platform();
+    values = { ...makeValues(), existingSecret: 'passwords' };
+    secrets = {
+        passwords: { 'cluster-password': PASSWORD },
+        people: { secret: this.addresses.tokenSecret },
+        certificate: makeCertificate(`DNS:${DAEMON.service},IP:${HOST}`),
     };
-    access = fs.readFileSync(path.join(__dirname, 'access.conf'), 'utf8');
-    secretFile = path.join(process.env.TMPDIR, 'token.secret');
-    processes = [];
+    servers = [];
 
     async start() {
-        fs.writeFileSync(this.secretFile, this.addresses.tokenSecret);
-        for (const proxy of PROXIES) await this.addTool('haproxy', proxy.adminPort, '-f', proxyConfig(proxy));
-        await this.addTool('coredns', 53, '-conf', COREFILE);
-        await Promise.all([DAEMON, DAEMON, NODE, NODE, NODE].map((kind) => this.add(kind)));
-        for (const daemon of this.running(DAEMON))
-            await until(async () => JSON.parse(await get(daemon, 'nodes')).nodes.length === 3);
+        await Promise.all([this.render(), this.platform.start(this.secrets.certificate)]);
+        this.writeTokens(PODS, Date.now() + HOUR_MS);
+        await Promise.all([DAEMON, NODE].flatMap((kind) => Array.from({ length: this.spec(kind).replicas }, () => this.add(kind))));
+        await until(async () => Object.values(await this.askDaemons('nodes')).every((nodes) => nodes.length === 3));
+        await this.fillStore();
         this.isInstalled = true;
     }
 
     // Saves the logs in <folder>. Throws if a server has ended by itself.
     async end(folder) {
-        const left = this.processes.filter((server) => !server.isStopped);
+        const processes = [...this.platform.tools, ...this.servers];
+        const left = processes.filter((server) => !server.isStopped);
         const crashed = left.filter((server) => server.hasExited);
         await Promise.all(left.map((server) => server.kill()));
+        await this.platform.end();
         fs.rmSync(folder, { recursive: true, force: true });
         fs.mkdirSync(folder, { recursive: true });
-        for (const { name, log } of this.processes) fs.writeFileSync(path.join(folder, `${name}.log`), log);
+        for (const { name, log } of processes) fs.writeFileSync(path.join(folder, `${name}.log`), log);
         if (crashed.length > 0) throw new Error(`${crashed[0].name} has ended:\n${crashed[0].log.slice(-2000)}`);
     }
 
-    // Returns one list for each daemon.
-    problems() {
-        return Promise.all(this.running(DAEMON).map(async (daemon) => JSON.parse(await get(daemon, 'problems')).problems));
+    // Returns a list of the API, such as `problems`, by the name of each daemon that is ready.
+    async askDaemons(list) {
+        const daemons = this.running(DAEMON).filter((daemon) => this.platform.endpoints.has(daemon));
+        return Object.fromEntries(await Promise.all(daemons.map(async (daemon) => [daemon.name, JSON.parse(await get(daemon, list))[list]])));
     }
 
-    // --- events. A failure calls <noticed> with the name of its node, and lasts at least until that has returned.
+    // Returns the most that each server has used so far. Kubernetes would kill one that exceeds its limit.
+    memoryPeaks() {
+        return this.servers.filter((server) => !server.hasExited).map(({ name, pid, limitMb }) => (
+            { name, limitMb, usedMb: (fs.readFileSync(`/proc/${pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)?.[1] ?? 0) >> 10 }));
+    }
+
+    // Workers and services that start now get tokens that soon expire. As in a pod, the files have new tokens by then.
+    // Returns at the expiry.
+    async expireTokens() {
+        const pods = PODS.filter((pod) => pod !== 'shop.caller');
+        this.writeTokens(pods, Date.now() + SHORT_TOKEN_MS);
+        await pause(SHORT_TOKEN_MS * 0.7);
+        this.writeTokens(pods, Date.now() + HOUR_MS);
+        await pause(SHORT_TOKEN_MS * 0.3);
+    }
+
+    // --- events. A failure lasts at least until <noticed> has returned. promises.js names the same servers.
 
     async reload() {
-        this.access = this.access.replaceAll('users: [', (text, at) => `${text} { user: new${at}, password: example },`)
-            .replace('"news.>"', '"news.>", "sport.>"');
+        const { users, tokens: [people] } = this.values.config.authorization;
+        users.push({ user: 'new', password: PASSWORD });
+        people.permissions = people.permissions.replace('subscribe: [', '$& "sport.>",');
+        await this.render();
+        const access = find(this.objects, 'Secret', 'natter-access').stringData['access.conf'];
         for (const daemon of this.running(DAEMON)) daemon.signal('SIGHUP');
         await Promise.all(this.running(NODE).map(async (node) => {
             const loadTime = async () => JSON.parse(await get(node, 'varz')).config_load_time;
             const before = await loadTime();
-            writeConfig(node, NODE.config(node, this));
+            replaceFile(`${node.folder}/etc/natter/access/access.conf`, access.replaceAll('/etc/natter/', `${node.folder}$&`));
             await until(async () => await loadTime() !== before, `${node.name} reloads`);
         }));
     }
@@ -169,60 +128,117 @@ class Site {
         await Promise.all(this.running(NODE).slice(0, 2).map((node) => this.remove(node)));
     }
 
-    async kill(noticed) {
-        const [node] = this.running(NODE);
-        await node.kill();
-        await noticed(node.name);
-        await node.start();
+    // Subscribers at the first node stop reading, and return when the node has closed them. A backend at the second
+    // node goes on publishing. Their many subscriptions fill the first node without much traffic between the nodes.
+    async memory() {
+        const [node, other] = this.running(NODE);
+        const backend = await nats.connect({ servers: other.ip, ...BACKEND });
+        const stalled = Array(STALL.subscribers).fill({ destroyed: true });
+        const stall = (i) => {
+            const socket = net.connect(4222, node.ip).on('error', () => {});
+            socket.write(`CONNECT ${JSON.stringify({ verbose: false, ...BACKEND })}\r\n`);
+            for (let k = 0; k < STALL.subscriptions; k++) socket.write(`SUB reports ${i * STALL.subscriptions + k}\r\n`);
+            return socket;
+        };
+        const offset = node.log.length;
+        let isOver = false;
+        const shortage = node.logs('memory.pressure', offset).then(() => pause(STALL.forMs)).finally(() => { isOver = true; });
+        for (; !isOver; await Promise.race([pause(STALL.everyMs), shortage])) {
+            stalled.forEach((socket, i) => (socket.destroyed ? stalled[i] = stall(i) : socket.write('PONG\r\n')));
+            for (let i = 0; i < STALL.batch; i++) backend.publish('reports', STALL.payload);
+        }
+        for (const socket of stalled) socket.destroy();
+        await backend.close();
+    }
+
+    async kill(noticed, nodes = this.running(NODE).slice(0, 1)) {
+        await Promise.all(nodes.map((node) => node.kill()));
+        await Promise.all(nodes.map((node) => this.platform.setEndpoint(node, false)));
+        await noticed();
+        await Promise.all(nodes.map((node) => this.admit(node.start())));
     }
 
     async hang(noticed) {
         const [node] = this.running(NODE);
         node.signal('SIGSTOP');
-        await Promise.all([pause(HANG_MS), noticed(node.name)]);
+        await Promise.all([pause(HANG_MS), noticed()]);
         node.signal('SIGCONT');
+    }
+
+    async partition(noticed) {
+        const machine = [this.running(NODE)[0], this.running(DAEMON)[0]];
+        await this.platform.cut(machine, this.servers.filter((server) => !machine.includes(server)));
+        await Promise.all([pause(CUT_MS), noticed()]);
+        await this.platform.heal();
+    }
+
+    // There are two kinds of links. One of each breaks, and the two have no server in common.
+    async link(noticed) {
+        const [first, second, third] = this.running(NODE);
+        await this.platform.cut([first], [second]);
+        await this.platform.cut([third], [this.running(DAEMON)[0]]);
+        await Promise.all([pause(CUT_MS), noticed()]);
+        await this.platform.heal();
     }
 
     // --- servers
 
-    running(kind) { return this.processes.filter((server) => server.kind === kind && !server.isRemoved); }
+    running(kind) { return this.servers.filter((server) => server.kind === kind && !server.isRemoved); }
 
-    async addTool(program, port, flag, config) {
-        const tool = Object.assign(new Process(program, { ports: [port] }), { name: `${program}-${port}` });
-        this.processes.push(tool);
-        await tool.start([flag, writeConfig(tool, config)]);
-        await tool.isUp();
+    spec(kind) { return find(this.objects, 'Deployment', kind.deployment).spec; }
+
+    async render() {
+        const file = path.join(process.env.TMPDIR, 'values.json');
+        fs.writeFileSync(file, JSON.stringify(this.values));
+        this.objects = parse((await promisify(execFile)('helm', ['template', 'natter', CHART, '--namespace=natter', '--values', file])).stdout);
+    }
+
+    writeTokens(pods, expiresAt) {
+        for (const pod of pods) replaceFile(path.join(this.addresses.tokens, pod), this.platform.makeToken(pod, expiresAt));
+    }
+
+    // Publishes the notifications of other people until each node evicts.
+    async fillStore() {
+        const nodes = this.running(NODE);
+        const backend = await nats.connect({ servers: nodes[2].ip, ...BACKEND });
+        let count = 0;
+        await until(async () => {
+            for (let i = 0; i < HISTORY.batch; i++) backend.publish(`user.other${count++ % HISTORY.people}.orders`, HISTORY.payload);
+            await backend.flush();
+            return (await Promise.all(nodes.map((node) => metric(node, 'natter_last_values_evicted_total')))).every(Boolean);
+        }, 'each store is full').finally(() => backend.close());
     }
 
     async add(kind) {
-        const number = this.processes.filter((server) => server.kind === kind).length + 1;
-        const server = Object.assign(new Process(kind.program),
-            { kind, number, name: `${kind.program}-${number}`, ip: `${kind.network}.${number}`, isFirst: !this.isInstalled });
-        this.processes.push(server);
-        this.writeHosts();
-        await server.start(['-c', writeConfig(server, kind.config(server, this))]);
-        if (!server.isFirst) await pause(deploymentMs(kind, 'initialDelaySeconds'));
-        await until(() => get(server, 'readyz'), `${server.name} is ready`);
-        await this.tellProxies(server, 'ready');
-        if (!server.isFirst) await pause(deploymentMs(kind, 'minReadySeconds'));
+        const { template, minReadySeconds } = this.spec(kind);
+        const [container] = template.spec.containers;
+        const pod = podsOf(kind)[this.servers.filter((server) => server.kind === kind).length];
+        const env = { ...process.env, ...environment(container, PASSWORD), POD_NAME: pod.name, POD_IP: pod.ip, KUBERNETES_SERVICE_HOST: HOST };
+        const server = Object.assign(new Process('nsenter', { env }), pod, { limitMb: Number(container.resources.limits.memory.match(/^(\d+)Mi$/)[1]) });
+        const args = container.args.map((word) => word.replace(/^\//, `${server.folder}/`));
+        mount(this.objects, template, server.folder, (name) => this.secrets[name]);
+        if (kind === NODE) {
+            fs.writeFileSync(`${server.folder}/etc/natter/kubernetes/ca.crt`, this.secrets.certificate['ca.crt']);
+            args.push('--shards', SHARDS, '--max_memory', `${server.limitMb * 3 / 4}mb`); // as if from its cgroup
+        }
+        this.servers.push(server);
+        this.platform.writeHosts(this.servers.filter(({ isRemoved }) => !isRemoved));
+        server.start([inside(pod), kind.program, ...args]);
+        if (this.isInstalled) await pause(1000 * (container.readinessProbe.initialDelaySeconds ?? 0));
+        await this.admit(server);
+        if (this.isInstalled) await pause(1000 * minReadySeconds);
+    }
+
+    async admit(server) {
+        await until(() => server.hasExited || get(server, 'readyz'), `${server.name} is ready`);
+        await server.isUp();
+        await this.platform.setEndpoint(server, true);
     }
 
     async remove(server) {
-        await Promise.all([this.tellProxies(server, 'maint'), server.stop()]);
+        await Promise.all([this.platform.setEndpoint(server, false), server.stop()]);
         server.isRemoved = true;
-        this.writeHosts();
-    }
-
-    tellProxies({ kind, number }, state) {
-        const command = (port) => `set server ${port}/s${number} state ${state}`;
-        return Promise.all(PROXIES.filter((proxy) => proxy.kind === kind)
-            .map(({ adminPort, ports }) => tcpResponse(adminPort, `${ports.map(command).join(';')}\n`)));
-    }
-
-    // Overwrites the mounted file in one piece, so that no server finds it empty.
-    writeHosts() {
-        const lines = [NODE, DAEMON].flatMap((kind) => this.running(kind).map(({ ip }) => `${ip} ${kind.service}\n`));
-        fs.writeFileSync(process.env.NATTER_HOSTS, `127.0.0.1 localhost\n${lines.join('')}`.padEnd(1024, '\n'), { flag: 'r+' });
+        this.platform.writeHosts(this.servers.filter(({ isRemoved }) => !isRemoved));
     }
 }
 

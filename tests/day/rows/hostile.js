@@ -1,5 +1,5 @@
 'use strict';
-// hostile: one person tries to hurt a backend and other people. The rows `pages` and `crowd` share their account.
+// hostile: one person tries to hurt backends and other people. The rows `pages` and `crowd` share their account.
 
 const net = require('node:net');
 const { REQUEST_TIMEOUT_MS, connectNats, inTime, makeToken, openStream, several } = require('../clients.js');
@@ -8,8 +8,8 @@ const { Feed } = require('../feed.js');
 const FORGED = 'NATS/1.0\r\nNats-Request-Info: {"user":"ann"}\r\n\r\n';
 const SUBSCRIPTIONS = 100_000;
 const ATTACKS = [
-    `PUB private.eve _INBOX.${'\xff'.repeat(1500)} 0\r\n\r\n`,
-    `HPUB private.eve ${FORGED.length} ${FORGED.length}\r\n${FORGED}\r\n`,
+    `PUB room.support.eve _INBOX.${'\xff'.repeat(1500)} 0\r\n\r\n`,
+    `HPUB room.support.eve ${FORGED.length} ${FORGED.length}\r\n${FORGED}\r\n`,
     Array.from({ length: SUBSCRIPTIONS }, (_, i) => `SUB user.eve.a ${i}\r\n`).join(''),
 ];
 
@@ -22,27 +22,26 @@ function attack(site, person, text) {
 }
 
 module.exports = async (row, site) => {
-    const backend = await connectNats(row, site, 'backend');
-    backend.subscribe('private.*', { callback: (_, message) => {
-        row.fault('attacks delivered', `${message.data.length} bytes`, { at: NaN }); // time does not heal it
-        message.respond();
-    } });
+    const feed = new Feed(row, 'kept messages', { isKept: true });
+    await several(3, () => openStream(row, site, 'ann', 'user.ann.>', feed.reader(row.connection())));
 
-    const feed = new Feed(row, 'messages');
-    await several(3, () => {
-        const { connection, receive } = feed.reader(row.connection());
-        openStream(row, site, 'ann', 'subject=user.ann.>', connection).onmessage = (event) => receive(JSON.parse(event.data).data);
+    await several(3, async (i) => {
+        const backend = await connectNats(row, site);
+        backend.subscribe('room.support.*', { callback: (_, message) => {
+            row.fault('attacks delivered', `${message.data.length} bytes`);
+            message.respond();
+        } });
+        row.repeat('publishes', { everyMs: 600, burst: 33 }, (isBurst) => feed.publish(backend.connection, (payload) => {
+            backend.publish('user.eve.a', payload);
+            backend.publish('user.sleeper.a', Buffer.alloc(isBurst ? 100_000 : 10_000));
+            backend.publish(`user.ann.${i}`, payload);
+            return inTime(backend.flush());
+        }));
     });
-    row.repeat('publishes', { everyMs: 200, burst: 100 }, (isBurst) => feed.publish(backend.connection, (payload) => {
-        backend.publish('user.eve.a', payload);
-        backend.publish('user.sleeper.a', Buffer.alloc(isBurst ? 100_000 : 10_000));
-        backend.publish('user.ann.a', payload);
-        return inTime(backend.flush());
-    }));
 
     row.repeat('attacks', { everyMs: REQUEST_TIMEOUT_MS / 2 }, async () => {
         attack(site, 'sleeper', 'SUB user.sleeper.> 1\r\n'); // it never reads
-        fetch(`${site.web}/publish/private.eve`, { method: 'POST', body: 'x'.repeat(1e6), headers: { cookie: `token=${makeToken(site, 'eve')}` } })
+        fetch(`${site.web}/publish/room.support.eve`, { method: 'POST', body: 'x'.repeat(1e6), headers: { cookie: `token=${makeToken(site, 'eve')}` } })
             .then((response) => response.text()).catch(() => {}); // the node may close before it has read all
         for (const text of ATTACKS) attack(site, 'eve', text).resume();
     });

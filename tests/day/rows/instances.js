@@ -1,60 +1,94 @@
 'use strict';
-// instances: a service of `natter register` and nats.js, which a resolver finds by DNS. Ports tell the instances apart.
+// instances: pods with `natter register` and nats.js, which a resolver finds by DNS. Ports tell the instances apart.
+//
+// The service `web` has instances at all nodes. Each of three databases has one instance.
 
 const { Resolver, lookup } = require('node:dns/promises');
 const { once } = require('node:events');
 const net = require('node:net');
-const { spawnChild, until } = require('../../harness');
-const { PASSWORD, connectNats, several } = require('../clients.js');
+const { Svcm } = require('@nats-io/services');
+const { pause, spawnChild, until } = require('../../harness');
+const { REQUEST_TIMEOUT_MS, connectNats, several } = require('../clients.js');
+const { ANY_NODE, CHECK_MS } = require('../promises.js');
 
-const NAME = 'web.service.shop.account.natter';
 const CLOSED_PORT = 1;
 const GOODBYE_MS = 5000; // half of the time that a daemon gives an instance to move
+const DEMOTION_AFTER_MS = 1000;
+
+let lastPort = 10_000;
 
 async function openPort() {
-    const server = net.createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+    const port = ++lastPort;
+    const server = net.createServer((socket) => socket.destroy()).listen(port);
     await once(server, 'listening');
-    return server.address().port;
+    return { port, server };
 }
 
-function register(site, port) {
-    return spawnChild('natter', ['register', 'web', '--port', port, '--check-tcp',
-        '--server', `nats://web:${PASSWORD}@${site.nats}`], { stdio: 'ignore' });
+function register(site, port, name = 'web', pod = 'web.front') {
+    return spawnChild('natter', ['register', name, '--port', port, '--check-tcp', '--server', site.nats, '--token-file', `${site.tokens}/${pod}`],
+        { stdio: 'ignore' });
+}
+
+// Returns an instance when a daemon knows its node. <start> gets its port.
+async function addInstance(site, name, start) {
+    const { port, server } = await openPort();
+    await start(port);
+    const { node } = await until(async () => (await (await fetch(`${site.api}/services/${name}`)).json()).instances
+        .find((instance) => instance.port === port), `${name} has an instance with the port ${port}`);
+    return { name, port, server, node: node.name };
 }
 
 module.exports = async (row, site) => {
     const resolver = new Resolver();
     resolver.setServers([site.dns]);
-    const lookUp = async () => (await resolver.resolveSrv(NAME)).map(({ port }) => port);
+    const lookUp = async (name) => (await resolver.resolveSrv(`${name}.service.natter`)).map(({ port }) => port);
+    const addMicroService = async (port) => new Svcm(await connectNats(row, site, 'web.front'))
+        .add({ name: 'web', version: '1.0.0', metadata: { port: `${port}` } });
 
+    const healthy = await several(6, (i) => addInstance(site, 'web', i < 3 ? (port) => register(site, port) : addMicroService));
+    const demoted = await several(3, () => addInstance(site, 'web', (port) => register(site, port)));
+    const databases = await several(3, (i) => addInstance(site, `web_db${i}`, (port) => register(site, port, `web_db${i}`, `web.db${i}`)));
     register(site, CLOSED_PORT);
-    const healthy = await several(8, async (i) => {
-        const port = await openPort();
-        if (i < 4) register(site, port);
-        else await (await connectNats(row, site, 'web')).services.add({ name: 'web', version: '1.0.0', metadata: { port: `${port}` } });
-        return port;
-    });
-    const absentFrom = (ports) => healthy.filter((port) => !ports.includes(port));
-    // Lookups at the same time reach both daemons.
-    await until(async () => (await Promise.all(healthy.map(lookUp))).every((ports) => absentFrom(ports).length === 0));
+    await until(async () => (await Promise.all([...healthy, ...databases].map(async ({ name, port }) => (await lookUp(name)).includes(port)))).every(Boolean));
 
-    const stoppedAt = new Map();
+    // From these times on, no answer may have the port. No failure excuses that.
+    const failingFrom = new Map([[CLOSED_PORT, 0]]);
+    const stoppedFrom = new Map();
+    row.onEvent = async () => {
+        await pause(DEMOTION_AFTER_MS);
+        for (const { port, server } of demoted) server.close(() => failingFrom.set(port, Date.now() + CHECK_MS + 1000));
+    };
+
     let latest = [];
     row.repeat('lookups', { everyMs: 100, burst: 50 }, async () => {
         const at = Date.now();
-        latest = await lookUp();
-        const absent = absentFrom(latest).map((port) => healthy.indexOf(port));
-        if (absent.length > 0) row.fault('instances missing', `instance ${absent}`, { at });
-        if (latest.includes(CLOSED_PORT)) row.fault('failing instances served', `${latest}`, { at });
-        if (latest.some((port) => at > stoppedAt.get(port) + GOODBYE_MS)) row.fault('stopped instances served', `${latest}`, { at });
+        const ports = latest = await lookUp('web');
+        // A daemon that is cut off with its node serves what it sees: no instance with a check from another node.
+        const seen = new Set(healthy.slice(0, 3).filter(({ port }) => ports.includes(port)).map(({ node }) => node));
+        const side = row.column.blindDaemon && row.column.harms.length === 1 ? seen : [];
+        for (const { port, node } of healthy)
+            if (!ports.includes(port)) row.fault('instances missing', `port ${port}`, { at, nodes: [node, ...side] });
+        if (ports.some((port) => at > failingFrom.get(port))) row.fault('failing instances served', `${ports}`, { at });
+        if (ports.some((port) => at > stoppedFrom.get(port))) row.fault('stopped instances served', `${ports}`, { at });
     });
 
-    row.repeat('lookups through glibc', { everyMs: 500 }, () => lookup(NAME));
+    for (const { name, port, node } of databases) {
+        row.repeat('lookups of a database', { everyMs: 300 }, async () => {
+            const ports = await lookUp(name).catch((error) => {
+                const isDenied = ['ENOTFOUND', 'ENODATA'].includes(error.code);
+                throw Object.assign(error, { nodes: [node], measure: isDenied ? 'services denied' : undefined });
+            });
+            if (ports.some((other) => other !== port)) row.fault('answers wrong', `${ports} for ${name}`);
+        });
+    }
+
+    row.repeat('lookups through glibc', { everyMs: 500 }, () => lookup('web.service.natter'));
 
     row.repeat('deployments', { everyMs: 2000 }, async () => {
-        const port = await openPort();
+        const { port } = await openPort();
         const instance = register(site, port);
-        instance.once('exit', () => stoppedAt.set(port, Date.now()));
-        await until(() => row.isStopped || latest.includes(port), 'a new instance is in DNS', 20_000).finally(() => instance.kill());
+        instance.once('exit', () => stoppedFrom.set(port, Date.now() + (row.column.harms ? CHECK_MS + 1000 : GOODBYE_MS)));
+        await until(() => row.isStopped || latest.includes(port), 'a new instance is in DNS', REQUEST_TIMEOUT_MS)
+            .catch((error) => { throw Object.assign(error, { nodes: [ANY_NODE] }); }).finally(() => instance.kill());
     });
 };

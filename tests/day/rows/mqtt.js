@@ -1,27 +1,51 @@
 'use strict';
 // mqtt: devices with mqtt.js. Each has a retained status, which its will sets to "offline". Other devices lose power.
 
+const { randomUUID } = require('node:crypto');
 const mqtt = require('mqtt');
 const { until } = require('../../harness');
-const { PASSWORD, REQUEST_TIMEOUT_MS, inTime, several } = require('../clients.js');
+const { REQUEST_TIMEOUT_MS, inTime, nodeBehind, several } = require('../clients.js');
 const { Feed } = require('../feed.js');
+const { SPREAD_MS } = require('../promises.js');
 
 const DEVICES = 9;
+const DEVICES_WITHOUT_ID = 3; // like paho by default, they have another client id in each connection
+const WILL_HELD_MS = 5000; // by a node that stops
+const LAST_WILL_HELD_MS = 500; // at least, for the last devices that it closes
+
+const connected = (device) => inTime(new Promise((resolve) => device.once('connect', resolve)));
 
 module.exports = async (row, site) => {
-    const connect = (will) => mqtt.connect(`mqtt://device:${PASSWORD}@${site.mqtt}`, { will }).on('error', () => {});
+    const connect = (will) => mqtt.connect(`mqtt://panel:change-me@${site.mqtt}`, { will }).on('error', () => {});
     const readings = new Feed(row, 'messages');
-    const wills = new Feed(row, 'wills');
+    const wills = new Feed(row, 'wills', { heldMs: WILL_HELD_MS });
+
+    function connectDevice(topic) {
+        const device = connect({ topic, payload: 'offline', retain: true });
+        return device.on('connect', () => device.publish(topic, 'online', { qos: 1, retain: true }));
+    }
+
+    await several(DEVICES_WITHOUT_ID, (i) => {
+        const device = connectDevice(`home/other/status/${i}`);
+        device.on('close', () => { device.options.clientId = randomUUID(); });
+        return connected(device);
+    });
+
+    const connections = [];
+    function noteWill(topic) {
+        const [away] = connections[topic.split('/')[2]].breaksIn(Date.now() - SPREAD_MS);
+        row.fault(Date.now() - away?.from >= LAST_WILL_HELD_MS ? 'wills at the end of a drain' : 'needless wills', topic);
+    }
 
     await several(DEVICES, async (i) => {
-        const connection = row.connection();
-        const device = connect({ topic: `home/status/${i}`, payload: 'offline', retain: true });
+        const connection = connections[i] = row.connection();
+        const device = connectDevice(`home/status/${i}`);
         const receivers = {
             reading: readings.reader(connection).receive,
             gone: wills.reader(connection).receive,
-            status: (status, topic) => status === 'offline' && row.fault('needless wills', topic),
+            status: (status, topic) => status === 'offline' && noteWill(topic),
         };
-        device.on('connect', () => device.publish(`home/status/${i}`, 'online', { qos: 1, retain: true }));
+        device.on('connect', async () => connection.arrive(await nodeBehind(site, device.stream)));
         device.on('packetreceive', ({ cmd }) => cmd === 'suback' && connection.up());
         device.on('close', () => connection.down());
         device.on('message', (topic, payload) => receivers[topic.split('/')[1]](String(payload), topic));
@@ -32,16 +56,18 @@ module.exports = async (row, site) => {
 
     row.repeat('power cuts', { everyMs: 1000, burst: 20 }, () => wills.publish(undefined, (payload, number) => {
         const device = connect({ topic: `home/gone/${number}`, payload });
-        return inTime(new Promise((resolve) => device.once('connect', resolve))).finally(() => device.end(true));
+        return connected(device).then(async () => ({ node: await nodeBehind(site, device.stream) })).finally(() => device.end(true));
     }));
 
     // Enough new panels to reach each node must find all devices online.
-    row.atEnd(async () => (await Promise.all(Array.from({ length: 6 }, async () => {
+    const expectOnline = (measure, filter, count) => row.atEnd(async () => (await Promise.all(Array.from({ length: 6 }, async () => {
         const online = new Set();
-        const panel = connect().subscribe('home/status/+');
+        const panel = connect().subscribe(filter);
         panel.on('message', (topic, payload) => String(payload) === 'online' && online.add(topic));
-        await until(() => online.size === DEVICES, 'all are online', REQUEST_TIMEOUT_MS).catch(() => {});
+        await until(() => online.size === count, 'all are online', REQUEST_TIMEOUT_MS).catch(() => {});
         panel.end(true);
-        return online.size === DEVICES ? [] : { measure: 'statuses wrong', example: `${online.size} of ${DEVICES} are online` };
+        return online.size === count ? [] : { measure, isFinal: true, example: `${online.size} of ${count} are online` };
     }))).flat());
+    expectOnline('statuses wrong', 'home/status/+', DEVICES);
+    expectOnline('statuses of devices without an id wrong', 'home/other/status/+', DEVICES_WITHOUT_ID);
 };

@@ -1,55 +1,100 @@
 'use strict';
 // pages: a chat with history and presence, on natter.js. Residents stay all day, visitors load the page and leave.
 
-const { until } = require('../../harness');
-const { REQUEST_TIMEOUT_MS, inTime, makeToken, post, several } = require('../clients.js');
+const { pause, until } = require('../../harness');
+const { REQUEST_TIMEOUT_MS, inTime, makeToken, noteGap, post, several } = require('../clients.js');
 const { Feed } = require('../feed.js');
+const { ANY_NODE, SPREAD_MS } = require('../promises.js');
+
+const AUTHORS = 8; // `keep` counts for each subject
+const FIRST_TOKEN_SECONDS = 20; // of some residents, who then renew it while a node hangs
+const { fetch } = globalThis;
+const pages = new Map(); // by person
+
+// Notes the node of each request of a page. The script waits for a new stream, so that node counts from the request on.
+function watchFetch(row) {
+    globalThis.fetch = async (url, init) => {
+        const { sub } = JSON.parse(Buffer.from(new Headers(init.headers).get('authorization').split('.')[1], 'base64url'));
+        const { connection } = pages.get(sub);
+        const stay = { node: row.column.delaysConnections ? row.column.harms[0] : ANY_NODE, from: Date.now(), to: Infinity };
+        connection.stays.unshift(stay);
+        const response = await fetch(url, init).finally(() => { stay.to = Date.now(); });
+        connection.arrive(stay.node = response.headers.get('x-node') ?? ANY_NODE);
+        return response;
+    };
+}
+
+// The nodes that these pages have used. The list of people outlasts a stream.
+const nodesOf = (...some) => some.flatMap(({ connection }) => connection.nodesIn(0));
 
 // Returns a page, with the people that it shows as <online>. A new stream without an interruption is no reconnect.
-async function openPage(row, site, person, reader) {
+async function openPage(row, site, person, reader, firstTokenSeconds) {
     const { connect } = await import('../../../node/protocols/http/script/natter.js');
-    const onstate = (state) => (state === 'live' ? reader.connection?.up() : reader.connection?.down());
-    const natter = connect({ url: site.web, token: () => makeToken(site, person), onstate });
-    const page = { person, natter, online: new Set() };
-    const ongap = () => {
-        reader.hasGap = true;
-        row.fault('gaps', person);
+    const { connection } = reader;
+    const page = { person, connection, online: new Set() };
+    const onstate = (state) => {
+        if (state === 'live') connection.up();
+        else if (!page.isClosed) connection.down();
     };
-    natter.subscribe('chat.*', { ongap }, ({ data }) => reader.receive(data));
-    natter.presence('online.*', { as: `online.${person}` }, (people) => {
-        for (const name of page.online)
-            if (name.startsWith('resident') && !people.has(`online.${name}`)) row.fault('people missing', name);
+    const token = () => makeToken(site, person, connection.node ? undefined : firstTokenSeconds);
+    pages.set(person, page);
+    page.natter = connect({ url: site.web, token, onstate });
+    page.natter.subscribe(`user.${person}.>`, ({ subject }) => row.fault('messages wrong', `${person} got ${subject}`));
+    page.natter.subscribe('room.chat.>', { ongap: () => noteGap(row, reader, person) }, ({ data }) => reader.receive(data));
+    page.natter.presence('online.*', { as: `online.${person}` }, (people) => {
+        for (const name of page.online) {
+            if (name.startsWith('resident') && !people.has(`online.${name}`))
+                row.fault('people missing', `${person} lost ${name}`, { nodes: nodesOf(page, pages.get(name)) });
+        }
         page.online = new Set([...people.keys()].map((subject) => subject.slice('online.'.length)));
     });
     return page;
 }
 
+// A visitor must get the whole history, and see and be seen by all residents.
+async function visit(row, site, person, chat, residents) {
+    const at = Date.now();
+    const unread = new Set(chat.messages.filter(({ isConfirmed }) => isConfirmed));
+    const page = await openPage(row, site, person, { connection: row.connection(), receive: (payload) => unread.delete(chat.messages[Number(payload)]) });
+    const unseen = () => residents.filter((resident) => !page.online.has(resident.person) || !resident.online.has(person));
+    await until(() => unread.size === 0 && unseen().length === 0, 'the page is complete', REQUEST_TIMEOUT_MS).catch(() => {});
+    for (const node of new Set([...unread].flatMap(({ nodes }) => nodes)))
+        row.fault('histories incomplete', person, { at, nodes: [node, ...nodesOf(page)] });
+    for (const resident of unseen()) row.fault('people missing', `${person} and ${resident.person}`, { at, nodes: nodesOf(page, resident) });
+    page.isClosed = true;
+    page.connection.up(); // its last break ends here
+    page.natter.close();
+}
+
+// All visitors have left. Neither the nodes nor the residents may show one.
+async function findLeftOvers(row, site, residents) {
+    const headers = { authorization: `Bearer ${makeToken(site, 'checker')}` };
+    const read = async () => (await fetch(`${site.web}/subscribe?subject=online.*&until=now`, { headers })).text();
+    const stored = (await several(6, read)).join().match(/visitor\d+/);
+    if (stored) return { measure: 'people left over', example: `a node has ${stored}` };
+    await pause(SPREAD_MS);
+    return residents.flatMap(({ person, online, connection }) => [...online].filter((name) => name.startsWith('visitor')).map((name) => {
+        const nodes = connection.nodesIn(0);
+        const hasMoved = new Set(nodes).size > 1 || nodes.includes(ANY_NODE);
+        return { measure: `people left over${hasMoved ? ' after a change of nodes' : ''}`, example: `${person} shows ${name}`, isFinal: hasMoved && row.column.lastsAMinute };
+    }));
+}
+
 module.exports = async (row, site) => {
+    watchFetch(row);
     const chat = new Feed(row, 'kept messages', { isKept: true });
-    const residents = await several(24, (i) => openPage(row, site, `resident${i}`, chat.reader(row.connection())));
-    const showsResidents = ({ online }) => residents.every(({ person }) => online.has(person));
-    await until(() => residents.every(showsResidents));
+    const residents = await several(24, (i) => openPage(row, site, `resident${i}`, chat.reader(row.connection()),
+        row.column.delaysConnections && i < 9 ? FIRST_TOKEN_SECONDS : undefined));
+    await until(() => residents.every(({ online }) => online.size === residents.length));
 
     // The backend waits for each 204, so its messages have one order, whichever node takes them.
     const backend = row.connection();
     backend.up();
     row.repeat('posts', { everyMs: 200, burst: 200, isSerial: true },
-        () => chat.publish(backend, (body) => inTime(post(site, '/publish/chat.backend', body))));
+        () => chat.publish(backend, (body, number) => inTime(post(site, `/publish/room.chat.author${number % AUTHORS}`, body))));
 
     let visitors = 0;
-    row.repeat('visits', { everyMs: 2000, burst: 5 }, async () => {
-        const at = Date.now();
-        const expect = (measure, isTrue) => until(isTrue, measure, REQUEST_TIMEOUT_MS).catch(() => row.fault(measure, page.person, { at }));
-        const unread = new Set(chat.messages.filter(({ isConfirmed }) => isConfirmed).map(({ number }) => number));
-        const page = await openPage(row, site, `visitor${visitors++}`, { receive: (payload) => unread.delete(Number(payload)) });
-        await Promise.all([
-            expect('histories incomplete', () => unread.size === 0),
-            expect('people missing', () => showsResidents(page)
-                && residents.every((resident) => resident.online.has(page.person) && showsResidents(resident))),
-        ]);
-        page.natter.close();
-    });
+    row.repeat('visits', { everyMs: 2000, burst: 5 }, () => visit(row, site, `visitor${visitors++}`, chat, residents));
 
-    row.atEnd(() => residents.flatMap(({ person, online }) => [...online].filter((name) => name.startsWith('visitor'))
-        .map((name) => ({ measure: 'people left over', example: `${person} shows ${name}` }))));
+    row.atEnd(() => findLeftOvers(row, site, residents));
 };

@@ -1,9 +1,11 @@
 'use strict';
 // redis: the backplane of a web application, with ioredis and node-redis in turn.
 
+const { AsyncLocalStorage } = require('node:async_hooks');
+const diagnostics = require('node:diagnostics_channel');
 const IoRedis = require('ioredis');
 const { createClient } = require('redis4');
-const { PASSWORD, inTime, several } = require('../clients.js');
+const { inTime, nodeBehind, several } = require('../clients.js');
 const { Feed } = require('../feed.js');
 
 // Each returns a client, which is a subscriber if it has <receive>.
@@ -23,15 +25,25 @@ const libraries = [
 ];
 
 module.exports = async (row, site) => {
-    const url = `redis://backplane:${PASSWORD}@${site.redis}`;
+    const url = `redis://web:secret@${site.redis}`;
     const feed = new Feed(row, 'messages');
+
+    // node-redis does not show its sockets. Each one belongs to the client in whose context it was opened.
+    const context = new AsyncLocalStorage();
+    const connect = (i, connection, receive) => context.run(connection, libraries[i % 2], url, connection, receive);
+    diagnostics.subscribe('net.client.socket', ({ socket }) => {
+        const connection = context.getStore();
+        socket.once('connect', () => site.redis.endsWith(`:${socket.remotePort}`)
+            && socket.prependOnceListener('data', async () => connection.arrive(await nodeBehind(site, socket))));
+    });
+
     await several(8, (i) => {
         const { connection, receive } = feed.reader(row.connection());
-        return libraries[i % 2](url, connection, receive);
+        return connect(i, connection, receive);
     });
     await several(6, async (i) => {
         const connection = row.connection();
-        const client = await libraries[i % 2](url, connection);
+        const client = await connect(i, connection);
         row.repeat('publishes', { everyMs: 300, burst: 200 },
             () => feed.publish(connection, (payload, number) => inTime(client.publish(`rooms.${number}`, payload))));
     });

@@ -1,4 +1,4 @@
-// workers URL SUBJECT COUNT: workers with nats.go and its default options, for jobs.js.
+// workers URL SUBJECT COUNT TOKEN_FILE: workers with nats.go and its default options, for jobs.js.
 //
 // A job is "NUMBER MILLISECONDS". Each line of the output has the number of a worker, an event and its arguments.
 package main
@@ -29,15 +29,25 @@ func work(worker int, client *nats.Conn, job *nats.Msg) {
 func start(worker int) {
 	up := func(client *nats.Conn) {
 		if client.FlushTimeout(time.Minute) == nil {
-			fmt.Println(worker, "up")
+			fmt.Println(worker, "up", client.ConnectedServerName())
 		}
 	}
-	down := func(*nats.Conn, error) { fmt.Println(worker, "down") }
+	isExpired := false // one goroutine calls all handlers
+	failed := func(_ *nats.Conn, _ *nats.Subscription, err error) { isExpired = err == nats.ErrAuthExpired }
+	down := func(*nats.Conn, error) {
+		fmt.Println(worker, "down", isExpired)
+		isExpired = false
+	}
+	token := func() string {
+		text, _ := os.ReadFile(os.Args[4])
+		return string(text)
+	}
 	connect := func() (*nats.Conn, error) {
-		return nats.Connect(os.Args[1], nats.ReconnectHandler(up), nats.DisconnectErrHandler(down))
+		return nats.Connect(os.Args[1], nats.TokenHandler(token),
+			nats.ReconnectHandler(up), nats.DisconnectErrHandler(down), nats.ErrorHandler(failed))
 	}
 	client, err := connect()
-	for ; err != nil; client, err = connect() { // the default timeout of 2 s is short while the crowd logs in
+	for ; err != nil; client, err = connect() { // the default timeout of 2 s is short on a busy machine
 		log.Print(err)
 		time.Sleep(time.Second)
 	}

@@ -1,0 +1,59 @@
+'use strict';
+// problems: the row of the operator, who watches /problems and the memory of the servers.
+
+const { pause, until } = require('../harness');
+const { PROBLEMS_MS } = require('./promises.js');
+
+const POLL_MS = 500;
+
+class Problems {
+    cell = { traffic: { checks: 0 }, allowed: {}, broken: {}, examples: {} };
+
+    constructor(site, column) { Object.assign(this, { site, column }); }
+
+    // Runs until <isStopped>. No daemon may miss a node that the event has not touched.
+    async watch() {
+        const { problem, harms } = this.column;
+        const lost = problem === 'node_lost' ? harms : [];
+        for (; !this.isStopped; await pause(POLL_MS)) {
+            for (const { kind, node, text } of (await this.lists().catch(() => [])).flat()) // a daemon may just stop
+                if (kind === 'no_nodes' || (kind === 'node_lost' && !lost.includes(node))) this.fault('healthy nodes missed', text);
+            for (const { name, usedMb, limitMb } of this.site.memoryPeaks()) {
+                this.cell.allowed['most memory in MiB'] = Math.max(this.cell.allowed['most memory in MiB'] ?? 0, usedMb);
+                if (usedMb > limitMb) this.fault('memory above the limit', `${name} has used ${usedMb} MiB`);
+            }
+        }
+    }
+
+    async expectFailure() {
+        const { problem, harms } = this.column;
+        const begin = Date.now();
+        await this.expect('failure not named', this.column.namedMs, (list) => list.some(({ kind, node }) => kind === problem && harms.includes(node)));
+        this.cell.allowed['failure named after ms'] = Date.now() - begin;
+        await pause(2 * POLL_MS); // watch() sees the same lists
+    }
+
+    expectNone() { return this.expect('problems left', PROBLEMS_MS, (list) => list.every(({ kind }) => this.column.leaves?.includes(kind)), null); }
+
+    // --- private
+
+    fault(measure, example) {
+        this.cell.broken[measure] = 1;
+        this.cell.examples[measure] ??= example;
+    }
+
+    async lists(skipped = this.column.blindDaemon) {
+        const lists = Object.entries(await this.site.askDaemons('problems'));
+        this.cell.traffic.checks++;
+        return lists.filter(([daemon]) => daemon !== skipped).map(([, list]) => list);
+    }
+
+    // Adds a fault unless the problems of each daemon soon satisfy <isRight>.
+    async expect(measure, timeoutMs, isRight, skipped) {
+        let lists = [];
+        await until(async () => (lists = await this.lists(skipped)).every(isRight) || pause(POLL_MS), measure, timeoutMs)
+            .catch(() => this.fault(measure, lists.flat().map(({ kind, text }) => `${kind}: ${text}`).join(' ')));
+    }
+}
+
+module.exports = { Problems };
