@@ -1,4 +1,4 @@
 # What operators install: the image, the chart, the package, alerts and the dashboard. See README.md.
-foreach(folder quickstart discovery image chart package release monitoring rolling limits)
+foreach(folder quickstart discovery image chart package release monitoring limits)
     add_subdirectory(${folder})
 endforeach()

@@ -159,7 +159,7 @@ class Clients {
 
   async start() {
     this.programs = Clients.services.map((service, i) => {
-      const program = spawnChild("node", [join(here, "../rolling/clients.js"), `nats://${service}.natter:4222`, String(i * Clients.each),
+      const program = spawnChild("node", [join(here, "clients.js"), `nats://${service}.natter:4222`, String(i * Clients.each),
         String(Clients.each / 2), String(Clients.each / 2)], { stdio: ["ignore", "pipe", "inherit"] });
       return { program, output: createInterface(program.stdout)[Symbol.asyncIterator]() };
     });
