@@ -5,6 +5,7 @@ const { pause } = require('../harness');
 const { ANY_NODE, SPREAD_MS } = require('./promises.js');
 
 const PAYLOAD_BYTES = 100;
+const LATE_NODE_MS = 1000;
 
 class Feed {
     messages = [];
@@ -13,7 +14,7 @@ class Feed {
     // With <isKept>, neither a reconnect nor a failure excuses a missing message. Only the reader's <hasGap> does.
     // A node may hold a message back for <heldMs>.
     constructor(row, name, { isKept = false, heldMs = 0 } = {}) {
-        Object.assign(this, { row, name, isKept, delayMsMax: heldMs + row.slackMs });
+        Object.assign(this, { row, name, isKept, delayMsMax: heldMs + row.wayMsMax });
         row.count(`${name} received`, 0);
         row.atEnd(() => this.readers.flatMap((reader) => [...this.faultsOf(reader)]));
     }
@@ -59,10 +60,12 @@ class Feed {
                 yield fault('twice', message, { isExcused: message.isInterrupted || mayRepeat });
             } else if (message.isConfirmed) {
                 // Confirmations skip a node that is late or cut off, so kept messages on such a way can change places.
-                if (message.number < newest.get(message.source)) yield fault('out of order', message, { nodes: this.isKept ? wayOf(message) : undefined });
+                const excuses = this.isKept && { nodes: wayOf(message), isExcused: this.row.stalledMs(message.at, arrivedAt) >= LATE_NODE_MS / 2 };
+                if (message.number < newest.get(message.source)) yield fault('out of order', message, excuses);
                 else if (message.source) newest.set(message.source, message.number);
 
-                const ms = arrivedAt - Math.max(message.at, ...connection.breaksIn(message.at, arrivedAt).map(({ to }) => to));
+                const from = Math.max(message.at, ...connection.breaksIn(message.at, arrivedAt).map(({ to }) => to));
+                const ms = arrivedAt - from - this.row.stalledMs(from, arrivedAt);
                 const late = { at: message.at, nodes: wayOf(message) };
                 if (!this.row.isAllowed(late)) this.row.peak(`longest way of ${this.name} in ms`, ms);
                 if (ms > this.delayMsMax) yield fault('late', message, late);

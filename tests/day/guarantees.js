@@ -5,7 +5,7 @@
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
-const { COLUMNS, OPEN, ROWS, SLACK_MS, openIn } = require('./promises.js');
+const { COLUMNS, OPEN, ROWS, SLACK_MS, WAY_MS, openIn } = require('./promises.js');
 
 const PAGE = path.join(__dirname, '../../docs/reference/guarantees.md');
 const GENERATED = /(?<=<!-- written by tests\/day\/guarantees.js -->\n)[^]*(?=<!-- end -->)/;
@@ -31,7 +31,7 @@ function bound(row, column) {
     if (column.harms) return column.endsConnections ? `${away}; ${harm(row, column)}` : harm(row, column);
     const whole = row === 'instances' ? 'none missing' : 'no loss';
     if (column.reconnects > 0) return `${column.reconnects} × ${away}; ${isKept || row === 'instances' ? whole : 'loss only then'}`;
-    return ['jobs', 'instances'].includes(row) ? whole : `${whole}; delay ${seconds(column.slackMs ?? slackMs)}`;
+    return ['jobs', 'instances'].includes(row) ? whole : `${whole}; delay ${seconds(column.slackMs ?? Math.max(slackMs, WAY_MS))}`;
 }
 
 function cell(row, column) {

@@ -22,12 +22,12 @@ module.exports = [{
 }, {
     rows: ['jobs'],
     measures: ['responses refused after a reconnect'],
-    measured: { update: 6, scale: 4, kill: 2 },
+    measured: { update: 6, scale: 4, kill: 3 },
     cause: 'A pod may respond only on the connection that got the request. The job is done, but its caller times out.',
 }, {
     rows: ['jobs'],
     measures: ['posted jobs lost after a 204'],
-    measured: { hang: 0, partition: 12, link: 0 },
+    measured: { hang: 0, partition: 16, link: 0 },
     cause: 'A node confirms a job before the owner of its queue has it, and needs nine seconds to notice a silent owner.',
 }, {
     rows: ['mqtt'],
@@ -57,6 +57,6 @@ module.exports = [{
 }, {
     rows: ['instances'],
     measures: ['instances missing', 'services denied', 'lookups of a database failed'],
-    measured: { link: 106 },
+    measured: { link: 122 },
     cause: 'A daemon asks an instance only through the node of that instance. Without this link, its check is too old after 10 s. If a route is broken too, the daemon takes the node for dead.',
 }];

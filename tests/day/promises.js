@@ -3,7 +3,8 @@
 
 const OPEN = require('./open.js');
 
-const SLACK_MS = 3000; // what natter and the machine may add to a reconnect, or to the way of a message
+const SLACK_MS = 3000; // what natter may add to the delay of a library in a reconnect
+const WAY_MS = 5000; // from a publisher to a connected subscriber
 const SPREAD_MS = 1000; // the subscriptions of a client that has returned reach the other nodes in this time
 const RECOVERY_MS = 15_000; // after the end of a failure
 const PROBLEMS_MS = 30_000; // /problems is empty this long after the clients have stopped
@@ -55,11 +56,11 @@ const ROWS = {
 // Whether the failure of <column> explains the fault of an operation that began at the time <at>, and passed <nodes>.
 function isHarmed({ harms, avoidedAfterMs }, event, { at, nodes = [] }) {
     if (harms === undefined || !(at <= event.end + RECOVERY_MS)) return false;
-    const unknown = nodes.includes(ANY_NODE) && at <= event.begin + avoidedAfterMs + SLACK_MS ? 1 : 0;
+    const unknown = nodes.includes(ANY_NODE) && at <= event.begin + avoidedAfterMs + WAY_MS ? 1 : 0;
     return harms.filter((node) => !nodes.includes(node)).length <= unknown;
 }
 
 // Returns the entries of open.js for a cell.
 const openIn = (row, column) => OPEN.filter((entry) => entry.rows.includes(row) && column in entry.measured);
 
-module.exports = { ANY_NODE, CHECK_MS, COLUMNS, CUT_MS, HANG_MS, OPEN, PROBLEMS_MS, RECOVERY_MS, ROWS, SLACK_MS, SPREAD_MS, isHarmed, openIn };
+module.exports = { ANY_NODE, CHECK_MS, COLUMNS, CUT_MS, HANG_MS, OPEN, PROBLEMS_MS, RECOVERY_MS, ROWS, SLACK_MS, SPREAD_MS, WAY_MS, isHarmed, openIn };

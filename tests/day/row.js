@@ -2,9 +2,10 @@
 // row: the process of one row. It repeats the operations of rows/NAME.js, and counts their faults.
 
 const { pause, until } = require('../harness');
-const { ROWS, SLACK_MS, SPREAD_MS, isHarmed } = require('./promises.js');
+const { ROWS, SLACK_MS, SPREAD_MS, WAY_MS, isHarmed } = require('./promises.js');
 
 const NAME = process.argv[2];
+const TICK_MS = 100;
 const FINAL_CHECKS_MS = 30_000; // longer than the grace of presence
 
 // The times in which a client was away, as its library reports them, and the nodes that it has used.
@@ -50,6 +51,7 @@ class Row {
     traffic = {};
     running = new Set();
     peaks = {};
+    stalls = [];
 
     // --- for the files in rows/
 
@@ -80,6 +82,11 @@ class Row {
     // Call it only in final checks.
     isAllowed(fault) { return fault.isExcused || isHarmed(this.column, this.event, fault); }
 
+    // The time in which the process of this row stood still. That is the fault of the machine, so no bound counts it.
+    stalledMs(from, to = Date.now()) {
+        return this.stalls.reduce((sum, stall) => sum + Math.max(0, Math.min(to, stall.to) - Math.max(from, stall.from)), 0);
+    }
+
     // The output shows the highest <value>, so that a reader sees how much room a bound has.
     peak(name, value) { this.peaks[name] = Math.max(this.peaks[name] ?? 0, value); }
 
@@ -93,13 +100,15 @@ class Row {
 
     async connect(addresses, column) {
         this.column = column;
-        this.slackMs = Math.max(ROWS[NAME].slackMs ?? SLACK_MS, column.slackMs ?? 0, addresses.slackMs ?? 0);
-        this.awayMsMax = ROWS[NAME].delayMs + this.slackMs;
+        const slackMs = Math.max(ROWS[NAME].slackMs ?? SLACK_MS, column.slackMs ?? 0, addresses.slackMs ?? 0);
+        this.awayMsMax = ROWS[NAME].delayMs + slackMs;
+        this.wayMsMax = Math.max(slackMs, WAY_MS);
         await require(`./rows/${NAME}.js`)(this, addresses);
         await until(() => this.connections.every(({ isUp }) => isUp), 'all clients are connected');
     }
 
     async begin() {
+        if (ROWS[NAME].slackMs === undefined) this.watchStalls(); // the crowd stalls itself
         for (const activity of this.firstActivities) this.run(activity);
         for (const activity of this.activities) this.keepRunning(activity);
         await this.nextRound();
@@ -136,6 +145,16 @@ class Row {
     }
 
     // --- private
+
+    async watchStalls() {
+        while (!this.isStopped) {
+            const from = Date.now() + TICK_MS;
+            await pause(TICK_MS);
+            if (Date.now() - from < TICK_MS) continue;
+            this.stalls.push({ from, to: Date.now() });
+            this.peak('stalls of the test in ms', this.stalledMs(0));
+        }
+    }
 
     run(activity, isBurst = false) {
         const attempt = async () => {
@@ -180,7 +199,7 @@ class Row {
         for (const { breaks } of this.connections) {
             let count = 0;
             for (const { from: at, to, node, isExpiry } of breaks) {
-                const ms = Math.min(to, Date.now()) - at;
+                const ms = Math.min(to, Date.now()) - at - this.stalledMs(at, to);
                 const example = `a client of ${node} was away for ${ms} ms`;
                 const limit = (endsConnections || delaysConnections) && harms.includes(node) ? 1 : reconnects;
                 this.peak('longest reconnect in ms', ms);

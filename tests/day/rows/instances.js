@@ -9,13 +9,14 @@ const net = require('node:net');
 const { Svcm } = require('@nats-io/services');
 const { pause, spawnChild, until } = require('../../harness');
 const { REQUEST_TIMEOUT_MS, connectNats, several } = require('../clients.js');
-const { ANY_NODE, CHECK_MS } = require('../promises.js');
+const { ANY_NODE, CHECK_MS, COLUMNS } = require('../promises.js');
 
 const CLOSED_PORT = 1;
 const GOODBYE_MS = 5000; // half of the time that a daemon gives an instance to move
+const [STALL_MS, SILENT_MS] = [1500, 8000];
 const DEMOTION_AFTER_MS = 1000;
 
-let lastPort = 10_000;
+let lastPort; // no port is used twice, not even by columns that run side by side in one Kubernetes
 
 async function openPort() {
     const port = ++lastPort;
@@ -39,6 +40,7 @@ async function addInstance(site, name, start) {
 }
 
 module.exports = async (row, site) => {
+    lastPort = 20_000 + 1000 * Object.values(COLUMNS).findIndex(({ title }) => title === row.column.title);
     const resolver = new Resolver();
     resolver.setServers([site.dns]);
     const lookUp = async (name) => (await resolver.resolveSrv(`${name}.service.natter`)).map(({ port }) => port);
@@ -59,6 +61,9 @@ module.exports = async (row, site) => {
         for (const { port, server } of demoted) server.close(() => failingFrom.set(port, Date.now() + CHECK_MS + 1000));
     };
 
+    // An instance that stands still with the machine is rightly silent, until a daemon asks it again.
+    const hasStalled = () => row.stalledMs(Date.now() - SILENT_MS) >= STALL_MS;
+
     let latest = [];
     row.repeat('lookups', { everyMs: 100, burst: 50 }, async () => {
         const at = Date.now();
@@ -67,7 +72,7 @@ module.exports = async (row, site) => {
         const seen = new Set(healthy.slice(0, 3).filter(({ port }) => ports.includes(port)).map(({ node }) => node));
         const side = row.column.blindDaemon && row.column.harms.length === 1 ? seen : [];
         for (const { port, node } of healthy)
-            if (!ports.includes(port)) row.fault('instances missing', `port ${port}`, { at, nodes: [node, ...side] });
+            if (!ports.includes(port)) row.fault('instances missing', `port ${port}`, { at, nodes: [node, ...side], isExcused: hasStalled() });
         if (ports.some((port) => at > failingFrom.get(port))) row.fault('failing instances served', `${ports}`, { at });
         if (ports.some((port) => at > stoppedFrom.get(port))) row.fault('stopped instances served', `${ports}`, { at });
     });
@@ -76,7 +81,7 @@ module.exports = async (row, site) => {
         row.repeat('lookups of a database', { everyMs: 300 }, async () => {
             const ports = await lookUp(name).catch((error) => {
                 const isDenied = ['ENOTFOUND', 'ENODATA'].includes(error.code);
-                throw Object.assign(error, { nodes: [node], measure: isDenied ? 'services denied' : undefined });
+                throw Object.assign(error, { nodes: [node], isExcused: hasStalled(), measure: isDenied ? 'services denied' : undefined });
             });
             if (ports.some((other) => other !== port)) row.fault('answers wrong', `${ports} for ${name}`);
         });

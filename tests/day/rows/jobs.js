@@ -107,7 +107,7 @@ class Queue {
         const wasLongAway = job.caller.breaksIn(job.at).some(({ from, to }) => to - from >= REQUESTER_GONE_MS);
         if (!job.isConfirmed || (!job.worker && wasLongAway)) return 'the caller';
         if (job.error.isNoResponders?.()) return undefined;
-        if (job.caller.wasDeaf(job.doneAt, job.doneAt + this.row.slackMs)) return 'the caller';
+        if (job.caller.wasDeaf(job.doneAt, job.doneAt + this.row.wayMsMax)) return 'the caller';
         return this.load.outlastsDrain && job.isResponseUnconfirmed ? `a ${job.library} worker` : undefined;
     }
 

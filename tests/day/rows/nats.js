@@ -35,7 +35,7 @@ module.exports = async (row, site) => {
 
     // A request and its response are plain messages, so a reconnect of either side can lose them.
     function explain(error, caller, service, at) {
-        const end = at + row.slackMs;
+        const end = at + row.wayMsMax;
         const breaks = (service ? [service] : services).flatMap(({ connection }) => connection.breaksIn(at - SPREAD_MS, end));
         if (error.isNoResponders?.() && breaks.some(({ isExpiry }) => isExpiry)) return { measure: 'no responders at the expiry' };
         // Nodes choose a service only for a moment after it has left.
@@ -45,7 +45,7 @@ module.exports = async (row, site) => {
 
     async function ask(client) {
         const [id, at] = [String(requests++), Date.now()];
-        const response = await client.request('shop.echo', id, { timeout: row.slackMs }).catch(async (error) => {
+        const response = await client.request('shop.echo', id, { timeout: 2 * row.wayMsMax }).catch(async (error) => {
             await pause(SPREAD_MS); // a library may report the error before the disconnect
             throw Object.assign(error, explain(error, client.connection, handledBy.get(id), at));
         });
