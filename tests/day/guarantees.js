@@ -26,12 +26,12 @@ function harm(row, { harms, blindDaemon }) {
 
 function bound(row, column) {
     if (row === 'problems') return column.problem ? `\`${column.problem}\` within ${seconds(column.namedMs)}` : column.leaves ? 'only slow consumers and their losses' : 'empty afterwards';
-    const { delayMs, isKept, slackMs = SLACK_MS } = ROWS[row];
+    const { delayMs, isKept, slackMs = SLACK_MS, wayMs = WAY_MS } = ROWS[row];
     const away = `away ${seconds(delayMs + slackMs)}`;
     if (column.harms) return column.endsConnections ? `${away}; ${harm(row, column)}` : harm(row, column);
     const whole = row === 'instances' ? 'none missing' : 'no loss';
     if (column.reconnects > 0) return `${column.reconnects} × ${away}; ${isKept || row === 'instances' ? whole : 'loss only then'}`;
-    return ['jobs', 'instances'].includes(row) ? whole : `${whole}; delay ${seconds(column.slackMs ?? Math.max(slackMs, WAY_MS))}`;
+    return ['jobs', 'instances'].includes(row) ? whole : `${whole}; delay ${seconds(column.wayMs ?? wayMs)}`;
 }
 
 function cell(row, column) {

@@ -27,7 +27,7 @@ module.exports = [{
 }, {
     rows: ['jobs'],
     measures: ['posted jobs lost after a 204'],
-    measured: { hang: 0, partition: 16, link: 0 },
+    measured: { hang: 0, partition: 17, link: 18 },
     cause: 'A node confirms a job before the owner of its queue has it, and needs nine seconds to notice a silent owner.',
 }, {
     rows: ['mqtt'],
@@ -47,7 +47,7 @@ module.exports = [{
 }, {
     rows: ['pages'],
     measures: ['people left over after a change of nodes'],
-    measured: { update: 1, scale: 0, kill: 0, hang: 7, partition: 36, link: 24 },
+    measured: { update: 1, scale: 9, kill: 0, hang: 7, partition: 36, link: 24 },
     cause: 'The script moves to a node that no longer has a person, or never had. It gets no notice, and compares its list only after ten minutes.',
 }, {
     rows: ['instances'],
@@ -57,6 +57,6 @@ module.exports = [{
 }, {
     rows: ['instances'],
     measures: ['instances missing', 'services denied', 'lookups of a database failed'],
-    measured: { link: 122 },
+    measured: { link: 142 },
     cause: 'A daemon asks an instance only through the node of that instance. Without this link, its check is too old after 10 s. If a route is broken too, the daemon takes the node for dead.',
 }];

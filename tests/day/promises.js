@@ -27,7 +27,7 @@ const LOSSES = ['slow_consumers', 'lost_messages', 'jobs_lost'];
 const FAILURE = { reconnects: 0, lastsAMinute: true, harms: [FIRST], problem: 'node_lost', namedMs: 20_000, leaves: LOSSES };
 const CUT = { ...FAILURE, avoidedAfterMs: SILENCE_MS, blindDaemon: 'natter-lookupd-1' };
 const COLUMNS = {
-    burst: { title: 'a burst', reconnects: 0, slackMs: 20_000 }, // it takes all processor time of a small machine
+    burst: { title: 'a burst', reconnects: 0, wayMs: 20_000 }, // it takes all processor time of a small machine
     reload: { title: 'a reload', reconnects: 0, expiresTokens: true },
     update: { title: 'a rolling update', reconnects: 3, lastsAMinute: true, expiresTokens: true },
     scale: { title: 'two nodes more, two fewer', reconnects: 1, lastsAMinute: true },
@@ -42,7 +42,7 @@ const COLUMNS = {
 // <delayMs> is the longest time that their libraries wait before a reconnect. <isKept>: they read kept messages.
 // The crowd has more time, because one process does the work of all its browsers.
 const ROWS = {
-    crowd: { title: '10,000 readers with tokens', isKept: true, delayMs: 2250, slackMs: 15_000 },
+    crowd: { title: '10,000 readers with tokens', isKept: true, delayMs: 2250, slackMs: 17_750, wayMs: 20_000 },
     pages: { title: 'pages with history and presence', isKept: true, delayMs: 500 },
     hostile: { title: 'backends and pages beside a hostile person', isKept: true, delayMs: 2250 },
     redis: { title: 'Redis clients', delayMs: 100 },

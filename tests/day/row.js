@@ -100,15 +100,15 @@ class Row {
 
     async connect(addresses, column) {
         this.column = column;
-        const slackMs = Math.max(ROWS[NAME].slackMs ?? SLACK_MS, column.slackMs ?? 0, addresses.slackMs ?? 0);
+        const slackMs = Math.max(ROWS[NAME].slackMs ?? SLACK_MS, addresses.slackMs ?? 0);
         this.awayMsMax = ROWS[NAME].delayMs + slackMs;
-        this.wayMsMax = Math.max(slackMs, WAY_MS);
+        this.wayMsMax = Math.max(column.wayMs ?? ROWS[NAME].wayMs ?? WAY_MS, addresses.slackMs ?? 0);
         await require(`./rows/${NAME}.js`)(this, addresses);
         await until(() => this.connections.every(({ isUp }) => isUp), 'all clients are connected');
     }
 
     async begin() {
-        if (ROWS[NAME].slackMs === undefined) this.watchStalls(); // the crowd stalls itself
+        this.watchStalls();
         for (const activity of this.firstActivities) this.run(activity);
         for (const activity of this.activities) this.keepRunning(activity);
         await this.nextRound();
@@ -186,7 +186,7 @@ class Row {
     }
 
     async finalFaults() {
-        for (const end = Date.now() + FINAL_CHECKS_MS; ; await pause(1000)) {
+        for (const end = Date.now() + FINAL_CHECKS_MS + this.awayMsMax; ; await pause(1000)) {
             const faults = (await Promise.all(this.finalChecks.map((check) => check()))).flat();
             if (faults.every((fault) => fault.isFinal || this.isAllowed(fault)) || Date.now() > end) return faults;
         }

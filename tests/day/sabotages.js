@@ -5,6 +5,7 @@ const { pause } = require('../harness');
 const { NODE } = require('./platform.js');
 
 const OUTAGE_MS = 5000;
+const LONGER_MS = 40_000; // the crowd has few messages, and each may take 20 s
 
 module.exports = {
     'kill-all': {
@@ -25,11 +26,12 @@ module.exports = {
     },
     spread: {
         column: 'hang',
-        title: 'while one node hangs, another loses its links',
+        title: 'while one node hangs, another loses its links for a minute',
         async event(site, noticed) {
             const second = site.running(NODE)[1];
             await site.platform.cut([second], site.servers.filter((server) => server !== second));
             await site.hang(noticed);
+            await pause(LONGER_MS);
             await site.platform.heal();
         },
     },
