@@ -190,7 +190,6 @@ struct options {
     int64_t ping_interval_ns;
     int64_t ping_max;                /* unanswered PINGs before the connection is closed as stale */
     int64_t queue_member_timeout_ns; /* see keepalive_watch(); 0: off */
-    int64_t single_active_timeout_ns; /* see silent_member.h; 0: off */
     int64_t write_deadline_ns;
     int64_t
         account_idle_ns; /* until an unused account is freed: see account/accounts.h; 0: never */

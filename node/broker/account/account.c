@@ -407,8 +407,7 @@ void account_change_weight(struct account *account, struct subscription *sub,
     list_if_changed(account);
 }
 
-void account_count_silent(struct account *account, struct subscription *sub, bool is_silent,
-                          bool is_hung)
+void account_count_silent(struct account *account, struct subscription *sub, bool is_silent)
 {
     struct interest_change what = announcement_of(sub, &own_client);
     char *is_counted = &sub->text[subscription_extra(sub) - 1];
@@ -418,13 +417,11 @@ void account_count_silent(struct account *account, struct subscription *sub, boo
         return;
     interest_touch(&account->interest, &sub->entry);
     rule = key_rules_find(atomic_load(&account->key_rules), what.pattern, what.queue);
-    if (rule != NULL) /* a lower weight would move keys */
-        is_silent = is_hung && rule->is_single_active;
+    if (rule != NULL) /* silence must not move keys */
+        is_silent &= rule->is_single_active;
     if (is_silent == (*is_counted != 0))
         return;
     *is_counted = (char)is_silent;
-    if (account->leaf_interest.is_kept)
-        leaf_interest_count_silent(&account->leaf_interest, what.pattern, what.queue, is_silent);
     local_interest_count_silent(&account->local_interest, &what, is_silent);
     list_if_changed(account);
 }

@@ -245,9 +245,8 @@ void account_change_weight(struct account *account, struct subscription *sub,
                            const struct interest_source *source, uint32_t weight);
 
 /* Counts a client's subscription among the silent members of its queue group, or no longer, and invalidates its plans.
- * Does nothing without a group. <is_hung>: see silent_member.h. The caller holds the lock for writing. */
-void account_count_silent(struct account *account, struct subscription *sub, bool is_silent,
-                          bool is_hung);
+ * Does nothing without a group. The caller holds the lock for writing. */
+void account_count_silent(struct account *account, struct subscription *sub, bool is_silent);
 
 /* Keeps a subscription of a client, or of the node itself, from all other servers, or announces it again. False,
  * without a change, when out of memory. The caller holds the lock for writing. */

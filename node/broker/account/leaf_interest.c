@@ -35,7 +35,6 @@ struct leaf_interest_entry {
     uint32_t share_count;
     uint32_t clients; /* the share of kind 0, which most entries have alone */
     uint32_t refs;    /* connections that have told of it, or have taken it */
-    uint16_t silent;  /* of <clients> */
     uint16_t pattern_len;
     uint16_t queue_len;
     bool is_position; /* it may be the <position> of a view */
@@ -324,17 +323,6 @@ void leaf_interest_remove(struct leaf_interest *in, struct bytes pattern, struct
     drop_if_unused(in, e);
 }
 
-void leaf_interest_count_silent(struct leaf_interest *in, struct bytes pattern, struct bytes queue,
-                                bool is_silent)
-{
-    struct leaf_interest_entry *e = find_entry(in, pattern, queue);
-
-    if (e == NULL || e->silent == (is_silent ? UINT16_MAX : 0))
-        return;
-    e->silent = (uint16_t)(e->silent + (is_silent ? 1 : -1));
-    note_change(in, e, count_sources(e));
-}
-
 /* --- what a connection learns ----------------------------------------------------------------- */
 
 /* Returns the members that the connection would learn of if they came from another cluster than its own. */
@@ -354,18 +342,16 @@ static uint32_t weight_for(const struct leaf_view *view, const struct leaf_inter
 {
     struct bytes pattern = name_of(e).pattern;
     uint32_t weight;
-    uint32_t silent;
 
     if (view->is_withdrawn)
         return 0;
     weight = learned_members(view, &(struct share){.members = e->clients}, pattern);
-    silent = weight < e->silent ? weight : e->silent;
     for (uint32_t i = 0; i < e->share_count && e->shares[i].origin == 0; i++)
         weight += learned_members(view, &e->shares[i], pattern);
     for (uint32_t i = search_share(e, &(struct share){.origin = view->origin});
          i < e->share_count && e->shares[i].origin == view->origin; i++)
         weight -= learned_members(view, &e->shares[i], pattern);
-    return e->queue_len == 0 || weight == silent ? weight > 0 : weight - silent;
+    return e->queue_len == 0 ? weight > 0 : weight;
 }
 
 static uint32_t word_of(const struct leaf_interest_entry *e, const struct leaf_view *view)

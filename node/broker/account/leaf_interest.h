@@ -55,10 +55,6 @@ bool leaf_interest_add(struct leaf_interest *in, struct bytes pattern, struct by
 void leaf_interest_remove(struct leaf_interest *in, struct bytes pattern, struct bytes queue,
                           const struct interest_source *source);
 
-/* The same as local_interest_count_silent(). Silent members lower the weight, but not below 1. */
-void leaf_interest_count_silent(struct leaf_interest *in, struct bytes pattern, struct bytes queue,
-                                bool is_silent);
-
 /* Adds a connection, which has told nothing, and begins with the oldest entry. */
 void leaf_interest_attach(struct leaf_interest *in, struct leaf_view *view);
 

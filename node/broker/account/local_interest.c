@@ -40,7 +40,7 @@ static uint32_t weight_of(const struct local_interest_entry *e, uint32_t count)
         return INTEREST_WEIGHT_SILENT;
     if (e->queue_len == 0 && count >= INTEREST_CROWD_MIN)
         return UINT32_C(1) << (31 - __builtin_clz(count));
-    return e->queue_len == 0 || count == 0 ? count > 0 : count - e->silent;
+    return e->queue_len == 0 ? count > 0 : count;
 }
 
 static bool is_up_to_date(const struct local_interest_entry *e)

@@ -28,8 +28,11 @@ struct buffer;
 struct local_interest_entry;
 
 /* The weight of a queue group whose members on a node are all silent (client/silent_member.h). natter nodes write it as
- * "0" to each other. Lookup daemons read that as 1, and nats-servers are told 1. */
-#define INTEREST_WEIGHT_SILENT UINT32_MAX
+ * "0" to each other. Lookup daemons read that as 1, and nats-servers are told 1.
+ *
+ * No real weight has this bit. A node that receives it adds it to the weight that it knew, and so still knows how many
+ * members are silent. */
+#define INTEREST_WEIGHT_SILENT (UINT32_C(1) << 31)
 
 /* So many subscriptions to one pattern are a crowd. Plain interest then has their number as its weight, rounded down to
  * a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_crowds(). */
@@ -90,7 +93,7 @@ void local_interest_fini(struct local_interest *interest); /* frees remaining en
 bool local_interest_add(struct local_interest *interest, const struct interest_change *what);
 void local_interest_remove(struct local_interest *interest, const struct interest_change *what);
 
-/* Counts one silent member more or less among this node's own. Silent members lower the weight. The count stays within
+/* Counts one silent member more or less among this node's own. The count stays within
  * 0 and UINT16_MAX, and an unknown group is ignored. */
 void local_interest_count_silent(struct local_interest *interest,
                                  const struct interest_change *what, bool is_silent);

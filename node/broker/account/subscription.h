@@ -67,10 +67,10 @@ static inline size_t subscription_extra(const struct subscription *sub)
            !subscription_is_plain(sub);
 }
 
-/* The <weight> of a subscription of a route or leaf node, with 1 for INTEREST_WEIGHT_SILENT. */
+/* The <weight> of a subscription of a route or leaf node, without INTEREST_WEIGHT_SILENT; at least 1. */
 static inline uint32_t subscription_weight(const struct subscription *sub)
 {
-    return sub->weight == INTEREST_WEIGHT_SILENT ? 1 : sub->weight;
+    return sub->weight == INTEREST_WEIGHT_SILENT ? 1 : sub->weight & ~INTEREST_WEIGHT_SILENT;
 }
 
 /* How many members of its queue group a subscription of a route or leaf node stands for; 1 without a group. Limited, so
@@ -78,7 +78,7 @@ static inline uint32_t subscription_weight(const struct subscription *sub)
 #define SUBSCRIPTION_MEMBERS_MAX 4096
 static inline uint32_t subscription_members(const struct subscription *sub)
 {
-    if (subscription_is_plain(sub) || sub->weight == INTEREST_WEIGHT_SILENT)
+    if (subscription_is_plain(sub) || sub->weight >= INTEREST_WEIGHT_SILENT)
         return 1;
     return sub->weight < SUBSCRIPTION_MEMBERS_MAX ? sub->weight : SUBSCRIPTION_MEMBERS_MAX;
 }

@@ -27,9 +27,8 @@ struct client {
     struct tls_offer tls;
     bool verbose;
     bool is_checked; /* check every single publish: see client_set_checked() */
-    /* See silent_member.h. Any shard reads these two while the account is locked, so no other bit may join them. */
+    /* See silent_member.h. Any shard reads it while the account is locked, so no other bit may join it. */
     bool is_silent : 1;
-    bool is_hung : 1;
     bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
     bool no_responders : 1;
     bool pedantic : 1;

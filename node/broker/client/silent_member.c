@@ -17,18 +17,17 @@ void silent_member_watch(struct peer *p)
         keepalive_watch(p);
 }
 
-static void count_in_groups(struct client *c, bool is_silent, bool is_hung)
+static void count_in_groups(struct client *c, bool is_silent)
 {
     const struct stream_import *imported;
     struct subscription *sub;
 
     client_lock(c);
     c->is_silent = is_silent;
-    c->is_hung = is_hung;
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
-        account_count_silent(c->account, sub, is_silent, is_hung);
+        account_count_silent(c->account, sub, is_silent);
     for (uint32_t at = 0; (imported = table_next(&c->stream_imports, &at)) != NULL;)
-        account_count_silent(imported->account, imported->sub, is_silent, is_hung);
+        account_count_silent(imported->account, imported->sub, is_silent);
     client_unlock(c);
     c->peer.shard->has_new_interest = true;
 }
@@ -37,40 +36,33 @@ void silent_member_end(struct client *c)
 {
     if (!c->is_silent)
         return;
-    count_in_groups(c, false, false);
-    c->peer.watch = WATCH_RESTING;
+    count_in_groups(c, false);
+    c->peer.watch = WATCH_IDLE;
+    c->peer.probed_ns = 0;
 }
 
 void silent_member_recount(struct client *c)
 {
     if (c->is_silent)
-        count_in_groups(c, true, c->is_hung);
+        count_in_groups(c, true);
 }
 
 void silent_member_set(struct peer *p, bool is_silent)
 {
     struct client *c = client_of(p);
     uint64_t count = (uint64_t)table_count(&c->subs) + table_count(&c->stream_imports);
-    const struct options *o = p->shard->options;
     struct account *payer;
-    bool is_hung;
 
-    p->silent_timeouts =
-        (uint16_t)(c->is_silent ? p->silent_timeouts + (p->silent_timeouts < UINT16_MAX) : 1);
-    is_hung = is_silent && o->single_active_timeout_ns > 0 &&
-              p->silent_timeouts > (o->single_active_timeout_ns - 1) / o->queue_member_timeout_ns;
-    if ((is_silent == c->is_silent && is_hung == c->is_hung) ||
-        (is_silent && count > SILENT_MEMBER_SUBSCRIPTIONS_MAX))
+    if (is_silent == c->is_silent || (is_silent && count > SILENT_MEMBER_SUBSCRIPTIONS_MAX))
         return;
     payer = step_set_payer(p->shard, c->account);
-    count_in_groups(c, is_silent, is_hung);
+    count_in_groups(c, is_silent);
     step_count(p->shard, count);
     step_set_payer(p->shard, payer);
     if (is_silent) {
         log_ratelimited(LOG_INFO, "queue_member.silent",
-                        "cid=%llu ip=%s port=%u name=\"%s\" account=%s hung=%s",
-                        (unsigned long long)p->cid, p->ip, p->port, p->kind->name_of(p),
-                        c->account->name, is_hung ? "true" : "false");
+                        "cid=%llu ip=%s port=%u name=\"%s\" account=%s", (unsigned long long)p->cid,
+                        p->ip, p->port, p->kind->name_of(p), c->account->name);
     } else {
         log_ratelimited(LOG_INFO, "queue_member.answers", "cid=%llu", (unsigned long long)p->cid);
     }

@@ -1,11 +1,10 @@
 /* silent_member: a client in queue groups that was sent messages and does not answer.
  *
- * keepalive_watch() decides when a client is silent. Plans then list it behind the other members (plan.h), and the node
- * announces a lower weight for its groups (local_interest.h, leaf_interest.h). The client keeps its subscriptions, and
+ * keepalive_watch() decides when a client is silent. Plans then list it behind the other members (plan.h). If all
+ * members at this node are silent, it tells the other nodes (local_interest.h). The client keeps its subscriptions, and
  * still receives the messages that no other member can.
  *
- * Groups with a rule (queue_key.h) ignore silence. After single_active_timeout the client is also *hung*, and then
- * groups with single_active treat it in the same way.
+ * Groups that choose by a key (queue_key.h) ignore silence. Groups with single_active replace a silent member.
  *
  * Threads    The client's shard.
  * Limits     A change visits all subscriptions of the client under the lock, and its account pays for that. A client

@@ -108,7 +108,7 @@ static struct plan_match *add_match(struct builder *builder, struct subscription
     }
     if (!subscription_is_plain(sub))
         match->is_silent = sub->peer->type == PEER_CLIENT ? client_of(sub->peer)->is_silent
-                                                          : sub->weight == INTEREST_WEIGHT_SILENT;
+                                                          : sub->weight >= INTEREST_WEIGHT_SILENT;
     return match;
 }
 
@@ -629,7 +629,7 @@ static bool add_queue_link(struct plan *p, struct plan_queue *q, const struct pl
     return add_remote(p, q,
                       &(struct plan_remote){.at = at,
                                             .weight = weight,
-                                            .silent = match->is_silent,
+                                            .silent = match->is_silent ? weight : 0,
                                             .is_link = true,
                                             .is_far = match->tier == PLAN_LEAF_TIER,
                                             .origin = match->origin});
@@ -662,8 +662,10 @@ static bool add_queue_match(struct plan *p, struct plan_cache *cache,
                             const struct plan_match *match)
 {
     struct plan_queue *q = &p->queues[p->queue_count - 1];
+    uint32_t members = match->place != 0 ? subscription_weight(match->sub) : 1;
 
-    q->has_silent |= match->is_silent;
+    q->all_count += members;
+    q->all_silent_count += match->is_silent ? members : 0;
     if (match->sub->peer->type == PEER_INTERNAL) {
         q->intake = ((struct intake_peer *)match->sub->peer)->intake;
         q->intake_slot = q->intake->slot;

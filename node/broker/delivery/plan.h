@@ -80,13 +80,14 @@ struct plan_queue {
     uint32_t local_count;
     uint32_t remote_at; /* into <remotes>: first shards, then near nodes, then other nodes */
     uint32_t remote_count;
-    uint32_t shard_weight;    /* members on all other shards */
-    uint32_t link_weight;     /* members on other nodes that are as near as any */
-    uint32_t fallback_weight; /* members on the nearest of the remaining nodes */
-    unsigned tier;            /* distance of the nearest members: see queue_affinity */
-    unsigned fallback_tier;   /* distance of those in <fallback_weight>; 0: there are none */
-    uint32_t silent_count;    /* the last ones of <local_count>: see silent_member.h */
-    bool has_silent;          /* here or in a remote */
+    uint32_t shard_weight;     /* members on all other shards */
+    uint32_t link_weight;      /* members on other nodes that are as near as any */
+    uint32_t fallback_weight;  /* members on the nearest of the remaining nodes */
+    unsigned tier;             /* distance of the nearest members: see queue_affinity */
+    unsigned fallback_tier;    /* distance of those in <fallback_weight>; 0: there are none */
+    uint32_t silent_count;     /* the last ones of <local_count>: see silent_member.h */
+    uint64_t all_count;        /* members here and everywhere else */
+    uint64_t all_silent_count; /* those of them that are known to be silent */
     struct intake
         *intake; /* takes what no member in the plan can receive; only the home shard may read it */
     unsigned intake_slot;

@@ -101,7 +101,7 @@ void plan_note_crowds(struct plan *p, struct shard *shard, const struct plan_cac
         const struct subscription *sub = cache->matches[i].sub;
 
         if (cache->matches[i].place == TO_NODES && subscription_weight(sub) >= INTEREST_CROWD_MIN)
-            *(subscription_is_plain(sub) ? &subscribers : &members) += sub->weight;
+            *(subscription_is_plain(sub) ? &subscribers : &members) += subscription_weight(sub);
     }
     p->crowd = (uint32_t)(subscribers / p->link_count);
     if ((uint64_t)p->crowd * p->batch_max > CROWD_BATCH_MAX)

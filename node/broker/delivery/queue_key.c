@@ -11,8 +11,8 @@
 #include "node/broker/shard/broker.h"
 #include "node/config/key_rules.h"
 
-#define HASHES_A_VISIT 32 /* see step.h */
-#define HUNG_FACTOR 1e-30 /* puts a score below all others */
+#define HASHES_A_VISIT 32   /* see step.h */
+#define SILENT_FACTOR 1e-30 /* puts a score below all others */
 
 /* A later rank gets messages only if no earlier one can. */
 enum { RANK_CLIENTS, RANK_LEAF_NODES, RANK_HUBS, RANKS };
@@ -42,16 +42,15 @@ static bool is_remote_of(const struct plan *p, const struct plan_remote *remote,
 static struct key_candidate candidate_of(const struct plan_match *match, unsigned own_shard)
 {
     const struct subscription *sub = match->sub;
-    struct key_candidate c = {.cid = sub->peer->cid, .place = match->place, .weight = 1};
+    struct key_candidate c = {
+        .cid = sub->peer->cid, .place = match->place, .weight = 1, .is_silent = match->is_silent};
 
     if (match->place == 0) {
         c.id = bytes_digest(subscription_sid(sub), rendezvous_mix(c.cid));
         c.place = match->shard == own_shard ? TO_HERE : TO_SHARDS;
-        c.is_hung = match->is_silent && client_of(sub->peer)->is_hung;
         return c;
     }
     c.id = link_of(sub->peer)->id;
-    c.is_hung = match->is_silent;
     c.weight = match->place == TO_NODES ? subscription_weight(sub) : subscription_members(sub);
     if (match->tier == PLAN_LEAF_TIER)
         c.rank = match->place == TO_HUBS ? RANK_HUBS : RANK_LEAF_NODES;
@@ -184,7 +183,7 @@ static double score_of(const struct plan_queue *q, const struct key_candidate *c
     bool is_client = (c->place & (TO_HERE | TO_SHARDS)) != 0;
 
     if (q->key_rule->is_single_active)
-        return (c->is_hung ? HUNG_FACTOR : 1) *
+        return (c->is_silent ? SILENT_FACTOR : 1) *
                (is_client ? 1 / (double)c->cid : rendezvous_weighted_score(key, c->id, 1));
     if (is_client) /* the same order as with equal weights, but faster */
         return 1 + (double)(rendezvous_score(key, c->id) >> 12);
@@ -227,7 +226,7 @@ static const struct key_candidate *find_best(struct shard *shard, const struct p
     for (unsigned rank = 0; rank < RANKS; rank++) {
         struct key_candidate own = all[rank];
 
-        own.is_hung = here[rank].candidate != NULL && here[rank].candidate->is_hung;
+        own.is_silent = here[rank].candidate != NULL && here[rank].candidate->is_silent;
         if (node[rank].candidate != NULL &&
             (here[rank].candidate == NULL || node[rank].score > score_of(q, &own, key)))
             return node[rank].candidate;

@@ -6,7 +6,7 @@
  *
  * Clients in the cluster come first. Without any, the same two steps choose a leaf node, and after these a hub. With
  * single_active, all messages have one key, weights do not count, and the oldest connection of the node wins.
- * Hung members (client/silent_member.h), and nodes that have no others, then come last within their rank.
+ * Silent members (client/silent_member.h), and nodes that have no others, then come last within their rank.
  *
  * Threads   the shard's.
  * Cost      A hash for each member and node: once for a batch, or for each message if the key is a header. */
@@ -31,8 +31,8 @@ struct key_candidate {
     uint32_t weight;
     uint32_t member; /* see queue_member_choose() */
     uint8_t rank;
-    uint8_t place; /* a TO_ flag: see source.h */
-    bool is_hung;  /* of a node: all its members are */
+    uint8_t place;  /* a TO_ flag: see source.h */
+    bool is_silent; /* of a node: all its members are */
 };
 
 /* Two steps of building a plan, with the account locked. The first precedes the sorting of the matches. The second

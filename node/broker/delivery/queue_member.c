@@ -155,7 +155,7 @@ void queue_member_choose(struct shard *shard, const struct plan_queue *q, const 
 {
     uint32_t equal = count_equal_remotes(shard->delivery, q);
 
-    if (q->has_silent) {
+    if (q->all_silent_count > 0 && q->all_silent_count <= q->all_count / 2) {
         for (uint32_t i = batch->count; i-- > 0;)
             chosen[i] = choose_answering(shard, q, equal);
     } else {

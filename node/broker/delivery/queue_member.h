@@ -5,7 +5,8 @@
  * this shard is chosen but cannot receive the message, the next one here gets it, and after that one elsewhere.
  * A key overrides this choice: see queue_key.h.
  *
- * Silent members (client/silent_member.h) get only the messages that no other member can receive.
+ * Silent members (client/silent_member.h) get only the messages that no other member can receive. But if most
+ * members are silent, they are probably just busy. None is skipped then, or one worker would get a whole burst.
  *
  * Threads   the shard's. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_QUEUE_MEMBER_H

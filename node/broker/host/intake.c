@@ -117,10 +117,10 @@ static bool review_member(struct interest_entry *entry, void *account)
     bool is_silent = subscription_has_sid(sub) && client_of(sub->peer)->is_silent;
 
     if (is_silent)
-        account_count_silent(account, sub, false, false);
+        account_count_silent(account, sub, false);
     account_note_member(account, sub, true);
     if (is_silent)
-        account_count_silent(account, sub, true, client_of(sub->peer)->is_hung);
+        account_count_silent(account, sub, true);
     return true;
 }
 

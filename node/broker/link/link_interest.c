@@ -228,7 +228,9 @@ enum status link_set_interest(struct link *link, struct account *account,
         return STATUS_OK;
     if (sub == NULL)
         return is_full ? STATUS_TOO_MANY_SUBSCRIPTIONS : add_interest(link, account, change, hash);
-    if (change->weight > 0)
+    if (change->weight == INTEREST_WEIGHT_SILENT)
+        change_weight(link, account, sub, sub->weight | INTEREST_WEIGHT_SILENT);
+    else if (change->weight > 0)
         change_weight(link, account, sub, change->weight);
     else
         drop_interest(link, account, sub, hash);

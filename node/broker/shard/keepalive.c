@@ -32,10 +32,8 @@ static uint64_t watch_stage_ns(const struct peer *p)
     uint64_t timeout_ns = (uint64_t)p->shard->options->queue_member_timeout_ns;
 
     if (p->watch == WATCH_ASKED)
-        return timeout_ns / 2 + (p->rtt_ns < timeout_ns ? p->rtt_ns : timeout_ns);
-    if (p->watch == WATCH_SILENT)
-        return timeout_ns;
-    return p->watch == WATCH_WAITING ? timeout_ns / 2 : WATCH_REST * timeout_ns;
+        return timeout_ns / 4 * 3 + (p->rtt_ns < timeout_ns ? p->rtt_ns : timeout_ns);
+    return timeout_ns / 4;
 }
 
 /* Leaf nodes may be far away. */
@@ -155,7 +153,7 @@ static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
 
     p->watch = stage & 7u;
     p->probed_ns = stage == WATCH_IDLE ? 0 : now_ns;
-    if (was_silent || stage == WATCH_SILENT)
+    if (was_silent != (stage == WATCH_SILENT))
         p->kind->set_silent(p, stage == WATCH_SILENT);
 }
 
@@ -168,16 +166,14 @@ static bool is_unread(const struct peer *p)
 /* Returns the stage of keepalive_watch() that follows the one that has just ended. */
 static enum watch next_watch_stage(struct peer *p)
 {
-    if (p->watch == WATCH_RESTING || p->shard->options->queue_member_timeout_ns == 0)
+    if (p->heard_ns > p->probed_ns || p->shard->options->queue_member_timeout_ns == 0)
         return WATCH_IDLE;
-    if (p->heard_ns > p->probed_ns)
-        return p->watch == WATCH_WAITING ? WATCH_IDLE : WATCH_RESTING;
     if (p->watch == WATCH_SILENT)
         return WATCH_SILENT;
     check_socket_progress(p);
     if (p->watch == WATCH_WAITING || p->write_progress_ns > p->probed_ns)
         return WATCH_ASKED;
-    return is_unread(p) ? WATCH_RESTING : WATCH_SILENT;
+    return is_unread(p) ? WATCH_IDLE : WATCH_SILENT;
 }
 
 static void continue_watch(struct peer *p, uint64_t now_ns)
@@ -405,7 +401,7 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
     p->owes_watch_pong = false;
     p->pings_out = 0;
     if (p->watch == WATCH_ASKED || p->watch == WATCH_SILENT)
-        enter_watch_stage(p, WATCH_RESTING, now_ns); /* its timer is due earlier than that ends */
+        enter_watch_stage(p, WATCH_IDLE, now_ns);
 }
 
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)

@@ -15,7 +15,7 @@
  *
  * Threads    The peer's shard.
  * Cost       Nothing for each message: the node compares times only when a peer's timer fires. A member of a queue
- *            group moves its timer at most twice in queue_member_timeout. */
+ *            group moves its timer only a few times in queue_member_timeout. */
 #ifndef NATTER_NODE_BROKER_SHARD_KEEPALIVE_H
 #define NATTER_NODE_BROKER_SHARD_KEEPALIVE_H
 
@@ -71,12 +71,10 @@ void keepalive_expect(struct peer *p, uint64_t due_ns);
 /* Call this after writing to the socket: <n> bytes were written, and <is_blocked> if it accepts no more. */
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns);
 
-/* Call this when a client in WATCH_IDLE was sent a message as a member of a queue group. If it sends nothing for half
- * of queue_member_timeout, it gets a PING, which counts neither towards ping_max nor for the round trip time. If it
- * neither sends anything nor works off a backlog in the other half, it is silent (peer_kind.set_silent) until it
- * answers. After an answer it is not watched for WATCH_REST timeouts. That limits the PINGs for a client that only
- * receives, and how often a client can change plans and weights. */
-#define WATCH_REST 4
+/* Call this when a client in WATCH_IDLE was sent a message as a member of a queue group. If it sends nothing for a
+ * quarter of queue_member_timeout, it gets a PING, which counts neither towards ping_max nor for the round trip time.
+ * If it neither sends anything nor works off a backlog in the rest of that time, it is silent (peer_kind.set_silent)
+ * until it answers. */
 void keepalive_watch(struct peer *p);
 
 /* Sends a PING, and closes the peer unless it sends or accepts anything within PROBE_NS. A leaf node has two round

@@ -65,7 +65,7 @@ enum wait_reason {
 };
 
 /* The stages of keepalive_watch(). */
-enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_RESTING, WATCH_NEVER };
+enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_NEVER };
 
 /* Functions that differ between clients, routes and leafs. */
 struct peer_kind {
@@ -119,7 +119,7 @@ struct peer_kind {
     bool (*is_hurried)(const struct peer *p);
     /* Called when the time of peer_wait_until() has come, and that wait has ended. May be NULL. */
     void (*resumed)(struct peer *p);
-    /* keepalive_watch() calls it after each queue_member_timeout of silence, and when that ends. Only for clients. */
+    /* keepalive_watch() calls it after queue_member_timeout of silence, and when that ends. Only for clients. */
     void (*set_silent)(struct peer *p, bool is_silent);
     /* Its token has expired. Returns how many nanoseconds it may stay, to finish its work. NULL: none. */
     uint64_t (*expired)(struct peer *p);
@@ -197,9 +197,8 @@ struct peer {
     uint64_t shards_behind;      /* where all receivers of its last messages are behind */
 
     uint64_t cid;
-    enum status status;       /* why it closes: see peer_close() and peer_close_in_order() */
-    uint16_t pings_out;       /* PINGs unanswered since it last showed signs of life */
-    uint16_t silent_timeouts; /* how often queue_member_timeout has passed in its silence */
+    enum status status; /* why it closes: see peer_close() and peer_close_in_order() */
+    uint16_t pings_out; /* PINGs unanswered since it last showed signs of life */
     struct peer *next;
     struct peer **back; /* see list.h */
     uint64_t number;    /* order in the shard's list, where the highest comes first */

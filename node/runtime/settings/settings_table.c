@@ -316,15 +316,10 @@ static const struct option options_table[] = {
      .default_number = 2, .min = 1, .max = 1000, .is_capped = true, .zero_is_default = true,
      .is_reloadable = true, .help = "Close a client after this many unanswered PINGs"},
     {"queue_member_timeout", NULL, "queue_member_timeout", "<duration>", SECTION_TIME,
-     OPTION_DURATION, FIELD(queue_member_timeout_ns), .default_number = 500 * MILLISECONDS,
-     .min = 0, .max = DURATION_MAX, .is_reloadable = true,
+     OPTION_DURATION, FIELD(queue_member_timeout_ns), .default_number = 10 * SECONDS, .min = 0,
+     .max = DURATION_MAX, .is_reloadable = true,
      .help = "Prefer other members of a queue group if one stays silent for this long after a "
-             "message. It gets a PING after half of the time. 0 turns this off"},
-    {"single_active_timeout", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION,
-     FIELD(single_active_timeout_ns), .default_number = 10 * SECONDS, .max = DURATION_MAX,
-     .is_reloadable = true,
-     .help = "Replace the active member of a single_active group if it stays silent for this long "
-             "after a message. 0 turns this off, as does queue_member_timeout: 0"},
+             "message. It gets a PING after a quarter of the time. 0 turns this off"},
     {"write_deadline", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION, FIELD(write_deadline_ns),
      .default_number = 10 * SECONDS, .min = MILLISECONDS, .max = DURATION_MAX,
      .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,

@@ -15,7 +15,6 @@ static void open_node(void)
 {
     cluster_open(2);
     fixture.options.queue_member_timeout_ns = 500 * (int64_t)CLOCK_NS_A_MS;
-    fixture.options.single_active_timeout_ns = 10 * (int64_t)CLOCK_NS_A_SECOND;
     fixture.options.cluster_ping_interval_ns = 3600 * (int64_t)CLOCK_NS_A_SECOND;
 }
 
@@ -141,7 +140,7 @@ Test(silent_member, comes_after_distant_members)
     cr_expect_eq(count_of(fake_route_heard(b), "RMSG $G jobs"), JOBS);
 }
 
-Test(silent_member, lowers_the_weight_but_only_natter_nodes_are_told_zero)
+Test(silent_member, natter_nodes_are_told_zero_if_all_are_silent)
 {
     struct fake_route *natter = natter_dials_in("b");
     struct fake_route *stock = fake_route_dials_in("c");
@@ -155,13 +154,11 @@ Test(silent_member, lowers_the_weight_but_only_natter_nodes_are_told_zero)
     fake_route_heard(natter);
     fake_route_heard(stock);
     let_others_hang(from, two);
-    cr_expect_str_eq(fake_route_heard(natter), "RS+ $G jobs w 1\r\n");
-    cr_expect_str_eq(fake_route_heard(stock), "RS+ $G jobs w 1\r\n");
-    cr_expect_str_eq(fake_leaf_heard(leaf), "LS+ jobs w 1\r\n");
+    cr_expect_str_eq(fake_route_heard(natter), "");
     leave(two);
     cr_expect_str_eq(fake_route_heard(natter), "RS+ $G jobs w 0\r\n");
-    cr_expect_str_eq(fake_route_heard(stock), "");
-    cr_expect_str_eq(fake_leaf_heard(leaf), "");
+    cr_expect_str_eq(fake_route_heard(stock), "RS+ $G jobs w 1\r\n");
+    cr_expect_str_eq(fake_leaf_heard(leaf), "LS+ jobs w 1\r\n");
     leave(one);
     cr_expect_str_eq(fake_route_heard(natter), "RS- $G jobs w\r\n");
     cr_expect_str_eq(fake_route_heard(stock), "RS- $G jobs w\r\n");
@@ -184,23 +181,28 @@ Test(silent_member, slow_routes_learn_the_same_weights)
     cr_expect_eq(count_of(fake_route_heard(stock), "RS+ $G jobs w 0\r\n"), 0);
 }
 
-Test(silent_member, keeps_its_keys_and_its_weight)
+Test(silent_member, none_is_avoided_if_most_are_silent)
 {
-    struct fake_route *b = natter_dials_in("b");
-    struct client *active;
+    struct client *awake = enlist(join(0));
 
-    configure("queue_groups: { subject: jobs, group: w, single_active: true }");
-    active = enlist(join(0));
+    enlist(join(0));
     enlist(join(1));
-    fake_route_heard(b);
-    let_others_hang(join(0), NULL);
-    cr_assert(active->is_silent);
-    cr_expect_str_eq(fake_route_heard(b), "");
-    publish(join(1));
-    cr_expect_eq(jobs_of(active), 2 * JOBS);
+    let_others_hang(join(0), awake);
+    publish(join(0));
+    cr_expect_lt(jobs_of(awake), JOBS * 2 / 3);
 }
 
-Test(silent_member, does_not_lower_the_weight_after_it_has_left)
+Test(silent_member, none_is_avoided_if_most_are_silent_at_another_node)
+{
+    struct fake_route *b = natter_dials_in("b");
+    struct client *awake = enlist(join(0));
+
+    fake_route_say(b, "RS+ $G jobs w 7\r\nRS+ $G jobs w 0\r\n");
+    publish(join(0));
+    cr_expect_lt(jobs_of(awake), JOBS / 3);
+}
+
+Test(silent_member, does_not_count_after_it_has_left)
 {
     struct fake_route *b = natter_dials_in("b");
     struct client *hung = enlist(join(0));
@@ -209,8 +211,7 @@ Test(silent_member, does_not_lower_the_weight_after_it_has_left)
     let_others_hang(join(0), healthy);
     fake_route_heard(b);
     leave(hung);
-    say(healthy, "SUB jobs w 2\r\n");
-    cr_expect_str_eq(fake_route_heard(b), "RS+ $G jobs w 2\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "RS+ $G jobs w 1\r\n");
 }
 
 Test(silent_member, natter_node_with_the_weight_zero_is_avoided)
@@ -266,8 +267,9 @@ Test(silent_member, member_that_only_receives_gets_few_pings_and_one_that_respon
 {
     struct client *c = enlist(join(0));
 
+    fixture.options.queue_member_timeout_ns = 10 * (int64_t)CLOCK_NS_A_SECOND;
     cr_expect_eq(count_pings(c, "PUB done 0\r\n\r\n"), 0);
-    cr_expect_eq(count_pings(c, NULL), 5);
+    cr_expect_eq(count_pings(c, NULL), 4);
 }
 
 Test(silent_member, timeout_of_zero_turns_it_off)
@@ -328,19 +330,18 @@ Test(silent_member, client_with_very_many_subscriptions_never_is_silent)
     cr_expect(!c->is_silent);
 }
 
-Test(silent_member, silence_moves_no_key_and_a_new_rule_restores_the_weight)
+Test(silent_member, new_rule_for_keys_restores_the_weight)
 {
     struct fake_route *b = natter_dials_in("b");
     struct client *hung = enlist(join(0));
-    struct client *healthy = enlist(join(1));
     struct client *publisher = join(0);
 
-    let_others_hang(publisher, healthy);
+    let_others_hang(publisher, NULL);
     cr_assert(hung->is_silent);
     heard(hung);
     fake_route_heard(b);
-    configure("queue_groups: { subject: jobs, group: w, single_active: true }");
-    cr_expect_eq(count_of(fake_route_heard(b), "RS+ $G jobs w 2\r\n"), 1);
+    configure("queue_groups: { subject: jobs, group: w, key_token: 1 }");
+    cr_expect_eq(count_of(fake_route_heard(b), "RS+ $G jobs w 1\r\n"), 1);
     publish(publisher);
     cr_expect_eq(jobs_of(hung), JOBS);
     cr_expect(hung->is_silent);
@@ -355,6 +356,7 @@ Test(silent_member, single_active_leaves_it_after_ten_seconds_until_it_answers)
     struct fake_route *b = natter_dials_in("b");
     struct client *active, *standby, *from;
 
+    fixture.options.queue_member_timeout_ns = 10 * (int64_t)CLOCK_NS_A_SECOND;
     configure(SINGLE_ACTIVE);
     active = enlist(join(0));
     standby = enlist(join(1));
@@ -414,7 +416,7 @@ static void expect_no_move(const char *rule)
 
 Test(silent_member, stays_active_if_the_timeout_is_zero)
 {
-    fixture.options.single_active_timeout_ns = 0;
+    fixture.options.queue_member_timeout_ns = 0;
     expect_no_move(SINGLE_ACTIVE);
 }
 
