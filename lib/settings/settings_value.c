@@ -298,7 +298,7 @@ static bool set_seconds(const struct option *option, struct options *options,
 
     if (!set_number(option, options, is_beyond ? limit : (int64_t)ns, problem))
         return false;
-    if (option->seconds == SECONDS_WARNED) {
+    if (option->seconds == SECONDS_WARNED && seconds != 0) {
         set_problem(problem, option,
                     "a number is taken as seconds; write a duration in quotes, such as \"10s\" or "
                     "\"2m\"");
@@ -306,12 +306,13 @@ static bool set_seconds(const struct option *option, struct options *options,
     return true;
 }
 
-/* Whether <value> is a bare number that the option accepts as seconds. */
+/* Whether <value> is a bare number that the option accepts as seconds. 0 needs no unit. */
 static bool is_seconds(const struct option *option, const struct conf_value *value)
 {
     if (value->kind == CONF_FLOAT)
         return option->seconds == SECONDS_ACCEPTED;
-    return value->kind == CONF_INTEGER && option->seconds != SECONDS_REFUSED;
+    return value->kind == CONF_INTEGER &&
+           (option->seconds != SECONDS_REFUSED || value->integer == 0);
 }
 
 bool option_set_from_conf(const struct settings_program *program, const struct option *option,

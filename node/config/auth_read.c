@@ -94,7 +94,7 @@ int64_t auth_duration_ns(const struct conf_value *value)
 
     if (bytes_to_u64(text, UINT32_MAX, &seconds))
         return (int64_t)(seconds * CLOCK_NS_A_SECOND);
-    return conf_parse_duration(text, &ns) ? ns : 0;
+    return conf_parse_duration(text, &ns) ? ns : -1;
 }
 
 /* Whether a value is false or "disabled". */

@@ -92,7 +92,7 @@ void auth_read_user_field(struct auth_reading *r, const struct conf_value *value
 bool auth_read_flag(struct auth_reading *r, const struct conf_value *value);
 int64_t auth_read_count(struct auth_reading *r, const struct conf_value *value, int64_t max);
 
-/* Returns a duration or a number of seconds in nanoseconds, or 0 if the value is neither. It reports nothing. */
+/* Returns a duration or a number of seconds in nanoseconds, or -1 if the value is neither. It reports nothing. */
 int64_t auth_duration_ns(const struct conf_value *value);
 
 /* Adds the entries of authorization.tokens to r->auth, or reports errors. */

@@ -10,14 +10,14 @@ void last_value_read_age(struct auth_reading *r, const struct conf_value *value,
 {
     int64_t ns = auth_duration_ns(value);
 
-    if (conf_is_text(value) && bytes_equal_str(bytes_of(value->text, value->text_len), "-1")) {
+    if (ns == 0 || (conf_is_text(value) && strcmp(value->text, "-1") == 0)) {
         *out_ns = -1;
     } else if (ns > 0 && ns <= AGE_SECONDS_MAX * (int64_t)CLOCK_NS_A_SECOND) {
         *out_ns = ns;
     } else {
         auth_report(r, value->place,
-                    "%.100s: expected a duration above 0 and up to ten years, such as 30s, 1m or "
-                    "24h, or -1 for no limit",
+                    "%.100s: expected a duration of up to ten years, such as 30s, 1m or "
+                    "24h, or 0 for no limit",
                     value->key);
     }
 }

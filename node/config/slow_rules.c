@@ -97,7 +97,7 @@ static void read_every(struct auth_reading *r, const struct conf_value *value,
     int64_t ns = 0;
 
     if (!conf_is_text(value) || !conf_parse_duration(bytes_of_str(value->text), &ns) ||
-        ns < EVERY_NS_MIN || ns > EVERY_NS_MAX) {
+        (ns != 0 && ns < EVERY_NS_MIN) || ns > EVERY_NS_MAX) {
         auth_report(r, value->place,
                     "slow_subscribers: every: expected a time from 1ms to 1h, such as 100ms");
         return;

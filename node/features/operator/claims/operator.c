@@ -63,7 +63,7 @@ static void set_url(struct auth_reading *r, struct conf_place place, struct byte
 static void read_duration(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
 {
     *out_ns = auth_duration_ns(value);
-    if (*out_ns <= 0)
+    if (*out_ns < 0 || (*out_ns == 0 && !auth_is_key(value, "ttl")))
         auth_report(r, value->place, "resolver: %s: expected a duration such as \"2m\"",
                     value->key);
 }
