@@ -110,7 +110,6 @@ static int run_node(struct node_process *process, struct settings *settings)
     }
     if (has_run) {
         log_show_errors(false);
-        ports_file_log(node);
         service_notify_ready("");
         node_run(node);
         process_files_remove(&node_options(node)->process.files);

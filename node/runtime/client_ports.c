@@ -9,6 +9,7 @@
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/node.h"
+#include "node/runtime/ports_file.h"
 
 #include <stdlib.h>
 
@@ -117,19 +118,25 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
     struct node *node = watcher->data;
     const struct cluster *cluster = node->broker.cluster;
     bool is_ready = cluster == NULL || cluster->admission.is_ready;
+    bool expects_to_join = !is_ready && !admission_is_alone(&cluster->admission) &&
+                           !cluster->admission.waits_for_keys && !module_serves_unready(cluster);
 
     (void)events;
     atomic_store(&node->broker.is_joining, !is_ready);
+    atomic_store(&node->broker.expects_to_join, expects_to_join);
     if (is_ready)
         ev_prepare_stop(loop, watcher);
-    else if (!admission_is_alone(&cluster->admission) && !cluster->admission.waits_for_keys &&
-             !module_serves_unready(cluster))
+    if (expects_to_join && !cluster->admission.greets_clients)
         return;
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         struct client_port *port = &node->client_ports[kind];
 
-        if (port->acceptor.listener != NULL && port->acceptor.accept == NULL)
-            acceptor_serve(&port->acceptor, open_on_worker, port);
+        if (port->acceptor.listener == NULL || port->acceptor.accept != NULL ||
+            (expects_to_join && kind != PORT_NATS))
+            continue;
+        acceptor_serve(&port->acceptor, open_on_worker, port);
+        if (kind == PORT_NATS)
+            ports_file_log(node);
     }
 }
 

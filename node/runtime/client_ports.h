@@ -30,7 +30,8 @@ struct client_port {
  *
  * The messages of a node that is still joining its cluster would reach no other node. So connections wait in the kernel
  * until the node is ready (admission.h). If it cannot join, they are refused with STATUS_NOT_JOINED instead. Only the
- * NATS port serves clients then, as that of nats-server does. */
+ * NATS port serves clients then, as that of nats-server does. That port also opens early if other nodes are
+ * silent. The node logs "Server is ready" when it opens. */
 bool client_ports_open(struct node *node);
 
 /* Stops listening. A second call does nothing. */

@@ -4,6 +4,7 @@
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
 
 #include <stdio.h>
@@ -192,6 +193,8 @@ static size_t find_portion_end(const struct client *c)
     return end < half ? end : half;
 }
 
+#define JOINING_RETRY_NS (50 * CLOCK_NS_A_MS)
+
 void stored_refill(struct client *c)
 {
     struct stored_portion *portion = &c->waiting->portion;
@@ -205,7 +208,7 @@ void stored_refill(struct client *c)
     portion->pending_max = throttled_ns > 0 ? 0 : find_portion_end(c);
     do {
         portion->ending = NULL;
-        wait_ns = store_callbacks->refill(c);
+        wait_ns = shard->broker->expects_to_join ? JOINING_RETRY_NS : store_callbacks->refill(c);
         if (portion->ending != NULL)
             subscriber_note_delivered(portion->ending, false);
     } while (portion->ending != NULL && stored_knows(c) && !shard->step.is_over);

@@ -12,8 +12,6 @@
 
 #include <string.h>
 
-#define SLOW_NODE_FACTOR 10 /* see accept_due_ns() */
-
 #define REFUSED_REASON                                                                             \
     "other nodes refuse this one: compare user, password, certificates and cluster name, and "     \
     "reload; route.error and route.unreachable say more"
@@ -31,7 +29,8 @@ struct tally {
     uint32_t accepted_by_ready; /* those of them that serve clients */
     int64_t ready_nodes;        /* the highest number that these have reported; 0: none has */
     uint64_t meet_until_ns; /* how long to wait for routes to that many, and for their interest */
-    bool lacks_interest;    /* of some of them: see admission_accept() */
+    bool lacks_interest;    /* of some of them: the first PONG follows it */
+    uint64_t progress_ns;   /* when a route last opened, or sent a part of its interest */
     uint32_t refused;       /* nodes that refuse it */
     uint32_t refused_by_ready;   /* those of them that serve clients */
     uint32_t refused_by_unknown; /* those of them that have not said whether they do */
@@ -155,6 +154,8 @@ static void count_route(struct tally *tally, const struct route *route)
 {
     if (!route->link.is_registered)
         return;
+    tally->progress_ns = max_of(tally->progress_ns, route->link.pongs == 0 ? route->peer.heard_ns
+                                                                           : route->registered_ns);
     tally->is_pending |= !route->is_accepted;
     if (route->is_accepted && route->is_lookupd)
         tally->is_accepted_by_lookupd = true;
@@ -250,6 +251,7 @@ static void begin_wait(struct cluster *cluster, uint64_t now_ns)
     struct admission *admission = &cluster->admission;
 
     admission->waits_for_nodes = true;
+    admission->greet_ns = now_ns + ADMISSION_GREET_NS;
     admission->wait_until_ns = now_ns + ADMISSION_WAIT_NS;
     admission->ignore_unready_ns =
         admission->wait_until_ns + random_next(&cluster->dial_targets.random) % ADMISSION_JITTER_NS;
@@ -276,6 +278,8 @@ static void check_wait(struct cluster *cluster, uint64_t now_ns)
 
 static void set_deadlines(struct admission *admission, const struct tally *tally, uint64_t now_ns)
 {
+    admission->greet_ns = max_of(admission->greet_ns, tally->progress_ns + ADMISSION_GREET_NS);
+    admission->greets_clients |= now_ns >= admission->greet_ns;
     admission->meet_until_ns =
         lacks_ready_nodes(tally) || tally->lacks_interest ? tally->meet_until_ns : 0;
     if (count_vetoes(tally) != 1 || tally->accepted == 0 || tally->is_refused_by_lookupd)
@@ -310,30 +314,12 @@ static void log_state(struct admission *admission, const struct tally *tally, ui
     }
 }
 
-/* Nodes that accept a route send their interest at once, but a nats-server may have none. A natter node always has
- * some, so a silent one is slow, and its refusal may still come. */
-static uint64_t accept_due_ns(const struct route *route)
-{
-    uint64_t times = route_is_natter(route) ? SLOW_NODE_FACTOR : 1;
-
-    return route->registered_ns + times * DIAL_TARGET_SHORT_ROUTE_NS;
-}
-
-static void accept_old_routes(struct cluster *cluster, uint64_t now_ns)
-{
-    for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r->link.is_registered && !r->is_accepted && now_ns >= accept_due_ns(r))
-            admission_accept(r);
-    }
-}
-
 bool admission_update(struct cluster *cluster, uint64_t now_ns)
 {
     struct admission *admission = &cluster->admission;
     bool was_ready = admission->is_ready;
     struct tally tally;
 
-    accept_old_routes(cluster, now_ns);
     tally = count_answers(cluster, now_ns);
     check_wait(cluster, now_ns);
     set_deadlines(admission, &tally, now_ns);
@@ -376,10 +362,8 @@ uint64_t admission_due_ns(const struct cluster *cluster)
         due = min_of(due, cluster->home->now_ns + 20 * CLOCK_NS_A_MS);
     if (admission_is_alone(admission))
         due = min_of(due, admission->log_due_ns);
-    for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (r->link.is_registered && !r->is_accepted)
-            due = min_of(due, accept_due_ns(r));
-    }
+    if (!admission->is_ready && !admission->greets_clients)
+        due = min_of(due, admission->greet_ns);
     for (const struct dial_target *t = cluster->dial_targets.first; t != NULL; t = t->next) {
         if (silent_from_ns(&cluster->dial_targets, t) > cluster->home->now_ns)
             due = min_of(due, silent_from_ns(&cluster->dial_targets, t));
@@ -420,8 +404,6 @@ void admission_accept(struct route *route)
     struct dial_target *t = NULL;
 
     route->is_accepted = true;
-    if (!route->cluster->admission.is_ready && !route->is_lookupd)
-        keepalive_ping(&route->peer); /* the PONG follows all interest */
     (void)link_check_protocol(&route->link, route->info.natter_proto);
     cluster_end_outage(route->cluster, route);
     route->cluster->client_urls_are_old |=

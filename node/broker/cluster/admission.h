@@ -33,6 +33,9 @@
  * A node with the option last_value also waits until it has the values of the others, within the same
  * ADMISSION_WAIT_NS.
  *
+ * NATS clients do not wait for all that. The node greets them once the nodes that answer have sent their interest: when
+ * for ADMISSION_GREET_NS no route has opened, and no initial interest has arrived.
+ *
  * Once ready, a node stays ready: a broken network must not take away all nodes. But it logs that it is alone, and
  * metrics show it. Until it is ready, no node and no lookup daemon sends clients to it.
  *
@@ -56,6 +59,8 @@ struct route;
 #define ADMISSION_MEET_NS (UINT64_C(12) * 1000 * 1000 * 1000)
 /* Much longer than a new password needs to reach all nodes. Kubernetes updates files within about 90 seconds. */
 #define ADMISSION_OVERRULE_NS (UINT64_C(300) * 1000 * 1000 * 1000)
+/* Shorter than the two seconds that NATS libraries wait for INFO. */
+#define ADMISSION_GREET_NS (UINT64_C(1000) * 1000 * 1000)
 /* How often the log repeats that the node is alone. */
 #define ADMISSION_LOG_NS (UINT64_C(60) * 1000 * 1000 * 1000)
 
@@ -69,10 +74,12 @@ enum admission_state {
 
 struct admission {
     enum admission_state state;
-    bool is_ready; /* stays true */
+    bool is_ready;       /* stays true */
+    bool greets_clients; /* of the NATS port, even if it is not ready; stays true */
     bool waits_for_nodes;
     bool waits_for_keys;       /* otherwise it would be ready: see key_sharing.h */
     const char *module_reason; /* the same, from unready() of a module; or NULL */
+    uint64_t greet_ns;         /* when it does so, unless other nodes make progress */
     uint64_t wait_until_ns;
     uint64_t ignore_unready_ns; /* when to ignore refusals by nodes that are not ready either */
     uint64_t meet_until_ns;     /* how long to wait for routes to the remaining ready nodes */
@@ -100,8 +107,8 @@ enum dial_target_readiness admission_readiness_of(const struct route *route);
  * closes. */
 void admission_hear(const struct route *route);
 
-/* The other side of a registered route has accepted it. INFO does not prove that: a node sends its own before it checks
- * the password. Logs that the other side has joined. */
+/* The other side of a registered route has accepted it, as its interest or a PONG shows. INFO does not prove that: a
+ * node sends its own before it checks the password. Logs that the other side has joined. */
 void admission_accept(struct route *route);
 
 /* Whether the node has tried to join, and others refuse it or do not answer. */

@@ -580,6 +580,8 @@ enum status membership_register(struct cluster *cluster, struct route *route)
     if (route->info_number != cluster->info_number)
         gossip_send_info(cluster, route); /* it has changed during the handshake */
     interest_sync_all(cluster, route);
+    if (!cluster->admission.is_ready)
+        keepalive_ping(&route->peer); /* the PONG follows all interest, even if there is none */
     if (!route->is_duplicate)
         gossip_announce_node(cluster, route);
     cluster->client_urls_are_old |= gossip_clients_need(cluster, route);

@@ -268,6 +268,8 @@ static enum status on_route_other(struct link *link, const struct route_event *e
     case ROUTE_ERROR:
         return on_route_error(route, e);
     case ROUTE_PONG:
+        if (link->is_registered && !route->is_accepted)
+            membership_accepted(route);
         route->cluster->has_changed |= !route->cluster->admission.is_ready;
         return STATUS_OK;
     case ROUTE_THROTTLE:

@@ -93,6 +93,8 @@ struct broker {
     _Atomic uint64_t release_by_ns; /* see struct shard_view */
     _Atomic bool has_routes;        /* to other nodes; for shards that may not read <cluster> */
     _Atomic bool is_joining; /* it is not ready yet (cluster/admission.h); set by the runtime */
+    _Atomic bool
+        expects_to_join; /* the same, and it has not failed: readers of stored messages wait */
     _Atomic bool is_lame_duck;
     /* In lame duck mode: how many of each BROKER_MOVE_ALL clients are asked to use another node. */
     _Atomic uint32_t move_share;
