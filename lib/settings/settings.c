@@ -373,6 +373,23 @@ static void apply_flags(struct reading *r, const struct command_line *command_li
     }
 }
 
+static void follow_host(struct reading *r)
+{
+    const struct option *rows = r->program->options;
+
+    for (const struct option *o = rows; o < rows + r->program->option_count; o++) {
+        const struct option *port = o->follows_host ? option_sibling(r->program, o, "port") : NULL;
+
+        if (port == NULL || place_of(r, o)->file != NULL ||
+            (port->default_number == 0 && *(int64_t *)option_field(port, r->options) != 0))
+            continue;
+        if (!option_put_text(
+                o, r->options,
+                *(char **)option_field(option_by_name(r->program, "host"), r->options)))
+            reading_report(r, true, READING_NOWHERE, "out of memory");
+    }
+}
+
 /* --- everything together --- */
 
 /* Fills r->options from the defaults, the file and the flags. False after any error. */
@@ -386,6 +403,7 @@ static bool read_all(struct reading *r, const struct command_line *command_line)
         if (command_line->config_path != NULL)
             r->conf = read_file(r, command_line->config_path);
         apply_flags(r, command_line);
+        follow_host(r);
         password_files_read(r, r->options);
         if (r->program->imply != NULL)
             r->program->imply(r->options);

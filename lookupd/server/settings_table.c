@@ -125,11 +125,12 @@ static const struct option options_table[] = {
 
     /* the gate */
     {"gate.listen", NULL, "gate", "<host:port>", SECTION_GATE, OPTION_LISTEN, 0,
-     .default_label = "0.0.0.0:4162",
+     .default_label = "port 4162 of host",
      .help = "Listen for clients here, and send each to the best node. The flag also takes \"\" to "
              "close this port"},
     {"gate.host", "net", NULL, NULL, SECTION_GATE, OPTION_TEXT, FIELD(gate_host),
-     .default_text = "0.0.0.0", .help = "Listen for clients on this address or host name"},
+     .follows_host = true, .default_text = "0.0.0.0", .default_label = "the value of host",
+     .help = "Listen for clients on this address or host name"},
     {"gate.port", NULL, NULL, NULL, SECTION_GATE, OPTION_INTEGER, FIELD(gate_port),
      .default_number = 4162, .min = -1, .max = 65535,
      .help = "Listen for clients on this port, and send each to the best node. -1 picks a free "
@@ -177,10 +178,11 @@ static const struct option options_table[] = {
 
     /* HTTP API */
     {"http.listen", NULL, "http", "<host:port>", SECTION_HTTP, OPTION_LISTEN, 0,
-     .default_label = "0.0.0.0:4161",
+     .default_label = "port 4161 of host",
      .help = "Serve the HTTP API here. The flag also takes \"\" to disable it"},
     {"http.host", "net", NULL, NULL, SECTION_HTTP, OPTION_TEXT, FIELD(http_host),
-     .default_text = "0.0.0.0", .help = "Serve the HTTP API on this address or host name"},
+     .follows_host = true, .default_text = "0.0.0.0", .default_label = "the value of host",
+     .help = "Serve the HTTP API on this address or host name"},
     {"http.port", NULL, "m http_port", "<port>", SECTION_HTTP, OPTION_INTEGER, FIELD(http_port),
      .default_number = 4161, .min = -1, .max = 65535,
      .help = "Serve the HTTP API on this port; -1 picks a free one, 0 disables it"},

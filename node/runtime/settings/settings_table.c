@@ -351,7 +351,9 @@ static const struct option options_table[] = {
              "and port as in listen. The flag also takes nats://user:password@host:port, or \"\" "
              "to run without a cluster"},
     {"cluster.host", "net", NULL, NULL, SECTION_CLUSTER, OPTION_TEXT, FIELD(cluster_host),
-     .default_text = "0.0.0.0", .help = "Listen for other nodes on this address or host name"},
+     .follows_host = true, .default_text = "0.0.0.0",
+     .default_label = "0.0.0.0; without cluster.port, the value of host",
+     .help = "Listen for other nodes on this address or host name"},
     {"cluster.port", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_INTEGER, FIELD(cluster_port),
      .min = -1, .max = 65535, .default_label = "disabled",
      .help = "Listen for other nodes on this port; -1 picks a free one. If lookupd is set, a free "
