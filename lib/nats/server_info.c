@@ -48,6 +48,7 @@ static const struct field fields[] = {
     FIELD(connect_info, FLAG, false),
     FIELD(remote_account, TEXT, false),
     FIELD(acc_is_sys, FLAG, false),
+    FIELD(gateway_url, TEXT, false),
     FIELD(domain, TEXT, false),
     FIELD(info_on_connect, FLAG, false),
     FIELD(leafnode_urls, URLS_OR_NONE, false),

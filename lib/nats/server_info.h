@@ -94,6 +94,7 @@ struct server_info {
     int64_t route_pool_size;    /* number of connections the server would open to a peer */
     int64_t route_pool_idx;     /* index of this connection among them */
     const char *export;         /* JSON object; see SERVER_INFO_EXPORT_NOTHING */
+    const char *gateway_url;    /* from a nats-server that has gateways */
     const char *domain;         /* of JetStream, from a hub that is a nats-server */
     const char *import;         /* leaf nodes: JSON object like <export> */
     int64_t natter_proto;       /* natter only: NATTER_PROTOCOL */

@@ -29,7 +29,8 @@ struct monitor_facts {
     uint64_t logins_not_judged;
     /* A text for /problems, which lives as long as the node; NULL: none. */
     const char *login_problem;
-    const char *keys_problem; /* the same, if an issuer of tokens has no keys at all */
+    const char *gateway_problem; /* the same, if a server of the cluster has gateways */
+    const char *keys_problem;    /* the same, if an issuer of tokens has no keys at all */
     const struct broker *broker;
     const struct shard *home;
     const struct options *options;

@@ -281,6 +281,7 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
     page_flag(page, "reload_refused", facts->is_reload_refused);
     page_open(page, "problems", '{');
     page_str_if(page, "no_keys", &facts->keys_problem);
+    page_str_if(page, "gateways", &facts->gateway_problem);
     page_str_if(page, "logins", &facts->login_problem);
     MODULES_WITH (entry, problem)
         page_str_if(page, entry->name, &(const char *){entry->module->problem(facts->home)});

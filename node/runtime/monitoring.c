@@ -75,6 +75,10 @@ static void collect_cluster(const struct cluster *cluster, struct monitor_facts 
     facts->of_routes = cluster_traffic(cluster, &facts->usage.sum);
     facts->members_unreachable = dial_targets_count_unreachable(&cluster->dial_targets);
     facts->members += facts->routes + facts->members_unreachable;
+    for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
+        if (r->is_accepted && r->info.gateway_url != NULL)
+            facts->gateway_problem = ADMISSION_GATEWAY_PROBLEM;
+    }
 }
 
 static void collect_facts(void *arg, struct monitor_facts *facts)

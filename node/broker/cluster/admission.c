@@ -405,6 +405,8 @@ void admission_accept(struct route *route)
 
     route->is_accepted = true;
     (void)link_check_protocol(&route->link, route->info.natter_proto);
+    if (route->info.gateway_url != NULL)
+        log_ratelimited(LOG_WARN, "cluster.gateways", "reason=\"%s\"", ADMISSION_GATEWAY_PROBLEM);
     cluster_end_outage(route->cluster, route);
     route->cluster->client_urls_are_old |=
         route->link.is_dialled && gossip_clients_need(route->cluster, route);

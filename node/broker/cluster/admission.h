@@ -64,6 +64,10 @@ struct route;
 /* How often the log repeats that the node is alone. */
 #define ADMISSION_LOG_NS (UINT64_C(60) * 1000 * 1000 * 1000)
 
+#define ADMISSION_GATEWAY_PROBLEM                                                                  \
+    "A nats-server of this cluster has gateways. Messages of this node's clients never reach the " \
+    "other clusters. Connect this node as a leaf node instead."
+
 enum admission_state {
     ADMISSION_TRYING,   /* no result yet */
     ADMISSION_ACCEPTED, /* or the first node */
