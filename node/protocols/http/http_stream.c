@@ -205,8 +205,9 @@ static bool read_subjects(struct http_client *h, const struct http_request *requ
 bool http_read_stream(struct http_client *h, const struct http_request *request)
 {
     static const char *const names[] = {
-        "subject", "queue",  "presence", "presence_value", "last",     "recent_ms", "last_event_id",
-        "until",   "values", "format",   "partial",        "lifetime", "via",       NULL};
+        "subject",   "queue",         "presence", "presence_value", "last",
+        "recent_ms", "last_event_id", "until",    "values",         "format",
+        "partial",   "lifetime",      "via",      "lastEventId",    NULL};
     struct http_stream_options *o = &h->exchange->stream;
     struct bytes query = request->query;
     char text[HTTP_WORD_SIZE];
@@ -294,10 +295,12 @@ static void begin_reader(struct http_client *h, const struct http_request *reque
     char text[HTTP_WORD_SIZE];
     struct bytes id;
 
-    /* The header wins, since EventSource reconnects with the same URL. */
+    /* The header wins, since EventSource reconnects with the same URL. Its polyfills add lastEventId to that URL. */
     if (!http_request_header(request, "Last-Event-ID", &id)) {
-        bool is_bad = http_request_parameter(request, "last_event_id", text, sizeof text) ==
-                      HTTP_PARAMETER_BAD;
+        bool is_polyfill = http_request_parameter(request, "lastEventId", text, sizeof text) !=
+                           HTTP_PARAMETER_MISSING;
+        bool is_bad = http_request_parameter(request, is_polyfill ? "lastEventId" : "last_event_id",
+                                             text, sizeof text) == HTTP_PARAMETER_BAD;
 
         id = bytes_of_str(is_bad ? "-" : text);
     }

@@ -260,6 +260,7 @@ describe('catching up over HTTP', () => {
         assert.deepEqual(names(second), ['one', 'two', 'live']);
         assert.equal(second.events()[0].reply, undefined);
         assert.deepEqual(names(await visit(`&last_event_id=${second.events()[0].id}`)), ['two', 'live']);
+        assert.deepEqual(names(await visit(`&last_event_id=older&lastEventId=${second.events()[0].id}`)), ['two', 'live']);
         assert.deepEqual(names(await visit('&last_event_id=a%0d%0aPUB')), ['gap', 'one', 'two', 'live']);
         assert.equal((await fetch(`${server.webUrl}/subscribe?subject=$SYS.CATCH_UP`)).status, 400);
         await server.post('/publish/chat.b', '');
