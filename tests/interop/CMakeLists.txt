@@ -39,9 +39,9 @@ target_link_libraries(test_mixed_monitoring PRIVATE natter_tls_keys)
 target_link_libraries(test_mixed_leafnodes PRIVATE natter_tls_keys)
 
 foreach(name auth_callout system_account trace jetstream jetstream_accounts jetstream_leafnodes jetstream_restarts work_queues
-        hubs operator_jetstream operator_leafnodes)
+        defaults hubs operator_jetstream operator_leafnodes)
     natter_interop_run(${name} SHARDS 2 LABELS clients COMMAND ${CMAKE_COMMAND} -E env
-        NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+        NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
         ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_${name}.test.js)
 endforeach()
 natter_interop_run(operator_imports SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env

@@ -283,7 +283,8 @@ void key_workload_run(const struct workload *workload, struct workload_report *r
     conf = configure();
     for (struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count; node++) {
         node->options.auth = r.auths[0];
-        node->options.queue_member_timeout_ns = SIM_SECOND_NS;
+        /* Silence moves no key, but it does replace the active member. */
+        node->options.queue_member_timeout_ns = r.rule == SINGLE_ACTIVE ? 0 : SIM_SECOND_NS;
         node->shard_count = 1 + sim_below(sim, 3);
         node->way_delay_ns = sim_happens(sim, 3) ? 2 * SIM_MS_NS : 0;
     }

@@ -289,6 +289,7 @@ natter_add_test(system/lookupd/discovery_tools LABELS system clients lookupd slo
 natter_timed_test(lookupd/discovery COMMAND ${lookupd_test} "--test-name-pattern=blocking|within" discovery.test.js)
 natter_timed_test(lookupd/membership COMMAND ${lookupd_test} "--test-name-pattern=within|are gone" membership.test.js)
 natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within api.test.js)
+natter_timed_test(greeting COMMAND ${js_test} --test-name-pattern=natter.greets mixed_defaults.test.js)
 natter_add_test(system/lookupd/origin LABELS system clients lookupd slow COMMAND ${lookupd_test} origin.test.js)
 
 # Nodes at their memory limit. A sanitizer needs memory of its own, and replaces the allocator that the node asks.

@@ -64,7 +64,7 @@ Test(last_value_read, invalid_entries_are_rejected)
         {"{ max_age: 1s }", "has no subject"},
         {"{ subject: a, keep: 2, ends_with_client: true }", "either keep or ends_with_client"},
         {"{ subject: a, age: 1s }", "unknown field"},
-        {"{ subject: a, max_age: 0 }", "expected a duration"},
+        {"{ subject: a, max_age: -2 }", "expected a duration"},
         {"{ subject: a, max_age: 1k }", "expected a duration"},
         {"{ subject: a, max_age: [] }", "expected a duration"},
     };

@@ -364,17 +364,17 @@ Test(silent_member, single_active_leaves_it_after_ten_seconds_until_it_answers)
     publish(from);
     pass(9.5);
     publish(from);
-    cr_expect_eq(jobs_of(active), 2 * JOBS);
     pass(1);
+    cr_expect_eq(jobs_of(active), 2 * JOBS);
     publish(from);
     cr_expect_eq(jobs_of(standby), JOBS);
     fake_route_heard(b);
-    pass(11);
+    pass(20);
     cr_expect_str_eq(fake_route_heard(b), "RS+ $G jobs w 0\r\n");
     configure(SINGLE_ACTIVE);
     cr_expect_eq(count_of(fake_route_heard(b), "$G jobs"), 0);
     say(active, "PONG\r\n");
-    cr_expect_str_eq(fake_route_heard(b), "RS+ $G jobs w 1\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "RS+ $G jobs w 2\r\n");
     publish(from);
     cr_expect_eq(jobs_of(active), JOBS);
 }

@@ -455,11 +455,31 @@ Test(admission, node_is_ready_only_when_it_has_all_interest_of_the_others)
 
     open_with_nodes("b", NULL, NULL);
     b = reached("b", "");
-    fake_route_heard(b);
+    cr_expect_eq(b->route->peer.pongs_due, 1);
     fake_route_say(b, "RS+ $G first\r\n");
     pass(0.5);
     cr_expect_not(is_ready());
-    cr_expect_str_eq(fake_route_heard(b), "PING\r\n");
     fake_route_say(b, "RS+ $G last\r\nPONG\r\n");
     cr_expect(is_ready());
+}
+
+Test(admission, pong_of_a_node_without_interest_makes_it_ready)
+{
+    open_with_nodes("b", NULL, NULL);
+    fake_route_say(reached("b", ""), "PONG\r\n");
+    cr_expect(is_ready());
+}
+
+Test(admission, node_greets_clients_a_second_after_the_last_interest)
+{
+    struct fake_route *b;
+
+    open_with_nodes("b", "c", NULL);
+    b = reached("b", "");
+    pass(0.8);
+    fake_route_say(b, "RS+ $G first\r\n");
+    pass(0.8);
+    cr_expect_not(test_cluster.admission.greets_clients);
+    pass(0.3);
+    cr_expect(test_cluster.admission.greets_clients && !is_ready());
 }
