@@ -308,6 +308,9 @@ static const char *equality_flaw(const struct sim_node *a, const struct sim_node
     for (unsigned i = 0; i < VALUE_ACCOUNTS * SHORT_END; i++) {
         const char *subject = subjects[i % SHORT_END];
 
+        if (i % SHORT_END >= LONG_END && (stores_history_is_torn(a, i / SHORT_END, subject) ||
+                                          stores_history_is_torn(b, i / SHORT_END, subject)))
+            continue;
         list_comparable(a, i / SHORT_END, subject, at_a);
         list_comparable(b, i / SHORT_END, subject, at_b);
         for (unsigned k = 0; at_a[k] != 0 || at_b[k] != 0; k++) {

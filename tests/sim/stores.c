@@ -114,3 +114,18 @@ unsigned stores_history(const struct sim_node *node, unsigned account, const cha
     }
     return count;
 }
+
+bool stores_history_is_torn(const struct sim_node *node, unsigned account, const char *subject)
+{
+    const struct subject *s = find_subject(node, account, subject);
+    const struct entry *oldest =
+        s == NULL ? NULL : entry_after(s->history, IN_HISTORY, entry_key_behind(0));
+
+    for (const struct mark *m = oldest == NULL ? NULL : s->marks; m != NULL; m = m->next) {
+        const struct run *run = runs_find(&find_store(node, account)->runs, m->run);
+
+        if (m->time_ns > oldest->time_ns && run != NULL && run->whole_ns < run->passed_ns)
+            return true;
+    }
+    return false;
+}
