@@ -1,6 +1,7 @@
 #include "node/protocols/mqtt/mqtt_properties.h"
 
 #include "lib/base/minmax.h"
+#include "lib/base/text.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "node/protocols/mqtt/mqtt_packets.h"
@@ -68,44 +69,32 @@ struct bytes mqtt_properties_to_headers(struct bytes properties, struct buffer *
 
 /* --- to a device ------------------------------------------------------------------------------ */
 
-/* Only counts if <out> is NULL. */
-struct property_writer {
-    char *out;
-    size_t len;
-};
+/* A quarter more leaves room for the headers that nodes add. */
+#define HEADERS_READ_MAX (MQTT_HEADERS_LIMIT + MQTT_HEADERS_LIMIT / 4)
 
-static void write_integer(struct property_writer *w, uint64_t number, unsigned bytes)
+static void write_integer(struct buffer *w, uint64_t number, unsigned bytes)
 {
-    for (; bytes-- > 0; w->len++) {
-        if (w->out != NULL)
-            w->out[w->len] = (char)(number >> 8 * bytes);
-    }
+    while (bytes-- > 0)
+        buffer_put(w, bytes_of(&(char){(char)(number >> 8 * bytes)}, 1));
 }
 
-static void write_text(struct property_writer *w, struct bytes text)
+/* False if the text is no string although it must be one. */
+static bool write_unescaped(struct buffer *w, struct bytes text, bool is_string)
 {
-    write_integer(w, text.len, 2);
-    if (w->out != NULL)
-        memcpy(w->out + w->len, text.data, text.len);
-    w->len += text.len;
-}
-
-/* False if the text is too long, or is no string although it must be one. */
-static bool write_unescaped(struct property_writer *w, struct bytes text, bool is_string)
-{
-    char room[MQTT_STRING_BYTES_MAX];
+    char room[HEADERS_READ_MAX];
     size_t len = 0;
 
     if (bytes_equal_str(text, "~"))
         text.len = 0;
-    while (text.len > 0 && len < sizeof room) {
+    while (text.len > 0) {
         int byte = subject_read_escape(text);
 
         room[len++] = (char)(byte >= 0 ? byte : text.data[0]);
         text = bytes_after(text, byte >= 0 ? SUBJECT_ESCAPE_BYTES : 1);
     }
-    write_text(w, bytes_of(room, len));
-    return text.len == 0 && (!is_string || mqtt_is_string(bytes_of(room, len)));
+    write_integer(w, len, 2);
+    buffer_put(w, bytes_of(room, len));
+    return !is_string || mqtt_is_string(bytes_of(room, len));
 }
 
 /* The time that a message has spent in the store counts [MQTT-3.3.2-6]. */
@@ -120,7 +109,7 @@ static uint64_t remaining_s(uint64_t expiry_s, struct bytes headers)
 }
 
 /* <name> is the rest behind that of <header>. False if the property is invalid: then take back what was written. */
-static bool write_property(struct property_writer *w, const struct property_header *header,
+static bool write_property(struct buffer *w, const struct property_header *header,
                            struct bytes name, struct bytes value, struct bytes headers)
 {
     bool is_expiry = header->id == MQTT_MESSAGE_EXPIRY;
@@ -137,20 +126,15 @@ static bool write_property(struct property_writer *w, const struct property_head
     return true;
 }
 
-size_t mqtt_properties_write(struct bytes reply, struct bytes headers, char *out)
+/* Returns the length. A property is always shorter than its header. */
+static size_t convert_headers(struct bytes headers, char out[HEADERS_READ_MAX])
 {
-    struct property_writer w = {out, 0};
-    char room[MQTT_STRING_BYTES_MAX];
-    struct bytes topic, line, name, value;
+    struct buffer w = buffer_over(out, HEADERS_READ_MAX);
+    struct bytes line, name, value;
     uint64_t written = 0; /* a bit for each property that must not occur again */
 
-    if (reply.len <= sizeof room && mqtt_subject_to_topic(reply, room, &topic)) {
-        write_integer(&w, MQTT_RESPONSE_TOPIC, 1);
-        write_text(&w, topic);
-    }
-    headers.len = min_of(headers.len, MQTT_HEADERS_LIMIT + MQTT_HEADERS_LIMIT / 4);
     if (headers.len == 0 || memmem(headers.data, headers.len, "\nMqtt-", 6) == NULL)
-        return w.len;
+        return 0;
     for (struct bytes rest = headers; headers_take_line(&rest, &line);) {
         const struct property_header *header = property_headers;
         size_t begin = w.len;
@@ -165,5 +149,34 @@ size_t mqtt_properties_write(struct bytes reply, struct bytes headers, char *out
         else if (header->id != MQTT_USER_PROPERTY)
             written |= UINT64_C(1) << header->id;
     }
+    return w.len;
+}
+
+size_t mqtt_properties_write(struct bytes reply, struct bytes headers, char *out)
+{
+    /* Each subscription gets a packet of its own, so the same headers may come a thousand times in a row. */
+    static _Thread_local struct {
+        size_t headers_len, properties_len;
+        char headers[HEADERS_READ_MAX], properties[HEADERS_READ_MAX];
+    } last;
+    struct buffer w = buffer_over(out, reply.len + headers.len + 3);
+    char room[MQTT_STRING_BYTES_MAX];
+    struct bytes topic;
+    bool has_topic = reply.len <= sizeof room && mqtt_subject_to_topic(reply, room, &topic);
+
+    headers.len = min_of(headers.len, HEADERS_READ_MAX);
+    if (!bytes_equal(headers, bytes_of(last.headers, last.headers_len))) {
+        text_append(last.headers, headers);
+        last.headers_len = headers.len;
+        last.properties_len = convert_headers(headers, last.properties);
+    }
+    if (out == NULL)
+        return (has_topic ? 3 + topic.len : 0) + last.properties_len;
+    if (has_topic) {
+        write_integer(&w, MQTT_RESPONSE_TOPIC, 1);
+        write_integer(&w, topic.len, 2);
+        buffer_put(&w, topic);
+    }
+    buffer_put(&w, bytes_of(last.properties, last.properties_len));
     return w.len;
 }

@@ -3,7 +3,7 @@
  * The response topic is the reply subject. Each other property is a header that begins with "Mqtt-", so a device can
  * neither set nor see any other header. docs/reference/mqtt.md has the names and the escapes.
  *
- * Threads    Any. Allocates nothing. */
+ * Threads    Any. Allocates nothing. Each thread remembers the properties of the headers that it has last converted. */
 #ifndef NATTER_NODE_PROTOCOLS_MQTT_MQTT_PROPERTIES_H
 #define NATTER_NODE_PROTOCOLS_MQTT_MQTT_PROPERTIES_H
 
@@ -12,7 +12,7 @@
 /* Room for the headers and the reply subject of <len> bytes of properties. */
 #define MQTT_HEADERS_BYTES_MAX(len) (4 * (len) + 128)
 
-/* The largest header block of a device. Each subscription may convert it again, so a large one would stall a shard. */
+/* The largest header block of a device. Each subscription gets its own copy of the properties. */
 #define MQTT_HEADERS_LIMIT (16u << 10)
 
 /* Appends the header block for <properties>, which a reader of mqtt_packets.h has checked, or nothing if none of them
