@@ -361,7 +361,7 @@ static size_t head_bytes_max(const struct batch *batch, const struct form *form)
 static bool shares_tail(const struct batch *batch, const struct form *form, const struct message *m)
 {
     return m->tail_len >= BATCH_SHARE_BYTES && batch->holder != NULL &&
-           (form->headers || m->header_len == 0);
+           (form->headers || m->tail_len - m->header_len >= BATCH_SHARE_BYTES);
 }
 
 static void add_piece(struct batch *batch, struct block *block, const char *data, size_t len)
@@ -387,11 +387,11 @@ struct remaining {
     size_t text_bytes; /* upper bound: includes shared tails */
 };
 
-/* Bytes to reserve for a message. Only the reply is copied if the tail is shared. */
-static inline size_t bytes_to_reserve(const struct remaining *remaining, const struct message *m,
-                                      bool shares)
+/* Bytes to reserve for a message. Only its first line, or the head of its frame, is written if the tail is shared. */
+static inline size_t bytes_to_reserve(const struct remaining *remaining, const struct form *form,
+                                      const struct message *m, bool shares)
 {
-    return remaining->head_bytes + (shares ? m->reply_len + 1u : m->tail_len);
+    return remaining->head_bytes + (shares ? batch_line_room(form, m) : m->tail_len);
 }
 
 static inline void skip_message(struct remaining *remaining, const struct message *m,
@@ -402,7 +402,7 @@ static inline void skip_message(struct remaining *remaining, const struct messag
     remaining->text_bytes -= remaining->head_bytes + m->tail_len;
 }
 
-/* Renders messages until STRETCH_BYTES are full or a message has a shared tail, which becomes a
+/* Renders messages until STRETCH_BYTES are full or a message has a shared tail, whose payload becomes a
  * piece of its own. Returns false if memory runs out. */
 __attribute__((always_inline)) static inline bool
 render_stretch(struct batch *batch, struct writer *writer, const struct form *form,
@@ -410,7 +410,7 @@ render_stretch(struct batch *batch, struct writer *writer, const struct form *fo
 {
     const struct message *m = &batch->messages[remaining->at];
     const struct message *shared = NULL;
-    size_t least = bytes_to_reserve(remaining, m, shares_tail(batch, form, m));
+    size_t least = bytes_to_reserve(remaining, form, m, shares_tail(batch, form, m));
     size_t room = remaining->text_bytes < STRETCH_BYTES ? remaining->text_bytes : STRETCH_BYTES;
     char *begin = writer_reserve(writer, room < least ? least : room);
     char *to = begin;
@@ -418,30 +418,28 @@ render_stretch(struct batch *batch, struct writer *writer, const struct form *fo
     if (begin == NULL)
         return false;
     room = room < least ? least : room;
-    while (remaining->count > 0 && shared == NULL) {
+    while (remaining->count > 0) {
         bool shares;
 
         m = &batch->messages[remaining->at];
         shares = shares_tail(batch, form, m);
-        if ((size_t)(to - begin) + bytes_to_reserve(remaining, m, shares) > room)
+        if ((size_t)(to - begin) + bytes_to_reserve(remaining, form, m, shares) > room)
             break;
         skip_message(remaining, m, selection);
-        if (shares)
+        if (shares) {
             shared = m;
-        if (is_framed)
-            to = put_framed(to, form, m, shares);
-        else
-            to = shares ? put_head(to, form, m, m->header_len > 0) : put_message(to, form, m);
+            to += batch_write_line(form, m, to);
+            break;
+        }
+        to = is_framed ? put_framed(to, form, m, false) : put_message(to, form, m);
     }
     add_piece(batch, writer->block, begin, (size_t)(to - begin));
     writer_commit(writer, (size_t)(to - begin));
-    if (shared != NULL && is_framed) {
-        add_piece(batch, batch->holder, shared->tail + shared->tail_len - 2 - shared->size,
-                  shared->size);
-    } else if (shared != NULL) {
-        size_t len = unchanged_len(form, shared);
+    if (shared != NULL) {
+        size_t len = shared->size - (form->headers ? 0 : shared->header_len);
 
-        add_piece(batch, batch->holder, shared->tail + shared->tail_len - len, len);
+        add_piece(batch, batch->holder, shared->tail + shared->tail_len - 2 - len,
+                  is_framed ? len : len + 2);
     }
     return true;
 }

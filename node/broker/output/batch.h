@@ -149,8 +149,8 @@ char *batch_write_sizes(struct bytes reply, bool has_headers, size_t header_len,
 struct block *batch_render_alone(const struct form *form, const struct message *m,
                                  struct block_pool *pool);
 
-/* Renders the first line of a message for a client into <out>, which needs batch_line_room() bytes. Returns its length.
- * The message must have the subject of its batch. */
+/* Renders the first line of a message into <out>, and returns its length. batch_line_room() bytes are enough for a
+ * client, if the message has the subject of its batch. */
 size_t batch_line_room(const struct form *form, const struct message *m);
 size_t batch_write_line(const struct form *form, const struct message *m, char *out);
 

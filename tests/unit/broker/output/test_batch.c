@@ -142,7 +142,7 @@ Test(batch, long_tails_are_not_copied)
     all = batch_select_all(&batch, &with_headers);
     cr_assert(batch_render(&batch, &writer, &with_headers, &all));
     cr_assert_eq(batch.piece_count, 2);
-    cr_expect_eq(batch.pieces[1].data, tail);
+    cr_expect_eq(batch.pieces[1].data, tail + head);
     cr_expect_eq(holder->refs, 2);
     batch_drop_pieces(&batch);
     cr_expect_eq(holder->refs, 1);
