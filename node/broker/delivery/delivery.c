@@ -70,7 +70,7 @@ void delivery_fini(struct shard *shard)
     free(d->scratch.assignments);
     free(d->scratch.targets);
     free(d->scratch.names);
-    free(d->scratch.cleaned);
+    writer_fini(&d->scratch.cleaned);
     free(d);
     shard_fini(shard);
 }

@@ -99,8 +99,8 @@ struct delivery_scratch {
     uint32_t assignment_cap;
     uint64_t *targets; /* cids of links */
     uint32_t target_cap;
-    char *names;   /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
-    char *cleaned; /* the tails that storable_store_batch() has written last */
+    char *names;           /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
+    struct writer cleaned; /* the tails that storable_store_batch() has written last */
 };
 
 /* Where the messages of a module's client are, while its input is handled: see client_publish(). */

@@ -182,17 +182,20 @@ static void clean_batch(struct shard *shard)
         room += cleaning_room(d, &d->batch.messages[i]);
     if (room == 0)
         return;
-    free(d->scratch.cleaned);
-    at = d->scratch.cleaned = malloc(room);
+    d->scratch.cleaned.pool = &shard->blocks;
+    at = writer_reserve(&d->scratch.cleaned, room);
     if (at == NULL)
         return;
+    writer_commit(&d->scratch.cleaned, room);
     batch_clear(&d->batch);
-    d->batch.holder = NULL;
+    d->batch.holder = d->scratch.cleaned.block;
     for (uint32_t i = 0; i < count; i++) {
         struct message m = d->batch.messages[i];
 
         if (cleaning_room(d, &m) > 0 && clean_message(shard, &m, at))
             at += m.tail_len;
+        else
+            d->batch.holder = NULL; /* this tail is in another block */
         batch_add(&d->batch, &m);
     }
 }
