@@ -339,20 +339,35 @@ static void write_message(const struct subscription *sub, const struct outgoing 
     end_event(is_sse, m->id, out);
 }
 
+static uint32_t number_of(const struct subscription *sub)
+{
+    uint64_t number = 0;
+
+    bytes_to_u64(subscription_view(sub).sid, UINT32_MAX, &number);
+    return (uint32_t)number;
+}
+
+/* An event can have seven times the size of its payload, so a stream gets no copies that it cannot tell apart. */
+static uint32_t rank_of(const struct subscription *sub)
+{
+    const struct http_client *h = client_state(subscription_view(sub).client);
+
+    return h->sends_via ? 0 : number_of(sub);
+}
+
 static uint64_t variant_of(const struct subscription *sub)
 {
     const struct http_client *h = client_state(subscription_view(sub).client);
-    uint64_t via = 0;
+    uint64_t via = h->sends_via ? number_of(sub) : 0;
 
     if (h->exchange != NULL && h->exchange->action == HTTP_REQUESTS)
         return VARIANT_INBOX + client_view(h->client).cid * VARIANT_NUMBER;
-    if (h->sends_via)
-        bytes_to_u64(subscription_view(sub).sid, UINT32_MAX, &via);
     return via * VARIANT_NUMBER + (uint64_t)(h->format | (h->is_sse ? VARIANT_SSE : 0) |
                                              (h->ends_when_live ? VARIANT_ONLY_STORED : 0));
 }
 
-const struct message_format http_format = {.write = write_message, .variant = variant_of};
+const struct message_format http_format = {
+    .write = write_message, .variant = variant_of, .rank = rank_of};
 
 /* --- notices, and the end --------------------------------------------------------------------- */
 
