@@ -593,6 +593,7 @@ bool leaf_io_start(struct leaf_io *leaf_io)
         leaf_io->leafnodes.port = (uint16_t)listener_port(leaf_io->acceptor.listener);
         if (!options->leafnode_no_advertise)
             choose_own_url(leaf_io, options);
+        acceptor_reserve_files(&leaf_io->acceptor);
         acceptor_serve(&leaf_io->acceptor, on_accepted, leaf_io);
     }
     for (struct leaf_dial *dial = leaf_io->dials; dial != NULL; dial = dial->next)

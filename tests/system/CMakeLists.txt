@@ -235,7 +235,7 @@ set(js_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-nod
     ${CMAKE_CURRENT_SOURCE_DIR}/js/run)
 foreach(name auth_callout compression confirmed_order history http_limits idle_accounts joining operator_changes
     operator_imports operator_logins operator_rules proxy_protocol mqtt_logins redis_logins resolver login_outages people
-    script side_doors work_queues)
+    leaf_admission script side_doors work_queues)
     natter_add_test(system/js/${name} LABELS system clients COMMAND ${js_test} ${name}.test.js)
 endforeach()
 foreach(name cluster compare delivery faults)

@@ -80,7 +80,7 @@ struct cluster {
     bool is_named; /* the name is configured, so it never changes */
     uint16_t port; /* where it accepts routes; 0: it does not */
     struct route *routes;
-    struct unauthenticated_links unauthenticated;
+    struct link *unauthenticated;
     struct route *by[ROUTE_KEYS][CLUSTER_BUCKETS]; /* registered ones, by the hash of each key */
     struct route *introducer;                      /* see gossip.h; NULL: this node */
     uint32_t route_count;

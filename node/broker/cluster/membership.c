@@ -368,8 +368,7 @@ void membership_await_greeting(struct route *route)
 
 void membership_begin_handshake(struct cluster *cluster, struct route *route)
 {
-    link_limit_unauthenticated(&route->link, &cluster->unauthenticated,
-                               CLUSTER_UNAUTHENTICATED_MAX);
+    link_limit_unauthenticated(&route->link, &cluster->unauthenticated);
     LIST_ADD(&cluster->routes, route);
     cluster->route_count++;
     keepalive_expect(&route->peer, route->peer.is_in_handshake

@@ -25,10 +25,6 @@
 /* Maximum time with two routes to the same node. */
 #define CLUSTER_DUPLICATE_NS (UINT64_C(5) * 1000 * 1000 * 1000)
 
-/* Connections to the cluster port that are not authenticated yet. All nodes of a cluster may dial a new one at the same
- * moment. Beyond that, one is closed: see peer_choose_excess(). */
-#define CLUSTER_UNAUTHENTICATED_MAX 1024
-
 /* Nodes that this one has dialled have so many times cluster.authorization.timeout for their greeting. When hundreds of
  * nodes start together, some wait for a processor for seconds. If their connections were closed, they would have even
  * more to do. */

@@ -137,7 +137,6 @@ struct leaf_callbacks {
 struct leafnodes {
     struct shard *home;
     struct leaf *first;
-    struct unauthenticated_links unauthenticated;
     struct leaf_callbacks callbacks;
     struct deadline handover; /* see leaf_handover.h */
     uint16_t port;            /* that leaf nodes connect to; 0: none */

@@ -9,8 +9,6 @@
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 
-#include <assert.h>
-
 /* --- beginning and end ------------------------------------------------------------------------ */
 
 bool link_init(struct link *link, const struct peer_setup *setup, bool is_dialled)
@@ -40,23 +38,22 @@ void link_fini(struct link *link)
         account_release(link->account);
 }
 
-void link_limit_unauthenticated(struct link *link, struct unauthenticated_links *others, size_t max)
+void link_limit_unauthenticated(struct link *link, struct link **others)
 {
     struct peer *peers[LINK_UNAUTHENTICATED_MAX];
     size_t count = 0;
 
-    assert(max > 0 && max <= LINK_UNAUTHENTICATED_MAX);
     if (link->is_dialled)
         return;
-    for (struct link *l = others->first; l != NULL && count < max; l = l->next) {
+    for (struct link *l = *others; l != NULL && count < LINK_UNAUTHENTICATED_MAX; l = l->next) {
         bool awaits_check = (l->peer.waits & WAIT_LOGIN) != 0;
 
         if (!l->peer.is_closing && !awaits_check)
             peers[count++] = &l->peer;
     }
-    if (count == max)
+    if (count == LINK_UNAUTHENTICATED_MAX)
         peer_close(peer_choose_excess(peers, count), STATUS_TOO_MANY_CONNECTIONS);
-    LIST_ADD(&others->first, link);
+    LIST_ADD(others, link);
 }
 
 void link_register(struct link *link, struct account *account, const struct interest_source *source)

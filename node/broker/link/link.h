@@ -29,7 +29,7 @@
 #define LINK_UNAUTHENTICATED_BYTES_MAX 4096
 #define LINK_UNAUTHENTICATED_PENDING_MAX ((size_t)64 << 10)
 
-/* The highest limit of unauthenticated connections that a port may have. */
+/* Unauthenticated connections to the cluster port. All nodes of a cluster may dial a new one at the same moment. */
 #define LINK_UNAUTHENTICATED_MAX 1024
 
 /* Protocol lines may use this much of the outbox in addition to the limit for messages. Beyond that the link is
@@ -46,11 +46,6 @@ struct skipped_operation {
     bool is_in_line;
     bool has_payload;
     size_t bytes; /* within the line: its last number so far; then what is left of the payload */
-};
-
-/* The connections to one port that are not authenticated yet. */
-struct unauthenticated_links {
-    struct link *first;
 };
 
 /* See api/store.h. */
@@ -104,7 +99,7 @@ struct link {
     struct account *shed_account;  /* where link_shed() continues; NULL: nothing is left */
     uint32_t shed_at;              /* in the table of that account */
 
-    struct link *next;  /* in struct unauthenticated_links; once registered, in struct fences */
+    struct link *next;  /* among unauthenticated routes; once registered, in struct fences */
     struct link **back; /* see list.h; NULL: it is in no list */
 };
 
@@ -128,11 +123,10 @@ bool link_init(struct link *link, const struct peer_setup *setup, bool is_dialle
 /* Call it once link_shed() has returned true, from peer_kind.free(). */
 void link_fini(struct link *link);
 
-/* Adds a link that was not dialled to <others>. If there are <max> already, closes one of them: see
- * peer_choose_excess(). Those that wait for a password check do not count, since the checks have a limit of their
- * own. */
-void link_limit_unauthenticated(struct link *link, struct unauthenticated_links *others,
-                                size_t max);
+/* Adds a link that was not dialled to the list <others>. If that has LINK_UNAUTHENTICATED_MAX already, closes one of
+ * them: see peer_choose_excess(). Those that wait for a password check do not count, since the checks have a limit of
+ * their own. */
+void link_limit_unauthenticated(struct link *link, struct link **others);
 
 /* Ends the handshake. <account>: see struct link. */
 void link_register(struct link *link, struct account *account,

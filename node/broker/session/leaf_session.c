@@ -806,7 +806,6 @@ struct leaf *leaf_session_open(struct leafnodes *leafnodes, const struct peer_se
         free(leaf);
         return NULL;
     }
-    link_limit_unauthenticated(&leaf->link, &leafnodes->unauthenticated, LEAF_UNAUTHENTICATED_MAX);
     leaf->leafnodes = leafnodes;
     leaf->first_cid = leaf->peer.cid;
     if (dialled != NULL) {

@@ -25,9 +25,6 @@ struct peer_setup;
 struct seed_url;
 struct user_key;
 
-/* Unauthenticated connections. When there are more, one is closed: see peer_choose_excess(). */
-#define LEAF_UNAUTHENTICATED_MAX 256
-
 /* A hub that this node has connected to. */
 struct leaf_dialled {
     const struct leaf_remote *remote; /* its configuration */

@@ -163,6 +163,7 @@ bool connection_open(struct worker *worker, const struct connection_setup *setup
     ev_io_init(&conn->watcher, on_socket_event, stream.fd, EV_READ);
     conn->watcher.data = conn;
     ev_io_start(worker->loop, &conn->watcher);
+    unfinished_logins_count(conn, 0);
     if (has_terms && !handshake_begin(conn, setup->terms))
         connection_abort(conn);
     return true;

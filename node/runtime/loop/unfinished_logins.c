@@ -1,6 +1,7 @@
 #include "node/runtime/loop/unfinished_logins.h"
 
 #include "node/broker/client/client.h"
+#include "node/broker/leafnode/leaf.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/http_port.h"
 #include "node/runtime/loop/input.h"
@@ -24,8 +25,9 @@ size_t unfinished_logins_bytes(struct connection *conn)
     if (conn->peer == NULL || conn->peer->is_closing || has_logged_in(conn->peer))
         return 0;
     opening = handshake_opening(conn);
-    /* The parser of HTTP has a copy. */
+    /* The parser of HTTP has a copy. Unlike a client, a leaf node counts for max_connections only after its login. */
     return conn->cut_len + stream_memory_bytes(&conn->stream) +
+           (conn->peer->type == PEER_LEAF ? sizeof *conn + sizeof(struct leaf) : 0) +
            (opening == NULL ? 0 : 2 * opening->received.cap);
 }
 

@@ -13,10 +13,12 @@
 
 #define UNFINISHED_LOGINS_BYTES (UINT64_C(256) << 20)
 
-/* Returns the bytes of a connection's input and handshakes. 0 if it has logged in, or is closing. */
+/* Returns the bytes of a connection's input and handshakes, and of a leaf node's state.
+ * 0 if it has logged in, or is closing. */
 size_t unfinished_logins_bytes(struct connection *connection);
 
-/* Call it after reading, with that number from <before>. May close any peer that has not logged in, but frees none. */
+/* Call it after opening or reading, with that number from <before>.
+ * May close any peer that has not logged in, but frees none. */
 void unfinished_logins_count(struct connection *connection, size_t before);
 
 #endif

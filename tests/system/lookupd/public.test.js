@@ -5,7 +5,7 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { logIn } = require('../js/callout.js');
-const { dial, listen, startMember, until, withCluster } = require('../../harness');
+const { dial, listen, startMember, startServer, until, withCluster } = require('../../harness');
 const { guideConfig, tokenOf } = require('../js/tokens.js');
 const mqtt = require('../mqtt.js');
 
@@ -35,6 +35,14 @@ for (const [port, text] of Object.entries({
         const ann = await logIn(node.port, { auth_token: tokenOf('ann') });
         await assertBounded(node.pid, node[port], text);
         assert.ok(!ann.isClosed);
+    });
+}
+
+for (const [what, text, count] of [['long lines', CONNECT.slice(0, 4000), 2000], ['silent connections', '', 6000]]) {
+    it(`bounds ${what} at the port for leaf nodes`, { skip }, async (t) => {
+        const node = await startServer({ killAfter: t, config: ({ leafPort }) => `max_memory: ${MEMORY_MB / 2}mb
+            leafnodes { listen: "127.0.0.1:${leafPort}", authorization { timeout: 300 } }` });
+        await assertBounded(node.pid, node.leafPort, text, count);
     });
 }
 

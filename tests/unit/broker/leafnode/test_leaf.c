@@ -243,30 +243,6 @@ Test(leaf_session, silent_leaf_node_is_closed)
     cr_expect_eq(leaf->peer.status, STATUS_AUTH_TIMEOUT);
 }
 
-Test(leaf_session, unauthenticated_connections_are_limited)
-{
-    struct leaf *first = fake_leaf_connects();
-
-    for (int i = 1; i < LEAF_UNAUTHENTICATED_MAX; i++)
-        fake_leaf_connects();
-    cr_expect(!first->peer.is_closing);
-    fake_leaf_connects();
-    cr_expect_eq(first->peer.status, STATUS_TOO_MANY_CONNECTIONS);
-}
-
-Test(leaf_session, address_with_very_many_connections_does_not_keep_out_others)
-{
-    struct leaf *checked = leaf_with_hashed_password();
-    struct leaf *other = fake_leaf_connects();
-    struct leaf *first = fake_leaf_connects();
-
-    other->peer.network = 1;
-    for (int i = 0; i < LEAF_UNAUTHENTICATED_MAX; i++)
-        fake_leaf_connects();
-    cr_expect_eq(first->peer.status, STATUS_TOO_MANY_CONNECTIONS);
-    cr_expect(!other->peer.is_closing && !checked->peer.is_closing);
-}
-
 Test(leaf_session, leaf_node_that_returns_replaces_its_old_connection)
 {
     struct leaf *old = fake_leaf_joins("west");

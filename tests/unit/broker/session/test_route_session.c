@@ -216,7 +216,7 @@ Test(route_session, oldest_of_too_many_unauthenticated_peers_is_closed)
     struct fake_route *first = fake_route_connects("b");
     struct fake_route *second = fake_route_connects("c");
 
-    for (int i = 2; i < CLUSTER_UNAUTHENTICATED_MAX; i++)
+    for (int i = 2; i < LINK_UNAUTHENTICATED_MAX; i++)
         fake_route_connects("d");
     cr_expect_eq(fake_route_status(first), STATUS_OK);
     fake_route_introduces_itself(fake_route_connects("e"));
@@ -232,7 +232,7 @@ Test(route_session, address_with_very_many_connections_does_not_keep_out_others)
     struct fake_route *first = fake_route_connects("c");
 
     other->route->peer.network = 1;
-    for (int i = 1; i < CLUSTER_UNAUTHENTICATED_MAX; i++)
+    for (int i = 1; i < LINK_UNAUTHENTICATED_MAX; i++)
         fake_route_connects("d");
     cr_expect_eq(fake_route_status(first), STATUS_TOO_MANY_CONNECTIONS);
     cr_expect_eq(fake_route_status(other), STATUS_OK);
