@@ -70,6 +70,7 @@ static const struct field fields[] = {
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
     FIELD(natter_proto, NUMBER, false),
+    FIELD(loop_secret, NUMBER, false),
     FIELD(client_ids, FLAG, false),
     FIELD(wants_keys, FLAG, false),
     FIELD(lanes, FLAG, false),

@@ -98,6 +98,7 @@ struct server_info {
     const char *domain;         /* of JetStream, from a hub that is a nats-server */
     const char *import;         /* leaf nodes: JSON object like <export> */
     int64_t natter_proto;       /* natter only: NATTER_PROTOCOL */
+    int64_t loop_secret;        /* natter only: the key for its ring and hub subjects */
     const char *zone;           /* natter only: the node's zone */
     const char *system_account; /* natter only, to lookup daemons; NULL: "$SYS" */
     bool lookupd;               /* natter only: it is a lookup daemon, which receives no messages */

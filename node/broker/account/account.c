@@ -129,7 +129,7 @@ static bool is_forged_loop(const struct interest_source *source, struct bytes pa
 }
 
 /* A leaf node could send the loop subject of another server back, which would then close its connection. So a guarded
- * one learns only the hub subjects that other leaf nodes have from their further hubs. */
+ * one learns only the echoes (leaf.h) of the hub subjects that other leaf nodes have from their further hubs. */
 static bool learns_loop(const struct leaf_view *view, const struct interest_source *source,
                         struct bytes pattern)
 {

@@ -60,6 +60,7 @@ static inline struct interest_source interest_source_imported(struct interest_so
 #define INTEREST_LOOP_PREFIX "$LDS."
 #define INTEREST_RING_PREFIX INTEREST_LOOP_PREFIX "natter."
 #define INTEREST_HUB_PREFIX INTEREST_LOOP_PREFIX "hub."
+#define INTEREST_ECHO_PREFIX INTEREST_LOOP_PREFIX "echo."
 
 static inline bool interest_is_for_loops(struct bytes pattern)
 {

@@ -132,6 +132,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .wants_keys = key_sharing_lacks_keys(cluster),
         .lanes = lanes_are_possible(cluster),
         .natter_proto = NATTER_PROTOCOL,
+        .loop_secret = broker->loop_secret,
         .export = export,
     };
     char url_text[ROUTE_URL_SIZE];

@@ -13,8 +13,8 @@
 #include "node/config/auth.h"
 
 #include <assert.h>
+#include <sodium.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define SENT_TOGETHER_BYTES ((size_t)32 << 10)
 #define TAKEN_TOGETHER 64 /* entries of the account's interest, while others wait for the lock */
@@ -49,81 +49,66 @@ static struct interest_source source_of_subscription(const struct subscription *
 
 /* --- rings ------------------------------------------------------------------------------------ */
 
-#define RING_DIGITS 16
-
-static void write_loop_subject(const struct broker *broker, const struct account *account,
-                               char out[LEAF_LOOP_SUBJECT_LEN])
+/* Unlike bytes_digest(), the result does not reveal <secret>. */
+static unsigned long long keyed_digest(const char *text, uint64_t secret)
 {
-    char text[LEAF_LOOP_SUBJECT_LEN + 1];
+    uint64_t key[crypto_shorthash_KEYBYTES / sizeof secret] = {secret};
+    uint64_t digest;
 
-    snprintf(text, sizeof text, INTEREST_LOOP_PREFIX "%016llx%06x",
-             (unsigned long long)bytes_digest(bytes_of_str(broker->server_id), broker->loop_secret),
-             account->index & 0xffffff);
-    memcpy(out, text, LEAF_LOOP_SUBJECT_LEN);
+    crypto_shorthash((uint8_t *)&digest, (const uint8_t *)text, strlen(text), (uint8_t *)key);
+    return digest;
+}
+
+static void write_loop_subject(const struct leaf *leaf, char out[LEAF_LOOP_SUBJECT_LEN + 1])
+{
+    const struct broker *broker = leaf->peer.shard->broker;
+
+    snprintf(out, LEAF_LOOP_SUBJECT_LEN + 1, INTEREST_LOOP_PREFIX "%016llx%06x",
+             keyed_digest(broker->server_id, (uint64_t)broker->loop_secret),
+             leaf->link.account->index & 0xffffff);
 }
 
 /* The end of a node's ring subject. Nodes number their accounts differently, so it depends on the name. All nodes of
- * a cluster must be able to compute it. */
-static uint64_t ring_number(const struct leaf *leaf, const char *server_id)
+ * a cluster can compute it, since the secret is in the node's INFO. */
+static uint64_t ring_number(const struct leaf *leaf, const char *server_id, int64_t secret)
 {
-    const struct account *account = leaf->link.account;
-    uint64_t secret = account->has_cluster ? 0 : leaf->peer.shard->broker->loop_secret;
-
-    return bytes_digest(bytes_of_str(server_id), bytes_digest(account_name(account), secret));
+    return keyed_digest(server_id, keyed_digest(leaf->link.account->name, (uint64_t)secret));
 }
 
-#define OWN_SUBJECTS_MAX 3
-
-/* The loop subjects of this node that one connection announces. */
-struct own_subjects {
-    unsigned count;
-    char text[OWN_SUBJECTS_MAX][sizeof INTEREST_RING_PREFIX + RING_DIGITS];
-};
-
-static struct own_subjects own_subjects_of(const struct leaf *leaf)
+static unsigned long long echo_of(uint64_t number)
 {
-    const struct broker *broker = leaf->peer.shard->broker;
-    unsigned long long number = ring_number(leaf, broker->server_id);
-    struct own_subjects own = {.count = 1};
-
-    write_loop_subject(broker, leaf->link.account, own.text[0]);
-    if (leaf->has_ring_subject)
-        snprintf(own.text[own.count++], sizeof own.text[0], INTEREST_RING_PREFIX "%016llx", number);
-    if (leaf->has_hub_subject)
-        snprintf(own.text[own.count++], sizeof own.text[0], INTEREST_HUB_PREFIX "%016llx", number);
-    return own;
+    return keyed_digest(INTEREST_ECHO_PREFIX, number);
 }
 
 static bool is_own_subject(const struct leaf *leaf, struct bytes subject)
 {
-    struct own_subjects own;
+    char own[LEAF_LOOP_SUBJECT_LEN + 1];
 
     if (!interest_is_for_loops(subject))
         return false;
-    own = own_subjects_of(leaf);
-    while (own.count > 0 && !bytes_equal_str(subject, own.text[own.count - 1]))
-        own.count--;
-    return own.count > 0;
+    write_loop_subject(leaf, own);
+    return bytes_equal_str(subject, own);
 }
 
+/* Also true for a hub subject, and for its echo. */
 static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes subject)
 {
     const struct broker *broker = leaf->peer.shard->broker;
-    char digits[RING_DIGITS + 1] = "";
-    uint64_t number;
+    bool is_echo = bytes_skip(&subject, INTEREST_ECHO_PREFIX);
+    uint64_t number, echo;
 
-    if (!(bytes_skip(&subject, INTEREST_RING_PREFIX) ||
+    if (!(is_echo || bytes_skip(&subject, INTEREST_RING_PREFIX) ||
           bytes_skip(&subject, INTEREST_HUB_PREFIX)) ||
-        subject.len != RING_DIGITS)
+        !bytes_to_u64(subject, UINT64_MAX, &number))
         return false;
-    memcpy(digits, subject.data, subject.len);
-    number = strtoull(digits, NULL, 16);
+    echo = is_echo ? number : echo_of(number);
     for (struct route *r = cluster_first_node(broker->cluster); r != NULL;
          r = cluster_next_node(r)) {
-        if (ring_number(leaf, r->info.server_id) == number)
+        if (route_is_natter(r) &&
+            echo_of(ring_number(leaf, r->info.server_id, r->info.loop_secret)) == echo)
             return true;
     }
-    return ring_number(leaf, broker->server_id) == number;
+    return echo_of(ring_number(leaf, broker->server_id, broker->loop_secret)) == echo;
 }
 
 /* In a tree, only one way leads down to a server. */
@@ -148,13 +133,9 @@ static bool has_come_from_another_leaf(const struct leaf *leaf, struct bytes sub
 
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)
 {
-    char own[LEAF_LOOP_SUBJECT_LEN];
-
     if (!interest_is_for_loops(subject))
         return false;
-    write_loop_subject(leaf->peer.shard->broker, leaf->account, own);
-    return bytes_equal(subject, bytes_of(own, sizeof own)) ||
-           is_ring_subject_of_cluster(leaf, subject) ||
+    return is_own_subject(leaf, subject) || is_ring_subject_of_cluster(leaf, subject) ||
            ((!leaf->is_hub || leaf->told.is_restricted) &&
             has_come_from_another_leaf(leaf, subject));
 }
@@ -170,21 +151,36 @@ struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster)
 
 /* --- what the other side learns --------------------------------------------------------------- */
 
-static void write_change(struct buffer *text, const struct interest_change *change)
+/* A guarded leaf node gets the echo instead of another hub's subject. */
+static void write_change(const struct leaf *leaf, struct buffer *text,
+                         const struct interest_change *change)
 {
+    struct bytes rest = change->pattern;
+    uint64_t number;
+
     if (!link_interest_fits(change, 0))
         return;
     buffer_put_str(text, change->weight > 0 ? "LS+ " : "LS- ");
-    interest_change_write(text, change);
+    if (leaf_view_is_guarded(&leaf->told) && bytes_skip(&rest, INTEREST_HUB_PREFIX) &&
+        bytes_to_u64(rest, UINT64_MAX, &number))
+        buffer_printf(text, INTEREST_ECHO_PREFIX "%llu\r\n", echo_of(number));
+    else
+        interest_change_write(text, change);
 }
 
 static void write_own_subjects(const struct leaf *leaf, struct buffer *text, uint32_t weight)
 {
-    struct own_subjects own = own_subjects_of(leaf);
+    const struct broker *broker = leaf->peer.shard->broker;
+    unsigned long long number = ring_number(leaf, broker->server_id, broker->loop_secret);
+    const char *operation = weight > 0 ? "LS+" : "LS-";
+    char own[LEAF_LOOP_SUBJECT_LEN + 1];
 
-    for (unsigned i = 0; i < own.count; i++)
-        write_change(text, &(struct interest_change){.pattern = bytes_of_str(own.text[i]),
-                                                     .weight = weight});
+    write_loop_subject(leaf, own);
+    buffer_printf(text, "%s %s\r\n", operation, own);
+    if (leaf->has_ring_subject)
+        buffer_printf(text, "%s " INTEREST_RING_PREFIX "%llu\r\n", operation, number);
+    if (leaf->has_hub_subject)
+        buffer_printf(text, "%s " INTEREST_HUB_PREFIX "%llu\r\n", operation, number);
 }
 
 /* Sends and frees the lines. Call it without the lock: it may close the leaf. */
@@ -229,7 +225,7 @@ static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t 
         if (!leaf_interest_note_told(&account->leaf_interest, &leaf->told, &changes[i]))
             leaf->told.has_failed = true;
         else if (what->weight != what->told && !leaf->peer.is_closing)
-            write_change(&text, what);
+            write_change(leaf, &text, what);
     }
     account_write(account);
     leaf_interest_release(&account->leaf_interest, changes, count);

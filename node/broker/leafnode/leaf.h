@@ -22,7 +22,8 @@
  *
  * Leaf nodes with permissions do not learn the subjects of each other, which would show a ring through two hubs. So
  * their hub announces a hub subject (INTEREST_HUB_PREFIX) to them. It passes all servers, and the hub's whole cluster
- * recognizes it.
+ * recognizes it. The second hub gives such leaf nodes only its hash, the echo (INTEREST_ECHO_PREFIX). The first hub
+ * recognizes that as well, but no hub passes on an echo from them. So they learn nothing that could close another.
  *
  * session/leaf_session.h handles the operations.
  *

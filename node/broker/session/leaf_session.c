@@ -522,11 +522,15 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
 /* --- interest and messages -------------------------------------------------------------------- */
 
 /* Whether no message would pass, so that other nodes need not know of the interest. A hub's permissions may change, so
- * its interest is kept. Loop subjects are no queue groups. */
+ * its interest is kept. Loop subjects are no queue groups. Any guarded leaf node can learn an echo, so an echo from one
+ * must not reach the others. */
 static bool is_needless(const struct leaf *leaf, const struct interest_change *change)
 {
-    if (interest_is_for_loops(change->pattern))
-        return change->queue.len > 0;
+    if (interest_is_for_loops(change->pattern)) {
+        return change->queue.len > 0 ||
+               (leaf_view_is_guarded(&leaf->told) &&
+                bytes_start_with(change->pattern, bytes_of_str(INTEREST_ECHO_PREFIX)));
+    }
     return leaf->dial == NULL && !subject_has_wildcard(change->pattern) &&
            !interest_is_for_retained(change->pattern) &&
            leaf_rules_check(leaf, LEAF_OUTWARD, change->pattern) != LEAF_CROSSES;

@@ -42,7 +42,7 @@ enum port_count { PORT_CLIENTS, PORT_LOGINS, PORT_CUT_OFFS, PORT_COUNTS };
 
 struct broker {
     char server_id[NKEY_TEXT_LEN + 1];
-    uint64_t loop_secret; /* so that loop subjects do not follow from the id */
+    int64_t loop_secret; /* so that loop subjects do not follow from the id */
     char *server_name;
     void *states[MODULES_MAX];  /* of the modules: see module_state() */
     uint64_t wall_offset_ns;    /* wall clock minus the shards' clock; 0 in tests */

@@ -51,3 +51,25 @@ it('admits 600 leaf nodes that connect at once', async (t) => {
     const results = await Promise.all(sockets.map((socket, i) => accepts(socket, connectLine(`leaf${i}`))));
     assert.equal(results.filter(Boolean).length, 600);
 });
+
+for (const user of ['site', 'free']) {
+    it(`admits a leaf node with two hubs as "${user}" after another has announced all that it has learned`, async (t) => {
+        const [hub, other] = [await startHub(t), await startHub(t)];
+        const [atOther, atHub, forger] = [await join(other, 'honest'), await join(hub, 'honest', user), await join(hub, 'forger')];
+        const learned = await passOn(atHub, loopLines(atOther), forger);
+        atHub.destroy();
+        await forger.hears(/LS- \$LDS/);
+        const forged = ['hub', 'natter', 'echo'].map((kind) => learned.replace(/\.[a-z]+\./, `.${kind}.`)).join('');
+        const again = await join(hub, 'honest', user);
+        assert.ok(await accepts(atOther, await passOn(forger, forged, again)));
+        assert.ok(await accepts(again, loopLines(atOther)));
+    });
+}
+
+it('finds a ring of two leaf nodes with permissions, through a hub and two nodes of another', async (t) => {
+    const [hub, nodes] = [await startHub(t), await startTwoNodes(t)];
+    const [north, west] = [await join(nodes[0], 'north'), await join(nodes[1], 'west')];
+    const learned = await passOn(await join(hub, 'north'), loopLines(north), await join(hub, 'west'));
+    assert.ok(!await accepts(west, learned));
+    assert.match(west.text, /Loop detected/);
+});

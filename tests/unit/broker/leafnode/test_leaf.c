@@ -952,14 +952,13 @@ Test(leaf_without_memory, every_allocation_can_fail, .timeout = 300)
 /* Each client learns the id. Another leaf node could announce these subjects, and so cut off this node. */
 Test(leaf_alone, loop_subjects_do_not_follow_from_the_id)
 {
-    struct bytes id = bytes_of_str(fixture.broker.server_id);
-    unsigned long long loop = bytes_digest(id, 0);
-    unsigned long long ring = bytes_digest(id, bytes_digest(bytes_of_str("$G"), 0));
-    struct leaf *hub = fake_hub_accepts("");
-    struct leaf *leaf = fake_leaf_joins("west");
+    struct leaf *hub = fake_hub_is_reached();
+    const char *guess;
 
-    fake_leaf_say(leaf, text_of("LS+ $LDS.%016llx000000\r\n", loop));
-    fake_leaf_say(hub, text_of("LS+ $LDS.hub.%016llx\r\n", ring));
-    cr_expect(!leaf->peer.is_closing);
+    fake_leaf_say(hub, "INFO {\"client_id\":3,\"leafnode_urls\":[]}\r\n");
+    guess = strstr(fake_leaf_heard(hub), "LS+ $LDS.");
+    cr_assert_not_null(guess);
+    fixture.broker.loop_secret++;
+    fake_leaf_say(hub, guess);
     cr_expect(!hub->peer.is_closing);
 }

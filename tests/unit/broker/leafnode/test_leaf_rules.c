@@ -390,6 +390,14 @@ Test(leaf_rules, leaf_node_with_permissions_cannot_keep_out_a_hub_by_using_its_n
 }
 
 /* Both leaf nodes also have a second hub. */
+/* Returns what follows <prefix> in its line of <text>. */
+static const char *rest_of_line(const char *text, const char *prefix)
+{
+    cr_assert_eq(count_of(text, prefix), 1, "%s", text);
+    text = strstr(text, prefix) + strlen(prefix);
+    return text_of("%.*s", (int)strcspn(text, "\r"), text);
+}
+
 Test(leaf_rules, hub_subjects_show_a_ring_of_leaf_nodes_with_permissions)
 {
     struct leaf *north;
@@ -398,12 +406,21 @@ Test(leaf_rules, hub_subjects_show_a_ring_of_leaf_nodes_with_permissions)
     configure(SHOP("subscribe: \"pub.>\"", "") "}");
     north = leaf_joins_as("site", "north", "");
     west = leaf_joins_as("site", "west", "");
-    fake_leaf_say(north, "LS+ $LDS.hub.0123456789abcdef\r\n");
-    cr_expect_str_eq(fake_leaf_heard(west), "LS+ $LDS.hub.0123456789abcdef\r\n");
-    cr_assert_eq(count_of(greeting, "LS+ $LDS.hub."), 1, "%s", greeting);
-    fake_leaf_say(north, text_of("%.29s\r\n", strstr(greeting, "LS+ $LDS.hub.")));
+    fake_leaf_say(north, text_of("LS+ $LDS.hub.%s\r\n", rest_of_line(greeting, "LS+ $LDS.hub.")));
     cr_expect_eq(north->peer.status, STATUS_LEAF_LOOP);
     cr_expect(!west->peer.is_closing);
+}
+
+Test(leaf_rules, hub_subject_in_a_cluster_depends_on_a_secret)
+{
+    const char *guess;
+
+    configure(SHOP("subscribe: \"pub.>\"", "") "}");
+    leaf_joins_as("site", "north", "");
+    guess = rest_of_line(greeting, "LS+ $LDS.hub.");
+    fixture.broker.loop_secret++;
+    leaf_joins_as("site", "west", "");
+    cr_expect_str_neq(rest_of_line(greeting, "LS+ $LDS.hub."), guess);
 }
 
 Test(leaf_rules, forged_loop_subject_cuts_off_only_its_sender)
