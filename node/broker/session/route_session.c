@@ -144,7 +144,7 @@ static enum status on_route_interest(struct link *link, const struct route_event
     if (account == NULL && event.kind == ROUTE_INTEREST && !route->is_lookupd &&
         !route_ensure_account(route, event.account, &account))
         return STATUS_OUT_OF_MEMORY;
-    if (account == NULL)
+    if (account == NULL || link->peer.is_closing) /* accepting it may have failed */
         return STATUS_OK;
     if (!route_set_interest(route, account, &interest_change))
         return STATUS_OUT_OF_MEMORY;
