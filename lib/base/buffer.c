@@ -107,6 +107,17 @@ void buffer_printf(struct buffer *buffer, const char *format, ...)
     va_end(again);
 }
 
+void buffer_format(struct buffer *out, const char *form, const struct bytes *texts, size_t count)
+{
+    struct bytes rest = bytes_of_str(form);
+
+    for (size_t i = 0; i < count; i++) {
+        buffer_put(out, bytes_take_until(&rest, '%'));
+        buffer_put(out, texts[i]);
+    }
+    buffer_put(out, rest);
+}
+
 void buffer_take(struct buffer *buffer, size_t len)
 {
     assert(len <= buffer->len);

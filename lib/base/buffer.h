@@ -44,6 +44,15 @@ void buffer_put_u64(struct buffer *buffer, uint64_t number);
 __attribute__((format(printf, 2, 3))) void buffer_printf(struct buffer *buffer, const char *format,
                                                          ...);
 
+/* Appends <form> with one struct bytes in the place of each '%'. Write lines, subjects and keys this way: a subject may
+ * contain NUL, and printf() stops there. It escapes nothing, so the caller must know that a word has no blanks.
+ *
+ *     BUFFER_FORMAT(out, "RS+ % %\r\n", account, subject); */
+#define BUFFER_FORMAT(buffer, form, ...)                                                           \
+    buffer_format(buffer, form, (struct bytes[]){__VA_ARGS__},                                     \
+                  sizeof((struct bytes[]){__VA_ARGS__}) / sizeof(struct bytes))
+void buffer_format(struct buffer *out, const char *form, const struct bytes *texts, size_t count);
+
 /* Returns space for <len> bytes after the content; fill it, then call buffer_commit(). NULL after
  * a failure. The pointer is valid until the next call on this buffer. */
 char *buffer_reserve(struct buffer *buffer, size_t len);

@@ -92,3 +92,9 @@ Test(buffer, empty_input_changes_nothing)
     expect_content("");
     cr_expect_not(buffer.has_failed);
 }
+
+Test(buffer, format_keeps_each_byte_of_its_texts)
+{
+    BUFFER_FORMAT(&buffer, "A % %%.", bytes_of("a\0b", 3), bytes_of(NULL, 0), bytes_of_str("%"));
+    cr_expect(bytes_equal(buffer_bytes(&buffer), bytes_of("A a\0b %.", 8)));
+}

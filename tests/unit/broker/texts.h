@@ -6,9 +6,20 @@
 #ifndef NATTER_TESTS_UNIT_BROKER_TEXTS_H
 #define NATTER_TESTS_UNIT_BROKER_TEXTS_H
 
+#include "lib/base/bytes.h"
+
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stddef.h>
+
+/* A string literal as struct bytes, with the NULs in it. */
+#define LITERAL(text) bytes_of(text, sizeof(text) - 1)
+
+/* Whether <text> contains <part>. Both may contain NUL. */
+static inline bool has_bytes(struct bytes text, struct bytes part)
+{
+    return memmem(text.data, text.len, part.data, part.len) != NULL;
+}
 
 /* Returns room for <len> bytes and a NUL. */
 char *text_room(size_t len);
