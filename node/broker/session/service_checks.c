@@ -12,7 +12,6 @@
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -57,15 +56,15 @@ static bool is_check(const struct event *message)
  * locked. A subscription that another account has imported is no instance of this account. */
 static struct peer *find_instance(const struct account *account, const struct event *request)
 {
-    char ping[sizeof MICRO_PING_PREFIX + INSTANCE_MAX];
+    char memory[sizeof MICRO_PING_PREFIX + INSTANCE_MAX];
+    struct buffer ping = buffer_over(memory, sizeof memory);
     struct bytes name = request->subject;
     struct interest_entry *entry;
-    int len;
 
     if (!skip_operation(&name) || name.len > INSTANCE_MAX)
         return NULL;
-    len = snprintf(ping, sizeof ping, MICRO_PING_PREFIX "%.*s", BYTES_ARG(name));
-    entry = interest_find_literal(&account->interest, bytes_of(ping, (size_t)len));
+    BUFFER_FORMAT(&ping, MICRO_PING_PREFIX "%", name);
+    entry = interest_find_literal(&account->interest, buffer_bytes(&ping));
     for (unsigned i = 0; entry != NULL && i < SUBSCRIBERS_MAX; i++, entry = entry->next) {
         const struct subscription *sub = subscription_of(entry);
         const struct link *link = link_of(sub->peer);
@@ -94,38 +93,41 @@ static bool may_answer(struct peer *instance, const struct event *request)
              (p->has_responses && !permissions_deny_by_name(p, request->reply))));
 }
 
-/* Writes " <cid> <ip> <name>", and returns its length. A long name is cut between two characters. The
- * interface of a link-local address means nothing on another machine. */
-static size_t write_client(const struct client *c, char *out, size_t cap)
+/* Writes " <cid> <ip> <name>". A long name is cut between two characters. The interface of a link-local address means
+ * nothing on another machine. */
+static void write_client(const struct client *c, struct buffer *out)
 {
     const char *name = c->connect.name == NULL ? "" : c->connect.name;
     size_t len = strnlen(name, SERVER_INFO_CLIENT_NAME_MAX);
 
     while (len > 0 && ((unsigned char)name[len] & 0xc0) == 0x80)
         len--;
-    return (size_t)snprintf(out, cap, " %" PRIu64 " %.*s %.*s", c->peer.cid,
-                            (int)strcspn(c->peer.ip, "%"), c->peer.ip, (int)len, name);
+    buffer_printf(out, " %llu ", (unsigned long long)c->peer.cid);
+    BUFFER_FORMAT(out, "% %", bytes_of(c->peer.ip, strcspn(c->peer.ip, "%")), bytes_of(name, len));
 }
 
-static void send_introduction(struct route *route, const struct account *account,
-                              struct bytes reply, bool is_allowed, struct bytes client)
+/* Sends a message of the node itself to a daemon, unless it is too long. <reply> may be empty. */
+static void send_report(struct route *route, const char *account, const char *subject,
+                        struct bytes reply, struct bytes payload)
 {
-    const char *verdict = is_allowed ? "allowed" : "denied";
-    char text[1024];
-    int len = snprintf(
-        text, sizeof text, "RMSG %s " SERVER_INFO_CLIENT_SUBJECT " %.*s %zu\r\n%s%.*s\r\n",
-        account->name, BYTES_ARG(reply), strlen(verdict) + client.len, verdict, BYTES_ARG(client));
+    char memory[2 * INSTANCE_MAX];
+    struct buffer text = buffer_over(memory, sizeof memory);
 
-    if ((size_t)len < sizeof text)
-        peer_send(&route->peer, bytes_of(text, (size_t)len));
+    buffer_printf(&text, "RMSG %s %s ", account, subject);
+    if (reply.len > 0)
+        BUFFER_FORMAT(&text, "% ", reply);
+    buffer_put_u64(&text, payload.len);
+    BUFFER_FORMAT(&text, "\r\n%\r\n", payload);
+    if (!text.has_failed)
+        peer_send(&route->peer, buffer_bytes(&text));
 }
 
 bool service_checks_introduce(struct route *route, struct account *account,
                               const struct event *request)
 {
     const struct shard *shard = route->peer.shard;
-    char client[BYTES_U64_MAX + PEER_IP_MAX + SERVER_INFO_CLIENT_NAME_MAX + 4];
-    size_t client_len = 0;
+    char memory[sizeof "allowed   " + BYTES_U64_MAX + PEER_IP_MAX + SERVER_INFO_CLIENT_NAME_MAX];
+    struct buffer verdict = buffer_over(memory, sizeof memory);
     struct peer *instance;
     bool is_allowed;
 
@@ -136,11 +138,13 @@ bool service_checks_introduce(struct route *route, struct account *account,
     account_read(account);
     instance = find_instance(account, request);
     is_allowed = is_allowed && (instance == NULL || may_answer(instance, request));
+    buffer_put_str(&verdict, is_allowed ? "allowed" : "denied");
     if (instance != NULL && client_of(instance) != NULL)
-        client_len = write_client(client_of(instance), client, sizeof client);
+        write_client(client_of(instance), &verdict);
     account_read_end(account);
     if (instance != NULL)
-        send_introduction(route, account, request->reply, is_allowed, bytes_of(client, client_len));
+        send_report(route, account->name, SERVER_INFO_CLIENT_SUBJECT, request->reply,
+                    buffer_bytes(&verdict));
     return is_allowed;
 }
 
@@ -168,7 +172,9 @@ bool service_checks_refuse(struct leaf *hub, const struct event *message)
 
 struct goodbye {
     struct task task; /* first */
-    char text[];
+    char account[ACCOUNT_NAME_MAX + 1];
+    struct buffer payload; /* in <memory> */
+    char memory[];
 };
 
 static void free_goodbye(struct task *task)
@@ -179,10 +185,12 @@ static void free_goodbye(struct task *task)
 static void send_goodbye(struct task *task, struct shard *home)
 {
     const struct cluster *cluster = home->broker->cluster;
+    const struct goodbye *goodbye = (struct goodbye *)task;
 
     for (struct route *r = cluster == NULL ? NULL : cluster->routes; r != NULL; r = r->next) {
         if (r->is_lookupd && r->link.is_registered && !link_view(&r->link).is_behind)
-            peer_send(&r->peer, bytes_of_str(((struct goodbye *)task)->text));
+            send_report(r, goodbye->account, MICRO_GOODBYE_SUBJECT, bytes_of("", 0),
+                        buffer_bytes(&goodbye->payload));
     }
     free(task);
 }
@@ -191,7 +199,7 @@ static void send_goodbye(struct task *task, struct shard *home)
 static bool say_goodbye(struct client *c, const struct subscription *sub, int seconds)
 {
     struct bytes subject = subscription_pattern(sub);
-    size_t size = subject.len + ACCOUNT_NAME_MAX + 64;
+    size_t size = subject.len + sizeof "0 ";
     struct goodbye *goodbye;
 
     if (!c->account->has_cluster || subject.len > INSTANCE_MAX ||
@@ -199,8 +207,10 @@ static bool say_goodbye(struct client *c, const struct subscription *sub, int se
         (goodbye = malloc(sizeof *goodbye + size)) == NULL)
         return false;
     goodbye->task = (struct task){.done = send_goodbye, .discard = free_goodbye};
-    snprintf(goodbye->text, size, "RMSG %s " MICRO_GOODBYE_SUBJECT " %zu\r\n%d %.*s\r\n",
-             c->account->name, subject.len + 2, seconds, BYTES_ARG(subject));
+    snprintf(goodbye->account, sizeof goodbye->account, "%s", c->account->name);
+    goodbye->payload = buffer_over(goodbye->memory, size);
+    buffer_printf(&goodbye->payload, "%d ", seconds);
+    buffer_put(&goodbye->payload, subject);
     if (c->peer.shard->index == SHARD_HOME)
         send_goodbye(&goodbye->task, c->peer.shard);
     else

@@ -523,6 +523,27 @@ Test(lookup_daemon, gets_a_goodbye_unless_the_node_has_made_the_instance_move)
     }
 }
 
+Test(lookup_daemon, goodbye_for_a_subject_with_nul_has_the_announced_size)
+{
+    struct fake_route *l = daemon_answers();
+
+    say_bytes(join(0), LITERAL("SUB $SRV.PING.evil.a\0b 1\r\nUNSUB 1\r\n"));
+    cr_expect(
+        has_bytes(peer_hears(&l->route->peer), LITERAL("GOODBYE 20\r\n0 $SRV.PING.evil.a\0b\r\n")));
+}
+
+Test(lookup_daemon, check_with_nul_keeps_its_subject_and_reply)
+{
+    struct fake_route *l = daemon_answers();
+
+    say(join(0), "SUB $SRV.PING.web.1 1\r\n");
+    fake_route_heard(l);
+    fake_route_say_bytes(l, LITERAL("RMSG $G $SRV.STATS.web.1\0x _INBOX.id-l.lookupd.7 0\r\n\r\n"));
+    cr_expect_str_eq(fake_route_heard(l), "");
+    fake_route_say_bytes(l, LITERAL("RMSG $G $SRV.STATS.web.1 _INBOX.id-l.lookupd.7\0x 0\r\n\r\n"));
+    cr_expect(has_bytes(peer_hears(&l->route->peer), LITERAL(" _INBOX.id-l.lookupd.7\0x ")));
+}
+
 /* --- reload ----------------------------------------------------------------------------------- */
 
 static void reload(void)
