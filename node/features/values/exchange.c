@@ -82,8 +82,7 @@ static void write_want(struct exchange *x, struct buffer *out)
     }
     for (const struct rule *rule = store->rules; rule != NULL && !rule->is_retired;
          rule = rule->next)
-        buffer_printf(out, " %.*s",
-                      BYTES_ARG(out->len < PATTERNS_BYTES_MAX ? rule->pattern : bytes_of_str(">")));
+        BUFFER_FORMAT(out, " %", out->len < PATTERNS_BYTES_MAX ? rule->pattern : bytes_of_str(">"));
 }
 
 /* After a greeting, both sides begin anew. */
@@ -451,7 +450,7 @@ static void answer_without_rules(struct partner *partner, struct bytes account, 
     if (bytes_skip(&words, "HAVE first") || bytes_skip(&words, "WANT"))
         buffer_printf(&line, "LVSYNC %s HAVE reply 0 0\r\n", name);
     else if (bytes_skip(&words, "CHECK ") && (!is_loading || shard_view(partner->home).is_joining))
-        buffer_printf(&line, "LVSYNC %s GOT %.*s\r\n", name, BYTES_ARG(words));
+        BUFFER_FORMAT(&line, "LVSYNC % GOT %\r\n", bytes_of_str(name), words);
     link_send_text(partner->link, &line);
     buffer_fini(&line);
 }

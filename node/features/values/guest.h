@@ -58,6 +58,7 @@ struct guest {
     char *last_id;       /* while it has no place; NULL: it is new */
     struct range *range; /* of reader_limit(), until it is live; or NULL */
     char *sid;           /* NULL: an empty one */
+    size_t sid_len;
 
     /* confirm.c */
     struct guest *next;  /* in the node's <waiters> */

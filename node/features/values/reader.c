@@ -41,7 +41,7 @@ static struct shard *shard_of(const struct guest *guest)
 
 void reader_notify(const struct guest *guest, enum notice notice, struct bytes id)
 {
-    client_notify(guest->client, bytes_of_str(guest->sid == NULL ? "" : guest->sid), notice, id);
+    client_notify(guest->client, bytes_of(guest->sid, guest->sid_len), notice, id);
 }
 
 static void send_gap(const struct guest *guest, enum gap_cause cause)
@@ -82,6 +82,7 @@ void reader_end(struct guest *guest)
     free(guest->last_id);
     free(guest->sid);
     guest->last_id = guest->sid = NULL;
+    guest->sid_len = 0;
     guest->state = READER_NONE;
     guest->has_values = guest->was_reset = guest->was_live = false;
 }
@@ -90,7 +91,7 @@ void reader_end_sid(struct client *client, struct bytes sid)
 {
     struct guest *guest = guest_of(client);
 
-    if (guest->sid != NULL && bytes_equal_str(sid, guest->sid))
+    if (guest->sid != NULL && bytes_equal(sid, bytes_of(guest->sid, guest->sid_len)))
         reader_end(guest);
 }
 
@@ -107,6 +108,7 @@ bool reader_begin(struct client *client, const struct bytes *last_id, struct byt
         client_ask_for_refill(client);
     guest->last_id = last_id == NULL ? NULL : bytes_dup(*last_id);
     guest->sid = sid.len == 0 ? NULL : bytes_dup(sid);
+    guest->sid_len = guest->sid == NULL ? 0 : sid.len;
     return (last_id == NULL || guest->last_id != NULL) && (sid.len == 0 || guest->sid != NULL);
 }
 

@@ -149,15 +149,13 @@ static void write_line(const struct exchange *x, struct portion *p, const struct
 {
     if (!link_may_send(x->partner->link, x->store->account, subject_name(s)))
         return;
-    buffer_printf(&p->out, "LVAL %s %.*s %s", exchange_is_route(x) ? x->store->name : "-",
-                  BYTES_ARG(subject_name(s)), kind);
+    BUFFER_FORMAT(&p->out, "LVAL % % %", bytes_of_str(exchange_is_route(x) ? x->store->name : "-"),
+                  subject_name(s), bytes_of_str(kind));
     for (int i = 0; i < NUMBERS; i++) {
         buffer_put_str(&p->out, " ");
         buffer_put_u64(&p->out, numbers[i]);
     }
-    buffer_put_str(&p->out, "\r\n");
-    buffer_put(&p->out, payload);
-    buffer_put_str(&p->out, "\r\n");
+    BUFFER_FORMAT(&p->out, "\r\n%\r\n", payload);
 }
 
 static void write_mark(const struct exchange *x, struct portion *p, const struct subject *s,
@@ -203,8 +201,8 @@ static bool write_holds(struct exchange *x, struct portion *p)
         if (!link_may_send(x->partner->link, x->store->account, subject_name(change.subject)))
             continue;
         exchange_begin_line(x, "HOLD", &p->out);
-        buffer_printf(&p->out, " %.*s %s\r\n", BYTES_ARG(subject_name(change.subject)),
-                      change.is_held ? "yes" : value_end_names[change.why]);
+        BUFFER_FORMAT(&p->out, " % %\r\n", subject_name(change.subject),
+                      bytes_of_str(change.is_held ? "yes" : value_end_names[change.why]));
         if (change.is_held && change.subject->value != NULL)
             write_entry(x, p, change.subject->value);
     }

@@ -615,3 +615,13 @@ Test(catch_up, reader_starts_without_a_ping_as_after_a_reconnect_of_nats_js)
     pass(0.6);
     cr_expect_str_eq(events(c), "a b live ");
 }
+
+Test(catch_up, notice_keeps_the_nul_in_its_sid)
+{
+    struct client *c;
+
+    begin(CHAT);
+    c = join_as(1, "bob");
+    say_bytes(c, LITERAL("SUB " CATCH_UP_SUBJECT " a\0b\r\nPING\r\n"));
+    cr_expect(has_bytes(heard_bytes(c), LITERAL("MSG " CATCH_UP_SUBJECT " a\0b ")));
+}

@@ -390,3 +390,10 @@ Test(presence, value_from_a_service_import_ends_with_its_client)
     leave(c);
     cr_expect_str_eq(heard_within(6), notice("p.a", "client_gone"));
 }
+
+Test(presence, hold_keeps_the_nul_in_its_subject)
+{
+    begin_watching(RULE(""));
+    say_bytes(join(0), LITERAL("PUB p.a\0x 1\r\n1\r\n"));
+    cr_expect(has_bytes(peer_hears(&node("b")->route->peer), LITERAL("HOLD p.a\0x yes\r\n")));
+}

@@ -576,3 +576,16 @@ Test(value_exchange, node_that_had_no_rules_learns_of_all_holds_again)
     have(b, "first", "");
     cr_expect_eq(count_of(fake_route_heard(b), "HOLD a"), 1);
 }
+
+/* Otherwise a user who may not publish to p.gold could set its value at other nodes. */
+Test(value_exchange, fetched_value_keeps_the_nul_in_its_subject)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    b = met_node("b");
+    say_bytes(join(0), LITERAL("PUB p.gold\0x 1\r\n1\r\n"));
+    fake_route_say(b, "LVSYNC $G WANT all 0\r\n");
+    settle();
+    cr_expect(has_bytes(peer_hears(&b->route->peer), LITERAL("LVAL $G p.gold\0x message ")));
+}
