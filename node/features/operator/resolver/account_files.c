@@ -383,7 +383,7 @@ static void pack(struct account_files *files, struct resolver_job *job)
         memcpy(job->key, stored->key, sizeof job->key);
         stored = load(files, job, true);
         if (stored != NULL && stored->expires_s >= now_s()) {
-            buffer_printf(&job->out, "%s|%.*s", job->key, BYTES_ARG(buffer_bytes(&files->text)));
+            BUFFER_FORMAT(&job->out, "%|%", bytes_of_str(job->key), buffer_bytes(&files->text));
             buffer_put(&job->out, bytes_of("", 1));
         }
         job->is_unfinished = job->out.len >= PACK_BYTES_A_STEP || job->out.has_failed ||

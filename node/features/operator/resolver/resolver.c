@@ -180,7 +180,7 @@ static void send_job_later(struct resolver_job *job, struct job_queue *queue, ui
 static struct resolver_job *new_job(struct account_resolver *r, enum job_kind kind,
                                     struct bytes key, struct bytes in, struct bytes reply)
 {
-    struct resolver_job *job = calloc(1, sizeof *job + reply.len + 1);
+    struct resolver_job *job = calloc(1, sizeof *job + reply.len);
 
     if (job == NULL)
         return NULL;
@@ -194,7 +194,7 @@ static struct resolver_job *new_job(struct account_resolver *r, enum job_kind ki
         snprintf(job->key, sizeof job->key, "%.*s", key.len > NKEY_TEXT_LEN ? 1 : (int)key.len,
                  key.data);
     if (reply.len > 0)
-        memcpy(job->reply, reply.data, reply.len);
+        job->reply = bytes_of(memcpy(job->memory, reply.data, reply.len), reply.len);
     buffer_init(&job->in, NATS_JWT_BYTES_MAX);
     buffer_init(&job->out, SIZE_MAX);
     buffer_put(&job->in, in);
@@ -220,15 +220,15 @@ static bool begin_job(struct account_resolver *r, enum job_kind kind, const char
 /* --- messages ---------------------------------------------------------------------------------- */
 
 /* Returns the bytes that wait for the receiver, as far as this shard knows them; SIZE_MAX if there is no receiver. */
-static size_t publish(struct account_resolver *r, const char *subject, const char *reply,
+static size_t publish(struct account_resolver *r, struct bytes subject, const char *reply,
                       struct bytes payload)
 {
     struct event event = {.kind = EVENT_PUBLISH,
-                          .subject = bytes_of_str(subject),
+                          .subject = subject,
                           .reply = bytes_of_str(reply),
                           .payload = payload};
 
-    return subject[0] == '\0' ? SIZE_MAX : delivery_publish_own(r->home, r->system, &event);
+    return subject.len == 0 ? SIZE_MAX : delivery_publish_own(r->home, r->system, &event);
 }
 
 static void request(struct account_resolver *r, const char *subject, const char *about,
@@ -237,7 +237,7 @@ static void request(struct account_resolver *r, const char *subject, const char 
     char reply[SUBJECT_SIZE];
 
     snprintf(reply, sizeof reply, "%.*s%s", (int)strlen(r->inbox) - 1, r->inbox, about);
-    publish(r, subject, reply, payload);
+    publish(r, bytes_of_str(subject), reply, payload);
 }
 
 static struct receivers_view find_receivers(struct account_resolver *r, const char *subject)
@@ -409,7 +409,7 @@ static bool add_pack(struct account_resolver *r, struct resolver_job *job)
     for (size_t i = 0; i < RESOLVER_PACKS_MAX; i++) {
         if (r->packs[i] == NULL)
             place = &r->packs[i];
-        else if (strcmp(r->packs[i]->reply, job->reply) == 0)
+        else if (bytes_equal(r->packs[i]->reply, job->reply))
             return false;
     }
     if (place != NULL)
@@ -543,7 +543,7 @@ static void end_update(struct account_resolver *r, struct resolver_job *job)
     if (job->error != NULL)
         log_ratelimited(LOG_WARN, "resolver.refused", "account=\"%s\" reason=\"%s\"", job->key,
                         job->error);
-    if (job->reply[0] != '\0')
+    if (job->reply.len > 0)
         answer(job, job->key[0] != '\0' ? job->key : "n/a", status);
 }
 

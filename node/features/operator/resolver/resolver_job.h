@@ -63,7 +63,8 @@ struct resolver_job {
     struct job_queue *queue; /* NULL: it is on its way as a task */
     struct resolver_job *older, *newer;
     struct deadline deadline; /* sends it to the thread */
-    char reply[];
+    struct bytes reply;       /* in <memory> */
+    char memory[];
 };
 
 /* Decodes an account's token, but does not verify it. Returns NULL if it names job->key and a trusted issuer, and

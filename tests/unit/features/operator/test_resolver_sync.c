@@ -146,3 +146,11 @@ Test(resolver_sync, lookup_without_an_answer_is_a_problem_for_a_while)
     wait_for(100);
     cr_expect_null(operator_module.problem(home));
 }
+
+Test(resolver_sync, answer_keeps_the_nul_in_the_reply_subject)
+{
+    fake_route_say_bytes(
+        b, LITERAL("RS+ $SYS *\r\nRMSG $SYS $SYS.REQ.CLAIMS.LIST reply\0x 0\r\n\r\n"));
+    wait_for(1);
+    cr_expect(has_bytes(peer_hears(&b->route->peer), LITERAL("RMSG $SYS reply\0x ")));
+}
