@@ -47,9 +47,9 @@ static void allow_page(const struct http_request *request, struct buffer *fields
     struct bytes value;
 
     if (http_request_header(request, "Origin", &value))
-        buffer_printf(fields, "Access-Control-Allow-Origin: %.*s\r\n", BYTES_ARG(value));
+        BUFFER_FORMAT(fields, "Access-Control-Allow-Origin: %\r\n", value);
     if (http_request_header(request, "Access-Control-Request-Headers", &value))
-        buffer_printf(fields, "Access-Control-Allow-Headers: %.*s\r\n", BYTES_ARG(value));
+        BUFFER_FORMAT(fields, "Access-Control-Allow-Headers: %\r\n", value);
     buffer_put_str(fields, "Access-Control-Allow-Credentials: true\r\n");
 }
 
@@ -71,8 +71,8 @@ static void redirect_request(struct gate_frames *frames, const struct http_reque
         if (url == NULL)
             text = "no node serves HTTP; see websocket.http\n";
         else
-            buffer_printf(&fields, "Location: //%s%.*s%s%.*s\r\n", url, BYTES_ARG(request->path),
-                          request->query.len > 0 ? "?" : "", BYTES_ARG(request->query));
+            BUFFER_FORMAT(&fields, "Location: //%%%%\r\n", bytes_of_str(url), request->path,
+                          bytes_of_str(request->query.len > 0 ? "?" : ""), request->query);
     }
     if (head.status != 403)
         allow_page(request, &fields);

@@ -122,8 +122,9 @@ static void index_write(struct request *request)
                         "</title>\n<h1>natter-node " NATTER_VERSION "</h1>\n<ul>\n");
     for (size_t i = 0; i < ENDPOINT_COUNT; i++) {
         if (endpoint_at(i).title != NULL)
-            buffer_printf(out, "<li><a href=\"%.*s%s\">%s</a> %s\n", BYTES_ARG(base),
-                          endpoint_at(i).path, endpoint_at(i).path, endpoint_at(i).title);
+            BUFFER_FORMAT(out, "<li><a href=\"%%\">%</a> %\n", base,
+                          bytes_of_str(endpoint_at(i).path), bytes_of_str(endpoint_at(i).path),
+                          bytes_of_str(endpoint_at(i).title));
     }
     buffer_put_str(out, "</ul>\n");
 }

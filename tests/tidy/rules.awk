@@ -35,6 +35,7 @@ function begin_file()
     is_pure = is_pure || file ~ /^lookupd\/(gate\/(gate|balance)\.|discovery\/directory\/(directory|instance|reports)|[a-z]+\/api)/
     in_comment = 0
     in_log_call = 0
+    print_call = ""
     function_began = 0
     guard = ""
 }
@@ -220,6 +221,19 @@ function check_log_format(line, code)
         in_log_call = 0
 }
 
+# "%.*s" stops at a NUL, which subjects may contain. That harms no text for people. A text counts as protocol if it has
+# CR LF, begins like an operation or a reserved subject, goes into a buffer, or if its length is used.
+function check_cut_text(line, code)
+{
+    if (print_call != "" || calls(code, "[a-z_]*printf"))
+        print_call = print_call line
+    if (code !~ /[;{]$/)
+        return
+    if (print_call ~ /%\.\*s/ && print_call ~ /\\r\\n|"([A-Z][A-Z]+[-+]? |\$)|buffer_printf|(=|return|\)) ?snprintf/)
+        error(FNR, "cut-at-nul", "%.*s stops at a NUL: write protocol with BUFFER_FORMAT()")
+    print_call = ""
+}
+
 # Only functions begin with a brace on its own line (see .clang-format).
 function check_function_length(line,    lines)
 {
@@ -279,6 +293,8 @@ FNR == 1 {
     code = code_of($0)
     check_calls(code)
     check_log_format($0, code)
+    if (folder ~ /^(lib\/nats|node|lookupd)(\/|$)/ && folder != "node/config")
+        check_cut_text($0, code)
 }
 
 END {

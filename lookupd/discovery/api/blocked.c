@@ -200,10 +200,10 @@ bool blocked_add(struct blocked *blocked, const struct api_caller *caller, const
     struct buffer key;
 
     buffer_init(&key, API_ANSWER_MAX);
-    buffer_printf(&key, "%d %d %p %s%c%s%c%.*s?%.*s",
-                  server_info_is_loopback(http_exchange_ip(exchange)), (int)caller->login,
-                  (const void *)caller->accounts, caller->name, '\0', zone == NULL ? "" : zone,
-                  '\0', BYTES_ARG(request->path), BYTES_ARG(request->query));
+    buffer_printf(&key, "%d %d %p %s%c%s%c", server_info_is_loopback(http_exchange_ip(exchange)),
+                  (int)caller->login, (const void *)caller->accounts, caller->name, '\0',
+                  zone == NULL ? "" : zone, '\0');
+    BUFFER_FORMAT(&key, "%?%", request->path, request->query);
     if (key.has_failed)
         free(reply->watch);
     else

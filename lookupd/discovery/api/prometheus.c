@@ -21,8 +21,8 @@ static void begin_group(struct buffer *out, struct bytes host, unsigned port)
 
     json_put_open(out, NULL, '{');
     json_put_open(out, "targets", '[');
-    buffer_printf(out, "\"%s%.*s%s:%u\"", needs_brackets ? "[" : "", BYTES_ARG(host),
-                  needs_brackets ? "]" : "", port);
+    BUFFER_FORMAT(out, needs_brackets ? "\"[%]" : "\"%", host);
+    buffer_printf(out, ":%u\"", port);
     json_put_close(out, ']');
     json_put_open(out, "labels", '{');
 }

@@ -305,14 +305,16 @@ static bool subscribes_to_check(const struct registry *registry, const struct in
 {
     const struct service *service = instance->service;
     char text[SUBJECTS_WORD_MAX + 16];
-    int len = snprintf(text, sizeof text, MICRO_CHECK_PREFIX "%.*s.%.*s", BYTES_ARG(service->name),
-                       BYTES_ARG(instance->id));
-    const struct subject_name name = {.account = service->account,
-                                      .cluster = service->cluster,
-                                      .pattern = bytes_of(text, (size_t)len)};
-    const struct subject *subject = subjects_find(&registry->subjects, &name);
-    const struct holding *h = subject == NULL ? NULL : subject->holdings;
+    struct buffer pattern = buffer_over(text, sizeof text);
+    const struct subject *subject;
+    const struct holding *h;
 
+    BUFFER_FORMAT(&pattern, MICRO_CHECK_PREFIX "%.%", service->name, instance->id);
+    subject = subjects_find(&registry->subjects,
+                            &(struct subject_name){.account = service->account,
+                                                   .cluster = service->cluster,
+                                                   .pattern = buffer_bytes(&pattern)});
+    h = subject == NULL ? NULL : subject->holdings;
     while (h != NULL && h->member != instance->member)
         h = h->next;
     return h != NULL;
@@ -559,14 +561,15 @@ static void on_client(void *arg, uint32_t tag, const struct request_client *clie
 static struct request *send_request(struct registry *registry, struct instance *instance,
                                     const char *verb, request_answered_fn *answered)
 {
-    char subject[SUBJECTS_WORD_MAX + 16];
-    int len = snprintf(subject, sizeof subject, "$SRV.%s.%.*s.%.*s", verb,
-                       BYTES_ARG(instance->service->name), BYTES_ARG(instance->id));
-    const struct request_text text = {.account = instance->service->account,
-                                      .subject = bytes_of(subject, (size_t)len),
-                                      .payload = "",
-                                      .introduced = strcmp(verb, "STATS") == 0 ? on_client : NULL};
+    char memory[SUBJECTS_WORD_MAX + 16];
+    struct buffer subject = buffer_over(memory, sizeof memory);
+    struct request_text text = {.account = instance->service->account,
+                                .payload = "",
+                                .introduced = strcmp(verb, "STATS") == 0 ? on_client : NULL};
 
+    BUFFER_FORMAT(&subject, "$SRV.%.%.%", bytes_of_str(verb), instance->service->name,
+                  instance->id);
+    text.subject = buffer_bytes(&subject);
     if (!requests_send(registry, instance->member, &text, answered, instance, 0))
         return NULL;
     return registry->requests.newest;

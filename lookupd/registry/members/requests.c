@@ -59,16 +59,15 @@ static bool is_account(const void *item, const void *key)
  * an account when it is idle, and the subscription with it. */
 static void open_inbox(struct registry *registry, struct member *member, struct bytes account)
 {
-    char line[SUBJECTS_ACCOUNT_MAX + 256];
+    char memory[SUBJECTS_ACCOUNT_MAX + 256];
+    struct buffer line = buffer_over(memory, sizeof memory);
     char *name;
-    int len;
 
     if (table_find(&member->inboxes, bytes_hash(account), is_account, &account) != NULL)
         return;
-    len = snprintf(line, sizeof line,
-                   "RS+ %.*s " CLIENT_INBOX "%s." SERVER_INFO_LOOKUPD_INBOX "*\r\n",
-                   BYTES_ARG(account), registry->server_id);
-    server_session_send(member->session, bytes_of(line, (size_t)len));
+    BUFFER_FORMAT(&line, "RS+ % " CLIENT_INBOX "%." SERVER_INFO_LOOKUPD_INBOX "*\r\n", account,
+                  bytes_of_str(registry->server_id));
+    server_session_send(member->session, buffer_bytes(&line));
     name = table_count(&member->inboxes) < INBOXES_MAX && account.len != NKEY_TEXT_LEN
                ? bytes_dup(account)
                : NULL;
@@ -124,9 +123,9 @@ static void send_request(struct registry *registry, const struct request *reques
     if (request->account_len > 0)
         open_inbox(registry, request->member, text->account);
     buffer_init(&line, SERVER_SESSION_LINE_MAX);
-    buffer_printf(&line, "RMSG %.*s %.*s %s%s.%s%016" PRIx64 " %zu\r\n%s\r\n",
-                  BYTES_ARG(text->account), BYTES_ARG(text->subject), inbox, registry->server_id,
-                  infix, request->token, strlen(text->payload), text->payload);
+    BUFFER_FORMAT(&line, "RMSG % % ", text->account, text->subject);
+    buffer_printf(&line, "%s%s.%s%016" PRIx64 " %zu\r\n%s\r\n", inbox, registry->server_id, infix,
+                  request->token, strlen(text->payload), text->payload);
     if (!line.has_failed)
         server_session_send(request->member->session, buffer_bytes(&line));
     buffer_fini(&line);

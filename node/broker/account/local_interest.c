@@ -71,10 +71,8 @@ uint32_t interest_change_hash_all(const struct interest_change *change)
 void interest_change_write(struct buffer *text, const struct interest_change *change)
 {
     buffer_put(text, change->pattern);
-    if (change->queue.len > 0) {
-        buffer_put_str(text, " ");
-        buffer_put(text, change->queue);
-    }
+    if (change->queue.len > 0)
+        BUFFER_FORMAT(text, " %", change->queue);
     if (change->weight >= (change->queue.len > 0 ? 1 : INTEREST_CROWD_MIN)) {
         buffer_put_str(text, " ");
         buffer_put_u64(text, change->weight == INTEREST_WEIGHT_SILENT ? 0 : change->weight);

@@ -241,15 +241,16 @@ void stored_start_reader(struct client *c)
 void client_notify(struct client *c, struct bytes sid, enum notice notice, struct bytes id)
 {
     const char *word = notice_name(notice);
-    char line[EVENT_ID_MAX + 64];
+    char memory[EVENT_ID_MAX + 64];
+    struct buffer end = buffer_over(memory, sizeof memory);
 
     if (c->peer.kind->format != NULL) {
         client_protocols[c->port_kind].notify(c, notice, id);
         return;
     }
-    snprintf(line, sizeof line, "%s%.*s %zu\r\n%s\r\n", id.len > 0 ? " " CATCH_UP_PREFIX : "",
-             BYTES_ARG(id), strlen(word), word);
+    BUFFER_FORMAT(&end, id.len > 0 ? " " CATCH_UP_PREFIX "%" : "%", id);
+    buffer_printf(&end, " %zu\r\n%s\r\n", strlen(word), word);
     peer_send(&c->peer, bytes_of_str("MSG " CATCH_UP_SUBJECT " "));
     peer_send(&c->peer, sid);
-    peer_send(&c->peer, bytes_of_str(line));
+    peer_send(&c->peer, buffer_bytes(&end));
 }

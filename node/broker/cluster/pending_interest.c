@@ -26,10 +26,8 @@ void interest_line_write(struct buffer *text, const struct account *account,
         return;
     buffer_put_str(text, change->origin.len > 0 ? "L" : "R");
     buffer_put_str(text, change->weight > 0 ? "S+ " : "S- ");
-    buffer_put(text, change->origin);
-    buffer_put_str(text, change->origin.len > 0 ? " " : "");
-    buffer_put_str(text, account->name);
-    buffer_put_str(text, " ");
+    BUFFER_FORMAT(text, change->origin.len > 0 ? "% % " : "%% ", change->origin,
+                  account_name(account));
     interest_change_write(text, change);
 }
 

@@ -282,12 +282,12 @@ static void append_with_origin(struct shard *shard, const struct route_targets *
 __attribute__((noinline)) static struct bytes write_marks(struct delivery *d)
 {
     struct bytes mark = storable_mark_of(d->source.flags);
+    struct buffer marks = buffer_over(d->marked, sizeof d->marked);
 
     if (d->source.left_accounts.len == 0)
         return mark;
-    snprintf(d->marked, sizeof d->marked, "%.*s %.*s", BYTES_ARG(mark),
-             BYTES_ARG(d->source.left_accounts));
-    return bytes_of_str(d->marked);
+    BUFFER_FORMAT(&marks, "% %", mark, d->source.left_accounts);
+    return buffer_bytes(&marks);
 }
 
 static void append_to_nodes(struct shard *shard, const struct route_targets *targets,

@@ -70,8 +70,8 @@ struct bytes system_service_account_subject(const struct account *account, struc
 {
     const char *dot = memrchr(subject.data, '.', subject.len);
     struct bytes what = bytes_after(subject, (size_t)(dot - subject.data));
-    int len = snprintf(out, SYSTEM_SERVICE_SUBJECT_MAX, "$SYS.REQ.ACCOUNT.%s%.*s", account->name,
-                       BYTES_ARG(what));
+    struct buffer text = buffer_over(out, SYSTEM_SERVICE_SUBJECT_MAX);
 
-    return bytes_of(out, (size_t)len);
+    BUFFER_FORMAT(&text, "$SYS.REQ.ACCOUNT.%%", account_name(account), what);
+    return buffer_bytes(&text);
 }

@@ -269,10 +269,8 @@ enum status link_send_message(struct link *link, unsigned slot, struct account *
     if ((text = writer_reserve(writer, room)) == NULL)
         return STATUS_OUT_OF_MEMORY;
     line = buffer_over(text, room);
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
-        buffer_put(&line, parts[i]);
-        buffer_put_str(&line, " ");
-    }
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        BUFFER_FORMAT(&line, "% ", parts[i]);
     e.has_headers = true; /* always two sizes */
     piece = (struct piece){.block = writer->block,
                            .data = text,

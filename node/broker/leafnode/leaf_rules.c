@@ -118,10 +118,8 @@ static char *words_of(const struct permission_list *list)
 {
     struct buffer text = {.max = SIZE_MAX};
 
-    for (uint32_t i = 0; i < list->count; i++) {
-        buffer_put(&text, list->entries[i].subject);
-        buffer_put_str(&text, " ");
-    }
+    for (uint32_t i = 0; i < list->count; i++)
+        BUFFER_FORMAT(&text, "% ", list->entries[i].subject);
     return list->count == 0 ? NULL : buffer_finish(&text);
 }
 

@@ -48,12 +48,6 @@ static struct link *link_to(const struct work_queue *q, const struct queue_node 
     return shard_find_link(q->intake.home, node->cid);
 }
 
-static void put_word(struct buffer *line, struct bytes word)
-{
-    buffer_put_str(line, " ");
-    buffer_put(line, word);
-}
-
 static void put_number(struct buffer *line, uint64_t number)
 {
     buffer_put_str(line, " ");
@@ -69,10 +63,8 @@ static void send_line(const struct work_queue *q, struct link *link, const char 
 
     if (link == NULL)
         return;
-    buffer_put_str(&line, q->stats.account);
-    put_word(&line, q->intake.pattern);
-    put_word(&line, q->intake.group);
-    put_word(&line, bytes_of_str(verb));
+    BUFFER_FORMAT(&line, "% % % %", bytes_of_str(q->stats.account), q->intake.pattern,
+                  q->intake.group, bytes_of_str(verb));
     put_number(&line, numbers[0]);
     put_number(&line, numbers[1]);
     if (w != NULL) {

@@ -23,7 +23,7 @@ bool http_put_header(struct buffer *out, const char *prefix, struct bytes name, 
         if (((unsigned char)value.data[i] < ' ' && value.data[i] != '\t') || value.data[i] == 0x7f)
             return false;
     }
-    buffer_printf(out, "%s%.*s: %.*s\r\n", prefix, BYTES_ARG(name), BYTES_ARG(value));
+    BUFFER_FORMAT(out, "%%: %\r\n", bytes_of_str(prefix), name, value);
     return true;
 }
 
@@ -139,9 +139,8 @@ static void take_reply(struct http_client *h, const struct outgoing *m)
     while (take_header(&headers, &name, &value) &&
            x->fields.len + name.len + value.len < REPLY_FIELDS_MAX) {
         if (http_put_header(&x->fields, HTTP_MESSAGE_HEADER, name, value)) {
-            buffer_printf(&x->fields,
-                          "Access-Control-Expose-Headers: " HTTP_MESSAGE_HEADER "%.*s\r\n",
-                          BYTES_ARG(name));
+            BUFFER_FORMAT(&x->fields, "Access-Control-Expose-Headers: " HTTP_MESSAGE_HEADER "%\r\n",
+                          name);
         }
     }
     x->status = 200;
@@ -177,7 +176,7 @@ void http_begin_stream(struct http_client *h)
 static void begin_event(bool is_sse, const char *name, struct bytes id, struct buffer *out)
 {
     if (is_sse && id.len > 0)
-        buffer_printf(out, "id: %.*s\n", BYTES_ARG(id));
+        BUFFER_FORMAT(out, "id: %\n", id);
     if (is_sse && name != NULL)
         buffer_printf(out, "event: %s\n", name);
     buffer_put_str(out, is_sse ? "data: {" : "{");
@@ -279,9 +278,9 @@ static void put_raw(const struct outgoing *m, struct buffer *out)
     struct bytes rest = m->payload;
 
     if (m->id.len > 0)
-        buffer_printf(out, "id: %.*s\n", BYTES_ARG(m->id));
+        BUFFER_FORMAT(out, "id: %\n", m->id);
     if ((m->variant & HTTP_FORMAT_NAMED) != 0 && !is_reserved_name(m->subject))
-        buffer_printf(out, "event: %.*s\n", BYTES_ARG(m->subject));
+        BUFFER_FORMAT(out, "event: %\n", m->subject);
     do {
         size_t len = 0;
 

@@ -20,9 +20,9 @@ struct count_question {
     uint64_t cid; /* of the client */
     unsigned shard;
     char kind;
-    struct bytes account; /* these two texts follow <routes> */
-    struct bytes subject;
-    uint64_t count; /* so far */
+    char account[AUTH_ACCOUNT_NAME_MAX + 1];
+    struct bytes subject; /* it follows <routes> */
+    uint64_t count;       /* so far */
     size_t route_count;
     uint64_t routes[]; /* the cids of those that have yet to answer */
 };
@@ -132,8 +132,8 @@ static bool ask_route(struct count_question *q, struct link *link)
         q->count++;
         return false;
     }
-    snprintf(line, sizeof line, "COUNT %.*s %llu %c ", BYTES_ARG(q->account),
-             (unsigned long long)q->id, q->kind);
+    snprintf(line, sizeof line, "COUNT %s %llu %c ", q->account, (unsigned long long)q->id,
+             q->kind);
     return link_send_line(link, redis_slot, line, q->subject);
 }
 
@@ -165,18 +165,16 @@ const struct count_question *subscriber_count_ask(struct client *c, char kind, s
 {
     struct client_view client = client_view(c);
     struct shard *shard = client.shard;
-    struct bytes name = bytes_of_str(account_view(client.account).name);
     struct count_question *q;
     struct tally tally;
     size_t asked;
-    char *text;
 
     count_here(shard, client.account, kind, subject, UINT64_MAX, &tally);
     *count = tally.count;
     if (tally.route_count == 0 || !route_permissions_export(shard, client.account, subject))
         return NULL;
     asked = tally.route_count < ASKED_NODES_MAX ? tally.route_count : ASKED_NODES_MAX;
-    q = malloc(sizeof *q + asked * sizeof q->routes[0] + name.len + subject.len);
+    q = malloc(sizeof *q + asked * sizeof q->routes[0] + subject.len);
     *count += tally.route_count - (q == NULL ? 0 : asked);
     if (q == NULL)
         return NULL;
@@ -188,9 +186,8 @@ const struct count_question *subscriber_count_ask(struct client *c, char kind, s
                                  .kind = kind,
                                  .route_count = asked};
     memcpy(q->routes, tally.routes, asked * sizeof q->routes[0]);
-    text = (char *)(q->routes + asked);
-    q->account = bytes_of(memcpy(text, name.data, name.len), name.len);
-    q->subject = bytes_of(memcpy(text + name.len, subject.data, subject.len), subject.len);
+    snprintf(q->account, sizeof q->account, "%s", account_view(client.account).name);
+    q->subject = bytes_of(memcpy(q->routes + asked, subject.data, subject.len), subject.len);
     task_send(shard, &q->task, SHARD_HOME);
     return q;
 }
