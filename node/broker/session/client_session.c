@@ -348,7 +348,8 @@ on_publish(struct client *c, const struct delivery *d, struct event *e, struct b
 }
 
 /* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server
- * does. A person with a token may not trace: it would learn the names and subscriptions of others. */
+ * does. A person with a token may not trace: it would learn the names and subscriptions of others. A leaf node or
+ * hub would apply mappings to the event, so a destination also follows the rule for reply subjects. */
 static bool may_trace(struct client *c, const struct event *e)
 {
     const struct permissions *p = c->login.permissions;
@@ -356,7 +357,8 @@ static bool may_trace(struct client *c, const struct event *e)
 
     if (subject_check_publish(dest) != STATUS_OK ||
         (!is_reserved_for(c, dest) &&
-         (p == NULL || (!p->is_personal && permissions_may_publish(p, dest)))))
+         (p == NULL || (!p->is_personal && permissions_may_publish(p, dest) &&
+                        storable_allows_reply(c->peer.shard, c->account, p, dest)))))
         return true;
     deny_publish(c, "Publish to", dest, NULL);
     return false;

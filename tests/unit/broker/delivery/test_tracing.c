@@ -271,6 +271,19 @@ Test(tracing, message_is_dropped_if_its_sender_may_not_publish_to_the_destinatio
     cr_expect_str_eq(heard(bob), "");
 }
 
+/* A leaf node with the same mapping would deliver the event as "denied". */
+Test(tracing, user_with_permissions_may_not_name_a_mapped_destination)
+{
+    struct client *ann;
+
+    fixture_open(1);
+    configure("authorization { users: [ {user: ann, password: x\n"
+              "permissions: {publish: {deny: denied}}} ] }\nmappings { trace: denied }");
+    ann = join_as(0, "ann");
+    say(ann, with_headers("HPUB a", DEST));
+    cr_expect_str_eq(heard(ann), "-ERR 'Permissions Violation for Publish to \"trace\"'\r\n");
+}
+
 Test(tracing, own_subscription_without_echo_is_named)
 {
     struct client *ann;
