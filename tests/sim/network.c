@@ -187,6 +187,7 @@ void sim_end_close(struct sim_end *end)
 
     if (end->state != END_OPEN)
         return;
+    end->wire->sim->network.closed_ends++;
     leave_open(end, END_CLOSED);
     end->dial_target = NULL;
     sim_log(&end->wire->sim->trace, "%s closes its connection with %s", end->host->name,

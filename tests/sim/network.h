@@ -72,6 +72,7 @@ struct sim_network {
     uint64_t bytes_a_second[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* 0: the default */
     bool is_cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX];             /* from, to */
     uint64_t bytes_sent;
+    uint64_t closed_ends; /* by sim_end_close() */
 };
 
 void sim_network_init(struct sim_network *network); /* it must be zeroed */

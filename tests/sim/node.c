@@ -108,6 +108,16 @@ static void run_task(struct shard *from, struct task *task, unsigned to)
     task->done(task, from - from->index + to); /* in <shard_memory> */
 }
 
+static void visit_all(struct shard *home, void (*visit)(void *context, struct shard *shard),
+                      void *context)
+{
+    const struct sim_node *node =
+        (struct sim_node *)((char *)home->broker - offsetof(struct sim_node, broker));
+
+    for (unsigned i = 0; i < node->shard_count; i++)
+        visit(context, node->shards[i]);
+}
+
 static void open_shard(struct sim_node *node, unsigned index)
 {
     struct shard *shard = &node->shard_memory[index];
@@ -122,6 +132,7 @@ static void open_shard(struct sim_node *node, unsigned index)
     shard->step.clock = (struct step_clock){.now_ns = step_clock, .thread_ns = step_clock};
     ways_connect(&node->ways, index);
     shard->callbacks.post = run_task;
+    shard->callbacks.visit_all = visit_all;
 }
 
 static void start_node(struct sim_host *host)

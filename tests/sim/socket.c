@@ -46,7 +46,7 @@ static void keep_rest(struct sim_socket *s, struct bytes rest)
 {
     char *kept = NULL;
 
-    if (rest.len > 0 && !peer_is_closing(s->peer)) {
+    if (rest.len > 0 && !peer_is_ending(s->peer)) {
         assert(s->was_waiting || peer_need(s->peer, rest) > rest.len);
         kept = malloc(rest.len);
         assert(kept != NULL);
@@ -106,7 +106,7 @@ void sim_socket_read(struct sim_socket *s, struct bytes text)
     uint32_t manner = random_below(random, 20);
     bool is_shared = random_below(random, 2) == 0;
 
-    for (size_t at = 0, n; at < text.len && s->peer != NULL && !peer_is_closing(s->peer); at += n) {
+    for (size_t at = 0, n; at < text.len && s->peer != NULL && !peer_is_ending(s->peer); at += n) {
         n = s->was_waiting ? text.len - at : piece_of(random, manner, text.len - at);
         if (s->was_waiting)
             keep_more(s, bytes_of(text.data + at, n));

@@ -129,3 +129,14 @@ bool stores_history_is_torn(const struct sim_node *node, unsigned account, const
     }
     return false;
 }
+
+void stores_visit(const struct sim_node *node, const char *account,
+                  void (*visit)(struct bytes subject))
+{
+    const struct store *store =
+        store_of(accounts_find(&node->broker.accounts, bytes_of_str(account)));
+    struct subject_key key = {0};
+
+    for (const struct subject *s; (s = subject_next(store, &key)) != NULL;)
+        visit(subject_name(s));
+}

@@ -6,6 +6,8 @@
 #ifndef NATTER_TESTS_SIM_STORES_H
 #define NATTER_TESTS_SIM_STORES_H
 
+#include "lib/base/bytes.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -48,5 +50,9 @@ unsigned stores_history(const struct sim_node *node, unsigned account, const cha
  * With keep: 3, it may send 1 and 2, replace 3 by 6, send 4, and crash. This node then has 1, 2 and 4, and a mark that
  * gives its readers a gap. It never fetches 3, although another node may still have that. */
 bool stores_history_is_torn(const struct sim_node *node, unsigned account, const char *subject);
+
+/* Visits each stored subject of the account with this name. */
+void stores_visit(const struct sim_node *node, const char *account,
+                  void (*visit)(struct bytes subject));
 
 #endif
