@@ -69,3 +69,10 @@ foreach(part allocations client dial host leaf lookupd network node oracle pick 
     target_sources(fuzz_cluster PRIVATE ${CMAKE_SOURCE_DIR}/tests/sim/${part}.c)
 endforeach()
 target_link_options(fuzz_cluster PRIVATE LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup)
+
+natter_fuzz(monitor natter_broker natter::jansson)
+target_sources(fuzz_monitor PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c
+    ${fixture}/fake_leaf.c ${fixture}/fake_route.c)
+
+natter_fuzz(access natter_lookupd_console natter::sodium)
+target_link_options(fuzz_access PRIVATE LINKER:--wrap=http_exchange_ip,--wrap=http_exchange_wait,--wrap=http_wait_end)
