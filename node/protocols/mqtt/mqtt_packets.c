@@ -95,7 +95,7 @@ static struct bytes take_string(struct reader *r)
 {
     struct bytes text = take_binary(r);
 
-    fail_if(r, !mqtt_is_string(text), "a string is not UTF-8, or contains NUL");
+    fail_if(r, !mqtt_is_string(text), "a string is not UTF-8, or has a control character");
     return text;
 }
 

@@ -10,7 +10,8 @@ bool mqtt_is_string(struct bytes text)
         uint32_t point = (uint8_t)text.data[0];
         size_t len = point < 0x80 ? 1 : utf8_read(text, &point);
 
-        if (len == 0 || point == 0)
+        if (len == 0 || point < ' ' || (point >= 0x7f && point <= 0x9f) ||
+            (point >= 0xfdd0 && point <= 0xfdef) || (point & 0xfffe) == 0xfffe)
             return false;
         text = bytes_after(text, len);
     }
@@ -25,7 +26,7 @@ static bool has_wildcard(struct bytes text)
 /* <is_level>: the byte is a whole level. */
 static bool needs_escape(int byte, bool is_level)
 {
-    return byte > 0 && strchr(is_level ? "*> \t\r\n\f\x7f" : " \t\r\n\f\x7f", byte) != NULL;
+    return byte == ' ' || (is_level && (byte == '*' || byte == '>'));
 }
 
 /* Counts the '~' that begin <text>. A subject has each of them twice if an escape follows, or if the last one would
@@ -46,7 +47,7 @@ static size_t convert(struct bytes text, bool is_filter, char *out)
 {
     size_t len = 0;
     size_t token = 0; /* where it begins in <out> */
-    bool is_ascii = true;
+    bool is_printable = true;
 
     for (size_t i = 0; i < text.len; i++) {
         uint8_t c = (uint8_t)text.data[i];
@@ -79,15 +80,15 @@ static size_t convert(struct bytes text, bool is_filter, char *out)
             }
             if (is_filter && is_level && (c == '+' || (c == '#' && is_last)))
                 c = c == '+' ? '*' : '>';
-            else if (c == '+' || c == '#' || c == 0)
+            else if (c == '+' || c == '#')
                 return 0;
-            is_ascii &= c < 0x80;
+            is_printable &= c > ' ' && c < 0x7f;
             out[len++] = (char)c;
         }
     }
     if (len == token && len > 0)
         out[len++] = '/';
-    return is_ascii || mqtt_is_string(text) ? len : 0;
+    return is_printable || mqtt_is_string(text) ? len : 0;
 }
 
 bool mqtt_topic_to_subject(struct bytes topic, char *out, struct bytes *subject)
@@ -130,7 +131,7 @@ bool mqtt_subject_to_topic(struct bytes subject, char *out, struct bytes *topic)
                 return false;
             i += taken - 1;
         } else if (c != '/') {
-            is_plain &= c > '+' && c < 0x80;
+            is_plain &= c > '+' && c < 0x7f;
             out[len++] = (char)(c == '.' ? '/' : c);
         } else if (i + 1 < subject.len && subject.data[i + 1] == '/') {
             out[len++] = '.';

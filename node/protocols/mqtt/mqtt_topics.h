@@ -13,7 +13,8 @@
 /* Room for the subject of a topic or filter of <len> bytes. */
 #define MQTT_SUBJECT_BYTES_MAX(len) (3 * (len) + 1)
 
-/* True if <text> is UTF-8 without NUL, as all strings of MQTT must be. */
+/* True if <text> is UTF-8 without control characters and noncharacters (MQTT 5, 1.5.4). libmosquitto disconnects when
+ * it receives one, so a single retained message would lock such subscribers out. */
 bool mqtt_is_string(struct bytes text);
 
 /* Writes the subject of <topic> to <out>, which has room for MQTT_SUBJECT_BYTES_MAX(), and sets *subject. Returns

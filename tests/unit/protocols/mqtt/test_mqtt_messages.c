@@ -60,7 +60,7 @@ static void send_headers(struct client *c, const char *lines)
 Test(mqtt_messages, properties_reach_devices_unchanged_and_services_as_reply_and_headers)
 {
     struct bytes head = B("\0\1t\x34\x08\0\3r/ \1\1\2\0\0\1\0\3\0\3x y\x09\0\3\0\xff~"
-                          "\x26\0\6Nats-:\0\4 \r\n \x26\0\0\0\0\x26\0\0\0\2\xc3\xbc");
+                          "\x26\0\6Nats-:\0\4 ab \x26\0\0\0\0\x26\0\0\0\2\xc3\xbc");
     struct client *service = open_service();
     struct peer *old = open_device(false, "t");
     struct peer *p = open_device(true, "t");
@@ -79,11 +79,10 @@ Test(mqtt_messages, properties_reach_devices_unchanged_and_services_as_reply_and
         text = heard(service);
         cr_expect_eq(count_of(text, "HMSG t 1 r.~20 "), 1);
         cr_expect_eq(
-            count_of(
-                text,
-                "NATS/1.0\r\nMqtt-Payload-Format: 1\r\nMqtt-Message-Expiry: 256\r\n"
-                "Mqtt-Content-Type: x y\r\nMqtt-Correlation-Data: ~00~FF~7E\r\n"
-                "Mqtt-User-Nats-~3A: ~20~0D~0A~20\r\nMqtt-User-: ~\r\nMqtt-User-: ~C3~BC\r\n\r\n"),
+            count_of(text,
+                     "NATS/1.0\r\nMqtt-Payload-Format: 1\r\nMqtt-Message-Expiry: 256\r\n"
+                     "Mqtt-Content-Type: x y\r\nMqtt-Correlation-Data: ~00~FF~7E\r\n"
+                     "Mqtt-User-Nats-~3A: ~20ab~20\r\nMqtt-User-: ~\r\nMqtt-User-: ~C3~BC\r\n\r\n"),
             1);
         buffer_fini(&packet);
     }
@@ -98,7 +97,7 @@ Test(mqtt_messages, headers_that_would_be_invalid_properties_are_left_out)
         open_service(),
         "Secret: 1\r\nMqtt-Content-Type: ~FF\r\nMqtt-Content-Types: w\r\nMqtt-Content-Type: x\r\n"
         "Mqtt-Content-Type: y\r\nMqtt-Payload-Format: 2\r\nMqtt-Message-Expiry: "
-        "4294967296\r\nMqtt-User-k: ~00\r\n");
+        "4294967296\r\nMqtt-User-k: ~00\r\nMqtt-User-k: ~0A\r\n");
     EXPECT_PACKETS(p, "\x30\x09\0\1t\4\3\0\1xm");
 }
 

@@ -30,7 +30,7 @@ Test(mqtt_topics, topics_have_the_subjects_of_nats_server_or_else_escapes)
                                            {"a/b.c/d", "a.b//c.d"},
                                            {"..", "////"},
                                            {"z/Living Room", "z.Living~20Room"},
-                                           {"*/\t\r\n\f\x7f/>", "~2A.~09~0D~0A~0C~7F.~3E"},
+                                           {"*/~09/>", "~2A.~09.~3E"},
                                            {"~/~~a~2E", "~.~~a~2E"},
                                            {"~20/~ ", "~~20.~~~20"},
                                            {"/a/", "/.a./"},
@@ -69,7 +69,8 @@ Test(mqtt_topics, topics_without_a_subject_are_refused)
 {
     static const char *const topics[] = {
         "",     "+",     "a/#",      "a+",           "#a",
-        "\xff", "a\xc3", "\xc0\x80", "\xed\xa0\x80", "\xf4\x90\x80\x80"};
+        "\xff", "a\xc3", "\xc0\x80", "\xed\xa0\x80", "\xf4\x90\x80\x80",
+        "a\tb", "a\nb",  "\x7f",     "\xef\xbf\xbf"};
     struct bytes subject;
 
     for (size_t i = 0; i < COUNT(topics); i++)
@@ -79,9 +80,9 @@ Test(mqtt_topics, topics_without_a_subject_are_refused)
 
 Test(mqtt_topics, some_subjects_have_no_topic)
 {
-    static const char *const subjects[] = {"/",   "a+",   "a.#",   "\xff", "a/b",
-                                           "a/",  "/a",   "a./b",  "a/.b", "a///b",
-                                           "///", "a~2A", "~~~3E", "~3Ea"};
+    static const char *const subjects[] = {
+        "/",     "a+",  "a.#",  "\xff",  "a/b",  "a/",    "/a",   "a./b",     "a/.b",
+        "a///b", "///", "a~2A", "~~~3E", "~3Ea", "a\x01", "\x7f", "\xc2\x85", "\xef\xb7\x90"};
     static char long_subject[65536];
     struct bytes topic;
 
