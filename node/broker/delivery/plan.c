@@ -664,8 +664,8 @@ static bool add_queue_match(struct plan *p, struct plan_cache *cache,
     struct plan_queue *q = &p->queues[p->queue_count - 1];
     uint32_t members = match->place != 0 ? subscription_weight(match->sub) : 1;
 
-    q->all_count += members;
-    q->all_silent_count += match->is_silent ? members : 0;
+    *(match->is_silent ? &q->all.silent : &q->all.answering) += members;
+    *(match->is_silent ? &q->at_node.silent : &q->at_node.answering) += match->place == 0;
     if (match->sub->peer->type == PEER_INTERNAL) {
         q->intake = ((struct intake_peer *)match->sub->peer)->intake;
         q->intake_slot = q->intake->slot;

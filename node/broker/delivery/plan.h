@@ -70,6 +70,11 @@ struct plan_group {
     const struct slow_rule *rule; /* NULL: none */
 };
 
+struct member_count {
+    uint64_t answering;
+    uint64_t silent; /* as far as this node knows */
+};
+
 /* A queue group. One member receives each message. Members on other shards and nodes are only counted. With
  * queue_affinity the member is chosen from the nearest ones, and from others only if none of those can
  * receive the message. */
@@ -80,14 +85,14 @@ struct plan_queue {
     uint32_t local_count;
     uint32_t remote_at; /* into <remotes>: first shards, then near nodes, then other nodes */
     uint32_t remote_count;
-    uint32_t shard_weight;     /* members on all other shards */
-    uint32_t link_weight;      /* members on other nodes that are as near as any */
-    uint32_t fallback_weight;  /* members on the nearest of the remaining nodes */
-    unsigned tier;             /* distance of the nearest members: see queue_affinity */
-    unsigned fallback_tier;    /* distance of those in <fallback_weight>; 0: there are none */
-    uint32_t silent_count;     /* the last ones of <local_count>: see silent_member.h */
-    uint64_t all_count;        /* members here and everywhere else */
-    uint64_t all_silent_count; /* those of them that are known to be silent */
+    uint32_t shard_weight;       /* members on all other shards */
+    uint32_t link_weight;        /* members on other nodes that are as near as any */
+    uint32_t fallback_weight;    /* members on the nearest of the remaining nodes */
+    unsigned tier;               /* distance of the nearest members: see queue_affinity */
+    unsigned fallback_tier;      /* distance of those in <fallback_weight>; 0: there are none */
+    uint32_t silent_count;       /* the last ones of <local_count>: see silent_member.h */
+    struct member_count all;     /* here and everywhere else */
+    struct member_count at_node; /* on all shards of this node */
     struct intake
         *intake; /* takes what no member in the plan can receive; only the home shard may read it */
     unsigned intake_slot;

@@ -150,12 +150,19 @@ choose_answering(struct shard *shard, const struct plan_queue *q, uint32_t equal
     return chosen != QUEUE_MEMBER_NONE ? chosen : choose_member(shard, q, equal);
 }
 
+/* Other nodes send this one the share of all its members, unless all are silent. A minority must not get all that. */
+static bool avoids_silent(const struct plan_queue *q)
+{
+    return q->all.silent > 0 && q->all.silent <= q->all.answering &&
+           (q->at_node.silent <= q->at_node.answering || q->at_node.answering == 0);
+}
+
 void queue_member_choose(struct shard *shard, const struct plan_queue *q, const struct batch *batch,
                          uint32_t *chosen)
 {
     uint32_t equal = count_equal_remotes(shard->delivery, q);
 
-    if (q->all_silent_count > 0 && q->all_silent_count <= q->all_count / 2) {
+    if (avoids_silent(q)) {
         for (uint32_t i = batch->count; i-- > 0;)
             chosen[i] = choose_answering(shard, q, equal);
     } else {

@@ -183,12 +183,18 @@ Test(silent_member, slow_routes_learn_the_same_weights)
 
 Test(silent_member, none_is_avoided_if_most_are_silent)
 {
+    struct fake_route *b = natter_dials_in("b");
     struct client *awake = enlist(join(0));
 
     enlist(join(0));
     enlist(join(1));
     let_others_hang(join(0), awake);
     publish(join(0));
+    cr_expect_lt(jobs_of(awake), JOBS * 2 / 3);
+
+    fake_route_say(b, "RS+ $G jobs w 3\r\n"); /* it does not say how many of these are silent */
+    for (int i = 0; i < JOBS; i++)
+        fake_route_say(b, "RMSG $G jobs | w 0\r\n\r\n");
     cr_expect_lt(jobs_of(awake), JOBS * 2 / 3);
 }
 
