@@ -304,6 +304,13 @@ static bool may_have_lost_deletion(const struct sim_node *node, uint32_t number)
     return later > number && stores_figures(node).evicted > 0;
 }
 
+/* Another one: a message that fails for an allocation ends the value <before> it, and leaves no deletion. */
+static bool may_have_refused_successor(const struct sim_node *node, uint32_t before)
+{
+    return oracle.subjects[oracle.messages[before].subject].last > before &&
+           stores_figures(node).refused > 0;
+}
+
 /* A subscription could begin at any time. So this finds wrong orders that the few subscribers would miss. */
 static void after_turn(struct sim_node *node)
 {
@@ -321,7 +328,8 @@ static void after_turn(struct sim_node *node)
 
         if (number == 0 || number == before)
             continue;
-        if (number < before && has_version(number) && !may_have_lost_deletion(node, number))
+        if (number < before && has_version(number) && !may_have_lost_deletion(node, number) &&
+            !may_have_refused_successor(node, before))
             sim_fail("the value of %s on %s goes back from %u to %u", oracle.subjects[i].name,
                      node->host.name, before, number);
         seen->values[i] = number;
