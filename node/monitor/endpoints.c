@@ -121,9 +121,10 @@ static void index_write(struct request *request)
     buffer_put_str(out, "<!doctype html>\n<title>natter-node " NATTER_VERSION
                         "</title>\n<h1>natter-node " NATTER_VERSION "</h1>\n<ul>\n");
     for (size_t i = 0; i < ENDPOINT_COUNT; i++) {
+        struct bytes path = bytes_of_str(endpoint_at(i).path);
+
         if (endpoint_at(i).title != NULL)
-            BUFFER_FORMAT(out, "<li><a href=\"%%\">%</a> %\n", base,
-                          bytes_of_str(endpoint_at(i).path), bytes_of_str(endpoint_at(i).path),
+            BUFFER_FORMAT(out, "<li><a href=\"%%\">%</a> %\n", base, path, path,
                           bytes_of_str(endpoint_at(i).title));
     }
     buffer_put_str(out, "</ul>\n");

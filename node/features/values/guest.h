@@ -54,11 +54,11 @@ struct guest {
     bool was_reset;      /* it has had NOTICE_RESET */
     bool was_live;       /* it has had NOTICE_LIVE */
     bool needs_id;       /* it gets NOTICE_ID when it is live again */
+    uint16_t sid_len;    /* a sid may contain NUL */
     uint64_t placed_ns;  /* it waits no longer than this for its PING, or its place */
     char *last_id;       /* while it has no place; NULL: it is new */
     struct range *range; /* of reader_limit(), until it is live; or NULL */
     char *sid;           /* NULL: an empty one */
-    size_t sid_len;
 
     /* confirm.c */
     struct guest *next;  /* in the node's <waiters> */

@@ -108,7 +108,7 @@ bool reader_begin(struct client *client, const struct bytes *last_id, struct byt
         client_ask_for_refill(client);
     guest->last_id = last_id == NULL ? NULL : bytes_dup(*last_id);
     guest->sid = sid.len == 0 ? NULL : bytes_dup(sid);
-    guest->sid_len = guest->sid == NULL ? 0 : sid.len;
+    guest->sid_len = guest->sid == NULL ? 0 : (uint16_t)sid.len;
     return (last_id == NULL || guest->last_id != NULL) && (sid.len == 0 || guest->sid != NULL);
 }
 
