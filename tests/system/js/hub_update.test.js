@@ -94,13 +94,14 @@ it('requests in both directions are answered once while the nodes of a hub are r
     });
     const addNode = async (cluster, others, leafnodes) => {
         const routes = others.map((other) => `"nats://127.0.0.1:${other.routePort}"`);
-        const config = ({ routePort, leafPort }) => `server_name: ${cluster}-${servers.length}
+        const config = ({ routePort, leafPort, httpPort }) => `server_name: ${cluster}-${servers.length}, http: "127.0.0.1:${httpPort}"
             drain_timeout: "${servers.length === 1 ? 10 : 0}s" # one node drains first, which takes two seconds
             cluster { name: ${cluster}, listen: "127.0.0.1:${routePort}", routes: [${routes}] }
             leafnodes { ${leafnodes(leafPort)} }`;
         const server = Object.assign(await startServer({ config }), { failures: 0 });
         servers.push(server);
         await until(() => (server.log.match(/cluster\.joined/g) ?? []).length >= others.length, 'it has joined');
+        await until(async () => (await server.fetch('readyz')).ok, 'it is ready');
         return server;
     };
     const addHub = (others) => addNode('hub', others, (port) => `listen: "127.0.0.1:${port}", no_advertise: true`);
