@@ -68,7 +68,6 @@ natter_fuzz(cluster natter_broker natter_lookupd_discovery natter::sodium)
 foreach(part allocations client dial host leaf lookupd network node oracle pick sim socket stores trace users ways)
     target_sources(fuzz_cluster PRIVATE ${CMAKE_SOURCE_DIR}/tests/sim/${part}.c)
 endforeach()
-target_link_options(fuzz_cluster PRIVATE LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup)
 
 natter_fuzz(monitor natter_broker natter::jansson)
 target_sources(fuzz_monitor PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fixture}/auth_cases.c
