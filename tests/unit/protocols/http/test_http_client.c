@@ -459,6 +459,7 @@ Test(http, lack_of_memory_never_gives_success_for_a_damaged_message)
                       fixture.broker.losses.by_reason[LOSS_OUT_OF_MEMORY] > lost ||
                       (has_failed && strstr(heard(c), " 204 ") == NULL),
                   "%u", nth);
+        leave(watcher); /* otherwise each round would need one more allocation */
     }
 }
 
