@@ -437,8 +437,8 @@ static uint64_t subscription_bytes_of(struct peer *p)
     return client_of(p) == NULL ? 0 : client_of(p)->subscription_bytes;
 }
 
-/* In a full node, a subscriber leaks if its subscriptions use more memory than is left: a quarter of the budget at 75
- * %, and a tenth at 90 %. So the largest one goes first, although each shard looks only at its own. */
+/* In a full node, a subscriber leaks if its subscriptions use more memory than is left: a quarter of the budget at
+ * 75 %, and a tenth at 90 %. So the largest one goes first, although each shard looks only at its own. */
 static void close_leaking_subscriber(struct pressure_end *end, struct shard *shard)
 {
     unsigned percent = atomic_load(&shard->broker->base_memory_percent);
