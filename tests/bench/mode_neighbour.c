@@ -204,6 +204,14 @@ static struct victim *open_victim(const struct load_options *options)
     return v;
 }
 
+static void reset_victim(struct victim *v)
+{
+    peer_sync(&v->far);
+    peer_sync(&v->near);
+    v->latency = v->node_time = v->api_latency = (struct histogram){0};
+    v->sent = v->received = 0;
+}
+
 static void close_victim(struct victim *v)
 {
     for (unsigned i = 0; i < IDLE_CLIENTS; i++)
@@ -251,17 +259,19 @@ void mode_neighbour(const struct load_options *options)
     struct worst latency = {0};
     struct worst node_time = {0};
     struct worst api_latency = {0};
+    struct victim *v;
 
     if (options->numbers[LOAD_RATE] == 0 || options->numbers[LOAD_ATTACK] > attack_count)
         fail("neighbour needs a rate, and an attack from 1 to %u", attack_count);
     raise_priority();
+    v = open_victim(
+        options); /* only once: an attack can fill a node, which then refuses new clients */
     for (unsigned i = 0; i < attack_count; i++) {
         const char *name = attacks[i].name;
-        struct victim *v;
 
         if (!is_chosen(options, i))
             continue;
-        v = open_victim(options);
+        reset_victim(v);
         run_beside(v, &attacks[i], options);
         printf("%s_p99_ns=%" PRIu64 " %s_node_p99_ns=%" PRIu64 " ", name,
                histogram_quantile(&v->latency, 990), name, histogram_quantile(&v->node_time, 990));
@@ -269,8 +279,8 @@ void mode_neighbour(const struct load_options *options)
         note_worst(&latency, &v->latency, name);
         note_worst(&node_time, &v->node_time, name);
         note_worst(&api_latency, &v->api_latency, name);
-        close_victim(v);
     }
+    close_victim(v);
     if (limit_ns > 0 && node_time.ns > limit_ns)
         fail("during the attack \"%s\", nodes spend %.1f ms while a message of another account is "
              "under way",
