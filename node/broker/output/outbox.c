@@ -23,9 +23,9 @@ static struct slice *slice_take(struct slice_pool *pool)
     return s;
 }
 
-void slice_pool_trim(struct slice_pool *pool)
+void slice_pool_trim(struct slice_pool *pool, size_t max)
 {
-    for (; pool->spare != NULL; pool->count--)
+    for (; pool->spare != NULL && max-- > 0; pool->count--)
         free(slice_take(pool));
 }
 

@@ -38,7 +38,7 @@ void shard_fini(struct shard *shard)
     free(shard->renderer.prefix);
     buffer_fini(&shard->renderer.text);
     writer_fini(&shard->writer);
-    slice_pool_trim(&shard->slices);
+    slice_pool_trim(&shard->slices, SIZE_MAX);
     block_pool_fini(&shard->blocks);
 }
 

@@ -156,6 +156,14 @@ static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events
 #define TRIM_SHARE 0.001 /* trimming may take this share of the time */
 #define TRIM_SECONDS_SHORT 0.5
 #define TRIM_SHARE_SHORT 0.05
+#define TRIM_SLICES 8192 /* in one turn: about a millisecond */
+
+static void trim_after(struct worker *worker, double seconds)
+{
+    ev_timer_stop(worker->loop, &worker->trimmer);
+    ev_timer_set(&worker->trimmer, seconds, 0);
+    ev_timer_start(worker->loop, &worker->trimmer);
+}
 
 static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
 {
@@ -165,7 +173,11 @@ static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
     (void)loop;
     (void)events;
     block_pool_trim(&worker->shard.blocks);
-    slice_pool_trim(&worker->shard.slices);
+    slice_pool_trim(&worker->shard.slices, TRIM_SLICES);
+    if (worker->shard.slices.spare != NULL) {
+        trim_after(worker, 0);
+        return;
+    }
     if (worker->pressure.base_percent >=
         FULL_FOR_PEOPLE_PERCENT) /* old plans must keep no client out */
         plan_cache_clear(&worker->shard.delivery->plans);
@@ -177,13 +189,6 @@ static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
     malloc_trim(0);
     pressure_end_trim(&worker->pressure);
     worker->trim_seconds = (double)(clock_thread_ns() - used_ns) / 1e9;
-}
-
-static void trim_after(struct worker *worker, double seconds)
-{
-    ev_timer_stop(worker->loop, &worker->trimmer);
-    ev_timer_set(&worker->trimmer, seconds, 0);
-    ev_timer_start(worker->loop, &worker->trimmer);
 }
 
 void worker_trim_soon(struct worker *worker)

@@ -27,7 +27,7 @@ static void end(void)
     outbox_clear(&outbox, &slices);
     cr_expect_null(outbox.first);
     writer_fini(&writer);
-    slice_pool_trim(&slices);
+    slice_pool_trim(&slices, SIZE_MAX);
     block_pool_fini(&blocks); /* asserts that every block has come back */
 }
 
