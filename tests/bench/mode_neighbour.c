@@ -204,8 +204,11 @@ static struct victim *open_victim(const struct load_options *options)
     return v;
 }
 
+/* Each round trip gives the nodes a turn to finish the work of the last attack. */
 static void reset_victim(struct victim *v)
 {
+    for (unsigned i = 0; i < 3 * IDLE_CLIENTS; i++)
+        peer_sync(&v->idle[i % IDLE_CLIENTS]);
     peer_sync(&v->far);
     peer_sync(&v->near);
     v->latency = v->node_time = v->api_latency = (struct histogram){0};
