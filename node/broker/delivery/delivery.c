@@ -70,6 +70,8 @@ void delivery_fini(struct shard *shard)
     free(d->scratch.assignments);
     free(d->scratch.targets);
     free(d->scratch.names);
+    for (unsigned to = 0; to < SHARDS_MAX; to++)
+        buffer_fini(&d->scratch.gathered_queues[to]);
     writer_fini(&d->scratch.cleaned);
     free(d);
     shard_fini(shard);

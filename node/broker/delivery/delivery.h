@@ -93,6 +93,8 @@ struct delivery_scratch {
     uint32_t first_cap; /* members */
     uint32_t *assigned; /* the members that have messages */
     uint64_t serial;    /* of the last batch that named its groups: see struct plan_queue */
+    /* by shard: the names of the groups that get the whole batch there; empty between deliveries */
+    struct buffer gathered_queues[SHARDS_MAX];
 
     struct link_assignment *assignments; /* messages for members on other servers */
     uint32_t assignment_count;

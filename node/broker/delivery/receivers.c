@@ -413,6 +413,38 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
     batch_drop_pieces(&d->batch);
 }
 
+/* Each queue group gets its own record, with a copy of the messages. Beyond this number of groups, those that get the
+ * whole batch on one shard share a record instead. That shard then reports only once that nobody has received a
+ * request, so the request times out if all members have just left. */
+#define SEPARATE_QUEUES_MAX 16
+
+static void send_to_gathered_queues(struct shard *shard, unsigned to)
+{
+    struct buffer *names = &shard->delivery->scratch.gathered_queues[to];
+    struct shard_batch batch = delivery_for_shard(shard->delivery, to, SOURCE_SHARD_QUEUE);
+
+    batch.source.queues = bytes_trim(buffer_bytes(names));
+    if (names->len > 0)
+        shard_messages_send(shard, &batch);
+    names->len = 0;
+}
+
+/* Adds the group of <batch> to those that share a record. False when out of memory. */
+static bool gather_queue(struct shard *shard, const struct shard_batch *batch)
+{
+    struct buffer *names = &shard->delivery->scratch.gathered_queues[batch->to];
+    size_t len = batch->source.queues.len + 1;
+
+    names->max = DELIVERY_QUEUES_MAX;
+    names->has_failed = false;
+    if (names->len + len > names->max)
+        send_to_gathered_queues(shard, batch->to);
+    if (buffer_reserve(names, len) == NULL)
+        return false;
+    BUFFER_FORMAT(names, "% ", batch->source.queues);
+    return true;
+}
+
 static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q, uint32_t remote,
                                 uint16_t first)
 {
@@ -424,7 +456,9 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
                                  plan_text(d->current.plan, q->name_at, q->name_len), first);
 
     d->results.receiver_shards |= UINT64_C(1) << batch.to;
-    shard_messages_send(shard, &batch);
+    if (d->current.plan->queue_count <= SEPARATE_QUEUES_MAX || !is_first ||
+        batch.count < d->batch.count || !gather_queue(shard, &batch))
+        shard_messages_send(shard, &batch);
 }
 
 /* Gives the chain to the feature on this shard, so that the client can learn of a loss. */
@@ -614,6 +648,10 @@ static void deliver_queues(struct shard *shard, struct tally *tally)
 
         if ((is_for_all || q->named_in == d->scratch.serial) && deliver_queue(shard, q) > 0)
             ++*(q->shard_weight > 0 ? &tally->asked : &tally->reached);
+    }
+    if (p->queue_count > SEPARATE_QUEUES_MAX) {
+        for (unsigned to = 0; to < shard->shard_messages.count; to++)
+            send_to_gathered_queues(shard, to);
     }
 }
 

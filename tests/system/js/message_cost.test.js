@@ -123,8 +123,7 @@ for (const [reader, message, copies = SUBSCRIPTIONS, more = ''] of cases) {
         const [ms, megabytes] = [(processorMs(node) - msBefore) / count, (peakMegabytes(node) - megabytesBefore) / count];
         t.diagnostic(`${ms.toFixed()} ms, ${megabytes.toFixed()} MB`);
         assert.equal(delivered, count * copies);
-        // Each queue group on the other shard gets a copy.
-        assert.ok(process.env.NATTER_SANITIZED || megabytes < (reader.endsWith('groups') ? 64 : 16), `${megabytes} MB`);
+        assert.ok(process.env.NATTER_SANITIZED || megabytes < (reader === 'JSON groups' ? 32 : 16), `${megabytes} MB`);
         assertInTime(ms, 100);
     });
 }
