@@ -136,8 +136,7 @@ struct options {
     int64_t websocket_timeout_ns;            /* for a client to send its WebSocket request */
     int64_t websocket_ping_interval_ns;      /* 0: ping_interval_ns */
 
-    /* for the retained messages of one account; a protocol that has them sets these. 0: none */
-    int64_t retained_count_max;
+    /* for the retained messages of one account; a protocol that has them sets it. 0: none */
     int64_t retained_bytes_max;
 
     /* monitoring over HTTP and HTTPS */

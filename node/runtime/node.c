@@ -120,7 +120,6 @@ void node_make_accounts(struct node *node)
     struct accounts *accounts = &node->broker.accounts;
 
     follow_idle_time(node);
-    accounts->store_settings.retained_count_max = options->retained_count_max;
     accounts->store_settings.retained_bytes_max = options->retained_bytes_max;
     if (options->auth == NULL ? !account_configure(&node->broker.global, NULL)
                               : !accounts_configure(accounts, options->auth))

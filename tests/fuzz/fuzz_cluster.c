@@ -223,7 +223,7 @@ static void start_first_node(unsigned shards)
         options->leaf_auth = &anyone;
         options->leafnode_account = leaf->leaf.remotes[0].account;
         options->ping_interval_ns = 120 * (int64_t)SIM_SECOND_NS; /* no client answers */
-        options->retained_count_max = options->retained_bytes_max = 1 << 20;
+        options->retained_bytes_max = 1 << 20;
         http_options(options)->is_served = true;
     }
     sim_host_start(&sim->lookupds[0].host);

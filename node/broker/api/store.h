@@ -87,8 +87,7 @@ enum freshness {
 
 struct store_settings {
     /* set by the runtime */
-    int64_t retained_count_max; /* of each account; -1: no limit; 0: the node retains nothing */
-    int64_t retained_bytes_max;
+    int64_t retained_bytes_max;    /* of each account; -1: no limit; 0: the node retains nothing */
     _Atomic uint64_t memory_bytes; /* the budget of the node; 0: it has none */
 
     /* set by the feature */

@@ -93,9 +93,8 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
                           const struct bytes *patterns, uint32_t count)
 {
     const struct store_settings *settings = store->node->settings;
-    const struct last_value_rule for_retained = {.max_age_ns = -1,
-                                                 .max_count = settings->retained_count_max,
-                                                 .max_bytes = settings->retained_bytes_max};
+    const struct last_value_rule for_retained = {
+        .max_age_ns = -1, .max_count = -1, .max_bytes = settings->retained_bytes_max};
     struct rule *first = NULL;
     struct rule **end = &first;
     bool is_complete = true;

@@ -161,7 +161,7 @@ static const char *exceeded_in_account(const struct store *store, struct amount 
 static const char *exceeded_in_rule(const struct rule *rule, struct amount used)
 {
     if (used.count > rule->max.count)
-        return rule->is_retained ? "max_retained" : "max_messages";
+        return "max_messages";
     if (used.bytes > rule->max.bytes)
         return rule->is_retained ? "max_retained_bytes" : "max_bytes";
     return NULL;

@@ -48,7 +48,7 @@ static bool configure_store(void *state, struct store_settings *settings, struct
 
     node->settings = settings;
     node->loading.max = SIZE_MAX / 2;
-    retains = retains && settings->retained_count_max != 0 && !option->retains_nothing;
+    retains = retains && settings->retained_bytes_max != 0 && !option->retains_nothing;
     if (is_new && option->rule_count == 0 && !retains)
         return true;
     if (is_new && (store = new_store(node, account)) == NULL)

@@ -17,7 +17,6 @@ struct mqtt_options {
     char *user; /* this and the next two make port.auth */
     char *password;
     char *token;
-    int64_t max_retained;
     int64_t max_retained_bytes;
 };
 
@@ -46,12 +45,10 @@ static const struct option option_rows[] = {
      FIELD(port.auth_timeout_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_ACCEPTED,
      .default_number = INT64_C(30000000000), .is_reloadable = true,
      .help = "Time limit for an MQTT client to send CONNECT; 0 means the timeout in authorization"},
-    {"mqtt.max_retained", NULL, NULL, NULL, 0, OPTION_INTEGER, FIELD(max_retained),
-     .default_number = 10000, .min = 0, .max = INT32_MAX, .is_reloadable = true,
-     .help = "Keep at most this many retained messages for each account"},
     {"mqtt.max_retained_bytes", NULL, NULL, NULL, 0, OPTION_SIZE, FIELD(max_retained_bytes),
      .default_number = INT64_C(64) << 20, .min = 0, .max = INT64_C(1) << 40, .is_reloadable = true,
-     .help = "Limit the size of the retained messages of each account"},
+     .help =
+         "Limit the size of the retained messages of each account. With 0, the node retains none"},
     {"mqtt.refuse_unsupported", NULL, NULL, NULL, 0, OPTION_CHOICE, FIELD(port.refuse_unsupported),
      .choices = REFUSE_UNSUPPORTED_CHOICES, .is_reloadable = true,
      .help = "With harmful, refuse devices that ask for a session. With all, also close those that "
@@ -120,8 +117,7 @@ static void derive(struct reading *r, struct options *o)
     struct mqtt_options *own = mqtt_options(o);
 
     build_auth(r, o, own);
-    o->retained_count_max = own->port.port == 0 ? 0 : own->max_retained;
-    o->retained_bytes_max = own->max_retained_bytes;
+    o->retained_bytes_max = own->port.port == 0 ? 0 : own->max_retained_bytes;
 }
 
 static void check_options(struct reading *r, const struct options *o)

@@ -77,7 +77,7 @@ async function publish(server, user, ...messages) {
 }
 
 itAlone('a retained message is stored, replaced and deleted, and only new subscriptions see the flag', async (t) => {
-    const node = await mqttNode(t, 'one', { more: 'max_retained: 3' });
+    const node = await mqttNode(t, 'one', { more: 'max_retained_bytes: 700' });
     const [early, publisher, nc] = [await join(node), await join(node), await listen(node, 'r.>')];
     await early.subscribe('r/a');
     publisher.publish('r/a', '1', RETAIN);
@@ -91,6 +91,12 @@ itAlone('a retained message is stored, replaced and deleted, and only new subscr
     await publish(node, 'a', 'r/a=');
     assert.deepEqual(await retained(node, 'r/#'), ['r/b=2', 'r=0']);
     await until(() => nc.heard.includes('r.a='), 'the deletion arrives as an empty message without headers');
+});
+
+itAlone('a node with default options retains 12,000 topics', async (t) => {
+    const node = await mqttNode(t, 'one');
+    await publish(node, 'a', ...Array.from({ length: 12_000 }, (_, i) => `r/${i}=1`));
+    assert.equal((await retained(node, 'r/#')).length, 12_000);
 });
 
 itAlone('NATS clients get retained messages later only if last_value names the subject', async (t) => {
@@ -213,17 +219,17 @@ itMixed('a hub that restricts the leaf node and knows no retain flag keeps the c
     assert.doesNotMatch(hub.log, /Violation/);
 });
 
-itAlone('a reload that sets max_retained to 0 drops the retained messages, and another one keeps new ones', async (t) => {
-    const node = await mqttNode(t, 'reloaded', { more: 'max_retained: 5' });
+itAlone('a reload that sets max_retained_bytes to 0 drops the retained messages, and another one keeps new ones', async (t) => {
+    const node = await mqttNode(t, 'reloaded', { more: 'max_retained_bytes: 5000' });
     const file = node.config;
-    const reload = (count) => {
-        fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace(/max_retained: \d+/, `max_retained: ${count}`));
+    const reload = (bytes) => {
+        fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace(/max_retained_bytes: \d+/, `max_retained_bytes: ${bytes}`));
         node.signal('reload');
     };
     await publish(node, 'a', 'r/a=1');
     reload(0);
     await untilRetained(node, 'r/#', []);
-    reload(5);
+    reload(5000);
     await until(async () => { await publish(node, 'a', 'r/b=1'); return (await retained(node, 'r/#')).length > 0; });
     assert.deepEqual(await retained(node, 'r/#'), ['r/b=1']);
 });

@@ -3,4 +3,4 @@ tls:
   clients: {enabled: true, secretName: clients}
 config:
   authorization: {token: hunter2}
-  mqtt: {max_retained: 500}
+  mqtt: {max_retained_bytes: 500000}

@@ -434,10 +434,9 @@ Test(last_values, reload_without_memory_keeps_the_values_of_rules_that_stay)
 
 /* --- retained values ------------------------------------------------------------------------- */
 
-static void begin_retaining(const char *configuration, int64_t count_max, int64_t bytes_max)
+static void begin_retaining(const char *configuration, int64_t bytes_max)
 {
     begin("");
-    fixture.broker.accounts.store_settings.retained_count_max = count_max;
     fixture.broker.accounts.store_settings.retained_bytes_max = bytes_max;
     configure(configuration);
     fixture.port_kind = PORT_MQTT;
@@ -463,7 +462,7 @@ static const char *retained(void)
 
 Test(last_values, subject_without_a_rule_keeps_only_messages_with_the_retain_flag)
 {
-    begin_retaining("", 10, -1);
+    begin_retaining("", -1);
     cr_expect(retain("a", "1"));
     cr_expect_not(put("a", "2"));
     cr_expect_not(put("b", "2"));
@@ -473,7 +472,7 @@ Test(last_values, subject_without_a_rule_keeps_only_messages_with_the_retain_fla
 
 Test(last_values, full_store_refuses_new_retained_subjects_but_replaces_and_deletes)
 {
-    begin_retaining("", 2, -1);
+    begin_retaining("", 500);
     retain("a", "1");
     retain("b", "1");
     cr_expect_not(retain("c", "1"));
@@ -488,7 +487,7 @@ Test(last_values, full_store_refuses_new_retained_subjects_but_replaces_and_dele
 
 Test(last_values, retained_value_may_grow_a_little_beyond_the_limit_of_bytes)
 {
-    begin_retaining("", -1, 440);
+    begin_retaining("", 440);
     retain("a", "1");
     retain("b", "1");
     cr_expect_not(retain("c", "1"));
@@ -500,7 +499,7 @@ Test(last_values, retained_value_may_grow_a_little_beyond_the_limit_of_bytes)
 
 Test(last_values, limits_of_the_option_spare_retained_values)
 {
-    begin_retaining(LIMITS("max_last_values: 1, max_last_value_age: 10s"), 10, -1);
+    begin_retaining(LIMITS("max_last_values: 1, max_last_value_age: 10s"), -1);
     retain("a", "1");
     retain("b", "1");
     put_many(3, 1);
@@ -512,7 +511,7 @@ Test(last_values, limits_of_the_option_spare_retained_values)
 
 Test(last_values, reload_gives_retained_values_to_a_new_rule_and_drops_those_of_a_former_one)
 {
-    begin_retaining(PRICES, 10, -1);
+    begin_retaining(PRICES, -1);
     put("p.a", "1");
     retain("q", "1");
     retain("r", "1");

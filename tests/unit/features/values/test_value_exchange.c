@@ -456,7 +456,6 @@ static struct peer *subscribed_device(unsigned shard, const char *filter, char o
 static struct fake_route *begin_retaining(void)
 {
     cluster_open(2);
-    fixture.broker.accounts.store_settings.retained_count_max = -1;
     fixture.broker.accounts.store_settings.retained_bytes_max = -1;
     configure("");
     return met_node("b");

@@ -13,7 +13,6 @@ static char filler[200000];
 static void open_node(void)
 {
     fixture_open(2);
-    fixture.broker.accounts.store_settings.retained_count_max = 2;
     fixture.broker.accounts.store_settings.retained_bytes_max = 1 << 20;
     memset(filler, 'x', sizeof filler - 1);
 }
@@ -130,6 +129,7 @@ Test(mqtt_messages, retained_message_ages_expires_and_leaves_its_room)
 {
     struct peer *p;
 
+    fixture.broker.accounts.store_settings.retained_bytes_max = 600; /* two messages */
     configure(USERS(""));
     p = open_device(true, NULL);
     device_sends(p, 0x31, B("\0\1t\5\2\0\0\0\1m"));

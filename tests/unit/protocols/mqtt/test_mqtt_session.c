@@ -266,7 +266,6 @@ Test(mqtt_session, retained_message_without_subscribers_goes_to_unrouted)
     struct client *catcher;
     struct peer *device;
 
-    fixture.broker.accounts.store_settings.retained_count_max = 10;
     fixture.broker.accounts.store_settings.retained_bytes_max = 1 << 20;
     configure("accounts { SHOP { users: [ {user: ali, password: x} ], unrouted: { t: dead } } }");
     catcher = join_as(1, "ali");
