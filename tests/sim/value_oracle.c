@@ -294,17 +294,7 @@ static uint32_t value_on(const struct sim_node *node, const struct value_subject
     return stores_value(node, subject->account, subject->name);
 }
 
-/* A known problem: a full store evicts deletions first, and then accepts the deleted value from another node. */
-static bool may_have_lost_deletion(const struct sim_node *node, uint32_t number)
-{
-    uint32_t later = oracle.subjects[oracle.messages[number].subject].last;
-
-    while (later > number && !oracle.messages[later].is_deletion)
-        later = oracle.messages[later].previous;
-    return later > number && stores_figures(node).evicted > 0;
-}
-
-/* Another one: a message that fails for an allocation ends the value <before> it, and leaves no deletion. */
+/* A known problem: a message that fails for an allocation ends the value <before> it, and leaves no deletion. */
 static bool may_have_refused_successor(const struct sim_node *node, uint32_t before)
 {
     return oracle.subjects[oracle.messages[before].subject].last > before &&
@@ -328,8 +318,7 @@ static void after_turn(struct sim_node *node)
 
         if (number == 0 || number == before)
             continue;
-        if (number < before && has_version(number) && !may_have_lost_deletion(node, number) &&
-            !may_have_refused_successor(node, before))
+        if (number < before && has_version(number) && !may_have_refused_successor(node, before))
             sim_fail("the value of %s on %s goes back from %u to %u", oracle.subjects[i].name,
                      node->host.name, before, number);
         seen->values[i] = number;

@@ -222,7 +222,7 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
     if (share != NULL)
         add_amount(&share->used, one, bytes);
     if (!rule->is_retained)
-        add_amount(&store->used, one, bytes);
+        add_amount(&store->used, entry_shelf(e) == &rule->shelves[MESSAGES] ? one : 0, bytes);
     store->figures.bytes += bytes;
     store->figures.kept += e->is_kept ? one : 0;
     if (e->subject->value == e)

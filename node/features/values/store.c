@@ -7,6 +7,9 @@
 
 #define MARK_BYTES_MAX (UINT64_C(16) << 20) /* about 80,000 marks */
 #define MARK_NS (CLOCK_NS_A_SECOND * 24 * 3600)
+/* Deletions may take this part of a full rule or store. Without it, deleted values would return after a partition. With
+ * more, anybody could evict all values by deleting subjects that have never had one. */
+#define DELETIONS_PART 8
 #define MARKS_PART 16 /* of a full store that its marks may take */
 #define SLACK_PART 32 /* of the node's memory: see must_evict_now() */
 /* New values of known subjects may exceed max_retained_bytes by this part. */
@@ -189,34 +192,78 @@ static bool evict(struct store *store, struct entry *e, const char *limit)
     return true;
 }
 
-/* Deletions go first. Values that end with their clients never go. */
-static struct entry *victim_in_rule(const struct rule *rule)
-{
-    bool takes_messages = rule->shelves[DELETIONS].entries == NULL && rule->grace_ns == 0;
+/* The rules that share an exceeded limit. */
+struct candidates {
+    bool is_count; /* the limit is a number of messages, to which deletions do not count */
+    uint64_t bytes[SHELVES];
+    struct shelf largest[SHELVES];
+};
 
-    return oldest_of(&rule->shelves[takes_messages ? MESSAGES : DELETIONS], IN_RULE);
+/* Values that end with their clients are never evicted. */
+static void add_candidate(struct candidates *c, const struct rule *rule)
+{
+    for (int i = 0; i < SHELVES; i++) {
+        struct amount used = rule->shelves[i].used;
+        struct amount most = c->largest[i].used;
+        bool may_go = i == MESSAGES ? rule->grace_ns == 0 : !c->is_count;
+
+        c->bytes[i] += used.bytes;
+        if (may_go && (c->is_count ? used.count > most.count : used.bytes > most.bytes))
+            c->largest[i] = rule->shelves[i];
+    }
 }
 
-/* The rule that uses most gives way. */
-static struct entry *victim_in_account(const struct store *store, bool spares_retained)
+/* Returns the oldest entry of the rule that uses most, or NULL. That is a deletion if these exceed their part, or if
+ * the rule would otherwise lose its only message. */
+static struct entry *choose_victim(const struct candidates *c)
 {
-    const struct rule *largest = NULL;
-    uint64_t most = 0;
+    bool has_many =
+        c->bytes[DELETIONS] > (c->bytes[MESSAGES] + c->bytes[DELETIONS]) / DELETIONS_PART;
 
+    if (c->largest[DELETIONS].entries != NULL && (has_many || c->largest[MESSAGES].used.count <= 1))
+        return oldest_of(&c->largest[DELETIONS], IN_RULE);
+    return oldest_of(&c->largest[MESSAGES], IN_RULE);
+}
+
+static struct entry *victim_in_store(const struct store *store)
+{
+    struct candidates all = {0};
+
+    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next)
+        add_candidate(&all, rule);
+    return choose_victim(&all);
+}
+
+/* These two evict one entry if a limit is exceeded. A full rule for retained messages refuses new ones instead, so it
+ * evicts only deletions. */
+static bool make_room_in_rule(struct store *store, const struct rule *rule)
+{
+    struct amount used = rule->shelves[MESSAGES].used;
+    struct candidates own = {.is_count = used.count > rule->max.count};
+    const char *limit;
+    struct entry *e;
+
+    used.bytes += rule->shelves[DELETIONS].used.bytes;
+    limit = exceeded_in_rule(rule, used);
+    if (limit == NULL)
+        return false;
+    add_candidate(&own, rule);
+    e = choose_victim(&own);
+    return e != NULL && (!rule->is_retained || e->size == 0) && evict(store, e, limit);
+}
+
+static bool make_room_in_account(struct store *store)
+{
+    struct candidates all = {.is_count = store->used.count > store->max.count};
+    const char *limit = exceeded_in_account(store, store->used);
+
+    if (limit == NULL)
+        return false;
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
-        struct amount used = rule->shelves[MESSAGES].used;
-        uint64_t size = store->used.count > store->max.count ? used.count : used.bytes;
-
-        if (rule->is_retained && spares_retained)
-            continue;
-        if (rule->shelves[DELETIONS].entries != NULL)
-            return victim_in_rule(rule);
-        if (rule->grace_ns == 0 && size > most) {
-            largest = rule;
-            most = size;
-        }
+        if (!rule->is_retained)
+            add_candidate(&all, rule);
     }
-    return largest == NULL ? NULL : victim_in_rule(largest);
+    return evict(store, choose_victim(&all), limit);
 }
 
 bool store_give_way(struct store *store)
@@ -224,7 +271,7 @@ bool store_give_way(struct store *store)
     struct mark *mark = mark_after(store, 0);
 
     if (mark == NULL || store->mark_bytes < store->figures.bytes / MARKS_PART)
-        return evict(store, victim_in_account(store, false), "max_memory");
+        return evict(store, victim_in_store(store), "max_memory");
     mark_forget(store, mark);
     return true;
 }
@@ -244,7 +291,6 @@ static bool must_evict_now(const struct store *store)
 static bool make_room(struct store *store, const struct rule *rule, uint64_t person)
 {
     const struct shelf *share = rule->grace_ns > 0 ? NULL : share_find(&rule->shares, person);
-    const char *limit;
 
     if (share != NULL && exceeded_in_share(rule, share->used) != NULL)
         return evict(store, oldest_of(share, IN_SHARE), share_limit);
@@ -252,12 +298,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t per
         mark_forget(store, mark_after(store, 0));
         return true;
     }
-    limit =
-        exceeded_in_rule(rule, sum_of(rule->shelves[MESSAGES].used, rule->shelves[DELETIONS].used));
-    if (limit != NULL && !rule->is_retained)
-        return evict(store, victim_in_rule(rule), limit);
-    limit = exceeded_in_account(store, store->used);
-    return limit != NULL && evict(store, victim_in_account(store, true), limit);
+    return make_room_in_rule(store, rule) || make_room_in_account(store);
 }
 
 /* Returns the limit that <e> exceeds together with all that cannot make room for it, or NULL. */
@@ -274,10 +315,10 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     struct amount in_share = size;
     const char *limit;
 
-    if (old != NULL && e->size <= old->size && (replaces || !rule->is_retained))
+    if ((old != NULL && e->size <= old->size) || (rule->is_retained && e->size == 0))
         return NULL;
     if (size.bytes > values_memory(store->node, STORE_MEMORY_PART) ||
-        (rule->grace_ns > 0 && must_evict_now(store) && victim_in_account(store, false) == NULL))
+        (rule->grace_ns > 0 && must_evict_now(store) && victim_in_store(store) == NULL))
         return "max_memory";
     if (rule->is_retained) {
         return exceeded_in_rule(
@@ -309,6 +350,26 @@ static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
     return age_ns >= max_ns;
 }
 
+/* Ends a value at its own expiry. Another server may have missed it, and still have the value before it, which may not
+ * expire at all. So a deletion with the same stamp takes its place, if memory allows. */
+static void expire_early(struct store *store, struct entry *e)
+{
+    struct entry *deletion = e->may_have_replaced ? malloc(sizeof *deletion) : NULL;
+
+    if (deletion != NULL) {
+        *deletion = (struct entry){.subject = e->subject,
+                                   .time_ns = e->time_ns,
+                                   .version_ns = e->version_ns,
+                                   .born_ns = e->born_ns,
+                                   .run = e->run};
+        store->pinned = e->subject;
+    }
+    store_end(store, e, VALUE_EXPIRED);
+    if (deletion != NULL)
+        entry_add(store, deletion, true);
+    store->pinned = NULL;
+}
+
 bool store_clean(struct store *store)
 {
     struct mark *mark = mark_after(store, 0);
@@ -316,7 +377,7 @@ bool store_clean(struct store *store)
 
     if (next != NULL &&
         has_expired(store, entry_age_ns(next, store->now_ns), entry_expiry_ns(next))) {
-        store_end(store, next, VALUE_EXPIRED);
+        expire_early(store, next);
         return true;
     }
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
@@ -419,7 +480,8 @@ static struct entry *new_entry(const struct store *store, const struct addition 
                             .run = a->stamp.run,
                             .person = is_bare ? 0 : a->stamp.person,
                             .size = (uint32_t)(headers.len + body.len),
-                            .header_len = headers.len & (UINT32_MAX >> 2),
+                            .header_len = headers.len & (UINT32_MAX >> 3),
+                            .may_have_replaced = store->pinned->value != NULL || a->via != 0,
                             .expiry_s = read_expiry_s(headers),
                             .is_kept = is_kept,
                             .is_rollup = is_kept && asks_for_rollup(headers)};

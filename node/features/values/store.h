@@ -56,9 +56,11 @@ struct entry {
     uint32_t run;
     uint32_t size;
     uint32_t expiry_s; /* from MESSAGE_EXPIRY_HEADER; 0: none */
-    unsigned header_len : 30;
-    bool is_kept : 1;   /* it is in the history of its subject */
-    bool is_rollup : 1; /* that history has nothing before it */
+    unsigned header_len : 29;
+    bool
+        may_have_replaced : 1; /* another value: here, or at the server from which it was fetched */
+    bool is_kept : 1;          /* it is in the history of its subject */
+    bool is_rollup : 1;        /* that history has nothing before it */
     char payload[];
 };
 
@@ -180,7 +182,7 @@ struct store {
     bool retains;
     struct subject_key *reviewed; /* later subjects may have an outdated rule; NULL: none has */
     struct amount max;
-    struct amount used; /* without retained messages */
+    struct amount used; /* without retained messages; deletions count only as bytes */
     struct figures figures;
     _Atomic uint64_t charged_bytes; /* to the account and the node */
 

@@ -159,7 +159,7 @@ Test(last_values, lack_of_memory_leaves_no_older_value)
 
 /* --- limits ---------------------------------------------------------------------------------- */
 
-Test(last_values, limit_evicts_deletions_first_and_then_the_oldest_values)
+Test(last_values, limit_of_values_evicts_the_oldest_and_counts_no_deletions)
 {
     begin(LIMITS("max_last_values: 3"));
     put("p.a", "1");
@@ -171,7 +171,22 @@ Test(last_values, limit_evicts_deletions_first_and_then_the_oldest_values)
     put("p.a", "2");
     put("p.d", "1");
     cr_expect_str_eq(values(">"), "p.c=1 p.a=2 p.d=1 ");
-    cr_expect_eq(stats().evicted, 3);
+    cr_expect_eq(stats().evicted, 1);
+    cr_expect_eq(stats().deletions, 2);
+}
+
+Test(last_values, deletions_keep_an_eighth_of_a_full_store_and_the_oldest_gives_way)
+{
+    begin(LIMITS("max_last_value_bytes: 100k"));
+    put("p.first", "");
+    put_many(1000, 1);
+    cr_expect_eq(stats().deletions, 1);
+    for (int i = 0; i < 1000; i++)
+        put(text_of("p.gone.%d", i), "");
+    cr_expect_eq(probe_version(account, "p.first"), 0);
+    cr_expect_neq(probe_version(account, "p.gone.950"), 0);
+    cr_expect_gt(stats().values, 380);
+    cr_expect_leq(stats().bytes, 100000);
 }
 
 Test(last_values, large_values_make_room_and_too_large_ones_are_refused)
@@ -482,7 +497,19 @@ Test(last_values, full_store_refuses_new_retained_subjects_but_replaces_and_dele
     for (int i = 0; i < 5; i++)
         retain(text_of("%d", i), "");
     cr_expect_str_eq(retained(), "a=a longer value c=2 ");
-    cr_expect_eq(stats().deletions, 2);
+    cr_expect_leq(stats().bytes, 500);
+}
+
+Test(last_values, full_store_remembers_the_latest_retained_deletions)
+{
+    begin_retaining("", 4000);
+    for (int i = 0; i < 26; i++) {
+        retain(text_of("%c", 'a' + i), "1");
+        retain(text_of("%c", 'A' + i), "");
+    }
+    cr_expect_eq(stats().values, 18);
+    cr_expect_eq(probe_version(account, "A"), 0);
+    cr_expect_neq(probe_version(account, "Z"), 0);
 }
 
 Test(last_values, retained_value_may_grow_a_little_beyond_the_limit_of_bytes)

@@ -178,6 +178,25 @@ Test(value_exchange, values_and_deletions_are_sent_with_stamps_and_ages)
                 value_ns, run, value_ns, deletion_ns, run, deletion_ns, row(run, deletion_ns)));
 }
 
+Test(value_exchange, expired_value_that_has_replaced_another_leaves_a_deletion)
+{
+    const char *expiring = " 36 41\r\nNATS/1.0\r\nMqtt-Message-Expiry: 1\r\n\r\nclose\r\n";
+    unsigned long long opened_ns;
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    say(join(0), "PUB p.a 4\r\nopen\r\n");
+    opened_ns = version_of("p.a");
+    say(join(0), text_of("HPUB p.a%sHPUB p.new%s", expiring, expiring));
+    pass(2);
+    probe_check(&fixture.broker.global);
+    b = met_node("b");
+    cr_expect_eq(count_of(fetch(b, ""), "LVAL $G p.a "), 1);
+    fake_route_say(b, lval("p.a", opened_ns, "open"));
+    cr_expect_str_eq(value_of("p.a"), "");
+    cr_expect_eq(version_of("p.new"), 0);
+}
+
 Test(value_exchange, higher_version_wins)
 {
     struct fake_route *b;
