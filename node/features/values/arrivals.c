@@ -6,19 +6,27 @@
 
 #include <sodium.h>
 
+/* The year 2106. A later time could push the following stamps beyond STAMP_NS_MAX. */
+#define BELIEVED_NS_MAX (STAMP_NS_MAX - STAMP_NS_MAX / 16)
 #define RENEWAL_PART 16 /* a new holder publishes a value again after this part of max_age */
 
+/* The stamp of a node also identifies its message. If this node replaced it, a later fetch would store the message
+ * again. So it believes nodes even if their clocks are wrong. */
 bool arrivals_believe(struct store *store, struct link *link, uint64_t time_ns)
 {
-    if (time_ns <= store->wall_ns + LEAF_AHEAD_NS_MAX ||
-        (time_ns <= store->wall_ns + AHEAD_NS_MAX && store_link_view(link).is_trusted))
+    struct store_link_view view;
+
+    if (time_ns <= store->wall_ns + LEAF_AHEAD_NS_MAX && !runs_are_ahead(store))
         return true;
-    log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu",
-                    store_link_view(link).name,
+    view = store_link_view(link);
+    if (time_ns <= store->wall_ns + (view.is_trusted ? AHEAD_NS_MAX : LEAF_AHEAD_NS_MAX))
+        return view.account == NULL || !runs_are_ahead(store);
+    log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu", view.name,
                     (unsigned long long)((time_ns - store->wall_ns) / CLOCK_NS_A_SECOND));
-    store_report(store, "The clock of another server is far ahead. last_value.wrong_clock in the "
-                        "log names it. Use NTP.");
-    return false;
+    store_report(
+        store, "Messages have times far ahead of this node's clock, so some clock is or was wrong. "
+               "The first last_value.wrong_clock in the log names the other server. Use NTP.");
+    return view.account == NULL && time_ns < BELIEVED_NS_MAX;
 }
 
 /* The same at all nodes. People may choose their names, and must not find one that uses the share of another. */
@@ -45,7 +53,7 @@ static uint64_t version_of_will(const struct store *store, uint64_t age_ns)
 
     if (known == NULL)
         return connected_ns;
-    if (known->version_ns > store->runs.clock_ns || entry_has_local_version(known))
+    if (entry_has_local_version(known))
         return 0;
     return max_of(known->version_ns + 1, connected_ns);
 }

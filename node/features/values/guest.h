@@ -97,7 +97,8 @@ enum freshness arrivals_check(struct shard *shard, struct account *account, stru
  * ids cover it, so they get a gap by a mark with a new time. Needs the lock, and the pinned subject. */
 void arrivals_mark_if_overdue(struct store *store, const struct stamp *added, bool is_refetched);
 
-/* Whether a time from <link> is not too far ahead. Otherwise it reports that. Needs the lock. */
+/* Whether to keep a time from <link>. That of another cluster is useless if it is far ahead, or if the times of this
+ * cluster are. Reports a wrong clock. Needs the lock. */
 bool arrivals_believe(struct store *store, struct link *link, uint64_t time_ns);
 
 /* --- last values: replay.c -------------------------------------------------------------------- */

@@ -91,18 +91,24 @@ void runs_free(struct store *store)
 
 /* --- stamps ----------------------------------------------------------------------------------- */
 
-void runs_follow_clock(struct store *store, const char *server_id)
+bool runs_are_ahead(const struct store *store)
+{
+    return store->runs.clock_ns > store->wall_ns + AHEAD_NS_MAX;
+}
+
+void runs_follow_clock(struct store *store, const char *server_id, uint64_t elapsed_ns)
 {
     struct runs *runs = &store->runs;
 
-    if (runs->own == 0 || runs->clock_ns > store->wall_ns + AHEAD_NS_MAX + CLOCK_NS_A_SECOND) {
-        uint64_t seed = bytes_digest(bytes_of_str(store->name), store->wall_ns + runs->own);
+    if (runs->own == 0) {
+        uint64_t seed = bytes_digest(bytes_of_str(store->name), store->wall_ns);
 
         runs->own =
             (uint32_t)max_of(bytes_digest(bytes_of_str(server_id), seed) & RUN_NODE_MASK, 8);
-        runs->clock_ns = runs->horizon_ns;
-        store->confirmations.confirmed_ns = 0;
     }
+    /* At half speed, the later message of a partition still wins, and the wall clock catches up in the end. */
+    if (runs_are_ahead(store))
+        runs->clock_ns += elapsed_ns / 2;
     runs->clock_ns = max_of(runs->clock_ns, store->wall_ns);
 }
 

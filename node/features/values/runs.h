@@ -90,8 +90,11 @@ struct run *runs_get(struct store *store, uint32_t id);
 /* Adds the run if it is missing, and this time is later than the horizon. False when out of memory. */
 bool runs_reserve(struct store *store, uint32_t id, uint64_t time_ns);
 
-/* Sets the clock, and the node's part of ids. A clock that was corrected by much begins new runs. */
-void runs_follow_clock(struct store *store, const char *server_id);
+/* Whether the times of this cluster are far ahead of the wall clock, because the clock of a node is or was wrong. */
+bool runs_are_ahead(const struct store *store);
+
+/* Sets the clock, which never goes back, and the node's part of ids. <elapsed_ns> have passed since the last call. */
+void runs_follow_clock(struct store *store, const char *server_id, uint64_t elapsed_ns);
 
 /* Stamps <count> messages for the node's own run of this kind, which may have RUN_LOCAL. Keeps a given version. */
 void runs_stamp(struct store *store, uint32_t kind, uint32_t count, struct stamp *stamp);

@@ -42,12 +42,14 @@ void store_tend_in(struct store *store, uint64_t wait_ns)
 void store_write(struct store *store, struct shard *shard)
 {
     struct shard_view view = shard_view(shard);
+    uint64_t elapsed_ns;
 
     account_lock_write(&store->lock);
-    store->now_ns = max_of(store->now_ns, view.now_ns);
+    elapsed_ns = view.now_ns - min_of(view.now_ns, store->now_ns);
+    store->now_ns += elapsed_ns;
     store->wall_ns = view.wall_ns;
     store->writer = view.index;
-    runs_follow_clock(store, view.server_id);
+    runs_follow_clock(store, view.server_id, elapsed_ns);
 }
 
 void store_write_end(struct store *store, struct shard *shard)
@@ -418,13 +420,11 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
 }
 
 /* Bodies break a tie, since stamps differ between clusters. */
-int store_compare(const struct store *store, const struct subject *s, uint64_t version_ns,
-                  struct bytes body)
+int store_compare(const struct subject *s, uint64_t version_ns, struct bytes body)
 {
     const struct entry *value = s == NULL ? NULL : s->value;
 
-    /* A value is ahead of the clock if that was corrected since. */
-    if (value == NULL || value->version_ns > store->runs.clock_ns)
+    if (value == NULL)
         return 1;
     if (version_ns != value->version_ns)
         return version_ns < value->version_ns ? -1 : 1;
@@ -536,7 +536,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     struct subject *s = store->pinned;
     struct entry_key key = {a->stamp.time_ns, a->stamp.run, (uintptr_t)s};
     bool is_kept = rule->keep > 0 && run_is_kept(key.run);
-    int order = store_compare(store, s, a->stamp.version_ns,
+    int order = store_compare(s, a->stamp.version_ns,
                               bytes_after(a->message.payload, a->message.header_len));
     uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
     struct entry *e;

@@ -30,7 +30,7 @@
 #define TICK_NS (100 * CLOCK_NS_A_MS) /* a store that changes is tended so often */
 #define NEVER UINT64_MAX
 
-/* A node does not believe a time that is further ahead of its wall clock. A leaf node has a lower limit. */
+/* A time that is further ahead of the wall clock shows a wrong clock. Times from a leaf node have a lower limit. */
 #define AHEAD_NS_MAX (300 * CLOCK_NS_A_SECOND)
 #define LEAF_AHEAD_NS_MAX (60 * CLOCK_NS_A_SECOND)
 
@@ -392,8 +392,7 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
 void store_add(struct store *store, const struct rule *rule, struct addition *addition);
 
 /* Compares a version and a body with the value of <s>, which may be NULL. Positive if these win. */
-int store_compare(const struct store *store, const struct subject *s, uint64_t version_ns,
-                  struct bytes body);
+int store_compare(const struct subject *s, uint64_t version_ns, struct bytes body);
 
 /* Removes what a history has beyond its rule. <s> must be pinned. */
 void store_trim(struct store *store, struct subject *s);

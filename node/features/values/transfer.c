@@ -357,7 +357,7 @@ static bool wins_comparison(const struct exchange *x, const struct addition *a)
     struct store *store = x->store;
     const struct subject *s = store->pinned;
 
-    if (store_compare(store, s, a->stamp.version_ns, body) <= 0)
+    if (store_compare(s, a->stamp.version_ns, body) <= 0)
         return false;
     if (!exchange_is_route(x) || s == NULL || s->value == NULL)
         return true;
@@ -448,7 +448,7 @@ static bool passes_rate_limit(struct exchange *x, const struct addition *a)
     int order;
 
     account_lock_read(&store->lock);
-    order = store_compare(store, subject_find(store, a->message.subject), a->stamp.version_ns,
+    order = store_compare(subject_find(store, a->message.subject), a->stamp.version_ns,
                           bytes_after(a->message.payload, a->message.header_len));
     account_lock_read_end(&store->lock);
     if (order <= 0 || link_pay(x->partner->link, a->message.payload.len))
@@ -457,6 +457,24 @@ static bool passes_rate_limit(struct exchange *x, const struct addition *a)
     exchange_ask_later(x);
     store_write_end(store, home);
     return false;
+}
+
+/* Replaces a stamp that the node does not believe. Ages do not depend on clocks, so the younger value wins. */
+static void check_stamp(const struct exchange *x, struct addition *a)
+{
+    struct store *store = x->store;
+
+    store_write(store, x->partner->home);
+    if (!arrivals_believe(store, x->partner->link, max_of(a->stamp.version_ns, a->stamp.time_ns))) {
+        const struct subject *s = subject_find(store, a->message.subject);
+
+        a->stamp =
+            (struct stamp){.version_ns = store->wall_ns - min_of(store->wall_ns, a->age_ns) + 1};
+        if (s != NULL && s->value != NULL &&
+            a->age_ns + UNSURE_NS < entry_age_ns(s->value, store->now_ns))
+            a->stamp.version_ns = max_of(a->stamp.version_ns, s->value->version_ns + 1);
+    }
+    store_write_end(store, x->partner->home);
 }
 
 enum status transfer_on_entry(struct exchange *x, const struct event *entry)
@@ -478,14 +496,14 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     if (exchange_is_route(x) && n[TIME] > 0 && n[TIME] >= n[VERSION])
         a.stamp = (struct stamp){.time_ns = n[TIME], .run = (uint32_t)n[RUN], .person = n[PERSON]};
     a.stamp.version_ns = max_of(n[VERSION], 1);
-    if (!may_take(x, entry->subject) || (!exchange_is_route(x) && !passes_rate_limit(x, &a)))
+    if (!may_take(x, entry->subject))
+        return STATUS_OK;
+    check_stamp(x, &a);
+    if (!exchange_is_route(x) && !passes_rate_limit(x, &a))
         return STATUS_OK;
     store_write(store, home);
     if (x->is_asked)
         x->ask_ns = store->now_ns;
-    if (!arrivals_believe(store, x->partner->link, max_of(a.stamp.version_ns, a.stamp.time_ns)))
-        a.stamp =
-            (struct stamp){.version_ns = store->wall_ns - min_of(store->wall_ns, a.age_ns) + 1};
     rule = store_open_subject(store, entry->subject, bytes_equal_str(kind, "retained"));
     is_news = rule != NULL && take_entry(x, rule, &a, bytes_equal_str(kind, "gone"));
     store_write_end(store, home);

@@ -278,6 +278,50 @@ Test(runs, messages_of_forgotten_runs_still_reach_readers_and_nodes)
     cr_expect(count_of(text, "DONE ") == 1 && count_of(text, "LVAL ") == 0, "%.200s", text);
 }
 
+/* --- wrong clocks ----------------------------------------------------------------------------- */
+
+static uint64_t corrected_ns;
+
+static uint64_t corrected_time(void)
+{
+    return corrected_ns;
+}
+
+static void correct_clock(long long seconds)
+{
+    corrected_ns = in(seconds * SECOND);
+    fixture.broker.wall_ns = corrected_time;
+}
+
+Test(runs, node_whose_clock_was_behind_has_each_message_once)
+{
+    begin_with_b(CHAT(""));
+    start_ns = in(600 * SECOND);
+    arrive(OF_B, 1);
+    say(join(0), "PUB c.a 1\r\nx\r\n");
+    correct_clock(600);
+    fake_route_say(b, entry_in(OF_B, "c.a", at(1), "1"));
+    cr_expect_str_eq(history(), "1 x ");
+}
+
+Test(runs, node_whose_clock_was_ahead_keeps_the_order_and_takes_values_of_other_clusters)
+{
+    struct leaf *leaf;
+
+    begin_with_b(CHAT(""));
+    say(join(0), "PUB c.a 1\r\n1\r\n");
+    correct_clock(-600);
+    say(join(0), "PUB c.a 1\r\n2\r\n");
+    cr_expect_str_eq(history(), "1 2 ");
+    leaf = fake_leaf_connects();
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"west\"" VERSIONS "}\r\n");
+    fake_leaf_say(leaf, text_of("%sLMSG c.a 1\r\n3\r\n", lver(in(0), 1)));
+    cr_expect_str_eq(value_of("c.a"), "3");
+    pass(2);
+    fake_leaf_say(leaf, lval("c.a", in(0), "4"));
+    cr_expect_str_eq(value_of("c.a"), "4");
+}
+
 /* --- confirmations ---------------------------------------------------------------------------- */
 
 static struct client *post(unsigned shard)

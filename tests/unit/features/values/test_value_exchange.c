@@ -109,14 +109,14 @@ Test(value_exchange, message_wins_against_all_that_its_node_has_seen)
     cr_expect_gt(version_of("p.a"), in(200 * SECOND));
 }
 
-Test(value_exchange, version_far_in_the_future_is_replaced_by_a_guess)
+Test(value_exchange, version_at_the_end_of_the_range_is_replaced_by_a_guess)
 {
     struct fake_route *b;
 
     begin(1, PRICES);
     b = met_node("b");
     fake_route_say(b, entry("p.a", STAMP_NS_MAX, "1"));
-    fake_route_sayf(b, "%sRMSG $G p.b 1\r\n2\r\n", lver(in(301 * SECOND), 1));
+    fake_route_sayf(b, "%sRMSG $G p.b 1\r\n2\r\n", lver(STAMP_NS_MAX - 1, 1));
     cr_expect_str_eq(value_of("p.a"), "1");
     cr_expect_str_eq(value_of("p.b"), "2");
     cr_expect_lt(version_of("p.a"), in(SECOND));
