@@ -43,8 +43,9 @@ struct shard_view {
     bool is_lame_duck;
     /* The node has closed its ports, and ends its clients a few at a time. Another node can take them at once. */
     bool is_handing_over;
-    bool is_leaving; /* in lame duck mode, or drained */
-    bool is_joining; /* only on the home shard: the cluster has not admitted the node yet */
+    bool is_leaving;     /* in lame duck mode, or drained */
+    bool is_joining;     /* only on the home shard: the cluster has not admitted the node yet */
+    bool has_met_nobody; /* only there, too: no node or lookup daemon has ever accepted it */
     uint64_t joining_since_ns;
     uint64_t release_by_ns; /* a drain needs all held clients to be released then; 0: none runs */
     struct random *random;  /* its numbers reveal its state, so peers must not see them */

@@ -403,7 +403,7 @@ void admission_accept(struct route *route)
     struct dial_targets *targets = &route->cluster->dial_targets;
     struct dial_target *t = NULL;
 
-    route->is_accepted = true;
+    route->is_accepted = route->cluster->admission.has_met_any = true;
     (void)link_check_protocol(&route->link, route->info.natter_proto);
     if (route->info.gateway_url != NULL)
         log_ratelimited(LOG_WARN, "cluster.gateways", "reason=\"%s\"", ADMISSION_GATEWAY_PROBLEM);

@@ -80,6 +80,7 @@ struct admission {
     enum admission_state state;
     bool is_ready;       /* stays true */
     bool greets_clients; /* of the NATS port, even if it is not ready; stays true */
+    bool has_met_any;    /* a node or a lookup daemon has accepted it; stays true */
     bool waits_for_nodes;
     bool waits_for_keys;       /* otherwise it would be ready: see key_sharing.h */
     const char *module_reason; /* the same, from unready() of a module; or NULL */

@@ -206,9 +206,15 @@ static void tend_stores(struct shard *home)
 static const char *find_unreadiness(const struct shard *home)
 {
     struct values *node = module_state(home, values_slot);
+    struct shard_view view = shard_view((struct shard *)home);
     bool is_fetching = false;
 
-    if (!shard_view((struct shard *)home).is_joining)
+    /* The node serves clients alone by now. But a rolling restart must not go on, or it erases all stored messages. */
+    if (!view.is_joining && view.has_met_nobody && view.options->lookupds.count > 0 &&
+        node->stores != NULL)
+        return "no lookup daemon or other node has answered, so the node lacks their stored "
+               "messages: start a lookup daemon";
+    if (!view.is_joining)
         return NULL;
     while (node->loading.len > 0 && !is_fetching) {
         const char *name = buffer_bytes(&node->loading).data;

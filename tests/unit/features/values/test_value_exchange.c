@@ -349,6 +349,22 @@ Test(value_exchange, new_node_is_ready_when_it_has_the_values)
     cr_expect(test_cluster.admission.is_ready);
 }
 
+Test(value_exchange,
+     node_whose_daemon_is_down_serves_clients_but_is_ready_only_when_it_meets_another)
+{
+    fixture_open(1);
+    cluster_options(&fixture.options);
+    name_lookupd(ip_of("d"), 4160);
+    cr_assert(cluster_begin());
+    pass(31);
+    cr_expect(test_cluster.admission.is_ready);
+    cr_expect_null(broker_find_unready_module(fixture.shards[0]));
+    configure(PRICES);
+    cr_expect_not_null(broker_find_unready_module(fixture.shards[0]));
+    fake_route_leaves(met_node("b"));
+    cr_expect_null(broker_find_unready_module(fixture.shards[0]));
+}
+
 Test(value_exchange, invalid_lines_close_the_route)
 {
     static const struct {
