@@ -40,6 +40,7 @@ struct shard_view {
     unsigned index;
     bool has_clients; /* on any shard */
     bool has_routes;
+    bool misses_nodes; /* some have gone without a goodbye, or none answers since the start */
     bool is_lame_duck;
     /* The node has closed its ports, and ends its clients a few at a time. Another node can take them at once. */
     bool is_handing_over;

@@ -49,8 +49,14 @@ void client_catch_up(struct client *client);
 /* Returns the name of a limit that has kept one of them out of the store, or NULL. */
 const char *client_take_refusal(struct client *client);
 
-/* True if the other nodes have those that were stored, apart from nodes that are a second late. It then appends an id
- * that covers the kept ones to <id>, if there are any. Otherwise the client sleeps, and must ask again. */
-bool client_await_stored(struct client *client, struct buffer *id);
+enum confirmation {
+    CONFIRMATION_PENDING, /* the client sleeps, and must ask again */
+    CONFIRMATION_DONE,    /* the other nodes have them, apart from nodes that are a second late */
+    CONFIRMATION_ALONE    /* no other node has them, because all are late or lost */
+};
+
+/* Asks whether those that were stored would survive this node. Unless that is pending or <id> is NULL, it appends an id
+ * that covers the kept ones to <id>, if there are any. */
+enum confirmation client_await_stored(struct client *client, struct buffer *id);
 
 #endif

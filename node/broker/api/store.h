@@ -155,7 +155,7 @@ struct store_callbacks {
     void (*moved)(struct client *client); /* perhaps to another shard */
     size_t (*client_bytes)(const struct client *client);
     const char *(*take_refusal)(struct client *client); /* these two: see history.h */
-    bool (*await)(struct client *client, struct buffer *id);
+    enum confirmation (*await)(struct client *client, struct buffer *id);
 
     /* --- routes and leaf connections. An error closes the link --- */
 

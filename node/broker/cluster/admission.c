@@ -342,6 +342,7 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
     if (admission->is_ready && !was_ready)
         admission->log_due_ns = now_ns; /* if it is alone, it serves clients now */
     log_state(admission, &tally, now_ns);
+    cluster_note_missing_nodes(cluster);
     return admission->is_ready && !was_ready;
 }
 

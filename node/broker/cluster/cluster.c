@@ -2,6 +2,7 @@
 
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/lanes.h"
+#include "node/broker/shard/broker.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -98,6 +99,22 @@ void cluster_end_outage(struct cluster *cluster, const struct route *route)
             (outage->id == route->link.id || strcmp(outage->name, route_name(route)) == 0))
             outage->until_ns = cluster->home->now_ns;
     }
+}
+
+void cluster_note_missing_nodes(const struct cluster *cluster)
+{
+    uint64_t forget_ns = (uint64_t)cluster->home->options->cluster_forget_after_ns;
+    uint64_t until_ns = 0;
+
+    for (const struct outage *o = cluster->outages; o < cluster->outages + CLUSTER_OUTAGES_MAX;
+         o++) {
+        if (o->name != NULL && o->until_ns == 0 && o->since_ns + forget_ns > until_ns)
+            until_ns = o->since_ns + forget_ns;
+    }
+    if (admission_is_alone(&cluster->admission) &&
+        (until_ns != 0 || !cluster->admission.has_met_any))
+        until_ns = UINT64_MAX;
+    cluster->home->broker->misses_nodes_until_ns = until_ns;
 }
 
 void cluster_flush(struct cluster *cluster)

@@ -137,6 +137,10 @@ struct route *cluster_find(const struct cluster *cluster, const char *server_id)
 void cluster_begin_outage(struct cluster *cluster, const struct route *lost);
 void cluster_end_outage(struct cluster *cluster, const struct route *route);
 
+/* Sets the broker's <misses_nodes_until_ns>. Call it when an outage begins, and after each decision of admission.h. The
+ * node misses a lost node for cluster.forget_after, and beyond that for as long as it is cut off from all others. */
+void cluster_note_missing_nodes(const struct cluster *cluster);
+
 /* Use these before the node closes its routes, after it has closed its clients. cluster_flush() withdraws its
  * interest from the other nodes. cluster_is_flushed() is true once no message can be on its way here. Until
  * then this node can still send on queue messages that arrive. */

@@ -606,7 +606,6 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     route->link.is_registered = false;
     cluster->client_urls_are_old = true;
     (*registered_count(cluster, route))--;
-    atomic_store(&cluster->home->broker->has_routes, cluster->registered_count > 0);
     cluster_unindex_route(cluster, route);
     gossip_update_introducer(cluster, route);
     node_sync_changed(&cluster->node_sync, now_of(cluster));
@@ -621,9 +620,12 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     if (cluster_find(cluster, id) == NULL) {
         dial_targets_route_closed(&cluster->dial_targets, id, now_of(cluster));
         cluster_begin_outage(cluster, route);
+        cluster_note_missing_nodes(cluster);
         gossip_node_lost(cluster, route);
         report_fewer_ready_nodes(cluster, route);
     }
+    /* Last, so that no other shard takes the node for one that is alone by plan. */
+    atomic_store(&cluster->home->broker->has_routes, cluster->registered_count > 0);
 }
 
 /* A node that requires TLS closes an unencrypted connection without an explanation. */

@@ -29,6 +29,7 @@ struct shard_view shard_view(struct shard *shard)
         .has_clients = shard->broker->connections > 0,
         .index = shard->index,
         .has_routes = shard->broker->has_routes,
+        .misses_nodes = shard->now_ns < shard->broker->misses_nodes_until_ns,
         .is_lame_duck = shard->broker->is_lame_duck,
         .is_handing_over = shard->broker->is_handing_over,
         .is_leaving = broker_is_leaving(shard->broker),

@@ -62,9 +62,9 @@ const char *client_take_refusal(struct client *c)
     return stored_knows(c) ? store_callbacks->take_refusal(c) : NULL;
 }
 
-bool client_await_stored(struct client *c, struct buffer *id)
+enum confirmation client_await_stored(struct client *c, struct buffer *id)
 {
-    return !stored_knows(c) || store_callbacks->await(c, id);
+    return stored_knows(c) ? store_callbacks->await(c, id) : CONFIRMATION_DONE;
 }
 
 /* --- links ------------------------------------------------------------------------------------ */

@@ -91,7 +91,8 @@ struct broker {
     _Atomic bool lacks_jetstream;   /* it was logged that no server in the cluster has JetStream */
     _Atomic uint32_t held_clients;  /* see client_hold() */
     _Atomic uint64_t release_by_ns; /* see struct shard_view */
-    _Atomic bool has_routes;        /* to other nodes; for shards that may not read <cluster> */
+    _Atomic uint64_t misses_nodes_until_ns; /* see cluster_note_missing_nodes() */
+    _Atomic bool has_routes; /* to other nodes; for shards that may not read <cluster> */
     _Atomic bool is_joining; /* it is not ready yet (cluster/admission.h); set by the runtime */
     _Atomic bool
         expects_to_join; /* the same, and it has not failed: readers of stored messages wait */

@@ -33,12 +33,13 @@ static void write_id(const struct member *m, struct buffer *out)
     account_lock_read_end(&store->lock);
 }
 
-bool confirm_await(struct client *client, struct buffer *id)
+enum confirmation confirm_await(struct client *client, struct buffer *id)
 {
     struct shard *shard = client_view(client).shard;
     struct values *node = module_state(shard, values_slot);
     struct shard_view view = shard_view(shard);
     struct guest *guest = guest_of(client);
+    bool is_alone = false;
 
     if (guest->back != NULL)
         LIST_REMOVE(guest);
@@ -50,15 +51,20 @@ bool confirm_await(struct client *client, struct buffer *id)
         store_wake(m->store, shard);
         LIST_ADD(&node->waiters[view.index], guest);
         client_sleep(client, 2 * CONFIRM_NS);
-        return false;
+        return CONFIRMATION_PENDING;
     }
     for (struct member *m = guest->members; m != NULL; m = m->other) {
-        if (m->has_kept)
+        if (m->stored_ns != 0)
+            is_alone |= view.has_routes ? m->store->confirmations.is_alone : view.misses_nodes;
+        if (m->has_kept && id != NULL)
             write_id(m, id);
         m->stored_ns = 0;
         m->has_kept = false;
     }
-    return true;
+    if (!is_alone)
+        return CONFIRMATION_DONE;
+    node->confirmed_alone++;
+    return CONFIRMATION_ALONE;
 }
 
 static void wake_waiters(const struct store *store, unsigned shard_index)
@@ -113,6 +119,7 @@ static void begin_check(struct store *store, struct shard *home)
     store_write(store, home);
     c->checked_ns = ++store->runs.clock_ns;
     c->due_ns = store->now_ns + CONFIRM_NS;
+    c->is_answered = false;
     store_write_end(store, home);
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
         if (exchange_is_route(x) && x->checked_ns == 0) {
@@ -126,10 +133,12 @@ static void begin_check(struct store *store, struct shard *home)
 static bool end_check(struct store *store, struct shard *home)
 {
     struct confirmations *c = &store->confirmations;
+    bool misses_nodes = shard_view(home).misses_nodes;
     bool waits = false;
 
     store_write(store, home);
     for (const struct exchange *x = store->exchanges; x != NULL && !waits; x = x->next) {
+        misses_nodes |= x->checked_ns > CHECK_OF_JOINING && x->partner->link != NULL;
         if (x->checked_ns != c->checked_ns || x->partner->link == NULL)
             continue;
         waits = store->now_ns < c->due_ns;
@@ -144,6 +153,7 @@ static bool end_check(struct store *store, struct shard *home)
     store_write_end(store, home);
     if (waits)
         return false;
+    c->is_alone = misses_nodes && !c->is_answered;
     c->confirmed_ns = c->checked_ns;
     c->checked_ns = 0;
     store_send_notes(store, home, shard_view(home).used_shards,
@@ -165,6 +175,8 @@ enum status confirm_on_line(struct exchange *x, struct bytes words)
     if (!bytes_take_u64(&words, UINT64_MAX, &number))
         return STATUS_BAD_ARGUMENTS;
     if (!is_check) {
+        if (number == x->store->confirmations.checked_ns && x->digest != 0)
+            x->store->confirmations.is_answered = true;
         x->checked_ns = number == x->checked_ns ? 0 : x->checked_ns;
         return STATUS_OK;
     }

@@ -17,7 +17,7 @@
 #define CONFIRM_NS CLOCK_NS_A_SECOND
 
 /* For struct store_callbacks. */
-bool confirm_await(struct client *client, struct buffer *id);
+enum confirmation confirm_await(struct client *client, struct buffer *id);
 const char *confirm_take_refusal(struct client *client);
 
 /* Handles CHECK and GOT, and ignores other lines. */

@@ -153,7 +153,9 @@ struct confirmations {
     _Atomic bool is_wanted;        /* somebody needs another check */
     _Atomic uint64_t confirmed_ns; /* the other nodes have this node's messages up to this time */
     _Atomic bool awaits_messages;  /* for the check of another node */
-    uint64_t checked_ns;           /* the same time for the running check; 0: none runs */
+    _Atomic bool is_alone; /* no node has answered the last check, although some should have */
+    uint64_t checked_ns;   /* <confirmed_ns> for the running check; 0: none runs */
+    bool is_answered;      /* that check, by a node with rules */
     uint64_t due_ns;
     uint32_t unflushed_shards;
 };
@@ -234,6 +236,7 @@ struct values {
     struct figures freed;  /* the counters of former stores */
     uint64_t peak_bytes;
     uint64_t skipped_nodes;
+    _Atomic uint64_t confirmed_alone;
     _Atomic(struct store *) woken;
     char problem[384];
     _Atomic uint64_t gaps[GAP_CAUSES];

@@ -348,6 +348,10 @@ static void put_metrics(const struct shard *home, struct buffer *out)
     metrics_put_single(out, "natter_confirmations_late_total", "counter",
                        "Times that another node did not confirm stored messages within a second.",
                        node->skipped_nodes);
+    metrics_put_single(
+        out, "natter_confirmations_alone_total", "counter",
+        "Confirmations of stored messages that no other node has, since all are late or lost.",
+        node->confirmed_alone);
 }
 
 /* --- the tables ------------------------------------------------------------------------------- */

@@ -328,9 +328,12 @@ static bool await_other_nodes(struct http_client *h)
 {
     char text[EVENT_ID_MAX];
     struct buffer id = buffer_over(text, sizeof text);
+    enum confirmation confirmation = client_await_stored(h->client, &id);
 
-    if (!client_await_stored(h->client, &id))
+    if (confirmation == CONFIRMATION_PENDING)
         return false;
+    if (confirmation == CONFIRMATION_ALONE && h->exchange->status == 204)
+        h->exchange->status = 202;
     if (id.len > 0) {
         http_put_header(&h->exchange->fields, "", bytes_of_str("Nats-Event-Id"), buffer_bytes(&id));
         buffer_put_str(&h->exchange->fields, "Access-Control-Expose-Headers: Nats-Event-Id\r\n");

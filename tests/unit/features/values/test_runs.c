@@ -342,6 +342,15 @@ static bool is_confirmed(struct client *c)
     return count_of(heard(c), "HTTP/1.1 204") == 1;
 }
 
+static bool is_confirmed_alone(struct client *c)
+{
+    const char *text;
+
+    settle();
+    text = heard(c);
+    return count_of(text, "HTTP/1.1 202 Accepted") == 1 && count_of(text, "Nats-Event-Id: ") == 1;
+}
+
 static void answer_only_check(struct fake_route *n)
 {
     const char *text = fake_route_heard(n);
@@ -377,13 +386,45 @@ Test(runs, late_node_is_skipped_until_it_has_answered)
     pass(0.9);
     cr_expect_not(is_confirmed(c));
     pass(0.1);
-    cr_expect(is_confirmed(c));
-    cr_expect(is_confirmed(post(1)));
+    cr_expect(is_confirmed_alone(c));
+    cr_expect(is_confirmed_alone(post(1)));
     answer_only_check(b);
     c = post(1);
     cr_expect_not(is_confirmed(c));
     fake_route_leaves(b);
+    cr_expect(is_confirmed_alone(c));
+}
+
+Test(runs, one_other_node_is_enough_for_204)
+{
+    struct client *c;
+
+    begin_with_b(CHAT(""));
+    fake_route_leaves(met_node("lost"));
+    met_node("slow");
+    c = post(1);
+    answer_only_check(b);
+    pass(1);
     cr_expect(is_confirmed(c));
+}
+
+Test(runs, node_answers_202_until_it_has_forgotten_its_lost_peer)
+{
+    begin_with_b(CHAT(""));
+    fixture.options.cluster_forget_after_ns = 60 * SECOND;
+    fake_route_leaves(b);
+    pass(59);
+    cr_expect(is_confirmed_alone(post(1)));
+    pass(2);
+    cr_expect(is_confirmed(post(1)));
+}
+
+Test(runs, node_whose_peer_has_left_in_order_answers_204)
+{
+    begin_with_b(CHAT(""));
+    test_cluster.routes->info.stopping = true;
+    fake_route_leaves(b);
+    cr_expect(is_confirmed(post(1)));
 }
 
 Test(runs, joining_node_is_skipped_until_it_has_read_its_transfer)
