@@ -43,8 +43,8 @@ bool client_hold_value(struct client *client, struct bytes subject, struct bytes
  * has a history. */
 void client_catch_up(struct client *client);
 
-/* The next two need a protocol with <takes_requests>. They concern the messages that were delivered since their last
- * result: see client_confirm_messages(). */
+/* The next two concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all in
+ * a protocol with <takes_requests>. See client_confirm_messages(). */
 
 /* Returns the name of a limit that has kept one of them out of the store, or NULL. */
 const char *client_take_refusal(struct client *client);

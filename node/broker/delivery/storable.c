@@ -209,6 +209,13 @@ struct event delivery_message(const struct shard *shard, uint32_t index)
     return delivery_event_of(plan_subject(d->current.plan), &d->batch.messages[index]);
 }
 
+/* Whether the publisher will ask what has become of the batch: see api/history.h. */
+static bool is_awaited(const struct client *c, const struct source *from)
+{
+    return client_protocols[c->port_kind].takes_requests ||
+           ((from->flags & MESSAGE_RETAINED) != 0 && !c->has_ended);
+}
+
 void storable_store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -221,8 +228,7 @@ void storable_store_batch(struct shard *shard)
                               .link = from->peer == NULL ? NULL : link_of(from->peer),
                               .is_retained = (from->flags & MESSAGE_RETAINED) != 0,
                               .enters_cluster = (d->current.rule.plain & TO_NODES) != 0,
-                              .is_awaited =
-                                  c != NULL && client_protocols[c->port_kind].takes_requests,
+                              .is_awaited = c != NULL && is_awaited(c, from),
                               .stamp = from->stamp};
 
     if (c != NULL && c->has_ended)

@@ -26,6 +26,7 @@ struct mqtt_client {
     struct client *client;  /* NULL before its first input */
     struct mqtt_will *will; /* or NULL */
     struct client_id_claim claim;
+    struct buffer *delayed_acks; /* see mqtt_send_delayed_acks(); or NULL */
     /* The packet ids of QoS 2 that await PUBREL. Most devices have only one at a time, and need no bitmap. */
     uint8_t *unreleased_bits;
     uint16_t unreleased_id;               /* 0: none */
@@ -53,6 +54,7 @@ uint32_t mqtt_packet_bytes_max(const struct mqtt_client *m);
 
 /* See struct protocol. */
 size_t mqtt_input(struct client *c, struct bytes in);
+void mqtt_resumed(struct client *c);
 size_t mqtt_need(const struct client *c, struct bytes rest);
 bool mqtt_may_have_message(struct bytes rest);
 uint64_t mqtt_silence_ns(const struct client *c);
@@ -76,6 +78,13 @@ void mqtt_begin_skipping(struct mqtt_client *m, const struct mqtt_packet *packet
 
 /* Returns how many of the next <len> bytes belong to that packet. Refuses it after the last one. */
 size_t mqtt_skip(struct mqtt_client *m, size_t len);
+
+/* The acknowledgement of a retained message waits until the other nodes have that message. Later acknowledgements wait
+ * behind it [MQTT-4.6.0-2]. This sends them all, or returns false: the client then sleeps, and must call it again. */
+bool mqtt_send_delayed_acks(struct mqtt_client *m);
+
+/* Frees these acknowledgements, if there are any. */
+void mqtt_drop_delayed_acks(struct mqtt_client *m);
 
 /* Handles PUBREL. */
 void mqtt_release(struct mqtt_client *m, uint16_t id);

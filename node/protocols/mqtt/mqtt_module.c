@@ -186,7 +186,7 @@ static bool open_module(struct shard *home)
     .format = &mqtt_message_format, .state_bytes = sizeof(struct mqtt_client),                     \
     .input = mqtt_input, .need = mqtt_need, .may_have_message = mqtt_may_have_message,             \
     .send_error = mqtt_send_error, .silence_ns = mqtt_silence_ns, .end = mqtt_end,                 \
-    .takes_over = client_ids_takes_over
+    .resumed = mqtt_resumed, .takes_over = client_ids_takes_over
 
 static const struct protocol protocols[] = {
     {ON_BOTH_PORTS, .label = "mqtt", .scheme = "mqtt", .tls_scheme = "mqtts",

@@ -4,11 +4,12 @@
  * reason. Closing the connection instead would make the device send the message again for ever.
  *
  * Threads    The client's shard.
- * Memory     The bitmap for QoS 2 counts like the client's subscriptions. Only a large message with properties
- *            needs an allocation. */
+ * Memory     The bitmap for QoS 2 counts like the client's subscriptions. Only a retained message, or a large one with
+ *            properties, needs an allocation. */
 #include "node/protocols/mqtt/mqtt_client.h"
 
 #include "lib/base/minmax.h"
+#include "node/broker/api/history.h"
 #include "node/protocols/mqtt/mqtt_properties.h"
 #include "node/protocols/mqtt/mqtt_topics.h"
 
@@ -100,7 +101,43 @@ static void acknowledge(struct mqtt_client *m, enum mqtt_type type, uint16_t id,
     struct buffer out = buffer_over(room, sizeof room);
 
     mqtt_put_ack(&out, type, id, code);
-    client_send(m->client, buffer_bytes(&out));
+    if (m->delayed_acks != NULL)
+        buffer_put(m->delayed_acks, buffer_bytes(&out));
+    else
+        client_send(m->client, buffer_bytes(&out));
+}
+
+/* The client is not read while they wait, so they are fewer than the packets of one read. */
+static void delay_acks(struct mqtt_client *m)
+{
+    if (m->delayed_acks != NULL)
+        return;
+    m->delayed_acks = malloc(sizeof *m->delayed_acks);
+    if (m->delayed_acks == NULL)
+        client_close(m->client, STATUS_OUT_OF_MEMORY);
+    else
+        buffer_init(m->delayed_acks, SIZE_MAX / 2);
+}
+
+void mqtt_drop_delayed_acks(struct mqtt_client *m)
+{
+    if (m->delayed_acks != NULL)
+        buffer_fini(m->delayed_acks);
+    free(m->delayed_acks);
+    m->delayed_acks = NULL;
+}
+
+bool mqtt_send_delayed_acks(struct mqtt_client *m)
+{
+    if (m->delayed_acks == NULL)
+        return true;
+    if (client_await_stored(m->client, NULL) == CONFIRMATION_PENDING)
+        return false;
+    if (m->delayed_acks->has_failed)
+        client_close(m->client, STATUS_OUT_OF_MEMORY);
+    client_send(m->client, buffer_bytes(m->delayed_acks));
+    mqtt_drop_delayed_acks(m);
+    return true;
 }
 
 static bool is_unreleased(const struct mqtt_client *m, uint16_t id)
@@ -138,6 +175,8 @@ void mqtt_release(struct mqtt_client *m, uint16_t id)
 /* PUBACK must not have MQTT_TOO_LARGE, and some libraries fail if it does. */
 static enum mqtt_code code_of_result(struct published result)
 {
+    if (result.status == STATUS_NODE_FULL) /* it was delivered, but the store has no room */
+        return MQTT_QUOTA_EXCEEDED;
     if (result.loss == LOSS_NONE)
         return MQTT_OK;
     if (result.loss == LOSS_PUBLISH_DENIED)
@@ -205,6 +244,10 @@ bool mqtt_publish(struct mqtt_client *m, const struct mqtt_packet *packet)
     result = publish_message(m, &message, 0);
     if (result.status == STATUS_MORE || result.status == STATUS_PEER_CLOSED)
         return false;
+    if (message.is_retained && client_take_refusal(m->client) != NULL)
+        result.status = STATUS_NODE_FULL;
+    else if (message.is_retained && message.qos > 0)
+        delay_acks(m);
     answer_message(m, message.qos, message.id, result);
     return true;
 }

@@ -35,6 +35,8 @@ static bool handle_packet(struct mqtt_client *m, const struct mqtt_packet *packe
     uint16_t id;
 
     client_begin_operation(m->client);
+    if (packet->type != MQTT_PUBREL && !mqtt_send_delayed_acks(m))
+        return false;
     switch (packet->type) {
     case MQTT_CONNECT:
         return mqtt_connect(m, packet);
@@ -126,7 +128,14 @@ size_t mqtt_input(struct client *c, struct bytes in)
             break;
         }
     }
+    if (m->delayed_acks != NULL && client_goes_on(c)) /* otherwise mqtt_resumed() follows */
+        mqtt_send_delayed_acks(m);
     return in.len - rest.len;
+}
+
+void mqtt_resumed(struct client *c)
+{
+    mqtt_send_delayed_acks(client_state(c));
 }
 
 size_t mqtt_need(const struct client *c, struct bytes rest)
@@ -159,6 +168,7 @@ void mqtt_end(struct client *c, enum status why)
     struct mqtt_client *m = client_state(c);
 
     mqtt_subscribe_end(m);
+    mqtt_drop_delayed_acks(m);
     mqtt_will_end(c, why);
     free(m->unreleased_bits);
 }

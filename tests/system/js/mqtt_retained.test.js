@@ -143,6 +143,20 @@ itAlone('nodes without a subscriber store retained messages, also those that sta
     await untilRetained(await mqttNode(t, 'third', { seed: second }), 'r/#', ['r/a=2', 'r/c=1']);
 });
 
+itAlone('a device that disconnects while its acknowledgement waits has no will', async (t) => {
+    const first = await mqttNode(t, 'first');
+    await publish(first, 'a', 'r/state=online');
+    const second = await mqttNode(t, 'second', { seed: first });
+    await untilRetained(second, 'r/#', ['r/state=online']);
+    const device = await join(first, 'a', { will: { topic: 'r/state', payload: 'lost', retain: true } });
+    second.signal('SIGSTOP');
+    device.write(mqtt.encode.publish('r/state', 'asleep', { retain: true, qos: 1, id: 1 }) + '\xe0\0');
+    device.close();
+    await until(async () => (await first.page('connz')).connections.length === 1);
+    second.signal('SIGCONT');
+    assert.deepEqual(await retained(first, 'r/#'), ['r/state=asleep']);
+});
+
 itAlone('a subscription during a stream of retained messages gets each from its first one on, once', async (t) => {
     const first = await mqttNode(t, 'first');
     const second = await mqttNode(t, 'second', { seed: first });
