@@ -202,15 +202,25 @@ struct ask_task {
     uint32_t to;
 };
 
+/* A device cannot be asked to move. At the end of the drain, its will would have no time to wait for its return. */
+static bool must_leave_early(struct peer *p)
+{
+    return client_of(p) != NULL && client_protocols[client_of(p)->port_kind].has_will &&
+           p->shard->broker->is_handing_over && !peer_is_ending(p);
+}
+
 static void ask_some_clients(struct task *task, struct shard *shard)
 {
     struct ask_task ask = *(struct ask_task *)task;
 
     free(task);
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        if (broker_share_has(ask.to, p->cid) && !broker_share_has(ask.from, p->cid) &&
-            p->kind->info_changed != NULL)
+        if (!broker_share_has(ask.to, p->cid) || broker_share_has(ask.from, p->cid))
+            continue;
+        if (p->kind->info_changed != NULL)
             p->kind->info_changed(p);
+        else if (must_leave_early(p))
+            peer_close_in_order(p, STATUS_SHUTDOWN);
     }
 }
 

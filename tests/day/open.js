@@ -30,16 +30,6 @@ module.exports = [{
     measured: { hang: 0, partition: 17, link: 18 },
     cause: 'A node confirms a job before the owner of its queue has it, and needs nine seconds to notice a silent owner.',
 }, {
-    rows: ['mqtt'],
-    measures: ['statuses of devices without an id wrong'],
-    measured: { update: 6, scale: 6 },
-    cause: 'A node that stops holds a will for 5 s. If the device returns with another client id, that will replaces its new status.',
-}, {
-    rows: ['mqtt'],
-    measures: ['wills at the end of a drain'],
-    measured: { update: 8, scale: 0 },
-    cause: 'A node that stops waits only 1.25 s for the last devices that it closes. mqtt.js needs a little over 1 s to return.',
-}, {
     rows: ['pages'],
     measures: ['reconnects', 'slow reconnects'],
     measured: { hang: 3 },

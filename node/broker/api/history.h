@@ -43,6 +43,13 @@ bool client_hold_value(struct client *client, struct bytes subject, struct bytes
  * has a history. */
 void client_catch_up(struct client *client);
 
+/* Whether somebody else has changed the value of <subject> after this time, on the clock of timers. */
+bool client_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns);
+
+/* Says that the client's next messages describe this earlier time. They replace no value that has overtaken them in
+ * this sense. Call it again with 0 before input() or end() returns. Each call delivers the messages so far. */
+void client_backdate(struct client *client, uint64_t time_ns);
+
 /* The next two concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all in
  * a protocol with <takes_requests>. See client_confirm_messages(). */
 

@@ -62,10 +62,11 @@ struct arrival {
     struct client *client; /* the publisher; NULL: none on this node */
     struct link *link;     /* that has brought them, or NULL */
     bool is_retained;
-    bool enters_cluster;  /* other nodes get them from this one */
-    bool is_awaited;      /* the client will call client_await_stored() */
-    uint64_t will_age_ns; /* the age of the connection whose will it is; 0: it is no will */
-    struct stamp stamp;   /* as it has come; put() completes it */
+    bool enters_cluster;   /* other nodes get them from this one */
+    bool is_awaited;       /* the client will call client_await_stored() */
+    uint64_t dated_ns;     /* see client_backdate(); 0: they describe the present */
+    uint64_t connected_ns; /* when the client has connected, on the same clock */
+    struct stamp stamp;    /* as it has come; put() completes it */
 
     /* results */
     uint64_t number;     /* grows with each change of a store on this node; 0: no rule applies */
@@ -154,7 +155,8 @@ struct store_callbacks {
     void (*forget)(struct client *client, const struct subscription *sub);
     void (*moved)(struct client *client); /* perhaps to another shard */
     size_t (*client_bytes)(const struct client *client);
-    const char *(*take_refusal)(struct client *client); /* these two: see history.h */
+    const char *(*take_refusal)(struct client *client); /* these three: see history.h */
+    bool (*is_overtaken)(struct client *client, struct bytes subject, uint64_t time_ns);
     enum confirmation (*await)(struct client *client, struct buffer *id);
 
     /* --- routes and leaf connections. An error closes the link --- */

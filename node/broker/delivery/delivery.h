@@ -122,7 +122,8 @@ struct delivery {
     struct current_batch current;
     struct batch batch; /* the messages */
     unsigned store_work;
-    bool has_request; /* a batch began with a request; the runtime resets it in each turn */
+    uint64_t dated_ns; /* see client_backdate() */
+    bool has_request;  /* a batch began with a request; the runtime resets it in each turn */
     struct delivery_results results;
     struct delivery_scratch scratch;
 

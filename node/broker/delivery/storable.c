@@ -231,9 +231,10 @@ void storable_store_batch(struct shard *shard)
                               .is_awaited = c != NULL && is_awaited(c, from),
                               .stamp = from->stamp};
 
-    if (c != NULL && c->has_ended)
-        arrival.will_age_ns =
-            1 + (shard->now_ns > c->peer.started_ns ? shard->now_ns - c->peer.started_ns : 0);
+    if (c != NULL) {
+        arrival.dated_ns = d->dated_ns;
+        arrival.connected_ns = c->peer.started_ns;
+    }
     if (!d->current.plan->is_only_retained)
         clean_batch(shard);
     if ((d->batch.messages[0].reply_len == 0 || arrival.is_retained) &&

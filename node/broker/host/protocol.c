@@ -417,6 +417,12 @@ enum loss client_confirm_messages(struct client *c)
     return loss;
 }
 
+void client_backdate(struct client *c, uint64_t time_ns)
+{
+    delivery_flush(c->peer.shard);
+    c->peer.shard->delivery->dated_ns = time_ns;
+}
+
 static void end_copies(struct shard *shard)
 {
     struct protocol_input *input = &shard->delivery->input;

@@ -57,6 +57,11 @@ bool client_hold_value(struct client *c, struct bytes subject, struct bytes body
            waiting_begin(c) && store_callbacks->hold(c, subject, body);
 }
 
+bool client_is_overtaken(struct client *c, struct bytes subject, uint64_t time_ns)
+{
+    return store_callbacks != NULL && store_callbacks->is_overtaken(c, subject, time_ns);
+}
+
 const char *client_take_refusal(struct client *c)
 {
     return stored_knows(c) ? store_callbacks->take_refusal(c) : NULL;

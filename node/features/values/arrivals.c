@@ -44,18 +44,45 @@ static uint64_t digest_person(struct client *client)
     return digest[0] % (STAMP_NS_MAX / 2) + 1;
 }
 
-/* A will replaces the value that this node knows, but no later one: its device may have published that at another node.
- * Returns 0, for the present time, if the version of the known value holds only at this node. */
-static uint64_t version_of_will(const struct store *store, uint64_t age_ns)
+static uint32_t publisher_of(struct client *client)
+{
+    return client == NULL ? 0 : (uint32_t)client_view(client).cid;
+}
+
+/* It compares the times of arrival at this node, so the clocks of other nodes do not matter. <s> may be NULL. */
+static bool has_overtaken(const struct subject *s, struct client *client, uint64_t time_ns)
+{
+    return s != NULL && s->value != NULL && s->publisher != publisher_of(client) &&
+           (int64_t)(s->value->born_ns - time_ns) > 0;
+}
+
+bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns)
+{
+    struct store *store = store_of(client_view(client).account);
+    bool is_overtaken;
+
+    if (store == NULL)
+        return false;
+    account_lock_read(&store->lock);
+    is_overtaken = has_overtaken(subject_find(store, subject), client, time_ns);
+    account_lock_read_end(&store->lock);
+    return is_overtaken;
+}
+
+/* A backdated message, such as a will, replaces the value that this node had at its time. It gets the lowest version
+ * that does so, because its device may have published a later value at another node. Returns 0, for the present time,
+ * if the version of the known value holds only at this node. */
+static uint64_t backdated_version(const struct store *store, const struct arrival *arrival)
 {
     const struct entry *known = store->pinned == NULL ? NULL : store->pinned->value;
-    uint64_t connected_ns = store->wall_ns - min_of(store->wall_ns, age_ns);
+    uint64_t since_ns = min_of(min_of(arrival->connected_ns, arrival->dated_ns), store->now_ns);
+    uint64_t earliest_ns = store->wall_ns - min_of(store->wall_ns, store->now_ns - since_ns + 1);
 
     if (known == NULL)
-        return connected_ns;
-    if (entry_has_local_version(known))
-        return 0;
-    return max_of(known->version_ns + 1, connected_ns);
+        return earliest_ns;
+    if (has_overtaken(store->pinned, arrival->client, arrival->dated_ns))
+        return min_of(known->version_ns - 1, earliest_ns);
+    return entry_has_local_version(known) ? 0 : max_of(known->version_ns + 1, earliest_ns);
 }
 
 /* Keeps the stamp of another node, and the version of another cluster. */
@@ -66,8 +93,8 @@ static void complete_stamp(struct store *store, const struct rule *rule, struct 
     if (stamp->version_ns == 0 || arrival->link == NULL ||
         !arrivals_believe(store, arrival->link, max_of(stamp->version_ns, stamp->time_ns)))
         *stamp = (struct stamp){.person = digest_person(arrival->client)};
-    if (arrival->will_age_ns != 0)
-        stamp->version_ns = version_of_will(store, arrival->will_age_ns);
+    if (arrival->dated_ns != 0)
+        stamp->version_ns = backdated_version(store, arrival);
     if (stamp->run == 0 || stamp->time_ns < stamp->version_ns)
         runs_stamp(store, rule_kind(rule) | (arrival->enters_cluster ? 0 : RUN_LOCAL),
                    arrival->count, stamp);
@@ -112,7 +139,8 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
 
     for (uint32_t i = arrival->is_kept ? 0 : arrival->count - 1; i < arrival->count; i++) {
         a = (struct addition){.message = delivery_message(shard, i),
-                              .stamp = stamp_of_message(arrival->stamp, i)};
+                              .stamp = stamp_of_message(arrival->stamp, i),
+                              .publisher = publisher_of(arrival->client)};
         if (run_is_kept(a.stamp.run))
             news_add_message(store, arrival->is_kept ? &a.message : NULL, &a.stamp);
         store_add(store, rule, &a);

@@ -90,6 +90,7 @@ void guest_free(struct client *client);
 
 void arrivals_put(struct shard *shard, struct arrival *arrival);
 bool arrivals_hold(struct client *client, struct bytes subject, struct bytes body);
+bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns);
 enum freshness arrivals_check(struct shard *shard, struct account *account, struct bytes subject,
                               uint64_t number);
 

@@ -563,7 +563,10 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         return;
     }
     a->is_new = true;
-    s->via = a->has_won ? a->via : s->via;
+    if (a->has_won) {
+        s->via = a->via;
+        s->publisher = a->publisher;
+    }
     entry_add(store, e, a->has_won);
     if (is_kept)
         roll_up(store, e);

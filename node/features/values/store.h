@@ -92,7 +92,8 @@ struct subject {
     uint64_t number;              /* of the last change of <value>: see struct arrival */
     _Atomic uint64_t seen_shards; /* that have delivered this change */
     uint32_t kept_count;
-    uint32_t via; /* the low half of the cid of the link that has brought <value>, or 0 */
+    uint32_t via;       /* the low half of the cid of the link that has brought <value>, or 0 */
+    uint32_t publisher; /* the same for a client of this node */
     uint16_t len;
     char name[];
 };
@@ -378,7 +379,8 @@ struct addition {
     struct event message;
     struct stamp stamp;
     uint64_t age_ns;
-    uint32_t via;
+    uint32_t via; /* these two: see struct subject */
+    uint32_t publisher;
     /* results */
     bool has_won;        /* it is the subject's value, perhaps since an earlier call */
     bool is_new;         /* it was added now */

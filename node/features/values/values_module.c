@@ -407,6 +407,7 @@ static const struct store_callbacks callbacks = {
     .moved = guest_moved,
     .client_bytes = guest_bytes,
     .take_refusal = confirm_take_refusal,
+    .is_overtaken = arrivals_is_overtaken,
     .await = confirm_await,
     .on_link = exchange_on_link,
     .on_drop = exchange_on_drop,

@@ -97,6 +97,13 @@ bool mqtt_publish_will(struct mqtt_client *m, const struct mqtt_publish *will, u
 /* Checks and keeps the will of a client that has just logged in, if it has one. False if it closes or waits. */
 bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect);
 
+/* Call it before each input of a client that has a will. */
+void mqtt_will_note_input(struct mqtt_client *m);
+
+/* Call it before a retained message, and client_backdate() with 0 afterwards. A status that has waited at a hung node
+ * is backdated like the will. */
+void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic);
+
 /* Forgets the will, if there is one. */
 void mqtt_drop_will(struct mqtt_client *m);
 

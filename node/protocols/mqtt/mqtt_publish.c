@@ -227,6 +227,21 @@ size_t mqtt_skip(struct mqtt_client *m, size_t len)
     return len;
 }
 
+__attribute__((noinline)) static struct published
+publish_retained(struct mqtt_client *m, const struct mqtt_publish *message)
+{
+    struct published result;
+
+    mqtt_will_note_retained(m, message->topic);
+    result = publish_message(m, message, 0);
+    client_backdate(m->client, 0);
+    if (client_take_refusal(m->client) != NULL)
+        result.status = STATUS_NODE_FULL;
+    else if (result.status == STATUS_OK && message->qos > 0)
+        delay_acks(m);
+    return result;
+}
+
 bool mqtt_publish(struct mqtt_client *m, const struct mqtt_packet *packet)
 {
     struct mqtt_publish message;
@@ -241,13 +256,9 @@ bool mqtt_publish(struct mqtt_client *m, const struct mqtt_packet *packet)
         acknowledge(m, MQTT_PUBREC, message.id, MQTT_OK);
         return true;
     }
-    result = publish_message(m, &message, 0);
+    result = message.is_retained ? publish_retained(m, &message) : publish_message(m, &message, 0);
     if (result.status == STATUS_MORE || result.status == STATUS_PEER_CLOSED)
         return false;
-    if (message.is_retained && client_take_refusal(m->client) != NULL)
-        result.status = STATUS_NODE_FULL;
-    else if (message.is_retained && message.qos > 0)
-        delay_acks(m);
     answer_message(m, message.qos, message.id, result);
     return true;
 }

@@ -118,6 +118,8 @@ size_t mqtt_input(struct client *c, struct bytes in)
     struct bytes rest = in;
 
     m->client = c;
+    if (m->will != NULL)
+        mqtt_will_note_input(m);
     while (client_goes_on(c) && rest.len > 0) {
         if (m->skipped_bytes == 0 && read_packet(m, rest, &packet)) {
             if (packet.type == MQTT_PUBLISH ? mqtt_publish(m, &packet) : handle_packet(m, &packet))

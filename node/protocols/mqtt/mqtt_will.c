@@ -6,6 +6,9 @@
  *   - until RETURN_NS after the node has hung, since the device may have done so already.
  * Meanwhile the client is held, and keeps its id. A newer claim of the same user (client_ids.h) drops the will.
  *
+ * A device may also return with another id. So its will is backdated to the time when the device may have left, and
+ * replaces no status that was published since.
+ *
  * Threads    The client's shard. The home shard notices that the node has hung.
  * Memory     A will counts like the client's subscriptions. Wills that wait share HELD_BYTES_MAX. A user's further
  *            wills get no delay once it has as much as is still free, so it leaves room for the others. */
@@ -15,6 +18,9 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
+#include "node/broker/api/history.h"
+#include "node/config/last_value_option.h"
+#include "node/protocols/mqtt/mqtt_topics.h"
 
 #include <stdlib.h>
 
@@ -29,13 +35,17 @@ struct mqtt_will {
     struct deadline deadline; /* first */
     struct mqtt_will *next, **back;
     struct client *client;
+    uint64_t
+        alive_ns; /* the device has used this connection until then, as far as the node knows */
     uint64_t ended_ns;
     uint32_t delay_s;
     uint32_t properties_len;
     uint16_t topic_len;
     uint16_t payload_len;
     bool is_retained;
-    char text[]; /* the topic, the payload, and the properties */
+    bool has_status;        /* the device has retained a message on the same topic */
+    bool is_caused_by_node; /* the connection has ended in a drain, or after a hang */
+    char text[];            /* the topic, the payload, and the properties */
 };
 
 static struct mqtt_node *node_of(const struct shard *shard)
@@ -80,7 +90,24 @@ bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect)
     memcpy(m->will->text + will.topic_len + will.payload_len, message.properties.data,
            will.properties_len);
     client_charge(m->client, (int64_t)will_bytes(&will));
+    mqtt_will_note_input(m);
     return true;
+}
+
+void mqtt_will_note_input(struct mqtt_client *m)
+{
+    struct shard *shard = client_view(m->client).shard;
+
+    m->will->alive_ns = shard_view(shard).now_ns - mqtt_input_age_ns(shard);
+}
+
+void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic)
+{
+    if (m->will == NULL || !bytes_equal(topic, bytes_of(m->will->text, m->will->topic_len)))
+        return;
+    m->will->has_status = true;
+    if (mqtt_input_age_ns(client_view(m->client).shard) > 0)
+        client_backdate(m->client, m->will->alive_ns);
 }
 
 void mqtt_drop_will(struct mqtt_client *m)
@@ -150,9 +177,24 @@ static bool keep_waiting(struct mqtt_client *m)
     due_ns = max_of(will->ended_ns + wait_ns, unsure_until_ns(node_of(shard), view.now_ns));
     if (view.release_by_ns != 0)
         due_ns = min_of(due_ns, view.release_by_ns);
+    due_ns = min_of(due_ns, session_view(m->client).expires_ns);
     return due_ns > view.now_ns && !node_of(shard)->is_stopping &&
-           client_ids_is_newest(m->client, &m->claim) &&
+           (m->claim.holder == NULL ? will->is_retained
+                                    : client_ids_is_newest(m->client, &m->claim)) &&
            timers_set(view.timers, &will->deadline.timer, min_of(due_ns, view.now_ns + LOOK_NS));
+}
+
+/* If the node has driven a device away, a new status shows that the device is back, whatever its id. In other cases the
+ * will is still delivered, since several devices may share its topic. */
+static bool has_new_status(const struct mqtt_will *will)
+{
+    char room[MQTT_SUBJECT_BYTES_MAX(LAST_VALUE_SUBJECT_MAX)];
+    struct bytes subject;
+
+    return will->is_caused_by_node && will->is_retained &&
+           will->topic_len <= LAST_VALUE_SUBJECT_MAX &&
+           mqtt_topic_to_subject(bytes_of(will->text, will->topic_len), room, &subject) &&
+           client_is_overtaken(will->client, subject, will->alive_ns);
 }
 
 /* Gives up the client id, and publishes the will unless its device is back. */
@@ -161,7 +203,7 @@ static void settle_will(struct client *c)
     struct mqtt_client *m = client_state(c);
     const struct mqtt_will *will = m->will;
 
-    if (!client_ids_release(c, &m->claim) && will != NULL) {
+    if (!client_ids_release(c, &m->claim) && will != NULL && !has_new_status(will)) {
         const char *payload = will->text + will->topic_len;
         struct mqtt_publish message = {
             .topic = bytes_of(will->text, will->topic_len),
@@ -169,7 +211,9 @@ static void settle_will(struct client *c)
             .properties = bytes_of(payload + will->payload_len, will->properties_len),
             .is_retained = will->is_retained};
 
+        client_backdate(c, will->alive_ns);
         mqtt_publish_will(m, &message, 0);
+        client_backdate(c, 0);
     }
     mqtt_drop_will(m);
 }
@@ -223,7 +267,6 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
         will->delay_s = 0;
         node->full_until_ns = shard_view(shard).now_ns + PROBLEM_NS;
     }
-    will->ended_ns = shard_view(shard).now_ns;
     will->deadline.act = on_will_timer;
     if (!keep_waiting(m))
         return false;
@@ -237,6 +280,20 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
     return true;
 }
 
+/* A silent device may have left long ago, and so may any device of a node that has hung. But if a backend writes the
+ * status of a silent device, it does so after the last input, and the will must replace that status. */
+static void note_end(struct mqtt_will *will, struct shard *shard, enum status why)
+{
+    struct shard_view view = shard_view(shard);
+    bool has_hung = view.now_ns < unsure_until_ns(node_of(shard), view.now_ns);
+
+    will->ended_ns = view.now_ns;
+    will->is_caused_by_node = has_hung || view.is_leaving;
+    if (why != STATUS_STALE || !will->has_status)
+        will->alive_ns =
+            has_hung ? max_of(will->alive_ns, node_of(shard)->hung_since_ns) : view.now_ns;
+}
+
 void mqtt_will_end(struct client *c, enum status why)
 {
     struct mqtt_client *m = client_state(c);
@@ -244,6 +301,8 @@ void mqtt_will_end(struct client *c, enum status why)
 
     if (why == STATUS_OK || (why == STATUS_SHUTDOWN && !shard_view(shard).is_lame_duck))
         mqtt_drop_will(m);
+    if (m->will != NULL)
+        note_end(m->will, shard, why);
     if (m->will == NULL || !begin_wait(m, shard))
         settle_will(c);
 }

@@ -6,12 +6,10 @@ const mqtt = require('mqtt');
 const { until } = require('../../harness');
 const { REQUEST_TIMEOUT_MS, inTime, nodeBehind, several } = require('../clients.js');
 const { Feed } = require('../feed.js');
-const { SPREAD_MS } = require('../promises.js');
 
 const DEVICES = 9;
 const DEVICES_WITHOUT_ID = 3; // like paho by default, they have another client id in each connection
 const WILL_HELD_MS = 5000; // by a node that stops
-const LAST_WILL_HELD_MS = 500; // at least, for the last devices that it closes
 
 const connected = (device) => inTime(new Promise((resolve) => device.once('connect', resolve)));
 
@@ -31,19 +29,13 @@ module.exports = async (row, site) => {
         return connected(device);
     });
 
-    const connections = [];
-    function noteWill(topic) {
-        const [away] = connections[topic.split('/')[2]].breaksIn(Date.now() - SPREAD_MS);
-        row.fault(Date.now() - away?.from >= LAST_WILL_HELD_MS ? 'wills at the end of a drain' : 'needless wills', topic);
-    }
-
     await several(DEVICES, async (i) => {
-        const connection = connections[i] = row.connection();
+        const connection = row.connection();
         const device = connectDevice(`home/status/${i}`);
         const receivers = {
             reading: readings.reader(connection).receive,
             gone: wills.reader(connection).receive,
-            status: (status, topic) => status === 'offline' && noteWill(topic),
+            status: (status, topic) => status === 'offline' && row.fault('needless wills', topic),
         };
         device.on('connect', async () => connection.arrive(await nodeBehind(site, device.stream)));
         device.on('packetreceive', ({ cmd }) => cmd === 'suback' && connection.up());

@@ -70,3 +70,110 @@ Test(retained, mqtt_5_learns_that_the_store_is_full)
     cr_expect(bytes_equal(peer_hears(p), B("\x40\3\0\1\x97")));
     cr_expect_eq(count_of(fake_route_heard(b), "CHECK "), 0, "QoS 0 does not wait");
 }
+
+/* --- wills ------------------------------------------------------------------------------------ */
+
+#define WITH_WILL(...)                                                                             \
+    open_device((struct device){.will_topic = "s", .retains_will = true, __VA_ARGS__})
+
+static struct peer *say_online(struct peer *p)
+{
+    device_sends(p, 0x31, device_is_v5(p) ? B("\0\1s\0on") : B("\0\1son"));
+    return p;
+}
+
+static void cut(struct peer *p, enum status why)
+{
+    p->shard->now_ns = fixture.now_ns;
+    peer_close(p, why);
+    fixture_part(p);
+}
+
+static void arrive_from_b(long long seconds_ago)
+{
+    pass(0.5);
+    fake_route_sayf(b, "%sRMSG $G s | _sys_.* 4\r\nback\r\n", lver(in(-seconds_ago * SECOND), 1));
+    pass(0.5);
+}
+
+static void hang(void)
+{
+    fixture.now_ns += 25 * SECOND;
+    fixture.shards[0]->now_ns = fixture.shards[1]->now_ns = fixture.now_ns;
+}
+
+static const char *final_status(void)
+{
+    pass(6);
+    fixture_carry();
+    return value_of("s");
+}
+
+Test(retained, drain_drops_the_will_of_a_device_that_returns_with_another_id_or_none)
+{
+    struct peer *devices[] = {say_online(WITH_WILL(.id = "a")), say_online(WITH_WILL())};
+    struct client *watcher = subscriber(0, "SUB s 1\r\n");
+
+    fixture.broker.is_lame_duck = true;
+    cut(devices[0], STATUS_SHUTDOWN);
+    cut(devices[1], STATUS_SHUTDOWN);
+    arrive_from_b(0);
+    cr_expect_str_eq(final_status(), "back");
+    cr_expect_str_eq(bodies(watcher), "back ");
+}
+
+Test(retained, device_that_never_returns_ends_offline_whoever_has_written_its_status)
+{
+    struct peer *p = say_online(WITH_WILL(.id = "a"));
+
+    arrive_from_b(0);
+    fixture.broker.is_lame_duck = true;
+    cut(p, STATUS_SHUTDOWN);
+    cr_expect_str_eq(final_status(), "gone");
+}
+
+Test(retained, delayed_will_loses_against_a_new_status)
+{
+    cut(say_online(WITH_WILL(.is_v5 = true, .will_delay_s = 3)), STATUS_READ_ERROR);
+    arrive_from_b(0);
+    cr_expect_str_eq(final_status(), "back");
+}
+
+Test(retained, will_of_a_silent_connection_is_delivered_but_loses_against_a_new_status)
+{
+    struct peer *p = say_online(WITH_WILL(.id = "a"));
+    struct client *watcher = subscriber(0, "SUB s 1\r\n");
+
+    arrive_from_b(0);
+    cut(p, STATUS_STALE);
+    cr_expect_str_eq(final_status(), "back");
+    cr_expect_str_eq(bodies(watcher), "back gone ");
+}
+
+Test(retained, will_of_a_silent_device_replaces_the_status_that_a_backend_writes)
+{
+    struct peer *p = WITH_WILL(.id = "a");
+
+    arrive_from_b(0);
+    cut(p, STATUS_STALE);
+    cr_expect_str_eq(final_status(), "gone");
+}
+
+Test(retained, status_and_will_that_have_waited_at_a_hung_node_lose_against_a_new_status)
+{
+    struct peer *p = say_online(WITH_WILL(.id = "a"));
+
+    hang();
+    cut(say_online(p), STATUS_PEER_CLOSED);
+    arrive_from_b(10);
+    cr_expect_str_eq(final_status(), "back");
+}
+
+Test(retained, device_that_has_died_during_a_hang_ends_offline)
+{
+    struct peer *p = say_online(WITH_WILL(.id = "a"));
+
+    hang();
+    cut(say_online(p), STATUS_PEER_CLOSED);
+    cr_expect_str_eq(final_status(), "gone");
+}

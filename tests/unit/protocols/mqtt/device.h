@@ -21,6 +21,7 @@ struct device {
     uint8_t session_expiry_s;
     bool is_v5;
     bool keeps_session;
+    bool retains_will;
 };
 
 static inline void device_put_u16(struct buffer *out, size_t number)
@@ -79,7 +80,7 @@ static inline void device_connects(struct peer *p, struct device d)
     device_put_string(&body, "MQTT");
     device_put_u16(&body, (d.is_v5 ? 0x500u : 0x400u) | (has_user ? 0x80u : 0) |
                               (has_password ? 0x40u : 0) | (d.will_topic != NULL ? 4u : 0) |
-                              (d.keeps_session ? 0 : 2u));
+                              (d.retains_will ? 0x20u : 0) | (d.keeps_session ? 0 : 2u));
     device_put_u16(&body, d.keep_alive_s);
     if (d.is_v5)
         device_put_seconds(&body, 0x11, d.session_expiry_s);

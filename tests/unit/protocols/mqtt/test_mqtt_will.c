@@ -168,6 +168,16 @@ Test(mqtt_will, draining_node_waits_five_seconds_but_not_beyond_its_exit)
     cr_assert_eq(wills_within(0.2), 1);
 }
 
+Test(mqtt_will, delay_ends_when_the_token_expires)
+{
+    struct peer *p = open_device(1, DEVICE(.will_delay_s = 60));
+
+    p->expires_ns = fixture.now_ns + 3 * CLOCK_NS_A_SECOND;
+    cut(p);
+    cr_assert_eq(wills_within(2.9), 0);
+    cr_assert_eq(wills_within(0.2), 1);
+}
+
 Test(mqtt_will, node_that_stops_ends_the_delay)
 {
     cut(open_device(1, DEVICE(.will_delay_s = 60)));
