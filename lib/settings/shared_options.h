@@ -122,6 +122,9 @@
 /* The program checks the block with check_tls() (checks.h). Options that only some ports have, such as handshake_first,
  * are rows of the program's own table. */
 #define TLS_OPTIONS(block, in_section, field, flag)                                                \
+    TLS_OPTIONS_WITH_TIMEOUT(block, in_section, field, flag, 2 * SECONDS)
+
+#define TLS_OPTIONS_WITH_TIMEOUT(block, in_section, field, flag, default_ns)                       \
     {block "cert_file", NULL, flag("tlscert"), flag("<file>"), in_section, OPTION_TEXT,            \
      FIELD(field.cert_file), .default_label = "none", .is_never_empty = true,                      \
      .is_reloadable = true,                                                                        \
@@ -166,7 +169,7 @@
      .help = "Maximum number of TLS handshakes per second. Further connections are closed and "    \
              "counted. 0 means unlimited"},                                                        \
     {block "timeout", NULL, NULL, NULL, in_section, OPTION_DURATION, FIELD(field.timeout_ns),      \
-     .default_number = 2 * SECONDS, .min = MILLISECONDS,                                           \
+     .default_number = (default_ns), .min = MILLISECONDS,                                          \
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,                    \
      .is_reloadable = true, .help = "Time limit for the TLS handshake. A number means seconds"}
 

@@ -207,7 +207,9 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
 {
     if (p->blocked_ns != 0 && now_ns >= next_socket_check_ns(p)) {
         check_socket_progress(p);
-        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule || is_busy_server(p))
+        /* A client that must speak has chosen itself how long it may pause. */
+        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule || is_busy_server(p) ||
+            p->kind->ping_rules(p).must_speak)
             p->blocked_ns = now_ns;
         else if (now_ns >= next_socket_check_ns(p))
             return STATUS_SLOW_DEADLINE;

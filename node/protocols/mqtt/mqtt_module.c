@@ -53,7 +53,8 @@ static const struct option option_rows[] = {
      .choices = REFUSE_UNSUPPORTED_CHOICES, .is_reloadable = true,
      .help = "With harmful, refuse devices that ask for a session. With all, also close those that "
              "subscribe at QoS 1 or 2"},
-    TLS_OPTIONS("mqtt.tls.", 0, port.tls, TLS_NO_FLAG),
+    /* A microcontroller on a mobile network needs many seconds for a handshake. */
+    TLS_OPTIONS_WITH_TIMEOUT("mqtt.tls.", 0, port.tls, TLS_NO_FLAG, 30 * SECONDS),
     {"mqtt.tls.verify_and_map", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(port.tls_names_users),
      .help = "Log in MQTT clients by their certificate. Implies verify"},
     {"websocket.mqtt", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(is_on_websocket),

@@ -178,6 +178,19 @@ Test(mqtt_will, delay_ends_when_the_token_expires)
     cr_assert_eq(wills_within(0.2), 1);
 }
 
+Test(mqtt_will, device_may_stop_reading_within_its_keep_alive)
+{
+    struct peer *p = open_device(0, DEVICE(.keep_alive_s = 20));
+
+    device_subscribes(p, "a");
+    say_large(watcher, "a", 'x', 100000);
+    peer_takes(p, 10);
+    pass(29);
+    cr_assert_not(peer_is_closing(p));
+    pass(2);
+    cr_assert_eq(p->status, STATUS_STALE);
+}
+
 Test(mqtt_will, node_that_stops_ends_the_delay)
 {
     cut(open_device(1, DEVICE(.will_delay_s = 60)));
