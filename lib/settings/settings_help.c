@@ -195,14 +195,16 @@ static void write_option_row(const struct settings_program *program, FILE *out,
             option->zero_is_default ? " 0 means the default." : "");
 }
 
-/* Whether <option>, such as cluster.tls.verify, has the description of its namesake in the block tls. */
+/* Whether <option>, such as cluster.tls.verify, has the description and the default of its namesake in the block
+ * tls. */
 static bool repeats_tls_option(const struct settings_program *program, const struct option *option)
 {
     const char *name = strstr(option->name, ".tls.");
 
     for (size_t i = 0; name != NULL && i < program->option_count; i++) {
         if (strcmp(program->options[i].name, name + 1) == 0)
-            return strcmp(program->options[i].help, option->help) == 0;
+            return strcmp(program->options[i].help, option->help) == 0 &&
+                   program->options[i].default_number == option->default_number;
     }
     return false;
 }
