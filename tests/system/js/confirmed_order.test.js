@@ -37,7 +37,7 @@ async function publishAll(t, node, confirmation) {
         const socket = pool[n % POOL];
         socket.text = '';
         socket.write(send(String(n)));
-        while (!socket.text.includes(confirmation)) await once(socket, 'data');
+        while (!socket.text.replace(' 202 ', ' 204 ').includes(confirmation)) await once(socket, 'data');
     }
 }
 

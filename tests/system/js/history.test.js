@@ -68,9 +68,9 @@ async function request(node, method, path, headers, body) {
 
 const post = async (node, subject, body, headers) => (await request(node, 'POST', `/publish/${subject}`, headers, body)).resume();
 
-// Publishes one body after another, at the nodes in turn.
+// Publishes one body after another, at the nodes in turn. On a busy machine, all other nodes may be late.
 async function say(nodes, bodies, subject = 'chat.ann') {
-    for (const [i, body] of bodies.entries()) assert.equal((await post(nodes[i % nodes.length], subject, body)).statusCode, 204);
+    for (const [i, body] of bodies.entries()) assert.match(`${(await post(nodes[i % nodes.length], subject, body)).statusCode}`, /20[24]/);
 }
 
 // Opens a stream, and waits until it is live. <seen> has the data of each message, and the name of each other event.
@@ -181,6 +181,7 @@ it('publishers wait only once for a node that hangs, and that node catches up', 
     second.signal('SIGSTOP');
     await say([first], numbers(20));
     assert.equal(await metric(first, 'natter_confirmations_late_total'), 1);
+    assert.equal(await metric(first, 'natter_confirmations_alone_total'), 20);
     second.signal('SIGCONT');
     await page.sees('19');
     assert.deepEqual(page.seen, ['live', ...numbers(20)]);

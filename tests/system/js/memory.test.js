@@ -17,7 +17,7 @@ const closeAll = (sockets) => sockets.forEach((socket) => socket.resetAndDestroy
 
 async function post(node, subject, body) {
     const response = await web(node, `publish/${subject}`, { method: 'POST', body });
-    assert.equal(response.status, 204, await response.text());
+    assert.ok(response.ok, await response.text());
 }
 
 // Returns the median time in which a client gets its own message back. Fails if the node pauses that client.

@@ -19,6 +19,7 @@ const [itAlone, itMixed] = other ? [() => {}, it] : [it, () => {}];
 // <seed> is a node of the same cluster. A node with a <hub> logs in there as <hubUser>.
 async function mqttNode(t, name, { seed, hub, hubUser = 'a', more = '', program } = {}) {
     const config = (node) => `server_name: ${name}
+        http: "127.0.0.1:${node.httpPort}"
         authorization { timeout: 45 }
         accounts {
             A { users: [ { user: a, password: x },

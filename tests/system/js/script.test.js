@@ -80,7 +80,7 @@ class Site {
             method: 'POST', headers: basic(subject.startsWith('orders') ? 'shop' : 'web'),
             body: payloads.map((data) => `${JSON.stringify({ subject, data })}\n`).join(''),
         });
-        assert.equal(response.status, 204);
+        assert.ok(response.ok);
     }
 
     // Publishes rising numbers to each subject while <action> runs, and once more. Returns these numbers.

@@ -67,7 +67,7 @@ Test(retained, mqtt_5_learns_that_the_store_is_full)
     device_sends(p, 0x31, B("\0\1s\0m"));
     device_sends(p, 0x31, B("\0\1t\0m"));
     device_sends(p, 0x33, B("\0\1u\0\1\0m"));
-    cr_expect(bytes_equal(peer_hears(p), B("\x40\3\0\1\x97")));
+    cr_expect(bytes_equal(peer_hears(p), B("\x40\4\0\1\x97\0")));
     cr_expect_eq(count_of(fake_route_heard(b), "CHECK "), 0, "QoS 0 does not wait");
 }
 

@@ -412,6 +412,7 @@ Test(runs, node_answers_202_until_it_has_forgotten_its_lost_peer)
 {
     begin_with_b(CHAT(""));
     fixture.options.cluster_forget_after_ns = 60 * SECOND;
+    fake_route_say(b, "RS+ $G c.>\r\n");
     fake_route_leaves(b);
     pass(59);
     cr_expect(is_confirmed_alone(post(1)));
@@ -422,6 +423,7 @@ Test(runs, node_answers_202_until_it_has_forgotten_its_lost_peer)
 Test(runs, node_whose_peer_has_left_in_order_answers_204)
 {
     begin_with_b(CHAT(""));
+    fake_route_say(b, "RS+ $G c.>\r\n");
     test_cluster.routes->info.stopping = true;
     fake_route_leaves(b);
     cr_expect(is_confirmed(post(1)));

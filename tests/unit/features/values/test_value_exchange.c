@@ -361,7 +361,7 @@ Test(value_exchange,
     cr_expect_null(broker_find_unready_module(fixture.shards[0]));
     configure(PRICES);
     cr_expect_not_null(broker_find_unready_module(fixture.shards[0]));
-    fake_route_leaves(met_node("b"));
+    fake_route_say(met_node("b"), "RS+ $G p.>\r\n");
     cr_expect_null(broker_find_unready_module(fixture.shards[0]));
 }
 
