@@ -123,7 +123,8 @@ struct lost {
 void lost_count(struct shard *shard, const struct lost *lost);
 
 /* Publishes a copy of a lost message to <subject>, with the headers of the option "unrouted". It may reach another
- * queue, so a message that is such a copy gets no second one. Not within a delivery. */
+ * queue, so a message that is such a copy gets no second one. It may be stored, so <subject> must come from the
+ * configuration. It has no header that would end it or other stored messages. Not within a delivery. */
 void unrouted_publish_dead_letter(struct shard *shard, const struct lost *lost,
                                   const struct event *message, struct bytes subject);
 

@@ -7,18 +7,27 @@
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 
+#define OWN_HEADERS UNROUTED_HEADER_PREFIX, "Nats-Trace-"
+
+struct unrouted_copy {
+    struct bytes subject;
+    const char *reason;
+    size_t payload_max;         /* a larger copy has only its own headers */
+    const char *const *dropped; /* headers of the original */
+    uint8_t flags;
+};
+
 /* Writes the payload of the copy into the writer's block, without committing it. False when out of memory. */
-static bool write_payload(struct shard *shard, const struct event *e, const char *reason,
-                          bool is_whole, struct event *copy)
+static bool write_payload(struct shard *shard, const struct event *e,
+                          const struct unrouted_copy *how, bool is_whole, struct event *copy)
 {
-    static const char *const dropped[] = {UNROUTED_HEADER_PREFIX, "Nats-Trace-", NULL};
     char size[BYTES_U64_MAX];
     struct headers_field added[] = {{UNROUTED_HEADER_PREFIX "Subject", e->subject},
-                                    {UNROUTED_HEADER_PREFIX "Reason", bytes_of_str(reason)},
+                                    {UNROUTED_HEADER_PREFIX "Reason", bytes_of_str(how->reason)},
                                     {is_whole ? NULL : UNROUTED_HEADER_PREFIX "Size",
                                      bytes_of(size, bytes_put_u64(size, e->payload.len))},
                                     {0}};
-    struct headers_change change = {added, dropped};
+    struct headers_change change = {added, how->dropped};
     struct bytes headers = bytes_of(e->payload.data, is_whole ? e->header_len : 0);
     struct bytes body = bytes_after(e->payload, is_whole ? e->header_len : e->payload.len);
     char *text = writer_reserve(&shard->writer, headers_rewrite_room(headers, &change) + body.len);
@@ -32,12 +41,6 @@ static bool write_payload(struct shard *shard, const struct event *e, const char
     return true;
 }
 
-struct unrouted_copy {
-    struct bytes subject;
-    const char *reason;
-    size_t payload_max; /* a larger copy has only its own headers */
-};
-
 static void publish_copy(struct shard *shard, const struct source *source, const struct event *e,
                          const struct unrouted_copy *how)
 {
@@ -47,10 +50,10 @@ static void publish_copy(struct shard *shard, const struct source *source, const
     struct block *held;
 
     from.left_accounts.len = 0;
-    from.flags = storable_answer_flags(how->subject);
+    from.flags = how->flags;
     delivery_flush(shard);
-    if (!write_payload(shard, e, how->reason, true, &copy) ||
-        (copy.payload.len > max && !write_payload(shard, e, how->reason, false, &copy)) ||
+    if (!write_payload(shard, e, how, true, &copy) ||
+        (copy.payload.len > max && !write_payload(shard, e, how, false, &copy)) ||
         copy.payload.len > max)
         return;
     held = shard->writer.block;
@@ -84,7 +87,9 @@ bool unrouted_publish(struct client *c, const struct event *e)
                                     .reason = service_import_matches(c->account, e->subject)
                                                   ? "no_service"
                                                   : "no_subscriber",
-                                    .payload_max = c->peer.limits.payload_max});
+                                    .payload_max = c->peer.limits.payload_max,
+                                    .dropped = (const char *const[]){OWN_HEADERS, NULL},
+                                    .flags = storable_answer_flags(mapped.subject)});
     }
     return !step_is_over(shard, STEP_VISITS_AN_OPERATION);
 }
@@ -93,8 +98,12 @@ void unrouted_publish_dead_letter(struct shard *shard, const struct lost *lost,
                                   const struct event *message, struct bytes subject)
 {
     static const char mark[] = "\n" UNROUTED_HEADER_PREFIX "Reason:";
+    /* With all of MESSAGE_EXPIRY_HEADER, these would be too long for headers_find(). */
+    static const char *const dropped[] = {OWN_HEADERS, JOB_TTL_HEADER, "Mqtt-Message-",
+                                          ROLLUP_HEADER, NULL};
     struct unrouted_copy how = {subject, loss_name(lost->reason),
-                                account_payload_max(lost->account, shard->options->max_payload)};
+                                account_payload_max(lost->account, shard->options->max_payload),
+                                dropped, 0};
 
     if (memmem(message->payload.data, message->header_len, mark, sizeof mark - 1) == NULL)
         publish_copy(shard, &(struct source){.account = lost->account, .kind = SOURCE_RESPONSE},

@@ -669,3 +669,22 @@ Test(work_queue, no_job_vanishes_uncounted_when_memory_runs_out)
         begin();
     }
 }
+
+Test(work_queue, dead_letter_is_stored_without_the_headers_that_remove_messages)
+{
+    const char *headers = "NATS/1.0\r\nNatter-TTL: 1s\r\nNats-Rollup: sub\r\n"
+                          "Mqtt-Message-Expiry: 1\r\nOwn: x\r\n\r\n";
+    struct client *late;
+    const char *text;
+
+    begin_with(RULE("dead_letter: dead") "last_value: [{subject: dead, keep: 9}]");
+    sayf(publisher, "HPUB jobs.a %zu %zu\r\n%s1\r\n", strlen(headers), strlen(headers) + 1,
+         headers);
+    wait_for(2);
+    wait_for(2);
+    late = join(2);
+    say(late, "SUB dead 1\r\n");
+    text = heard(late);
+    expect_part(text, "Own: x\r\n");
+    cr_expect(strstr(text, "TTL") == NULL && strstr(text, "Rollup") == NULL, "%s", text);
+}
