@@ -36,6 +36,7 @@ struct counts {
     int64_t perhaps;
     int64_t depth;
     int64_t in_flight;
+    bool needs_room; /* jobs wait for a worker, and not only for an inbox; not in sums */
 };
 
 /* A node takes its counters with it, so the oracle copies them after each turn. */
@@ -89,7 +90,8 @@ static void copy_stats(const struct work_queue_stats *s, void *arg)
                                             .unfinished = (int64_t)(s->timed_out + gone),
                                             .gone = (int64_t)gone,
                                             .depth = (int64_t)s->depth,
-                                            .in_flight = (int64_t)s->in_flight};
+                                            .in_flight = (int64_t)s->in_flight,
+                                            .needs_room = s->depth > s->arriving};
 }
 
 static void copy_counters(struct sim_node *node)
@@ -275,7 +277,7 @@ static bool are_on_one_side(const struct sim_node *a, const struct sim_node *b)
 static bool reaches_waiting_jobs(const struct sim_node *node)
 {
     for (const struct sim_node *n = o.sim->nodes; n < o.sim->nodes + o.sim->node_count; n++) {
-        if (job_oracle_depth(n) > 0 && are_on_one_side(node, n))
+        if (sim_node_runs(n) && o.nodes[n->host.index].queue.needs_room && are_on_one_side(node, n))
             return true;
     }
     return false;

@@ -116,7 +116,7 @@ struct queue_node {
     uint64_t score;
     uint64_t rank;
     uint64_t flags;
-    bool announces;           /* locked: the group, for its queue */
+    bool announces;           /* locked: the group, for its queue; or it has until a moment ago */
     uint64_t last_stamp;      /* <arrived_ns> there of the last job from it */
     uint64_t last_arrived_ns; /* the same here */
 };

@@ -243,6 +243,20 @@ static void drop_node(struct work_queue *q, struct queue_node **at)
     free(node);
 }
 
+/* The node's RS- follows its NODE line. A job that went there in between could arrive after that node has stopped. */
+static void settle_node(struct work_queue *q, struct queue_node *node)
+{
+    if (!node->announces || (node->flags & NODE_ANNOUNCES) != 0)
+        return;
+    if (queue_now_ns(q) < q->settled_ns) {
+        queue_look_at(q, q->settled_ns);
+        return;
+    }
+    lock_plans(q);
+    node->announces = false;
+    account_lock_write_end(q->owned_by->lock);
+}
+
 /* A job only moves on to a node with a higher rank or score, so it does not circle. */
 static void choose_owner(struct work_queue *q, uint64_t rank)
 {
@@ -255,6 +269,7 @@ static void choose_owner(struct work_queue *q, uint64_t rank)
             drop_node(q, at);
             continue;
         }
+        settle_node(q, node);
         if (node->rank > rank || (node->rank == rank && node->score > score)) {
             owner = node;
             rank = node->rank;
@@ -276,12 +291,13 @@ static void choose_owner(struct work_queue *q, uint64_t rank)
 static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
 {
     uint64_t now_ns = queue_now_ns(q);
+    bool is_needed = q->owner == NULL || (q->owner->flags & NODE_ANNOUNCES) == 0;
 
-    if (q->owner == NULL || !q->owner->announces || !announces) {
+    if (is_needed || !announces) {
         q->withdraw_ns = 0;
         if (rank == RANK_STOPPING)
             return announces && q->owner != NULL;
-        return q->owner == NULL || !q->owner->announces;
+        return is_needed;
     }
     if (q->withdraw_ns == 0)
         q->withdraw_ns = now_ns + OVERLAP_NS;
@@ -419,11 +435,11 @@ static enum status on_node(struct work_queue *q, struct link *link, const uint64
 
     if (node == NULL)
         return STATUS_OUT_OF_MEMORY;
-    if (is_new || announces != node->announces) {
+    if (is_new || announces != ((node->flags & NODE_ANNOUNCES) != 0)) {
         lock_plans(q);
         node->cid = link_view(link).cid;
         node->score = score_of(q, link_view(link).info->server_id);
-        node->announces = announces;
+        node->announces |= announces;
         *at = node;
         account_lock_write_end(q->owned_by->lock);
         q->settled_ns = queue_now_ns(q) + SETTLING_NS;

@@ -538,10 +538,14 @@ void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
             const struct job *oldest = q->waiting.oldest;
+            struct work_queue_stats stats = q->stats;
 
-            q->stats.oldest_ns = oldest == NULL ? 0 : job_age_ns(oldest, queue_now_ns(q));
+            for (const struct job *job = q->arriving.oldest; job != NULL; job = job->newer)
+                stats.arriving++;
+            stats.depth += stats.arriving;
+            stats.oldest_ns = oldest == NULL ? 0 : job_age_ns(oldest, queue_now_ns(q));
             if (!q->is_removed)
-                visit(&q->stats, arg);
+                visit(&stats, arg);
         }
     }
 }

@@ -17,7 +17,8 @@ struct work_queue_stats {
     const char *group;
     bool is_owner;
     uint64_t depth;     /* jobs that wait here; other nodes than the owner pass them on at once */
-    uint64_t bytes;     /* their memory, which max_pending limits */
+    uint64_t arriving;  /* those of them that wait for the subscription of an inbox */
+    uint64_t bytes;     /* the memory of the others, which max_pending limits */
     uint64_t oldest_ns; /* the age of the oldest; 0: there is none */
     uint64_t in_flight; /* at this node's workers */
     uint64_t workers;   /* subscriptions of this node's clients */

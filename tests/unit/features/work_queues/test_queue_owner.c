@@ -315,3 +315,26 @@ Test(shared_queue, waiting_job_does_not_reach_the_plain_subscribers_of_a_nats_se
     expect_part(fake_route_heard(b), "RMSG $G jobs.b | w 1\r\n");
     cr_expect_eq(stats().depth, 1);
 }
+
+Test(shared_queue, interest_of_a_former_owner_is_no_member_until_it_has_settled)
+{
+    struct fake_route *b;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "1 1");
+    fake_route_say(b, "RS+ $G jobs.> w 1\r\n");
+    wait_for(1);
+    fake_route_say(b, WQ "NODE 1 0\r\n"); /* RS- would follow, unless it has a real member */
+    say(publisher, JOB("a", "1"));
+    cr_expect_eq(stats().depth, 1);
+    wait_for(1.1);
+    expect_part(fake_route_heard(b), "RMSG $G jobs.a ");
+}
+
+Test(shared_queue, depth_includes_the_jobs_that_wait_for_an_inbox)
+{
+    begin_with(RULE(""));
+    fake_route_say(node_with_rule("b", "1 0"),
+                   "MMSG $G jobs.a work_queues w 0 0 0 5 0 4 unknown 0 1\r\n1\r\n");
+    cr_expect_eq(stats().depth, 1);
+}
