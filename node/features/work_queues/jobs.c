@@ -21,6 +21,10 @@
 
 #define UNWANTED_NS (5 * CLOCK_NS_A_SECOND) /* a requester has so long to reconnect */
 
+#define OUTAGE_NS (500 * CLOCK_NS_A_MS) /* a shorter time without workers leaves no backlog */
+#define BACKLOG_SHARE 10                /* the backlog gets at least one of so many turns */
+#define PASSING_CHOICES_MAX 128         /* a worker looks at so many jobs behind the backlog */
+
 static size_t bytes_of_job(const struct job *job)
 {
     return max_of(sizeof *job + job->subject_len + job->reply_len + job->size, SMALL_JOB_BYTES);
@@ -104,6 +108,72 @@ struct job *job_copy(struct work_queue *q, const struct job *job, const struct e
     return copy;
 }
 
+/* --- the backlog ------------------------------------------------------------------------------ */
+
+static bool is_backlog(const struct work_queue *q, const struct job *job)
+{
+    return job->arrived_ns < q->backlog_until_ns && job->reply_len > 0 && job->ttl_ns == UINT64_MAX;
+}
+
+/* Workers return one by one, so each of them extends a backlog. A new owner does not know its workers at once. */
+void jobs_note_new_worker(struct work_queue *q)
+{
+    const struct job *oldest = q->waiting.oldest;
+
+    if (oldest != NULL &&
+        queue_now_ns(q) >= max_of(oldest->arrived_ns, q->owned_since_ns) + OUTAGE_NS &&
+        (is_backlog(q, oldest) || !workers_match(q, oldest)))
+        q->backlog_until_ns = q->waiting.newest->arrived_ns + 1;
+}
+
+/* Returns the oldest job that is not in the backlog, or NULL. */
+static struct job *skip_backlog(struct work_queue *q)
+{
+    struct job *job = q->past_backlog != NULL ? q->past_backlog : q->waiting.oldest;
+
+    for (; job != NULL && is_backlog(q, job); job = job->newer)
+        q->past_backlog = job;
+    return job;
+}
+
+struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job)
+{
+    struct work_queue *q = w->queue;
+    struct job *other;
+
+    if (!is_backlog(q, job) || q->last_request_ns < q->backlog_until_ns)
+        return job;
+    other = ++q->passes < BACKLOG_SHARE ? skip_backlog(q) : NULL;
+    for (int i = 0; other != NULL && i < PASSING_CHOICES_MAX; i++, other = other->newer) {
+        if (!is_backlog(q, other) && worker_accepts(w, other)) {
+            q->passed_ns = queue_now_ns(q);
+            return other;
+        }
+    }
+    q->passes = 0;
+    return job;
+}
+
+/* No request may expire because other jobs have passed it. */
+uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job)
+{
+    uint64_t wait_ns = (uint64_t)q->rule.max_wait_ns;
+    uint64_t longest_ns =
+        min_of(BACKLOG_SHARE * wait_ns, CLOCK_NS_A_SECOND * 60 * INTAKE_WAIT_MINUTES_MAX);
+
+    if (!is_backlog(q, job) || q->passed_ns < job->arrived_ns)
+        return job->arrived_ns + wait_ns;
+    return min_of(q->passed_ns + wait_ns, job->arrived_ns + longest_ns);
+}
+
+struct job *jobs_next_to_expire(struct work_queue *q)
+{
+    struct job *oldest = q->waiting.oldest;
+    struct job *other = skip_backlog(q);
+
+    return other != NULL && job_expiry_ns(q, other) < job_expiry_ns(q, oldest) ? other : oldest;
+}
+
 /* --- the order -------------------------------------------------------------------------------- */
 
 /* Such jobs come in runs that are in order, so the search begins at the previous one. */
@@ -120,6 +190,9 @@ static void insert_early(struct work_queue *q, struct job *job)
     *(later->older == NULL ? &q->waiting.oldest : &later->older->newer) = job;
     later->older = job;
     q->inserted = job;
+    if (q->past_backlog != NULL && job->arrived_ns < q->past_backlog->arrived_ns &&
+        !is_backlog(q, job))
+        q->past_backlog = job;
     for (struct job_worker *w = q->has_marks ? q->workers : NULL; w != NULL; w = w->next)
         w->cursor = NULL;
     q->has_marks = false;
@@ -131,6 +204,8 @@ void job_insert(struct work_queue *q, struct job *job)
         QUEUE_ADD(&q->waiting, job);
     else
         insert_early(q, job);
+    if (job->reply_len > 0)
+        q->last_request_ns = max_of(q->last_request_ns, job->arrived_ns);
     q->stats.depth++;
     q->stats.bytes += bytes_of_job(job);
 }
@@ -144,6 +219,8 @@ void job_unlink(struct work_queue *q, struct job *job)
     job->is_marked = false;
     if (q->inserted == job)
         q->inserted = job->older;
+    if (q->past_backlog == job)
+        q->past_backlog = job->older;
     if (q->reviewed == job)
         q->reviewed = job->newer;
     QUEUE_REMOVE(&q->waiting, job);

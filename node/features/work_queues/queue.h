@@ -152,6 +152,14 @@ struct work_queue {
     bool has_marks;            /* a worker may have a cursor */
     bool has_refusals;         /* a job may have <refused> */
 
+    /* The backlog: see jobs_note_new_worker(). */
+    uint64_t owned_since_ns;
+    uint64_t backlog_until_ns; /* its requests have arrived before this time */
+    uint64_t last_request_ns;  /* when the newest request has arrived */
+    uint64_t passed_ns;        /* when a job has last passed it */
+    unsigned passes;           /* since it has last had its turn */
+    struct job *past_backlog;  /* all older jobs belong to it; NULL: unknown */
+
     struct table by_sub;                  /* locked: the workers of this node */
     _Atomic(struct job_worker *) changed; /* locked: they have come or gone */
     struct table by_id;
@@ -265,6 +273,17 @@ void job_unlink(struct work_queue *q, struct job *job);
 /* Only counts a lost job, and publishes nothing. */
 struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes subject);
 
+/* Call it before a worker is enlisted. If that ends a time without workers, the waiting requests without a time to live
+ * become the backlog. Their callers may have given up, so other jobs can pass them. */
+void jobs_note_new_worker(struct work_queue *q);
+
+/* <job> is the oldest that the worker accepts. Returns it, or the job that passes it. */
+struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job);
+
+/* Returns the waiting job that max_wait ends first, or NULL; and the time of that end. */
+struct job *jobs_next_to_expire(struct work_queue *q);
+uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job);
+
 /* Counts a job without a queue as lost, and tells its requester. No batch may be in progress, for this and the next
  * two. */
 void job_refuse(struct shard *home, struct account *account, const struct event *e,
@@ -319,6 +338,9 @@ void worker_dismiss(struct job_worker *w);
 /* Call it when the worker's room may have changed. */
 void worker_wake(struct job_worker *w);
 uint64_t worker_room(const struct job_worker *w);
+
+/* Whether any worker has subscribed to the job. */
+bool workers_match(const struct work_queue *q, const struct job *job);
 
 /* Whether the worker has subscribed to the job, and may receive it. */
 bool worker_accepts(const struct job_worker *w, const struct job *job);

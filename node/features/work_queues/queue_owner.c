@@ -216,6 +216,7 @@ static void set_owner(struct work_queue *q, struct queue_node *owner)
         job->flags |= JOB_CONFIRMED;
     forget_refusals(q);
     q->owner = owner;
+    q->owned_since_ns = queue_now_ns(q);
 }
 
 /* Changes something that plans depend on. */

@@ -290,10 +290,6 @@ static void warn_without_worker(const struct work_queue *q, const struct job *jo
 {
     struct bytes subject = job_event(job).subject;
 
-    for (const struct job_worker *w = q->workers; w != NULL; w = w->next) {
-        if (subject_matches(w->pattern, subject))
-            return;
-    }
     log_ratelimited(
         LOG_WARN, "work_queue.no_worker", "account=%s subject=\"%.*s\" group=\"%s\" reason=\"%s\"",
         q->stats.account, BYTES_ARG(subject), q->rule.group,
@@ -312,11 +308,10 @@ static void end_old_jobs(struct work_queue *q)
     while ((job = q->flying.oldest) != NULL &&
            job->sent_ns + (uint64_t)q->rule.max_work_ns <= now_ns && queue_has_time(q))
         time_out(q, job);
-    for (bool is_first = true;
-         (job = q->waiting.oldest) != NULL &&
-         job->arrived_ns + (uint64_t)q->rule.max_wait_ns <= now_ns && queue_has_time(q);
+    for (bool is_first = true; (job = jobs_next_to_expire(q)) != NULL &&
+                               job_expiry_ns(q, job) <= now_ns && queue_has_time(q);
          is_first = false) {
-        if (is_first && q->owner == NULL)
+        if (is_first && q->owner == NULL && !workers_match(q, job))
             warn_without_worker(q, job);
         job_unlink(q, job);
         job_lose(q, job, LOSS_JOB_EXPIRED);
@@ -385,7 +380,7 @@ static void serve_queue(struct work_queue *q)
     if (q->retire_ns != 0)
         queue_look_at(q, q->retire_ns);
     if (q->waiting.oldest != NULL)
-        queue_look_at(q, q->waiting.oldest->arrived_ns + (uint64_t)q->rule.max_wait_ns);
+        queue_look_at(q, job_expiry_ns(q, jobs_next_to_expire(q)));
     if (q->flying.oldest != NULL)
         queue_look_at(q, q->flying.oldest->sent_ns + (uint64_t)q->rule.max_work_ns);
 }
@@ -499,11 +494,11 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
 static const char *find_trouble(struct work_queue *q)
 {
     uint64_t now_ns = queue_now_ns(q);
-    uint64_t late_ns = (uint64_t)q->rule.max_wait_ns / 4 * 3;
+    uint64_t soon_ns = now_ns + (uint64_t)q->rule.max_wait_ns / 4;
 
     if (q->unserved_since_ns != UINT64_MAX && now_ns >= q->unserved_since_ns + UNSERVED_NS)
         return "has had jobs for over 30 s without any worker. Start a worker in this group.";
-    if (q->waiting.oldest != NULL && now_ns >= q->waiting.oldest->arrived_ns + late_ns)
+    if (q->waiting.oldest != NULL && job_expiry_ns(q, jobs_next_to_expire(q)) <= soon_ns)
         return "has jobs that will soon expire. Add workers, or raise max_in_flight or max_wait.";
     return NULL;
 }

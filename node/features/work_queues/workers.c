@@ -135,6 +135,7 @@ bool worker_enlist(struct job_worker *w)
     if ((w->next_sibling = w->client->workers) != NULL)
         w->next_sibling->sibling_back = &w->next_sibling;
     w->client->workers = w;
+    jobs_note_new_worker(w->queue);
     LIST_ADD(&w->queue->workers, w);
     w->queue->stats.workers += w->node == NULL;
     worker_wake(w);
@@ -409,6 +410,15 @@ uint64_t worker_room(const struct job_worker *w)
         w->client->is_pinged || w->client->close_ns != 0 || w->queue->owned_by->node->is_finishing)
         return 0;
     return max > w->in_flight ? max - w->in_flight : 0;
+}
+
+bool workers_match(const struct work_queue *q, const struct job *job)
+{
+    for (const struct job_worker *w = q->workers; w != NULL; w = w->next) {
+        if (subject_matches(w->pattern, job_event(job).subject))
+            return true;
+    }
+    return false;
 }
 
 bool worker_accepts(const struct job_worker *w, const struct job *job)
@@ -752,6 +762,7 @@ static bool give_job(struct job_worker *w)
 
     if (job == NULL)
         return false;
+    job = jobs_pass_backlog(w, job);
     shard_count_messages(q->intake.home, 1, job->size);
     if (w->node != NULL)
         return queue_owner_send(q, w->node, w, job);

@@ -1,0 +1,158 @@
+/* Requests after a time without workers. */
+#include "tests/unit/features/work_queues/queue_cases.h"
+
+#include <stdlib.h>
+
+#define TICKS_A_SECOND 20 /* a job takes one tick */
+#define OUTAGE_TICKS (10 * TICKS_A_SECOND)
+#define TICKS (120 * TICKS_A_SECOND)
+
+static void begin(void)
+{
+    fixture_open(2);
+    begin_with(RULE(""));
+}
+
+TestSuite(outage, .init = begin, .fini = fixture_close);
+
+/* By the tick of their first attempt. */
+static struct call {
+    int attempts;
+    int sent_tick;
+    bool has_succeeded;
+} calls[TICKS];
+
+static void attempt(int call, int tick)
+{
+    calls[call].attempts++;
+    calls[call].sent_tick = tick;
+    sayf(publisher, "PUB jobs.a in.%d.%d 0\r\n\r\n", call, tick);
+}
+
+static void work(struct client *worker, int tick, int timeout_ticks)
+{
+    char *text = strstr(heard(worker), " in.");
+    int call, sent_tick;
+
+    if (text == NULL)
+        return;
+    call = (int)strtol(text + 4, &text, 10);
+    sent_tick = (int)strtol(text + 1, NULL, 10);
+    calls[call].has_succeeded |= tick - sent_tick < timeout_ticks;
+    sayf(worker, "PUB in.%d.%d 0\r\n\r\n", call, sent_tick);
+}
+
+/* Callers make three attempts, and need <tenths> of the worker's time without the repeated ones. */
+static void run_callers(int tenths, int timeout_ticks)
+{
+    struct client *worker = NULL;
+
+    for (int tick = 0; tick < TICKS; tick++) {
+        if (worker != NULL)
+            work(worker, tick, timeout_ticks);
+        if (tick == OUTAGE_TICKS)
+            worker = worker_on(0, "jobs.a");
+        if (tick * tenths % 10 < tenths)
+            attempt(tick, tick);
+        for (int i = 0; i < tick; i++) {
+            if (calls[i].attempts % 3 != 0 && !calls[i].has_succeeded &&
+                tick == calls[i].sent_tick + timeout_ticks)
+                attempt(i, tick);
+        }
+        wait_for(1.0 / TICKS_A_SECOND);
+        heard(publisher);
+    }
+}
+
+static void expect_success_from(int tick)
+{
+    for (; tick < TICKS - TICKS_A_SECOND; tick++)
+        cr_assert_eq(calls[tick].attempts, calls[tick].has_succeeded, "call %d", tick);
+}
+
+Test(outage, new_requests_succeed_with_a_timeout_of_five_seconds)
+{
+    run_callers(5, 5 * TICKS_A_SECOND);
+    expect_success_from(OUTAGE_TICKS + 1);
+}
+
+Test(outage, new_requests_succeed_with_a_timeout_of_one_second)
+{
+    run_callers(5, TICKS_A_SECOND);
+    expect_success_from(OUTAGE_TICKS + 1);
+}
+
+Test(outage, workers_of_other_subjects_do_not_hide_it)
+{
+    worker_on(0, "jobs.b");
+    run_callers(5, TICKS_A_SECOND);
+    expect_success_from(OUTAGE_TICKS + 1);
+}
+
+Test(outage, patient_callers_are_answered_without_spare_capacity)
+{
+    run_callers(10, TICKS);
+    for (int tick = 0; tick <= OUTAGE_TICKS; tick++)
+        cr_assert(calls[tick].has_succeeded, "call %d", tick);
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 0);
+}
+
+static const char *all_jobs_of(struct client *c)
+{
+    const char *all = "";
+
+    for (const char *next; *(next = jobs_of(c)) != '\0'; respond(c, reply_count - 1))
+        all = text_of("%s%s", all, next);
+    return all;
+}
+
+Test(outage, only_requests_without_a_time_to_live_are_passed)
+{
+    struct client *c;
+
+    say(publisher, REQUEST("1") REQUEST("2") JOB("a", "3") REQUEST("4"));
+    say(publisher, "HPUB jobs.a in 28 28\r\nNATS/1.0\r\nNatter-TTL: 9s\r\n\r\n\r\n");
+    wait_for(2);
+    c = worker_on(0, "jobs.>");
+    say(publisher, REQUEST("5") JOB("a", "6"));
+    cr_expect_str_eq(all_jobs_of(c), "13N5624");
+}
+
+Test(outage, order_stays_without_a_new_request)
+{
+    struct client *c;
+
+    say(publisher, REQUEST("1") REQUEST("2") JOB("a", "3"));
+    wait_for(2);
+    c = worker_on(0, "jobs.>");
+    say(publisher, JOB("a", "4"));
+    cr_expect_str_eq(all_jobs_of(c), "1234");
+}
+
+Test(outage, busy_workers_are_no_outage)
+{
+    struct client *c;
+
+    worker_on(0, "jobs.>");
+    say(publisher, REQUEST("1") REQUEST("2") REQUEST("3"));
+    wait_for(2);
+    c = worker_on(0, "jobs.>");
+    say(publisher, REQUEST("4"));
+    cr_expect_str_eq(all_jobs_of(c), "234");
+}
+
+Test(outage, other_jobs_expire_in_time_behind_the_backlog)
+{
+    struct client *c;
+
+    say(publisher, REQUEST("1") REQUEST("2") JOB("b", "3"));
+    wait_for(20);
+    c = worker_on(0, "jobs.a");
+    say(publisher, REQUEST("4"));
+    jobs_of(c);
+    respond(c, 0);
+    wait_for(11);
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 1);
+    wait_for(20);
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 2);
+}
