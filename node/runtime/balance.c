@@ -32,8 +32,8 @@ static bool is_busy_client(struct peer *p)
 {
     struct client *c = client_of(p);
 
-    return c != NULL &&
-           (c->is_finishing || p->outbox.pending + client_waiting_bytes(c) > MOVE_PENDING_MAX);
+    return c != NULL && (c->is_finishing || c->has_open_results ||
+                         p->outbox.pending + client_waiting_bytes(c) > MOVE_PENDING_MAX);
 }
 
 /* The work that a client has caused so far. One message costs about as much as 256 bytes. */

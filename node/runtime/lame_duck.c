@@ -31,7 +31,7 @@ static void close_some_clients(struct task *task, struct shard *shard)
 
     free(task);
     for (struct peer *p = shard->peers; p != NULL && left > 0; p = p->next) {
-        if (client_of(p) == NULL || peer_is_ending(p))
+        if (client_of(p) == NULL || peer_is_ending(p) || client_closes_later(client_of(p)))
             continue;
         peer_close_in_order(p, STATUS_SHUTDOWN);
         left--;

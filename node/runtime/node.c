@@ -316,7 +316,7 @@ static void close_clients(struct node *node, void *arg)
     (void)arg;
     for (unsigned i = 0; i < node->worker_count; i++) {
         for (struct peer *p = node->workers[i].shard.peers; p != NULL; p = p->next) {
-            if (client_of(p) != NULL)
+            if (client_of(p) != NULL && !client_closes_later(client_of(p)))
                 peer_close(p, STATUS_SHUTDOWN);
         }
     }

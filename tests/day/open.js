@@ -25,11 +25,6 @@ module.exports = [{
     measured: { update: 6, scale: 4, kill: 3 },
     cause: 'A pod may respond only on the connection that got the request. The job is done, but its caller times out.',
 }, {
-    rows: ['jobs'],
-    measures: ['posted jobs lost after a 204'],
-    measured: { hang: 0, partition: 17, link: 18 },
-    cause: 'A node confirms a job before the owner of its queue has it, and needs nine seconds to notice a silent owner.',
-}, {
     rows: ['pages'],
     measures: ['reconnects', 'slow reconnects'],
     measured: { hang: 3 },

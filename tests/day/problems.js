@@ -6,6 +6,9 @@ const { PROBLEMS_MS } = require('./promises.js');
 
 const POLL_MS = 500;
 
+// Jobs that are perhaps lost may stay in the list like lost ones. Other problems of a queue may not.
+const kindOf = ({ kind, text }) => kind === 'work_queues' && text.includes('perhaps lost') ? 'jobs_lost' : kind;
+
 class Problems {
     cell = { traffic: { checks: 0 }, allowed: {}, broken: {}, examples: {} };
 
@@ -33,7 +36,7 @@ class Problems {
         await pause(2 * POLL_MS); // watch() sees the same lists
     }
 
-    expectNone() { return this.expect('problems left', PROBLEMS_MS, (list) => list.every(({ kind }) => this.column.leaves?.includes(kind)), null); }
+    expectNone() { return this.expect('problems left', PROBLEMS_MS, (list) => list.every((problem) => this.column.leaves?.includes(kindOf(problem))), null); }
 
     // --- private
 

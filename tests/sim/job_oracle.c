@@ -34,6 +34,7 @@ struct counts {
     int64_t lost;    /* before a worker was chosen */
     int64_t cut_off; /* those of <lost> whose route had closed; they may be responses */
     int64_t perhaps;
+    int64_t perhaps_jobs;
     int64_t depth;
     int64_t in_flight;
     bool needs_room; /* jobs wait for a worker, and not only for an inbox; not in sums */
@@ -75,6 +76,7 @@ static void add_counts(struct counts *sum, const struct counts *more, int sign)
     sum->lost += sign * more->lost;
     sum->cut_off += sign * more->cut_off;
     sum->perhaps += sign * more->perhaps;
+    sum->perhaps_jobs += sign * more->perhaps_jobs;
     sum->depth += sign * more->depth;
     sum->in_flight += sign * more->in_flight;
 }
@@ -89,6 +91,7 @@ static void copy_stats(const struct work_queue_stats *s, void *arg)
     *(struct counts *)arg = (struct counts){.handed_over = (int64_t)s->handed_over,
                                             .unfinished = (int64_t)(s->timed_out + gone),
                                             .gone = (int64_t)gone,
+                                            .perhaps_jobs = (int64_t)s->perhaps_lost,
                                             .depth = (int64_t)s->depth,
                                             .in_flight = (int64_t)s->in_flight,
                                             .needs_room = s->depth > s->arriving};
@@ -430,10 +433,11 @@ void job_oracle_balance(void)
     if (lost_responses < 0 || lost_responses > unanswered || lost_responses > c.cut_off)
         sim_fail("%d jobs were published, but %d handed over, %d held, %d lost, %d on wires",
                  (int)published, (int)c.handed_over, (int)c.depth, (int)c.lost, (int)on_wire);
-    if (taken > c.handed_over || taken < c.handed_over - c.gone)
+    if (taken > c.handed_over || taken < c.handed_over - c.gone) {
         sim_fail(
             "workers have got %d jobs, but %d were handed over, %d of them to workers that left",
             (int)taken, (int)c.handed_over, (int)c.gone);
+    }
     if (!o.has_killed && on_wire > c.perhaps)
         sim_fail("%d jobs were lost on wires, but only %d count as perhaps lost", (int)on_wire,
                  (int)c.perhaps);
@@ -456,6 +460,8 @@ void job_oracle_end(void)
             (job->taker == NULL ? --unread < 0 : job->has_response))
             sim_fail("job %d has got no answer", number_of(job));
     }
+    if ((o.promises & JOBS_NONE_LOST) != 0 && count_phase().perhaps_jobs > 0)
+        sim_fail("%d jobs count as perhaps lost", (int)count_phase().perhaps_jobs);
     if ((o.promises & JOBS_ALL_FINISHED) != 0 && count_phase().unfinished > 0)
         sim_fail("%d jobs have timed out or lost their worker", (int)count_phase().unfinished);
 }

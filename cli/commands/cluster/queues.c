@@ -14,6 +14,7 @@ static const struct table columns = {{
     {"FINISHED", "finished", TABLE_COUNT, 2},
     {"TIMED OUT", "timed_out", TABLE_ALARM, 1},
     {"LOST", "lost", TABLE_ALARM, 0},
+    {"PERHAPS LOST", "perhaps_lost", TABLE_ALARM, 0},
 }};
 
 static void note_missing(const json_t *document)
@@ -46,6 +47,7 @@ const struct command command_queues = {
     .details = "Shows how many jobs wait (DEPTH), how long the oldest has waited, and how many\n"
                "are with workers (IN FLIGHT). FINISHED, TIMED OUT and LOST count since the\n"
                "nodes started. LOST includes the last known depth of a lost node.\n"
+               "PERHAPS LOST counts the jobs that were on their way to such a node.\n"
                "--json also has the reasons of the losses.\n",
     .examples = "  natter queues\n"
                 "  natter queues --account SHOP --json | jq '.queues[].depth'\n",

@@ -8,8 +8,9 @@
 
 #include <stdlib.h>
 
-static const char *const sums[] = {"depth",       "bytes",    "in_flight", "workers", "received",
-                                   "handed_over", "finished", "timed_out", "lost"};
+static const char *const sums[] = {"depth",    "bytes",       "in_flight", "workers",
+                                   "received", "handed_over", "finished",  "timed_out",
+                                   "lost",     "perhaps_lost"};
 
 struct queues {
     char subject[CALL_NAME_SIZE]; /* these two are filters */

@@ -39,6 +39,9 @@ bool intake_set(struct intake *intake, enum intake_state state);
 bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
                                const struct event *message);
 
+/* Gives a publisher the result that on_confirmed_intake() has left open. Its shard, where it stays until then. */
+void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss);
+
 /* Whether any client or server is known to subscribe to <subject>. True if the search takes too long. Hold no lock. */
 bool account_has_interest(struct shard *shard, struct account *account, struct bytes subject);
 

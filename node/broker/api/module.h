@@ -117,8 +117,9 @@ struct module {
      * <is_rerouted>: it may have been meant for a member that did not take it. */
     bool (*on_intake)(struct intake *intake, const struct event *message,
                       struct message_trace *trace, bool is_rerouted);
-    /* In its place, if the publisher learns the result from client_confirm_messages(): takes a message, and returns
-     * whether it is lost. The publisher's shard; do not publish. */
+    /* In its place, if the publisher learns the result from client_await_intakes(): takes a message, and returns
+     * whether it is lost. Unless message->cid is 0 afterwards, the result follows by intake_confirm(). The publisher's
+     * shard; do not publish. */
     enum loss (*on_confirmed_intake)(struct shard *shard, struct note *message);
     void (*on_note)(struct shard *shard, const struct note *note);
     /* Sees a client's message before any check: each one after note_deliver() to that client, and otherwise at least

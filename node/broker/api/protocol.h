@@ -276,9 +276,23 @@ struct published client_publish(struct client *client, struct event *message, un
  * client_publish(), which can then add the message to a batch. NULL when out of memory: the client is closed. */
 char *client_reserve_subject(struct client *client, const struct event *message, size_t bytes_max);
 
-/* Only in input(). Delivers its messages. Its output waits until no later message at this node can overtake them.
- * With <takes_requests>, returns why a work queue has refused one of them since the last call, or LOSS_NONE. */
-enum loss client_confirm_messages(struct client *client);
+/* Only in input(). Delivers its messages. Its output waits until no later message at this node can overtake them. */
+void client_confirm_messages(struct client *client);
+
+/* With <takes_requests>, client_state() begins with this. Only the broker uses it. */
+struct intake_results {
+    int32_t open_count;
+    enum loss loss;
+};
+
+#define INTAKE_CONFIRM_NS (10 * CLOCK_NS_A_SECOND)
+#define LOSS_UNCONFIRMED LOSS_ROUTE_CLOSED /* the message may have arrived nevertheless */
+
+/* After that, with <takes_requests>. False: the client sleeps until the owners of work queues have its messages, or
+ * until <due_ns>; call it again then. Otherwise *loss says why one of them was lost since the last result, or is
+ * LOSS_NONE. After LOSS_UNCONFIRMED, end the connection, since late results would count for its next messages. A client
+ * with a subscription never waits, because it expects a reply. */
+bool client_await_intakes(struct client *client, uint64_t due_ns, enum loss *loss);
 
 /* Counts a message of the client that the protocol could not pass on. */
 void client_lose(struct client *client, enum loss reason);

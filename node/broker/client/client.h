@@ -51,7 +51,8 @@ struct client {
     bool is_drained : 1;         /* its last move began on a drained node */
     bool is_held : 1;            /* see client_hold() */
     bool has_ended : 1;          /* so its message is a will */
-    uint8_t intake_loss;         /* enum loss: see client_confirm_messages() */
+    bool awaits_intakes : 1;     /* it sleeps in client_await_intakes() */
+    bool has_open_results : 1;   /* see intake_confirm() */
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */
@@ -126,6 +127,12 @@ void client_send_due_info(struct client *c);
 /* From now on, INFO asks the client to use another server. Sends it. False if the client does not understand that, or
  * has not received its first PONG. */
 bool client_ask_to_move(struct client *c);
+
+/* Call it before a planned close. True: the client waits for a confirmation, and closes by itself after that. */
+static inline bool client_closes_later(struct client *c)
+{
+    return c->awaits_intakes && client_ask_to_move(c);
+}
 
 /* Calls finish_client() of the feature that has given the client work (api/module.h). False if there is none. */
 bool client_finish_work(struct client *c, bool (*close)(struct client *c));

@@ -465,15 +465,20 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
 static void confirm_intake(struct client *c, const struct plan_queue *q,
                            const struct shard_batch *batch)
 {
+    struct intake_results *results = client_state(c);
+
     for (uint32_t at = batch->at; at != BATCH_END; at = batch->next[at]) {
         struct note note = {.account = batch->source.account,
                             .slot = q->intake_slot,
+                            .cid = table_count(&c->subs) == 0 ? c->peer.cid : 0,
                             .group = batch->source.queues,
                             .message = delivery_event_of(batch->subject, &batch->messages[at])};
         enum loss loss = modules[note.slot].module->on_confirmed_intake(c->peer.shard, &note);
 
+        if (note.cid != 0)
+            c->has_open_results = ++results->open_count > 0;
         if (loss != LOSS_NONE)
-            c->intake_loss = (uint8_t)loss;
+            results->loss = loss;
     }
 }
 
@@ -497,7 +502,7 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
         d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
-    if (c != NULL && client_protocols[c->port_kind].takes_requests && shard->trace == NULL) {
+    if (c != NULL && client_protocols[c->port_kind].takes_requests && !tracing_is_only(shard)) {
         confirm_intake(c, q, &batch);
         return batch.count;
     }

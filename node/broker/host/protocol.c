@@ -4,6 +4,7 @@
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 #include "node/broker/api/history.h"
+#include "node/broker/api/intake.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/stored.h"
@@ -406,15 +407,39 @@ void client_lose(struct client *c, enum loss reason)
     lost_count_one(&c->peer, reason, c->account, bytes_of("", 0));
 }
 
-enum loss client_confirm_messages(struct client *c)
+void client_confirm_messages(struct client *c)
 {
-    enum loss loss;
-
     delivery_flush(c->peer.shard);
     c->peer.shard->confirms = true;
-    loss = c->intake_loss;
-    c->intake_loss = LOSS_NONE;
-    return loss;
+}
+
+bool client_await_intakes(struct client *c, uint64_t due_ns, enum loss *loss)
+{
+    struct intake_results *results = client_state(c);
+
+    c->awaits_intakes = c->has_open_results && c->peer.shard->now_ns < due_ns;
+    if (c->awaits_intakes) {
+        client_sleep(c, due_ns - c->peer.shard->now_ns);
+        return false;
+    }
+    *loss = c->has_open_results ? LOSS_UNCONFIRMED : results->loss;
+    results->loss = LOSS_NONE;
+    return true;
+}
+
+void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss)
+{
+    struct client *c = shard_find_client(shard, cid);
+    struct intake_results *results;
+
+    if (c == NULL)
+        return;
+    results = client_state(c);
+    if (loss != LOSS_NONE)
+        results->loss = loss;
+    c->has_open_results = --results->open_count > 0;
+    if (!c->has_open_results && c->awaits_intakes)
+        client_wake(c);
 }
 
 void client_backdate(struct client *c, uint64_t time_ns)

@@ -206,6 +206,7 @@ void job_insert(struct work_queue *q, struct job *job)
         insert_early(q, job);
     if (job->reply_len > 0)
         q->last_request_ns = max_of(q->last_request_ns, job->arrived_ns);
+    q->awaited_count += job->sender.id != 0;
     q->stats.depth++;
     q->stats.bytes += bytes_of_job(job);
 }
@@ -224,6 +225,7 @@ void job_unlink(struct work_queue *q, struct job *job)
     if (q->reviewed == job)
         q->reviewed = job->newer;
     QUEUE_REMOVE(&q->waiting, job);
+    q->awaited_count -= job->sender.id != 0;
     q->stats.depth--;
     q->stats.bytes -= bytes_of_job(job);
 }
@@ -334,6 +336,14 @@ void jobs_limit(struct work_queue *q)
     }
 }
 
+void jobs_confirm(struct work_queue *q)
+{
+    for (struct job *job = q->waiting.newest; q->awaited_count > 0; job = job->older) {
+        q->awaited_count -= job->sender.id != 0;
+        job_confirm(q, job, LOSS_NONE);
+    }
+}
+
 /* --- jobs that wait long ---------------------------------------------------------------------- */
 
 void job_offer(struct work_queue *q, struct job *job)
@@ -347,6 +357,7 @@ void job_offer(struct work_queue *q, struct job *job)
     q->stats.handed_over++;
     q->stats.finished++;
     job_unlink(q, job);
+    job_confirm(q, job, LOSS_NONE);
     job_free(q, job);
 }
 
@@ -424,19 +435,22 @@ void job_lose(struct work_queue *q, struct job *job, enum loss reason)
 
     shard_count_messages(home, 2, job->size);
     job_end_trace(q, job, reason, NULL, NULL);
+    job_confirm(q, job, reason);
     tell_requester(home, lost.account, e.reply, reason);
     if (q->rule.dead_letter != NULL)
         unrouted_publish_dead_letter(home, &lost, &e, bytes_of_str(q->rule.dead_letter));
     job_free(q, job);
 }
 
-void job_release(struct shard *home, struct account *account, struct bytes group,
-                 const struct event *e)
+enum loss job_release(struct shard *home, struct account *account, struct bytes group,
+                      const struct event *e)
 {
     struct work_queue *successor = queue_find(account, e->subject, group, subject_matches);
 
     if (successor != NULL)
-        job_add(successor, e, 0);
-    else if (!delivery_publish_to_group(home, account, group, e))
-        job_refuse(home, account, e, LOSS_NO_QUEUE_MEMBER);
+        return job_add(successor, e, 0) == NULL ? LOSS_OUT_OF_MEMORY : LOSS_NONE;
+    if (delivery_publish_to_group(home, account, group, e))
+        return LOSS_NONE;
+    job_refuse(home, account, e, LOSS_NO_QUEUE_MEMBER);
+    return LOSS_NO_QUEUE_MEMBER;
 }

@@ -18,6 +18,13 @@ enum {
     JOB_HAS_INBOX = 4  /* the node that has sent it knows a subscriber of its reply subject */
 };
 
+/* A client of this node, or another node, that waits until the owner has a job. */
+struct job_sender {
+    uint64_t id;       /* the client's cid, or the node's number for the receipt; 0: nobody waits */
+    uint64_t link_cid; /* 0: it is a client */
+    unsigned shard;    /* of the client */
+};
+
 struct job {
     struct job *older;
     struct job *newer;
@@ -31,6 +38,7 @@ struct job {
     uint64_t digest;             /* in flight: of its reply subject */
     struct job *next_alike;      /* in flight: a ring of the jobs with this digest */
     struct job *previous_alike;
+    struct job_sender sender;
     uint64_t refused; /* the <bit> of each worker on another node that may not receive it */
     uint32_t serial;  /* in flight: tells it from the others in that ring */
     uint32_t subject_len;
@@ -119,6 +127,9 @@ struct queue_node {
     bool announces;           /* locked: the group, for its queue; or it has until a moment ago */
     uint64_t last_stamp;      /* <arrived_ns> there of the last job from it */
     uint64_t last_arrived_ns; /* the same here */
+    uint64_t unconfirmed;     /* jobs for it that no GOT has covered */
+    uint64_t got;             /* the same for the jobs from it */
+    uint64_t report_ns;       /* when to send GOT for these */
 };
 
 struct work_queue {
@@ -132,6 +143,7 @@ struct work_queue {
     _Atomic bool is_dirty;
     uint64_t due_ns;
     struct work_queue_stats stats;
+    uint64_t doubt_until_ns; /* until then, stats.perhaps_lost is a problem */
 
     struct job_list waiting;
     struct job_list arriving;    /* from other nodes: see queue_owner_hand_over() */
@@ -146,11 +158,13 @@ struct work_queue {
     uint64_t usual_work_ns;      /* a moving average of this node's workers */
     bool slows_publishers;
     int pressure; /* at the owner: the flags that tell other nodes this and <refusal> */
-    _Atomic enum loss refusal; /* for new jobs whose publisher waits for the result */
-    uint64_t skipped;          /* jobs that workers could not take, in this step */
-    uint32_t traced_count;     /* jobs with a trace */
-    bool has_marks;            /* a worker may have a cursor */
-    bool has_refusals;         /* a job may have <refused> */
+    _Atomic enum loss refusal;       /* for new jobs whose publisher waits for the result */
+    _Atomic bool is_owned_elsewhere; /* so such a publisher needs a receipt */
+    uint32_t awaited_count;          /* waiting jobs with a sender */
+    uint64_t skipped;                /* jobs that workers could not take, in this step */
+    uint32_t traced_count;           /* jobs with a trace */
+    bool has_marks;                  /* a worker may have a cursor */
+    bool has_refusals;               /* a job may have <refused> */
 
     /* The backlog: see jobs_note_new_worker(). */
     uint64_t owned_since_ns;
@@ -184,7 +198,7 @@ struct work_node {
     unsigned rank;                                  /* of this node, at the end of the last turn */
     bool moves_workers;                             /* each when it is idle */
     bool is_finishing;                              /* its workers get no more jobs */
-    bool has_sent_jobs;                             /* to other nodes, since the last drain() */
+    bool has_sent_jobs;                             /* or receipts, since the last drain() */
     bool is_stopping;                               /* it lets no job wait */
     bool (*_Atomic close_client)(struct client *c); /* see finish_client() in struct module */
     char problem[384];
@@ -208,11 +222,17 @@ struct work_account {
         struct worker_client *oldest;
         struct worker_client *newest;
     } moving;
+    struct {
+        struct receipt *oldest;
+        struct receipt *newest;
+    } receipts;
+    struct table receipts_by_id;
+    bool has_link_changed; /* since receipts_expire() */
     /* Jobs in flight by a part of their digest. Any shard sees here that a message is no response. */
     _Atomic uint32_t reply_filter[REPLY_FILTER_SIZE];
     uint64_t digest_seed;
     uint32_t last_serial;
-    uint64_t last_id;     /* of a worker */
+    uint64_t last_id;     /* of a worker or a receipt */
     struct random random; /* for reply subjects, which would reveal the state of the shard's */
     uint64_t bytes;       /* of all jobs */
     uint64_t charged;     /* to the account and the shard; freed jobs count until the turn ends */
@@ -293,9 +313,10 @@ void job_refuse(struct shard *home, struct account *account, const struct event 
  * and frees it. */
 void job_lose(struct work_queue *q, struct job *job, enum loss reason);
 
-/* Delivers a job that has no queue any more to a new queue, or else to the members of its group. */
-void job_release(struct shard *home, struct account *account, struct bytes group,
-                 const struct event *e);
+/* Delivers a job that has no queue any more to a new queue, or else to the members of its group. Returns why
+ * it is lost, or LOSS_NONE. */
+enum loss job_release(struct shard *home, struct account *account, struct bytes group,
+                      const struct event *e);
 
 /* Lets the job keep <trace>, which may be NULL. */
 void job_hold_trace(struct work_queue *q, struct job *job, struct message_trace *trace);
@@ -323,8 +344,30 @@ void jobs_review(struct work_queue *q);
 /* Applies max_pending. Call it when the workers with room have got their jobs. */
 void jobs_limit(struct work_queue *q);
 
+/* Answers the senders of the waiting jobs. Call it at the owner, after jobs_limit(). */
+void jobs_confirm(struct work_queue *q);
+
 /* Whether no further job fits into max_pending. */
 bool jobs_are_at_limit(const struct work_queue *q);
+
+/* --- receipts.c ------------------------------------------------------------------------------- */
+
+/* Tells the sender, if there is one, that its job is taken (LOSS_NONE) or lost. It may write to a route. */
+void receipts_answer(struct shard *home, struct account *account, struct job_sender sender,
+                     enum loss loss);
+
+/* The same, once for each job. The job must not count in <awaited_count>. */
+void job_confirm(struct work_queue *q, struct job *job, enum loss loss);
+
+/* The job was sent on this route with the number <id>. Its sender gets the answer of that node. */
+void receipts_expect(struct work_queue *q, struct job *job, uint64_t link_cid, uint64_t id);
+void receipts_on_taken(struct work_account *all, uint64_t id, struct bytes words);
+
+/* Gives up the receipts that are late, or whose route has closed. Returns when the next is due, or UINT64_MAX. */
+uint64_t receipts_expire(struct work_account *all, uint64_t now_ns);
+
+/* Answers nobody. */
+void receipts_free(struct work_account *all);
 
 /* --- workers.c -------------------------------------------------------------------------------- */
 
@@ -364,6 +407,10 @@ void workers_take_changes(struct work_queue *q);
 
 /* Gives waiting jobs to the workers with room, and tells the owner of new credit. */
 void workers_dispatch(struct work_queue *q);
+
+/* The part of receipts_answer() for a client of this node. */
+void workers_tell_publisher(struct shard *home, struct account *account, struct job_sender sender,
+                            enum loss loss);
 
 /* See struct module. */
 bool workers_on_member(void *state, struct subscription *sub, bool is_added);

@@ -4,6 +4,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/base/rendezvous.h"
 #include "lib/nats/subject.h"
 #include "node/broker/api/store.h"
@@ -30,6 +31,12 @@
 
 /* A node that stops waits so long for another node to load the account. */
 #define LOADING_NS (5 * CLOCK_NS_A_SECOND)
+
+/* One GOT covers the jobs of so much time. */
+#define REPORT_NS (100 * CLOCK_NS_A_MS)
+
+/* Jobs that are perhaps lost are a problem for so long. */
+#define DOUBT_NS (600 * CLOCK_NS_A_SECOND)
 
 enum {
     NODE_ANNOUNCES = 1,
@@ -108,9 +115,9 @@ void queue_owner_forget(struct job_worker *w)
     w->id = 0;
 }
 
-/* The words are "group worker bit refused stamp age flags". */
+/* The words are "group worker bit refused stamp age flags". Without a worker, <receipt> replaces the bit. */
 static enum status send_job(const struct work_queue *q, struct link *link,
-                            const struct job_worker *w, const struct job *job)
+                            const struct job_worker *w, const struct job *job, uint64_t receipt)
 {
     char text[WORK_QUEUE_NAME_MAX + 128];
     struct buffer line = buffer_over(text, sizeof text);
@@ -120,7 +127,7 @@ static enum status send_job(const struct work_queue *q, struct link *link,
 
     buffer_put(&line, q->intake.group);
     put_number(&line, w == NULL ? 0 : w->id);
-    put_number(&line, w == NULL ? 0 : w->bit);
+    put_number(&line, w == NULL ? receipt : w->bit);
     put_number(&line, job->refused);
     put_number(&line, job->arrived_ns);
     put_number(&line, job_age_ns(job, queue_now_ns(q)));
@@ -132,7 +139,8 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
                       struct job *job)
 {
     struct link *link = link_to(q, to);
-    enum status st = link == NULL ? STATUS_MORE : send_job(q, link, w, job);
+    uint64_t receipt = w == NULL && job->sender.id != 0 ? ++q->owned_by->last_id : 0;
+    enum status st = link == NULL ? STATUS_MORE : send_job(q, link, w, job, receipt);
 
     if (st == STATUS_MORE) {
         queue_look_at(q, queue_now_ns(q) + ROUTE_RETRY_NS);
@@ -144,6 +152,11 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
         return true;
     }
     q->owned_by->node->has_sent_jobs = true;
+    to->unconfirmed++;
+    if (receipt != 0)
+        receipts_expect(q, job, to->cid, receipt);
+    else
+        job_confirm(q, job, LOSS_NONE);
     if (w != NULL)
         w->taken++;
     job_end_trace(q, job, LOSS_NONE,
@@ -152,6 +165,19 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
                   link_view(link).name);
     job_free(q, job);
     return true;
+}
+
+/* A node that stops does not wait, so that the other one counts no job as perhaps lost. */
+static void report_jobs(struct work_queue *q, struct queue_node *from)
+{
+    if (from->got == 0)
+        return;
+    if (queue_now_ns(q) < from->report_ns && !q->owned_by->node->is_stopping) {
+        queue_look_at(q, from->report_ns);
+        return;
+    }
+    send_line(q, link_to(q, from), "GOT", (uint64_t[]){from->got, 0}, NULL);
+    from->got = 0;
 }
 
 /* --- the owner -------------------------------------------------------------------------------- */
@@ -216,6 +242,7 @@ static void set_owner(struct work_queue *q, struct queue_node *owner)
         job->flags |= JOB_CONFIRMED;
     forget_refusals(q);
     q->owner = owner;
+    q->is_owned_elsewhere = owner != NULL;
     q->owned_since_ns = queue_now_ns(q);
 }
 
@@ -235,6 +262,10 @@ static void drop_node(struct work_queue *q, struct queue_node **at)
         next = w->next;
         if (w->node == node)
             worker_dismiss(w);
+    }
+    if (node->unconfirmed > 0 && link_to(q, node) == NULL && !q->owned_by->node->is_stopping) {
+        q->stats.perhaps_lost += node->unconfirmed;
+        q->doubt_until_ns = queue_now_ns(q) + DOUBT_NS;
     }
     if (q->owner == node)
         set_owner(q, NULL);
@@ -355,6 +386,8 @@ void queue_owner_update(struct work_queue *q)
     if (q->retire_ns != 0 && rank > RANK_DRAINING)
         rank = RANK_DRAINING;
     choose_owner(q, (uint64_t)rank);
+    for (struct queue_node *node = q->nodes; node != NULL; node = node->next)
+        report_jobs(q, node);
     announces = !q->is_removed && must_announce(q, (uint64_t)rank, q->announces);
     has_workers =
         q->workers != NULL || (q->owner != NULL && (q->owner->flags & NODE_HAS_WORKERS) != 0);
@@ -382,6 +415,7 @@ void queue_owner_link_changed(struct link *link)
     struct work_node *work = module_state(link_view(link).shard, work_queues_slot);
 
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
+        all->has_link_changed = true;
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
             if (q->told >= 0)
                 send_state(q, link);
@@ -511,6 +545,8 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
     account = shard_find_account(link_view(link).shard, name);
     if (account == NULL)
         return STATUS_OK;
+    if (bytes_equal_str(verb, "TAKEN") && work_account_of(account) != NULL)
+        receipts_on_taken(work_account_of(account), numbers[0], words);
     q = queue_find(account, pattern, group, bytes_equal);
     if (q == NULL && bytes_equal_str(verb, "NODE") && numbers[0] >= RANK_UNREADY) {
         log_ratelimited(LOG_WARN, "work_queue.rule_missing",
@@ -531,6 +567,8 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         return on_credit(q, *at, numbers, words);
     if (bytes_equal_str(verb, "GONE"))
         drop_node(q, at);
+    else if (bytes_equal_str(verb, "GOT"))
+        (*at)->unconfirmed -= min_of((*at)->unconfirmed, numbers[0]);
     else if (bytes_equal_str(verb, "LEFT") && (w = find_worker(q, *at, numbers[0])) != NULL)
         worker_dismiss(w);
     return STATUS_OK;
@@ -599,6 +637,10 @@ void queue_owner_hand_over(struct work_queue *q)
 static void receive_job(struct work_queue *q, struct link *link, struct job *job,
                         const uint64_t numbers[JOB_NUMBERS])
 {
+    struct queue_node *from = *find_node(q, link);
+
+    if (from != NULL && from->got++ == 0)
+        from->report_ns = queue_now_ns(q) + REPORT_NS;
     job->worker_id = numbers[JOB_WORKER];
     job->worker_bit = numbers[JOB_BIT] % 64;
     job->flags = (uint8_t)numbers[JOB_FLAGS];
@@ -624,6 +666,8 @@ enum status queue_owner_on_job(struct link *link, struct account *account,
                       .header_len = message->header_len,
                       .has_headers = message->header_len > 0};
     struct shard *home = link_view(link).shard;
+    struct job_sender sender = {.link_cid = link_view(link).cid};
+    enum loss loss = LOSS_OUT_OF_MEMORY;
     struct bytes words = message->args;
     uint64_t numbers[JOB_NUMBERS];
     struct work_queue *q;
@@ -635,16 +679,22 @@ enum status queue_owner_on_job(struct link *link, struct account *account,
         return STATUS_BAD_ARGUMENTS;
     if (!bytes_take_word(&words, &e.reply))
         e.reply = bytes_of("", 0);
+    sender.id = numbers[JOB_WORKER] == 0 ? numbers[JOB_BIT] : 0;
     q = queue_find(account, e.subject, group, subject_matches);
     if (e.reply.len > CONTROL_LINE_BYTES_MAX) {
         e.reply.len = 0;
-        job_refuse(home, account, &e, LOSS_TOO_LARGE);
+        loss = LOSS_TOO_LARGE;
+        job_refuse(home, account, &e, loss);
     } else if (!route_permissions_import(home, account, e.subject)) {
-        job_refuse(home, account, &e, LOSS_ROUTE_DENIED);
+        loss = LOSS_ROUTE_DENIED;
+        job_refuse(home, account, &e, loss);
     } else if (q == NULL) {
-        job_release(home, account, group, &e);
+        loss = job_release(home, account, group, &e);
     } else if ((job = job_new(q, &e, arrival_of(q, *find_node(q, link), numbers))) != NULL) {
+        job->sender = sender;
         receive_job(q, link, job, numbers);
+        return STATUS_OK;
     }
+    receipts_answer(home, account, sender, loss);
     return STATUS_OK;
 }

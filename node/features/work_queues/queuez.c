@@ -25,7 +25,7 @@ static const struct page_field fields[] = {
     FIELD(subject, page_str_at),  FIELD(group, page_str_at),     FIELD(is_owner, page_flag_at),
     FIELD(depth, page_u64_at),    FIELD(bytes, page_u64_at),     FIELD(in_flight, page_u64_at),
     FIELD(workers, page_u64_at),  FIELD(received, page_u64_at),  FIELD(handed_over, page_u64_at),
-    FIELD(finished, page_u64_at), FIELD(timed_out, page_u64_at),
+    FIELD(finished, page_u64_at), FIELD(timed_out, page_u64_at), FIELD(perhaps_lost, page_u64_at),
 };
 
 struct queuez {
@@ -79,6 +79,7 @@ static const struct metric metrics[] = {
     METRIC("finished_total", "counter", finished, "Jobs whose worker has responded."),
     METRIC("timed_out_total", "counter", timed_out, "Jobs without a response within max_work."),
     METRIC("lost_total", "counter", lost, "Jobs that were lost."),
+    METRIC("perhaps_lost_total", "counter", perhaps_lost, "Jobs on their way to a lost node."),
 };
 
 struct series {

@@ -100,6 +100,7 @@ static void free_account(void *state)
     }
     LIST_REMOVE(all);
     workers_move_clients(all, UINT64_MAX);
+    receipts_free(all);
     table_fini(&all->clients);
     table_fini(&all->flying);
     free(all);
@@ -255,6 +256,8 @@ static enum account_use find_use(const void *state)
         if (!all->has_rules || has_jobs(q))
             return ACCOUNT_IN_USE;
     }
+    if (all->receipts.oldest != NULL)
+        return ACCOUNT_IN_USE;
     return all->has_rules ? ACCOUNT_HAS_RULES : ACCOUNT_UNUSED;
 }
 
@@ -334,7 +337,7 @@ static void pass_on(struct work_queue *q)
         } else if (q->is_removed) {
             job_unlink(q, job);
             job_end_trace(q, job, LOSS_NONE, "is gone, and has left the job to the group", "");
-            job_release(home, q->intake.account, q->intake.group, &e);
+            job_confirm(q, job, job_release(home, q->intake.account, q->intake.group, &e));
             job_free(q, job);
         } else {
             job_unlink(q, job);
@@ -370,6 +373,8 @@ static void serve_queue(struct work_queue *q)
     if (q->stats.depth < depth)
         q->advancing_until_ns = queue_now_ns(q) + ADVANCING_NS;
     jobs_limit(q);
+    if (q->owner == NULL && !q->owned_by->node->is_stopping)
+        jobs_confirm(q);
     jobs_end_traces(q);
     jobs_review(q);
     queue_owner_set_pressure(q);
@@ -407,6 +412,7 @@ static void serve_account(struct work_account *all, uint64_t now_ns, bool is_for
         at = &q->next;
     }
     all->node->due_ns = min_of(all->node->due_ns, workers_move_clients(all, now_ns));
+    all->node->due_ns = min_of(all->node->due_ns, receipts_expire(all, now_ns));
     if (all->bytes != all->charged) {
         account_charge(all->account, home, (int64_t)(all->bytes - all->charged));
         all->charged = all->bytes;
@@ -481,6 +487,7 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
     is_done = stage != DRAIN_NODE || !work->has_sent_jobs;
     work->has_sent_jobs = false;
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
+        is_done &= stage != DRAIN_NODE || all->receipts.oldest == NULL;
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
             is_done &= stage == DRAIN_NODE ? q->stats.depth == 0 && q->arriving.oldest == NULL &&
                                                  (q->is_removed || !q->announces)
@@ -500,6 +507,8 @@ static const char *find_trouble(struct work_queue *q)
         return "has had jobs for over 30 s without any worker. Start a worker in this group.";
     if (q->waiting.oldest != NULL && job_expiry_ns(q, jobs_next_to_expire(q)) <= soon_ns)
         return "has jobs that will soon expire. Add workers, or raise max_in_flight or max_wait.";
+    if (now_ns < q->doubt_until_ns)
+        return "has perhaps lost jobs on their way to a lost node. 'natter queues' counts them.";
     return NULL;
 }
 
@@ -522,7 +531,7 @@ static const char *find_problem(const struct shard *home)
     }
     if (count > 1)
         snprintf(work->problem + len, sizeof work->problem - len,
-                 " In all, %u queues of this node need workers.", count);
+                 " In all, %u queues of this node have problems.", count);
     return count > 0 ? work->problem : NULL;
 }
 

@@ -23,10 +23,11 @@ struct work_queue_stats {
     uint64_t in_flight; /* at this node's workers */
     uint64_t workers;   /* subscriptions of this node's clients */
     /* Totals since the rule was added. handed_over = in_flight + finished + timed_out + lost[LOSS_WORKER_GONE]. */
-    uint64_t received;    /* from publishers, not from other nodes with the rule */
-    uint64_t handed_over; /* drops when a job returns from the shard of its worker */
-    uint64_t finished;    /* or passed on to a member without credit */
-    uint64_t timed_out;   /* no response within max_work, or before this node moved the worker */
+    uint64_t received;     /* from publishers, not from other nodes with the rule */
+    uint64_t handed_over;  /* drops when a job returns from the shard of its worker */
+    uint64_t finished;     /* or passed on to a member without credit */
+    uint64_t timed_out;    /* no response within max_work, or before this node moved the worker */
+    uint64_t perhaps_lost; /* sent to a node that was lost before it had confirmed them */
     uint64_t lost[LOSS_COUNT];
 };
 

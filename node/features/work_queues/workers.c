@@ -258,6 +258,7 @@ enum note_kind {
     NOTE_RESPONSE, /* from a client that has had a job */
     NOTE_OTHER_RESPONSE, /* only from a user with permissions: with <cid>, and client_user_hash() as <detail> */
     NOTE_CONFIRMED, /* a new job; <detail> is the loss that its publisher was told */
+    NOTE_RECEIPT,   /* the answer to that, if it has a <cid>; <detail> is the loss */
     NOTE_PING,
     NOTE_PONG,
     NOTE_RETURNED, /* the job was not delivered: the subscription has ended, moved or changed */
@@ -289,6 +290,13 @@ static void tell_client(const struct work_account *all, uint64_t cid, enum note_
         answer_note(all->home, (unsigned)__builtin_ctzll(left),
                     &(struct note){.account = all->account, .cid = cid}, kind);
     }
+}
+
+void workers_tell_publisher(struct shard *home, struct account *account, struct job_sender sender,
+                            enum loss loss)
+{
+    answer_note(home, sender.shard,
+                &(struct note){.account = account, .cid = sender.id, .detail = loss}, NOTE_RECEIPT);
 }
 
 /* --- on the client's shard -------------------------------------------------------------------- */
@@ -335,6 +343,8 @@ enum loss workers_on_confirmed_job(struct shard *shard, struct note *note)
     account_lock_read(lock);
     q = queue_find(note->account, note->message.subject, note->group, subject_matches);
     note->detail = q == NULL ? LOSS_NONE : q->refusal;
+    if (q == NULL || note->detail != LOSS_NONE || !q->is_owned_elsewhere)
+        note->cid = 0;
     account_lock_read_end(lock);
     answer_note(shard, SHARD_HOME, note, NOTE_CONFIRMED);
     return note->detail;
@@ -557,6 +567,7 @@ void worker_hand_over(struct job_worker *w, struct job *job)
         return;
     }
     flying = is_copied ? job_copy(q, job, &(struct event){.payload = bytes_of("", 0)}) : job;
+    job_confirm(q, job, flying == NULL ? LOSS_OUT_OF_MEMORY : LOSS_NONE);
     job->trace = NULL;
     q->traced_count -= trace != NULL;
     if (flying != NULL)
@@ -640,10 +651,19 @@ static void add_job(struct shard *home, const struct note *note, enum loss loss)
     struct work_queue *q =
         queue_find(note->account, note->message.subject, note->group, subject_matches);
     struct job *job = q == NULL ? NULL : job_add(q, &note->message, JOB_CONFIRMED);
+    struct job_sender sender = {.id = note->kind == NOTE_CONFIRMED ? note->cid : 0,
+                                .shard = note->from};
 
     if (q == NULL && loss == LOSS_NONE)
-        job_release(home, note->account, note->group, &note->message);
-    if (job != NULL && loss != LOSS_NONE) {
+        loss = job_release(home, note->account, note->group, &note->message);
+    if (job == NULL) {
+        receipts_answer(home, note->account, sender, q == NULL ? loss : LOSS_OUT_OF_MEMORY);
+        return;
+    }
+    job->sender = sender;
+    q->awaited_count += sender.id != 0;
+    job_hold_trace(q, job, note->trace);
+    if (loss != LOSS_NONE) {
         job_unlink(q, job);
         job->loss = (uint8_t)loss;
         QUEUE_ADD(&q->failed, job);
@@ -714,6 +734,8 @@ void workers_on_note(struct shard *shard, const struct note *note)
             finish_job(job);
     } else if (note->kind == NOTE_CONFIRMED) {
         add_job(shard, note, note->detail);
+    } else if (note->kind == NOTE_RECEIPT) {
+        intake_confirm(shard, note->cid, note->detail);
     } else if (note->kind == NOTE_LEFT) {
         answer_note(shard, note->from, note, NOTE_FENCE);
     } else if (note->kind == NOTE_FENCE) {

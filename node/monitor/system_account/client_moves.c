@@ -179,7 +179,7 @@ static bool close_unless_undrained(struct client *client)
 void client_moves_close(struct client *client)
 {
     client->is_drained = client->peer.shard->broker->is_drained;
-    if (client_finish_work(client, close_unless_undrained))
+    if (client_closes_later(client) || client_finish_work(client, close_unless_undrained))
         return;
     if (client_protocols[client->port_kind].notify != NULL &&
         client->peer.kind->has_interest(&client->peer))

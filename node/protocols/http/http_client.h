@@ -92,7 +92,8 @@ struct http_exchange {
 };
 
 struct http_client {
-    struct client *client; /* NULL before its first input */
+    struct intake_results results; /* first */
+    struct client *client;         /* NULL before its first input */
     struct http_exchange *exchange;
     struct http_lifetime *lifetime; /* of its stream, or NULL */
     char *reason;                   /* for the first error of this request or stream; or NULL */

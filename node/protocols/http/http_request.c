@@ -316,8 +316,24 @@ static bool finish_body(struct http_client *h)
     struct http_exchange *x = h->exchange;
 
     x->phase = HTTP_IN_REPLY;
-    x->due_ns = http_now_ns(h) + x->timeout_ms * CLOCK_NS_A_MS;
-    http_fail_if_lost(h, client_confirm_messages(h->client));
+    x->due_ns = http_now_ns(h) +
+                (x->action == HTTP_REQUESTS ? x->timeout_ms * CLOCK_NS_A_MS : INTAKE_CONFIRM_NS);
+    client_confirm_messages(h->client);
+    return true;
+}
+
+static bool await_work_queues(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+    enum loss loss;
+
+    if (!client_await_intakes(h->client, x->due_ns, &loss))
+        return false;
+    if (loss == LOSS_UNCONFIRMED) {
+        x->is_last = true;
+        http_fail(h, 504, "a job is perhaps lost: the owner of its queue has not confirmed it");
+    }
+    http_fail_if_lost(h, loss);
     http_fail_if_not_stored(h, 507);
     if (x->action != HTTP_REQUESTS && x->status == 0)
         x->status = 204;
@@ -375,7 +391,7 @@ static bool take_step(struct http_client *h, struct bytes *in, size_t kept_len)
     case HTTP_IN_BODY:
         return http_read_body(h, in) && finish_body(h);
     case HTTP_IN_REPLY:
-        return await_reply(h);
+        return await_work_queues(h) && await_reply(h);
     case HTTP_IS_OVER:
         client_close(h->client, STATUS_PEER_CLOSED);
     }

@@ -34,7 +34,7 @@ test('the parts of two nodes add up, and a worker that stops finishes its job an
     await shows({ workers: 1, depth: 0 })
     for (const server of [one, two, one]) await run(['pub', '-s', server.url, 'jobs.a', ''])
     await shows({ received: 3, depth: 2, in_flight: 1, unfinished: 3 })
-    assert.match((await list()).stdout, /^jobs\.> +workers +east +east-[12] +2 +[\d.]+ m?s +1 +1 +0 +0 +0$/m)
+    assert.match((await list()).stdout, /^jobs\.> +workers +east +east-[12] +2 +[\d.]+ m?s +1 +1 +0 +0 +0 +0$/m)
 
     const trace = await run(['trace', '-s', two.url, 'jobs.a'])
     assert.match(trace.stdout, /queue group workers: the work queue would keep the job until a worker has room/)

@@ -146,6 +146,33 @@ describe('a full work queue', () => {
     });
 });
 
+describe('jobs that are posted at another node than the owner', () => {
+    // Resolves when the job is on its way to the owner, which hangs.
+    async function postToStalled(t) {
+        const [owner, other] = await startNodes(t, 2);
+        owner.signal('SIGSTOP');
+        const response = post(other, 'publish/jobs', 'job');
+        await until(async () => (await queueAt(other)).received === 1, 'the node has the job');
+        return { owner, other, response };
+    }
+
+    it('get 504, and count as perhaps lost, if the owner dies', async (t) => {
+        const { owner, other, response } = await postToStalled(t);
+        await owner.kill();
+        assert.equal((await response).status, 504);
+        assert.equal((await queueAt(other)).perhaps_lost, 1);
+    });
+
+    it('get 204 from a node that stops meanwhile', async (t) => {
+        const { owner, other, response } = await postToStalled(t);
+        other.signal('SIGINT');
+        await other.nc.closed();
+        owner.signal('SIGCONT');
+        assert.equal((await response).status, 204);
+        assert.equal((await queueAt(owner)).depth, 1);
+    });
+});
+
 describe('the last node of a cluster', () => {
     const options = 'lame_duck_grace_period: "100ms", lame_duck_duration: "10m"';
 

@@ -78,7 +78,8 @@ const columns = [
     number('workers', 'Workers', { isBad: (q) => stateOf(q) === 'unserved' }),
     number('finished', 'Finished', { isLess: true }),
     number('timed_out', 'Timed out', { isLess: true, isOnPhone: true, isBad: (q) => q.timed_out > 0 }),
-    number('lost', 'Lost', { show: (q) => [h('span', { class: q.lost > 0 ? 'has-errors' : '' }, whole(q.lost)), reasons(q)] }),
+    number('lost', 'Lost', { show: (q) => [h('span', { class: q.lost > 0 ? 'has-errors' : '' }, whole(q.lost)), reasons(q),
+        q.perhaps_lost > 0 && h('span', { class: 'sub' }, `perhaps ${whole(q.perhaps_lost)} more`)] }),
 ];
 
 // --- the view

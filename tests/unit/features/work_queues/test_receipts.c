@@ -1,0 +1,150 @@
+/* Jobs that are posted by HTTP at another node than the owner of their queue. */
+#include "node/broker/cluster/membership.h"
+#include "node/protocols/http/http_client.h"
+#include "tests/unit/broker/fake_route.h"
+#include "tests/unit/features/work_queues/queue_cases.h"
+
+#define WQ "MOD work_queues $G jobs.> w "
+#define TAKEN "MOD work_queues $G - - TAKEN "
+#define POST(fields)                                                                               \
+    "POST /publish/jobs.a HTTP/1.1\r\nHost: h\r\n" fields "Content-Length: 1\r\n\r\n1"
+#define JOB_WITH_RECEIPT "MMSG $G jobs.a work_queues w 0 77 0 5 0 1 0 1\r\n1\r\n"
+
+static struct fake_route *owner;
+static struct client *backend;
+
+static struct fake_route *node_with_rule(const char *name, const char *state)
+{
+    struct fake_route *n = fake_route_connects(name);
+
+    n->version = NATTER_VERSION;
+    fake_route_introduces_itself(n);
+    fake_route_sayf(n, WQ "NODE %s\r\n", state);
+    return n;
+}
+
+static void begin(void)
+{
+    cluster_open(2);
+    http_options(&fixture.options)->is_served = true;
+    begin_with(RULE(""));
+    owner = node_with_rule("b", "3 1");
+    membership_set_drained(&test_cluster, true);
+    say(join(0), "");
+    fixture.port_kind = PORT_HTTP;
+    backend = join_saying(1, NULL);
+    fixture.port_kind = PORT_NATS;
+}
+
+TestSuite(receipts, .init = begin, .fini = fixture_close);
+
+static const char *answer(void)
+{
+    wait_for(0.01);
+    wait_for(0.01);
+    return heard(backend);
+}
+
+static void stall(int seconds)
+{
+    while (seconds-- > 0) {
+        wait_for(1);
+        fake_route_say(owner, "PONG\r\n");
+    }
+}
+
+Test(receipts, post_waits_through_a_stall_until_the_owner_has_the_job)
+{
+    say(backend, POST(""));
+    expect_part(fake_route_heard(owner), "work_queues w 0 1 0 ");
+    stall(8);
+    cr_expect_str_empty(answer());
+    fake_route_say(owner, TAKEN "1 0\r\n");
+    expect_part(answer(), " 204 ");
+}
+
+Test(receipts, traced_post_waits_too)
+{
+    say(backend, POST("Nats-Header-Nats-Trace-Dest: in\r\n"));
+    cr_expect_str_empty(answer());
+    expect_part(heard(publisher), "has sent the job to its owner");
+}
+
+Test(receipts, post_gets_504_when_the_owner_is_lost)
+{
+    say(backend, POST(""));
+    fake_route_leaves(owner);
+    expect_part(answer(), " 504 ");
+}
+
+Test(receipts, post_gets_504_after_ten_seconds)
+{
+    say(backend, POST(""));
+    stall(10);
+    expect_part(answer(), " 504 ");
+}
+
+Test(receipts, post_learns_of_a_loss_at_the_owner)
+{
+    say(backend, POST(""));
+    fake_route_say(owner, TAKEN "1 0 shutdown\r\n");
+    expect_part(answer(), "a job is lost (shutdown)");
+}
+
+Test(receipts, post_outlasts_the_rule)
+{
+    say(backend, POST(""));
+    fake_route_say(owner, WQ "GONE 0 0\r\n");
+    configure("");
+    cr_expect_str_empty(answer());
+    fake_route_say(owner, TAKEN "1 0\r\n");
+    expect_part(answer(), " 204 ");
+}
+
+Test(receipts, planned_close_follows_the_answer)
+{
+    say(backend, POST(""));
+    cr_expect(client_closes_later(backend));
+    fake_route_say(owner, TAKEN "1 0\r\n");
+    expect_part(answer(), " 204 ");
+    cr_expect(peer_is_closing(&backend->peer));
+}
+
+Test(receipts, unconfirmed_jobs_of_any_publisher_are_perhaps_lost_with_the_owner)
+{
+    const struct module *module = modules[work_queues_slot].module;
+
+    say(publisher, JOB("a", "1") JOB("a", "2"));
+    say(backend, POST(""));
+    fake_route_say(owner, WQ "GOT 1 0\r\n");
+    fake_route_leaves(owner);
+    wait_for(0.01);
+    cr_assert_eq(stats().perhaps_lost, 2);
+    expect_part(module->problem(fixture.shards[0]), "has perhaps lost jobs");
+    fixture.shards[0]->now_ns += 601 * CLOCK_NS_A_SECOND;
+    cr_expect_null(module->problem(fixture.shards[0]));
+}
+
+Test(receipts, owner_confirms_a_job)
+{
+    fake_route_say(owner, WQ "NODE 0 0\r\n" JOB_WITH_RECEIPT);
+    expect_part(fake_route_heard(owner), TAKEN "77 0 \r\n");
+    wait_for(0.2);
+    expect_part(fake_route_heard(owner), WQ "GOT 1 0\r\n");
+}
+
+Test(receipts, former_owner_stays_until_it_has_passed_the_receipt_back)
+{
+    struct fake_route *c = node_with_rule("c", "0 0");
+
+    fake_route_say(c, JOB_WITH_RECEIPT);
+    for (int i = 0; i < 3; i++) {
+        cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
+        wait_for(0.3);
+    }
+    cr_expect_null(strstr(fake_route_heard(c), "TAKEN"));
+    fake_route_say(owner, TAKEN "1 0\r\n");
+    expect_part(fake_route_heard(c), TAKEN "77 0 \r\n");
+    cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_NODE)); /* one more flush */
+    cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
+}
