@@ -85,7 +85,7 @@ struct entry *entry_next_to_expire(const struct store *store)
 
 /* --- subjects --------------------------------------------------------------------------------- */
 
-int subject_compare(const void *name, const struct tree_node *node)
+static int subject_compare(const void *name, const struct tree_node *node)
 {
     const struct bytes *key = name;
     const struct subject *s = (const struct subject *)node;
@@ -112,6 +112,53 @@ struct subject *subject_next(const struct store *store, struct subject_key *key)
     if (s != NULL) {
         key->len = s->len;
         memcpy(key->text, s->name, s->len);
+    }
+    return s;
+}
+
+/* Lets tree_after() find the name itself, too. */
+static int compare_from(const void *name, const struct tree_node *node)
+{
+    return subject_compare(name, node) > 0 ? 1 : -1;
+}
+
+/* Keeps <len> bytes of a key, and appends as much of <end> as fits. */
+static void set_key_end(struct subject_key *key, size_t len, struct bytes end)
+{
+    key->len = min_of(len + end.len, sizeof key->text);
+    memcpy(key->text + len, end.data, key->len - len);
+}
+
+struct subject *subject_seek(const struct store *store, struct bytes pattern,
+                             struct subject_key *from)
+{
+    struct bytes prefix = subject_literal_prefix(pattern);
+    struct bytes rest = from->len == 0 ? prefix : bytes_of(from->text, from->len);
+    struct subject *s = (struct subject *)tree_after(store->subjects, compare_from, &rest);
+
+    from->len = 0;
+    if (s == NULL || !bytes_start_with(subject_name(s), prefix))
+        return NULL;
+    set_key_end(from, 0, subject_name(s));
+    from->text[from->len++] = '\0';
+    /* Each round takes the literal part of the pattern, with its last dot, and then a wildcard. */
+    for (rest = subject_name(s); rest.len > 0; bytes_take_until(&rest, '.')) {
+        struct bytes literal = subject_literal_prefix(pattern);
+        int order = memcmp(rest.data, literal.data, min_of(rest.len, literal.len));
+        size_t at = s->len - rest.len;
+
+        if (order < 0 || (order == 0 && rest.len < literal.len)) {
+            set_key_end(from, at, literal);
+            break;
+        }
+        if (order > 0 || literal.len == pattern.len) {
+            set_key_end(from, at - 1, bytes_of_str("/")); /* the byte after '.' */
+            break;
+        }
+        rest = bytes_after(rest, literal.len);
+        pattern = bytes_after(pattern, literal.len);
+        if (subject_is_tail(bytes_take_until(&pattern, '.')))
+            break;
     }
     return s;
 }
@@ -213,7 +260,7 @@ static void add_amount(struct amount *sum, uint64_t count, uint64_t bytes)
 /* Adds <e> to all sums if <sign> is 1, and takes it back if that is -1. */
 static void count_entry(struct store *store, const struct entry *e, int sign)
 {
-    const struct rule *rule = e->subject->rule;
+    struct rule *rule = e->subject->rule;
     struct shelf *share = share_find(&rule->shares, e->person);
     uint64_t one = (uint64_t)(int64_t)sign;
     uint64_t bytes = one * entry_bytes(e);
@@ -224,6 +271,7 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
     if (!rule->is_retained)
         add_amount(&store->used, entry_shelf(e) == &rule->shelves[MESSAGES] ? one : 0, bytes);
     store->figures.bytes += bytes;
+    rule->kept_count += e->is_kept ? one : 0;
     store->figures.kept += e->is_kept ? one : 0;
     if (e->subject->value == e)
         *(entry_body(e).len > 0 ? &store->figures.values : &store->figures.deletions) += one;
@@ -359,7 +407,10 @@ static void forget_subject(struct store *store, uint32_t id, uint64_t time_ns, u
 void mark_add(struct store *store, struct subject *s, uint32_t run, uint64_t time_ns)
 {
     struct mark *mark = s == NULL ? NULL : s->marks;
+    struct run *known = runs_find(&store->runs, run);
+    uint64_t *marked_ns = known != NULL ? &known->marked_ns : &store->runs.marked_ns;
 
+    *marked_ns = max_of(*marked_ns, time_ns);
     while (mark != NULL && mark->run != run)
         mark = mark->next;
     if (mark != NULL) {

@@ -18,10 +18,11 @@ struct member {
     bool has_kept;      /* one of these is kept */
 
     /* of a reader */
-    bool is_wide;             /* see scan.h */
+    bool is_wide;             /* it needs no search until it is live */
     uint8_t index;            /* among those that read */
     struct member *next;      /* in the store's <readers> */
     struct member **back;     /* NULL: it does not read this store */
+    struct search *search;    /* see scan.h */
     uint64_t released;        /* it has the messages up to this number */
     uint64_t checked;         /* removals up to this change of the store mean no further gap */
     struct position position; /* unless it is READER_LIVE in only one store */
@@ -43,11 +44,11 @@ struct guest {
     struct replay *oldest; /* in the order of their turns */
     struct replay *newest;
     struct table replays; /* by subscription */
-    size_t replay_bytes;
-    uint32_t request_count;
+    uint32_t replay_bytes;
+    uint16_t request_count;
 
     /* reader.c */
-    enum reader_state state;
+    enum reader_state state : 8;
     uint8_t read_count; /* of members that read */
     bool wants_nothing_live;
     bool has_values;     /* its subscriptions may match values outside a history */

@@ -69,6 +69,7 @@ static void leave_stores(struct guest *guest)
         m->store->reader_count--;
         store_write_end(m->store, shard_of(guest));
         position_clear(&m->position);
+        search_drop(m->store, &m->search);
         LIST_REMOVE(m);
         m->back = NULL;
     }
@@ -331,7 +332,21 @@ static bool lacks(struct portion *p, const struct subject *s, uint32_t run, uint
         p->sub = NULL;
         client_find_feed(p->member->guest->client, NULL, feed_wants, p);
     }
+    p->scan.hits += p->sub != NULL;
     return p->sub != NULL;
+}
+
+/* Whether the reader has had each message that was removed, whatever its subject. */
+static bool is_past_all_marks(const struct member *m)
+{
+    const struct runs *runs = &m->store->runs;
+
+    for (uint32_t i = 0; i < runs->count; i++) {
+        if (run_is_kept(runs->items[i].id) &&
+            max_of(runs->items[i].marked_ns, runs->marked_ns) > m->position.points[i].time_ns)
+            return false;
+    }
+    return max_of(runs->marked_ns, runs->horizon_ns) <= m->position.all_ns;
 }
 
 /* Looks at the removals since the last time. Its visits may run out before it has seen all. */
@@ -339,6 +354,7 @@ static enum gap_cause find_gap(struct portion *p)
 {
     struct member *m = p->member;
     const struct store *store = m->store;
+    struct search *search = p->scan.search;
     const struct mark *mark;
 
     for (uint32_t i = 0; i < store->runs.count; i++) {
@@ -348,14 +364,23 @@ static enum gap_cause find_gap(struct portion *p)
             run->forgotten_ns > m->position.points[i].time_ns)
             return run->whole_ns < run->passed_ns ? GAP_HOLE : GAP_FORGOTTEN;
     }
-    for (uint32_t i = 0; !p->scan.is_wide && i < p->scan.subject_count; i++) {
-        for (mark = p->scan.subjects[i]->marks; mark != NULL; mark = mark->next) {
+    if (is_past_all_marks(m))
+        m->checked = store->change;
+    while (!p->scan.is_wide && m->checked < search->change &&
+           search->checked_count < search->count) {
+        const struct subject *s;
+
+        if (search->is_long && ++p->visits > VISITS_MAX)
+            return NO_GAP;
+        s = scan_subject(&p->scan, search->checked_count++);
+        for (mark = s == NULL ? NULL : s->marks; mark != NULL; mark = mark->next) {
             if (mark->change > m->checked && lacks(p, mark->subject, mark->run, mark->time_ns))
                 return GAP_REMOVED;
         }
     }
-    for (; p->scan.is_wide && (mark = mark_after(store, m->checked)) != NULL;
-         m->checked = mark->change) {
+    if (!p->scan.is_wide)
+        m->checked = max_of(m->checked, search->change);
+    for (; (mark = mark_after(store, m->checked)) != NULL; m->checked = mark->change) {
         if (++p->visits > VISITS_MAX)
             return NO_GAP;
         if (lacks(p, mark->subject, mark->run, mark->time_ns))
@@ -366,27 +391,51 @@ static enum gap_cause find_gap(struct portion *p)
 }
 
 /* Returns NULL if the reader wants all that was released. */
-static const struct position *end_of(const struct member *m)
+static const struct position *end_of(const struct portion *p)
 {
-    return m->guest->wants_nothing_live ? &window_of(m)->end : NULL;
+    if (scan_is_partial(&p->scan))
+        return &p->scan.search->end;
+    return p->member->guest->wants_nothing_live ? &window_of(p->member)->end : NULL;
+}
+
+/* Prepares the scan. A long search covers the messages that were released when it began. */
+static void open_scan(struct portion *p)
+{
+    struct member *m = p->member;
+    const struct runs *runs = &m->store->runs;
+    struct search *search;
+
+    scan_init(&p->scan, m->store, SCAN_HISTORY, m->is_wide ? NULL : &m->search);
+    client_find_feed(m->guest->client, NULL, add_feed_to_scan, p);
+    scan_choose(&p->scan);
+    search = p->scan.search;
+    if (search == NULL || !search->is_long || search->end.points != NULL)
+        return;
+    if (!position_align(&search->end, runs)) {
+        search_drop(m->store, &p->scan.search);
+        return;
+    }
+    for (uint32_t i = 0; i < runs->count; i++)
+        search->end.points[i].time_ns = run_end_ns(&runs->items[i], end_of(p));
 }
 
 static bool wants_entry(struct portion *p, const struct entry *e)
 {
     const struct run *run = runs_find(&p->member->store->runs, e->run);
 
-    return e->is_kept && (run == NULL || e->time_ns <= run_end_ns(run, end_of(p->member))) &&
+    return e->is_kept && (run == NULL || e->time_ns <= run_end_ns(run, end_of(p))) &&
            lacks(p, e->subject, e->run, e->time_ns);
 }
 
 /* The reader has all that it wants up to this key. */
-static void advance(struct member *m, struct entry_key key)
+static void advance(struct portion *p, struct entry_key key)
 {
+    struct member *m = p->member;
     const struct runs *runs = &m->store->runs;
 
     for (uint32_t i = 0; i < runs->count; i++) {
         uint64_t time_ns = min_of(key.time_ns - (runs->items[i].id > key.run),
-                                  run_end_ns(&runs->items[i], end_of(m)));
+                                  run_end_ns(&runs->items[i], end_of(p)));
 
         m->position.points[i].time_ns = max_of(m->position.points[i].time_ns, time_ns);
     }
@@ -410,13 +459,13 @@ static bool find_beginning(struct portion *p)
             break;
         if (++p->visits > VISITS_MAX)
             return false;
-        /* Each pattern that matches gives the entry once. */
-        w->missing -=
-            is_old && entry_key_compare(entry_key_of(e), w->first) != 0 && wants_entry(p, e);
+        w->missing -= is_old && wants_entry(p, e);
     }
+    if (p->scan.is_paused)
+        return false;
     /* With a lower run, the key comes just before the first message. */
     if (e != NULL)
-        advance(m, (struct entry_key){w->first.time_ns, w->first.run - 1, 0});
+        advance(p, (struct entry_key){w->first.time_ns, w->first.run - 1, 0});
     m->checked = m->store->change;
     w->missing = NEVER;
     return true;
@@ -426,7 +475,7 @@ static void send_entry(struct portion *p, const struct entry *e)
 {
     struct buffer reply = p->reply;
 
-    advance(p->member, entry_key_of(e));
+    advance(p, entry_key_of(e));
     event_id_write(p->member->store, &p->member->position, &reply);
     guest_send(p->sub, (struct outgoing){.subject = p->name, .reply = buffer_bytes(&reply)}, e,
                p->now_ns,
@@ -439,7 +488,7 @@ static bool send_entries(struct portion *p)
 {
     struct member *m = p->member;
     const struct runs *runs = &m->store->runs;
-    uint64_t start_ns = position_start(&m->position, runs, true, end_of(m));
+    uint64_t start_ns = position_start(&m->position, runs, true, end_of(p));
     const struct entry *e;
 
     scan_begin(&p->scan, entry_key_behind(start_ns), SCAN_FORWARD);
@@ -448,11 +497,16 @@ static bool send_entries(struct portion *p)
             send_entry(p, e);
         if ((++p->visits > VISITS_MAX && e->time_ns > start_ns + 1) ||
             !client_has_room(m->guest->client)) {
-            advance(m, entry_key_of(e));
+            advance(p, entry_key_of(e));
             return false;
         }
     }
-    advance(m, entry_key_behind(NEVER));
+    advance(p, p->scan.is_paused ? p->scan.key : entry_key_behind(NEVER));
+    if (scan_is_partial(&p->scan)) {
+        /* A wide scan reads what has arrived meanwhile. Further searches might never catch up. */
+        m->is_wide = !p->scan.is_paused;
+        return false;
+    }
     m->released = m->store->released;
     return true;
 }
@@ -492,14 +546,14 @@ static bool read_store(struct member *m)
 
         account_lock_read(&store->lock);
         p.subject = NULL;
-        scan_init(&p.scan, store, SCAN_HISTORY, m->is_wide);
-        client_find_feed(guest->client, NULL, add_feed_to_scan, &p);
+        open_scan(&p);
         is_aligned = position_align(&m->position, &store->runs);
         if (round > 0) /* the gap stands for all removals so far */
             m->checked = store->change;
         has_begun = is_aligned && find_beginning(&p);
         gap = has_begun ? find_gap(&p) : NO_GAP;
         is_done = has_begun && gap == NO_GAP && m->checked == store->change && send_entries(&p);
+        m->search = scan_end(&p.scan);
         account_lock_read_end(&store->lock);
         if (!is_aligned)
             client_close(guest->client, STATUS_OUT_OF_MEMORY);
@@ -507,7 +561,9 @@ static bool read_store(struct member *m)
             send_gap(guest, gap);
     }
     shard_count_work(shard_of(guest), min_of(p.visits + p.scan.visits, VISITS_MAX));
-    m->is_wide = p.scan.is_wide && !is_done;
+    if (is_done || m->is_wide)
+        search_drop(store, &m->search);
+    m->is_wide &= !is_done;
     return is_done;
 }
 

@@ -20,7 +20,7 @@
 #define VISITS_A_TURN 4
 
 struct request {
-    struct subject_key after;
+    struct subject_key from;
     struct bytes pattern;
     struct bytes reply; /* empty: it is for a reader that wants nothing live */
     char text[];
@@ -37,7 +37,7 @@ struct replay {
     uint64_t number_max; /* later changes arrive live */
     uint64_t until_ns;   /* of the newest entry at its first turn; 0: it has had none */
     struct entry_key after;
-    bool is_wide;
+    struct search *search; /* see scan.h */
 };
 
 /* One turn of a replay. */
@@ -47,6 +47,7 @@ struct turn {
     struct feed feed;
     uint64_t now_ns;
     uint64_t visits;
+    uint64_t matches; /* of values with the pattern */
 };
 
 /* --- adding and removing ---------------------------------------------------------------------- */
@@ -81,8 +82,9 @@ static bool add_replay(const struct replay *model)
     *r = *model;
     account_hold(r->store->account);
     QUEUE_ADD(guest, r);
-    guest->request_count += r->request != NULL;
-    guest->replay_bytes += bytes_of_replay(r);
+    if (r->request != NULL)
+        guest->request_count++;
+    guest->replay_bytes += (uint32_t)bytes_of_replay(r);
     return true;
 }
 
@@ -96,8 +98,7 @@ static bool add_request(struct replay model, struct bytes pattern, struct bytes 
     request->pattern = bytes_of(memcpy(request->text, pattern.data, pattern.len), pattern.len);
     request->reply =
         bytes_of(memcpy(request->text + pattern.len, reply.data, reply.len), reply.len);
-    request->after.len = min_of(subject_literal_prefix(pattern).len, LAST_VALUE_SUBJECT_MAX);
-    memcpy(request->after.text, pattern.data, request->after.len);
+    request->from.len = 0;
     if (add_replay(&model))
         return true;
     free(request);
@@ -108,8 +109,10 @@ static void remove_replay(struct guest *guest, struct replay *r)
 {
     QUEUE_REMOVE(guest, r);
     table_remove(&guest->replays, hash_of(r->sub), r);
-    guest->request_count -= r->request != NULL;
-    guest->replay_bytes -= bytes_of_replay(r);
+    if (r->request != NULL)
+        guest->request_count--;
+    guest->replay_bytes -= (uint32_t)bytes_of_replay(r);
+    search_drop(r->store, &r->search);
     account_release(r->store->account);
     free(r->request);
     free(r);
@@ -188,6 +191,24 @@ static bool is_visible(const struct turn *turn, const struct subject *s)
            (!rule->is_retained || (turn->feed.takes_retained && rule == s->rule));
 }
 
+/* A reader gets kept values with the history. */
+static bool gets_history(const struct turn *turn)
+{
+    return !turn->guest->was_live &&
+           reader_reads(turn->guest->client, turn->replay->store->account);
+}
+
+static bool history_has_all_values(const struct turn *turn)
+{
+    for (const struct rule *rule = turn->replay->store->rules; rule != NULL; rule = rule->next) {
+        if (rule->shelves[MESSAGES].used.count > (rule->keep > 0 ? rule->kept_count : 0) &&
+            (rule->is_retained ? turn->feed.takes_retained || turn->replay->store->reviewed != NULL
+                               : subject_overlap(rule->pattern, turn->feed.pattern)))
+            return false;
+    }
+    return true;
+}
+
 /* False if <s>, which may be NULL, has no value for this replay. */
 static bool send_value(struct turn *turn, const struct subject *s)
 {
@@ -198,9 +219,8 @@ static bool send_value(struct turn *turn, const struct subject *s)
 
     if (!is_visible(turn, s) || !subject_matches(turn->feed.pattern, subject_name(s)))
         return false;
-    /* A reader gets a kept value with the history. */
-    if (!is_answer && s->value->is_kept && s->rule->keep > 0 && !turn->guest->was_live &&
-        reader_reads(turn->guest->client, turn->replay->store->account))
+    turn->matches++;
+    if (!is_answer && s->value->is_kept && s->rule->keep > 0 && gets_history(turn))
         return false;
     name = feed_subject(&turn->feed, subject_name(s), room, &turn->visits);
     if (name.len > 0) {
@@ -218,10 +238,14 @@ static bool send_by_time(struct turn *turn)
     const struct entry *e;
     struct scan scan;
 
+    if (gets_history(turn) && history_has_all_values(turn))
+        return true;
     if (r->until_ns == 0)
         r->until_ns = r->store->runs.newest_ns;
-    scan_init(&scan, r->store, SCAN_VALUES, r->is_wide);
+    scan_init(&scan, r->store, SCAN_VALUES, &r->search);
     scan_add_pattern(&scan, turn->feed.pattern);
+    scan_choose(&scan);
+    turn->matches = 0;
     scan_begin(&scan, r->after, SCAN_FORWARD);
     while ((e = scan_next(&scan)) != NULL && e->time_ns <= r->until_ns && goes_on(turn)) {
         r->after = entry_key_of(e);
@@ -229,8 +253,9 @@ static bool send_by_time(struct turn *turn)
             send_value(turn, e->subject);
     }
     turn->visits += scan.visits;
-    r->is_wide = scan.is_wide;
-    return e == NULL || e->time_ns > r->until_ns;
+    scan.hits = turn->matches;
+    r->search = scan_end(&scan);
+    return e == NULL ? !scan.is_paused : e->time_ns > r->until_ns;
 }
 
 /* --- a request -------------------------------------------------------------------------------- */
@@ -286,12 +311,13 @@ static bool send_by_subject(struct turn *turn)
     bool is_allowed = r->request->reply.len == 0 || may_subscribe(turn->guest->client, pattern);
     const struct subject *s;
 
+    if (r->request->reply.len == 0 && gets_history(turn) && history_has_all_values(turn))
+        return true;
     if (is_allowed && prefix.len == pattern.len &&
         send_value(turn, subject_find(r->store, pattern)))
         return true;
     while (is_allowed && prefix.len < pattern.len &&
-           (s = subject_next(r->store, &r->request->after)) != NULL &&
-           bytes_start_with(subject_name(s), prefix)) {
+           (s = subject_seek(r->store, pattern, &r->request->from)) != NULL) {
         send_value(turn, s);
         if (!goes_on(turn))
             return false;

@@ -1,6 +1,5 @@
 /* Applies the option last_value to a store: see store.h. */
 #include "node/features/values/presence.h"
-#include "node/features/values/scan.h"
 
 #include <stdlib.h>
 
@@ -9,7 +8,6 @@
 #define SHARE_BYTES_MAX (UINT64_C(4) << 20)
 
 #define RULES_MAX (LAST_VALUE_RULES_MAX + 1) /* with the one for retained messages */
-_Static_assert(2 * RULES_MAX * SHELVES <= SCAN_MAX, "a scan covers current and retired rules");
 
 struct rule *rules_find(const struct store *store, struct bytes subject)
 {

@@ -53,6 +53,7 @@ struct run {
     uint64_t unlisted_ns;      /* <news> may lack messages up to here */
     uint64_t forgotten_ns;     /* messages of unknown subjects are gone up to here */
     uint64_t forgotten_change; /* when the last of these went */
+    uint64_t marked_ns;        /* none of its marks is later */
     uint64_t change;           /* when it last grew */
     struct span *early;        /* behind a hole, in order */
     uint32_t early_count;
@@ -68,6 +69,7 @@ struct runs {
     uint64_t clock_ns; /* hybrid: not before the wall clock, nor before any time that it has seen */
     uint64_t newest_ns;  /* no entry is later */
     uint64_t horizon_ns; /* all runs count as whole up to here */
+    uint64_t marked_ns;  /* the latest mark whose run was unknown when it was made */
 };
 
 /* A run, as one node describes it to another. */

@@ -1,15 +1,163 @@
 #include "node/features/values/scan.h"
 
-/* Each portion looks for the subjects again. That pays only if the rules have many times as many entries. */
-#define NARROW_PART 8
+#include "lib/base/array.h"
 
-void scan_init(struct scan *scan, const struct store *store, enum scan_goal goal, bool is_wide)
+#include <stdlib.h>
+
+/* A search with at most so many visits is repeated in each portion, and so takes no memory between them. */
+#define SHORT_VISITS_MAX 256
+#define VISITS_A_PATTERN 4   /* in addition */
+#define LONG_VISITS_MAX 2048 /* of one portion */
+#define HITS_PART 4          /* of the entries; if the caller wants more, a wide scan is cheaper */
+#define SEARCHES_PART 4      /* of a store's bytes */
+
+/* --- the search for subjects ------------------------------------------------------------------ */
+
+static void charge_search(struct store *store, struct search *search, uint64_t bytes)
 {
+    store->search_bytes += bytes - search->charged_bytes;
+    account_charge(store->account, NULL, (int64_t)(bytes - search->charged_bytes));
+    search->charged_bytes = bytes;
+}
+
+void search_drop(struct store *store, struct search **search)
+{
+    if (*search == NULL)
+        return;
+    charge_search(store, *search, 0);
+    position_clear(&(*search)->end);
+    free((*search)->sources);
+    free(*search);
+    *search = NULL;
+}
+
+void scan_init(struct scan *scan, struct store *store, enum scan_goal goal, struct search **search)
+{
+    memset(scan, 0, offsetof(struct scan, shelves));
     scan->store = store;
     scan->goal = goal;
-    scan->is_wide = is_wide;
+    scan->is_wide = true;
     scan->pattern = bytes_of_str(">");
-    scan->visits = scan->subject_count = 0;
+    scan->digest = store->runs.horizon_ns;
+    if (search != NULL)
+        scan->search = *search != NULL ? *search : calloc(1, sizeof **search);
+}
+
+/* Accepts NULL. False when out of memory. */
+static bool list_subject(struct search *search, struct bytes pattern, const struct subject *s)
+{
+    if (s == NULL || !subject_matches(pattern, subject_name(s)))
+        return true;
+    if (!array_grow(&search->sources, &search->cap, search->count + 1, sizeof *search->sources))
+        return false;
+    search->sources[search->count++] =
+        (struct source){.hash = bytes_hash(subject_name(s)), .item = s};
+    return true;
+}
+
+void scan_add_pattern(struct scan *scan, struct bytes pattern)
+{
+    struct search *search = scan->search;
+    uint32_t index = scan->pattern_count++;
+    bool is_literal = !subject_has_wildcard(pattern);
+    uint64_t visits_max = SHORT_VISITS_MAX + (uint64_t)index * VISITS_A_PATTERN;
+
+    scan->pattern = index == 0 ? pattern : bytes_of_str(">");
+    scan->digest = bytes_digest(pattern, scan->digest + pattern.len);
+    while (search != NULL && !search->is_resting && search->done_count == index &&
+           scan->visits++ < (search->is_long ? LONG_VISITS_MAX : visits_max)) {
+        const struct subject *s = is_literal ? subject_find(scan->store, pattern)
+                                             : subject_seek(scan->store, pattern, &search->from);
+
+        if (!list_subject(search, pattern, s)) {
+            search_drop(scan->store, &scan->search);
+            return;
+        }
+        search->done_count += is_literal || s == NULL;
+    }
+}
+
+void scan_choose(struct scan *scan)
+{
+    struct search *search = scan->search;
+
+    if (search == NULL || (search->is_long && search->digest != scan->digest)) {
+        search_drop(scan->store, &scan->search);
+        return;
+    }
+    if (!search->is_long)
+        search->change = scan->store->change;
+    search->digest = scan->digest;
+    scan->is_wide = search->done_count < scan->pattern_count;
+    search->is_long |= scan->is_wide;
+}
+
+struct search *scan_end(struct scan *scan)
+{
+    struct search *search = scan->search;
+    struct store *store = scan->store;
+
+    if (search != NULL && search->is_long) {
+        uint64_t bytes = sizeof *search + search->cap * sizeof *search->sources;
+        bool has_grown = bytes > search->charged_bytes;
+
+        search->is_resting = scan->hits * HITS_PART > scan->given;
+        charge_search(store, search, bytes);
+        if (!has_grown || store->search_bytes <= store->charged_bytes / SEARCHES_PART)
+            return search;
+    }
+    search_drop(store, &scan->search);
+    return NULL;
+}
+
+static bool is_same_item(const void *item, const void *wanted)
+{
+    return item == wanted;
+}
+
+const struct subject *scan_subject(const struct scan *scan, uint32_t index)
+{
+    const struct source *source = &scan->search->sources[index];
+
+    return table_find(&scan->store->by_name, source->hash, is_same_item, source->item);
+}
+
+/* --- the heap of sources ---------------------------------------------------------------------- */
+
+static bool comes_first(const struct scan *scan, const struct source *a, const struct source *b)
+{
+    return scan->direction * entry_key_compare(a->key, b->key) < 0;
+}
+
+/* Moves the first source to its place. Returns false if it stays first. */
+static bool sift_down(struct scan *scan)
+{
+    struct source source = scan->heap[0];
+    uint32_t at = 0;
+
+    for (uint32_t child; (child = 2 * at + 1) < scan->heap_count; at = child) {
+        child += child + 1 < scan->heap_count &&
+                 comes_first(scan, &scan->heap[child + 1], &scan->heap[child]);
+        if (!comes_first(scan, &scan->heap[child], &source))
+            break;
+        scan->heap[at] = scan->heap[child];
+    }
+    scan->heap[at] = source;
+    return at > 0;
+}
+
+static struct entry *next_in(const struct scan *scan, struct tree_node *root, enum order order)
+{
+    return (scan->direction == SCAN_FORWARD ? entry_after : entry_before)(root, order, scan->key);
+}
+
+static struct entry *next_of_subject(const struct scan *scan, const struct subject *s)
+{
+    if (s != NULL && scan->goal == SCAN_HISTORY)
+        return next_in(scan, s->history, IN_HISTORY);
+    if (s == NULL || s->value == NULL)
+        return NULL;
+    return entry_key_compare(scan->key, entry_key_of(s->value)) < 0 ? s->value : NULL;
 }
 
 static bool needs_rule(const struct scan *scan, const struct rule *rule)
@@ -19,102 +167,46 @@ static bool needs_rule(const struct scan *scan, const struct rule *rule)
     return rule->is_retained || subject_overlap(rule->pattern, scan->pattern);
 }
 
-void scan_add_pattern(struct scan *scan, struct bytes pattern)
-{
-    struct bytes prefix = subject_literal_prefix(pattern);
-    uint64_t visits_max = scan->visits + NARROW_PART;
-    const struct subject *s;
-    struct tree_walk walk;
-
-    scan->pattern = scan->visits++ == 0 ? pattern : bytes_of_str(">");
-    scan->is_wide |= scan->visits > SCAN_MAX;
-    if (scan->is_wide)
-        return;
-    if (prefix.len == pattern.len) {
-        scan->subjects[scan->subject_count] = s = subject_find(scan->store, pattern);
-        scan->subject_count += s != NULL;
-        return;
-    }
-    for (const struct rule *rule = scan->store->rules; rule != NULL; rule = rule->next)
-        visits_max += needs_rule(scan, rule) ? rule->shelves[MESSAGES].used.count / NARROW_PART : 0;
-    tree_walk_begin(&walk, scan->store->subjects, subject_compare, &prefix);
-    while (!scan->is_wide && (s = (struct subject *)tree_walk_next(&walk)) != NULL &&
-           bytes_start_with(subject_name(s), prefix)) {
-        scan->is_wide = ++scan->visits > min_of(visits_max, SCAN_MAX);
-        if (!scan->is_wide && subject_matches(pattern, subject_name(s)))
-            scan->subjects[scan->subject_count++] = s;
-    }
-}
-
-/* --- the heap has the next entry of each subject or shelf ------------------------------------- */
-
-static struct entry *next_in(const struct scan *scan, struct tree_node *root, enum order order,
-                             struct entry_key key)
-{
-    return (scan->direction == SCAN_FORWARD ? entry_after : entry_before)(root, order, key);
-}
-
-static bool comes_first(const struct scan *scan, const struct entry *a, const struct entry *b)
-{
-    return scan->direction * entry_key_compare(entry_key_of(a), entry_key_of(b)) < 0;
-}
-
-static void sift_down(struct scan *scan, uint32_t at)
-{
-    struct entry *e = scan->heap[at];
-
-    for (uint32_t child; (child = 2 * at + 1) < scan->heap_count; at = child) {
-        child += child + 1 < scan->heap_count &&
-                 comes_first(scan, scan->heap[child + 1], scan->heap[child]);
-        if (!comes_first(scan, scan->heap[child], e))
-            break;
-        scan->heap[at] = scan->heap[child];
-    }
-    scan->heap[at] = e;
-}
-
-static struct entry *next_of_subject(const struct scan *scan, const struct subject *s,
-                                     struct entry_key after)
-{
-    if (scan->goal == SCAN_HISTORY)
-        return next_in(scan, s->history, IN_HISTORY, after);
-    return s->value != NULL && entry_key_compare(after, entry_key_of(s->value)) < 0 ? s->value
-                                                                                    : NULL;
-}
-
-static void add_to_heap(struct scan *scan, struct entry *e)
-{
-    if (e != NULL)
-        scan->heap[scan->heap_count++] = e;
-}
-
 void scan_begin(struct scan *scan, struct entry_key after, enum scan_direction direction)
 {
+    scan->key = after;
     scan->direction = direction;
-    scan->heap_count = 0;
-    for (uint32_t i = 0; i < scan->subject_count && !scan->is_wide; i++)
-        add_to_heap(scan, next_of_subject(scan, scan->subjects[i], after));
-    for (const struct rule *rule = scan->store->rules; rule != NULL && scan->is_wide;
-         rule = rule->next) {
-        if (needs_rule(scan, rule))
-            add_to_heap(scan, next_in(scan, rule->shelves[MESSAGES].entries, IN_RULE, after));
-        if (scan->goal == SCAN_ALL)
-            add_to_heap(scan, next_in(scan, rule->shelves[DELETIONS].entries, IN_RULE, after));
+    scan->heap = scan->is_wide ? scan->shelves : scan->search->sources;
+    scan->heap_count = scan->is_wide ? 0 : scan->search->count;
+    if (scan->is_wide) {
+        for (const struct rule *rule = scan->store->rules; rule != NULL; rule = rule->next) {
+            if (needs_rule(scan, rule))
+                scan->heap[scan->heap_count++].item = &rule->shelves[MESSAGES];
+            if (scan->goal == SCAN_ALL)
+                scan->heap[scan->heap_count++].item = &rule->shelves[DELETIONS];
+        }
+    } else if (scan->search->direction == direction) {
+        return;
+    } else {
+        scan->search->direction = direction;
     }
-    for (uint32_t i = scan->heap_count / 2; i-- > 0;)
-        sift_down(scan, i);
+    for (uint32_t i = 0; i < scan->heap_count; i++)
+        scan->heap[i].key = after;
 }
 
+/* Only the first source looks up its next entry. So the store may change between portions. */
 struct entry *scan_next(struct scan *scan)
 {
-    struct entry *e = scan->heap_count == 0 ? NULL : scan->heap[0];
-    struct entry *next;
+    struct entry_key end = entry_key_behind(scan->direction == SCAN_FORWARD ? NEVER : 0);
 
-    if (e == NULL)
-        return NULL;
-    next = scan->is_wide ? next_in(scan, entry_shelf(e)->entries, IN_RULE, entry_key_of(e))
-                         : next_of_subject(scan, e->subject, entry_key_of(e));
-    scan->heap[0] = next != NULL ? next : scan->heap[--scan->heap_count];
-    sift_down(scan, 0);
-    return e;
+    while (scan->heap_count > 0 && scan->heap->key.time_ns != end.time_ns && !scan->is_paused) {
+        struct entry *e =
+            scan->is_wide
+                ? next_in(scan, ((const struct shelf *)scan->heap->item)->entries, IN_RULE)
+                : next_of_subject(scan, scan_subject(scan, 0));
+
+        scan->heap->key = e == NULL ? end : entry_key_of(e);
+        if (!sift_down(scan) && e != NULL) {
+            scan->key = entry_key_of(e);
+            scan->given++;
+            return e;
+        }
+        scan->is_paused = scan_is_partial(scan) && ++scan->visits > LONG_VISITS_MAX;
+    }
+    return NULL;
 }

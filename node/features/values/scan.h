@@ -1,43 +1,99 @@
-/* scan: visits the entries that some patterns may match, in the order of time.
+/* scan: visits the entries that some patterns may match, in the order of time. Each scan serves one portion:
  *
- *     scan_init(), scan_add_pattern()..., scan_begin(), scan_next()...
+ *     scan_init(), scan_add_pattern()..., scan_choose(), scan_begin(), scan_next()..., scan_end()
  *
- * If few subjects match, it merges their entries, so a reader of one room pays nothing for the others. Otherwise it is
- * *wide*, and merges all entries of the rules. The caller checks each entry, and remembers only a key between scans.
+ * A *search* lists the subjects that match. The scan merges their entries, so a reader of one room pays nothing for the
+ * others. A *long* search takes several portions. Meanwhile the scan is *wide*: it merges all entries of the rules, and
+ * may well finish first. The caller checks each entry, and keeps only a key and the search between portions.
  *
- * Threads    The store stays locked for a whole scan, at least for reading. */
+ * Threads    The store stays locked for a whole scan, at least for reading.
+ * Memory     A struct source for each subject. All long searches together may take a quarter as much as their store.
+ *            Beyond that, or when out of memory, a search begins again in the next portion. */
 #ifndef NATTER_NODE_FEATURES_VALUES_SCAN_H
 #define NATTER_NODE_FEATURES_VALUES_SCAN_H
 
 #include "node/features/values/store.h"
 
-#define SCAN_MAX 4096 /* subjects, or shelves */
+/* Of current and retired rules, with those for retained messages. */
+#define SCAN_SHELVES_MAX (2 * (LAST_VALUE_RULES_MAX + 1) * SHELVES)
 
 enum scan_goal { SCAN_VALUES, SCAN_HISTORY, SCAN_ALL };
 
 enum scan_direction { SCAN_BACKWARD = -1, SCAN_FORWARD = 1 };
 
+/* A subject, or a shelf in a wide scan. */
+struct source {
+    struct entry_key key; /* its next entry does not come before this */
+    uint32_t hash;        /* of the subject's name */
+    const void *item;     /* a subject may have been freed since: see scan_subject() */
+};
+
+/* It may lack messages and marks that the store has got since it began. */
+struct search {
+    struct source *sources;
+    uint32_t count;
+    uint32_t cap;
+    uint32_t done_count;     /* of patterns */
+    struct subject_key from; /* for the next pattern */
+    uint64_t digest;         /* of all patterns, and the horizon */
+    uint64_t change;         /* of the store, when it began */
+    uint64_t charged_bytes;
+    enum scan_direction direction; /* of the heap in <sources>; 0: they are none yet */
+    bool is_long;
+    bool is_resting; /* the wide scan finds enough */
+
+    /* for a reader */
+    struct position end;    /* of the messages that a long search covers */
+    uint32_t checked_count; /* of subjects whose marks mean no gap */
+};
+
 struct scan {
-    const struct store *store;
+    struct store *store;
+    struct search *search; /* or NULL */
     enum scan_goal goal;
     enum scan_direction direction;
     bool is_wide;
+    bool is_paused;       /* see scan_next() */
     struct bytes pattern; /* the only one, or ">" */
-    uint64_t visits;      /* for the patterns */
-    uint32_t subject_count;
+    uint32_t pattern_count;
+    uint64_t digest;
+    uint64_t visits;      /* of subjects */
+    uint64_t given;       /* entries */
+    uint64_t hits;        /* the caller counts those that it wanted */
+    struct entry_key key; /* of the last one */
+    struct source *heap;
     uint32_t heap_count;
-    const struct subject *subjects[SCAN_MAX]; /* once for each pattern that matches */
-    struct entry *heap[SCAN_MAX];
+    struct source shelves[SCAN_SHELVES_MAX];
 };
 
-/* <is_wide> saves the search for subjects, if the last portion has found too many. SCAN_ALL needs it. */
-void scan_init(struct scan *scan, const struct store *store, enum scan_goal goal, bool is_wide);
+/* Takes over *search, and begins one if that is NULL. If <search> itself is NULL, the scan is wide, and needs only
+ * scan_begin() and scan_next(). SCAN_ALL needs that. */
+void scan_init(struct scan *scan, struct store *store, enum scan_goal goal, struct search **search);
 void scan_add_pattern(struct scan *scan, struct bytes pattern);
 
-/* Begins next to a key, perhaps once more. Only SCAN_HISTORY can go backward. */
+/* Sets <is_wide>. Drops the search if the patterns differ from those of the last portion. */
+void scan_choose(struct scan *scan);
+
+/* Whether it reads the subjects of a long search, and so may lack what is newer than that. */
+static inline bool scan_is_partial(const struct scan *scan)
+{
+    return !scan->is_wide && scan->search->is_long;
+}
+
+/* Returns one of the subjects of the search, or NULL if it is gone. scan_next() changes their order. */
+const struct subject *scan_subject(const struct scan *scan, uint32_t index);
+
+/* Begins next to a key, perhaps once more. Only SCAN_HISTORY can go backward. Unless the direction changes, a search
+ * may leave out the entries that came before the last one that it has given. */
 void scan_begin(struct scan *scan, struct entry_key after, enum scan_direction direction);
 
-/* Returns NULL at the end. */
+/* Returns NULL at the end, or with <is_paused> if a long search has worked enough for one portion. */
 struct entry *scan_next(struct scan *scan);
+
+/* Returns the search for the next portion, or NULL. The caller owns it. */
+struct search *scan_end(struct scan *scan);
+
+/* Frees *search, which may be NULL, and clears it. It needs no lock. */
+void search_drop(struct store *store, struct search **search);
 
 #endif

@@ -115,9 +115,11 @@ struct rule {
     uint64_t max_age_ns;
     uint64_t grace_ns;   /* 0: its values do not end with their clients */
     uint64_t evicted_ns; /* the highest version that was evicted */
-    uint32_t keep;       /* 0: no history */
-    bool is_retained;    /* the rule for retained messages of all other subjects */
-    bool is_retired;     /* by a reload; it still has subjects */
+    uint64_t
+        kept_count; /* of its messages; others remain from before a reload, or come from other rules */
+    uint32_t keep;    /* 0: no history */
+    bool is_retained; /* the rule for retained messages of all other subjects */
+    bool is_retired;  /* by a reload; it still has subjects */
     struct bytes pattern;
     char text[];
 };
@@ -146,7 +148,7 @@ struct figures {
 /* A place in the order of names. */
 struct subject_key {
     size_t len;
-    char text[LAST_VALUE_SUBJECT_MAX];
+    char text[LAST_VALUE_SUBJECT_MAX + 1];
 };
 
 /* See confirm.h. The atomics are for any shard, and the rest for the home shard. */
@@ -188,6 +190,7 @@ struct store {
     struct amount used; /* without retained messages; deletions count only as bytes */
     struct figures figures;
     _Atomic uint64_t charged_bytes; /* to the account and the node */
+    _Atomic uint64_t search_bytes;  /* see scan.h */
 
     struct table by_name;
     struct tree_node *subjects;
@@ -323,7 +326,6 @@ static inline struct entry_key entry_key_behind(uint64_t time_ns)
 }
 
 int entry_key_compare(struct entry_key a, struct entry_key b);
-int subject_compare(const void *name, const struct tree_node *node); /* for a struct bytes */
 
 /* These return NULL if there is none. */
 struct entry *entry_after(struct tree_node *root, enum order order, struct entry_key key);
@@ -334,6 +336,12 @@ struct mark *mark_after(const struct store *store, uint64_t change);
 
 /* Returns the subject after *key, and moves *key there. */
 struct subject *subject_next(const struct store *store, struct subject_key *key);
+
+/* Returns the next subject that may match a pattern with wildcards; the caller checks it. Moves *from past it, and past
+ * the following names that cannot match. So a "*" costs a few calls for each token of its level. *from is empty at the
+ * beginning, and again when this returns NULL. */
+struct subject *subject_seek(const struct store *store, struct bytes pattern,
+                             struct subject_key *from);
 
 /* Adds a subject that has nothing yet. NULL if its name is too long, or memory runs out. */
 struct subject *subject_add(struct store *store, struct bytes name, struct rule *rule);

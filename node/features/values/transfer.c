@@ -232,7 +232,7 @@ static bool write_entries(struct exchange *x, struct portion *p)
     const struct entry *e;
     struct scan scan;
 
-    scan_init(&scan, x->store, SCAN_ALL, true);
+    scan_init(&scan, x->store, SCAN_ALL, NULL);
     scan_begin(&scan, t->after, SCAN_FORWARD);
     for (; (e = scan_next(&scan)) != NULL && e->time_ns <= t->until_ns;
          t->after = entry_key_of(e)) {
