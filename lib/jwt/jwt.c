@@ -1,5 +1,8 @@
 #include "lib/jwt/jwt.h"
 
+#include "lib/base/buffer.h"
+
+#include <errno.h>
 #include <sodium.h>
 #include <stdlib.h>
 
@@ -45,6 +48,25 @@ bool jwt_is_token(struct bytes text)
     return dots == 2 && text.data[0] == 'e';
 }
 
+/* Copies JSON, and puts the numbers into quotes that are too large for jansson. Some issuers have such ids. */
+static void quote_huge_numbers(const char *json, struct buffer *out)
+{
+    bool is_in_string = false;
+
+    for (size_t len; *json != '\0'; json += len) {
+        len = is_in_string ? 0 : strspn(json, "0123456789-+.eE");
+        errno = 0;
+        if (len == 0)
+            len = json[0] == '\\' && json[1] != '\0' ? 2 : 1;
+        else if (strspn(json, "0123456789-") == len)
+            (void)strtoll(json, NULL, 10);
+        else
+            (void)strtod(json, NULL);
+        is_in_string ^= *json == '"';
+        BUFFER_FORMAT(out, errno == ERANGE ? "\"%\"" : "%", bytes_of(json, len));
+    }
+}
+
 static enum jwt_result parse_object(struct bytes text, json_t **out)
 {
     uint8_t *decoded = malloc(text.len + 1);
@@ -56,6 +78,17 @@ static enum jwt_result parse_object(struct bytes text, json_t **out)
     if (!jwt_decode(text, decoded, text.len, &len))
         len = 0; /* which is no JSON */
     *out = json_loadb((const char *)decoded, len, JSON_REJECT_DUPLICATES, &error);
+    if (*out == NULL && error.text[0] != '\0' &&
+        json_error_code(&error) == json_error_numeric_overflow) {
+        struct buffer quoted = {.max = SIZE_MAX / 2};
+
+        decoded[len] = '\0';
+        quote_huge_numbers((const char *)decoded, &quoted);
+        error.text[0] = '\0';
+        if (!quoted.has_failed)
+            *out = json_loadb(quoted.data, quoted.len, JSON_REJECT_DUPLICATES, &error);
+        buffer_fini(&quoted);
+    }
     free(decoded);
     if (*out != NULL)
         return json_is_object(*out) ? JWT_OK : JWT_MALFORMED;

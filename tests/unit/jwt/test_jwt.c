@@ -193,6 +193,8 @@ Test(jwt, claims_are_refused_with_their_reason)
         {OURS ",\"exp\":1001}", JWT_OK},
         {OURS ",\"exp\":1001.5,\"nbf\":1030}", JWT_OK},
         {OURS ",\"exp\":1e300}", JWT_OK},
+        {OURS ",\"exp\":1001,\"a\":[108234567890123456789,-1e999,true,\"\\\"1e999\"]}", JWT_OK},
+        {OURS ",\"exp\":1e999}", JWT_NO_EXPIRY},
         {OURS ",\"exp\":1000}", JWT_EXPIRED},
         {OURS ",\"exp\":-1e300}", JWT_EXPIRED},
         {OURS "}", JWT_NO_EXPIRY},
