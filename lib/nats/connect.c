@@ -24,7 +24,7 @@ static const struct field fields[] = {
     FIELD(lang, TEXT),        FIELD(version, TEXT),         FIELD(user, TEXT),
     FIELD(pass, SECRET),      FIELD(auth_token, SECRET),    FIELD(nkey, TEXT),
     FIELD(sig, SECRET),       FIELD(jwt, SECRET),           FIELD(account, HAS_TEXT),
-    FIELD(cluster, TEXT),     FIELD(cluster_dynamic, FLAG),
+    FIELD(cluster, TEXT),     FIELD(cluster_dynamic, FLAG), FIELD(heartbeats, FLAG),
 #undef FIELD
 };
 

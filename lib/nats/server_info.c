@@ -67,6 +67,7 @@ static const struct field fields[] = {
     FIELD(drained, FLAG, false),
     FIELD(ws_http, FLAG, false),
     FIELD(ready_nodes, NUMBER, false),
+    FIELD(expires_in_ms, NUMBER, false),
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
     FIELD(natter_proto, NUMBER, false),

@@ -75,6 +75,8 @@ struct server_info {
     struct server_urls connect_urls;
     struct server_urls ws_connect_urls; /* routes */
     bool ldm;                           /* lame duck: the server is about to shut down */
+    int64_t
+        expires_in_ms; /* natter only, to clients with heartbeats: the rest of their login; 0: no end */
 
     /* clients: only in the INFO after their first PONG */
     bool connect_info;

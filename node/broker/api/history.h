@@ -6,7 +6,8 @@
  * Its kept messages have an id (format.h), which covers all its subscriptions. The protocol needs notify().
  *
  * A NATS client subscribes to CATCH_UP_SUBJECT, or to CATCH_UP_PREFIX and an id. It receives ids as reply subjects of
- * the second form. docs/reference/protocol.md describes that.
+ * the second form. docs/reference/protocol.md describes that. With READ_PREFIX, one subscription is a reader by
+ * itself, and has its own ids.
  *
  * Threads    The client's shard. */
 #ifndef NATTER_NODE_BROKER_API_HISTORY_H
@@ -16,6 +17,8 @@
 
 #define CATCH_UP_SUBJECT "$SYS.CATCH_UP"
 #define CATCH_UP_PREFIX CATCH_UP_SUBJECT "."
+#define READ_PREFIX "$SYS.READ."
+#define HOLD_PREFIX "$SYS.HOLD."
 #define EVENT_ID_MAX 600 /* letters, digits, '-' and '_' */
 
 static inline bool catch_up_is_subject(struct bytes subject)
@@ -28,16 +31,22 @@ static inline bool catch_up_is_subject(struct bytes subject)
  * runs out. */
 void client_resume_after(struct client *client, struct bytes id);
 
-/* Call it next. Of the kept messages that are older than <recent_ns>, the client gets only the <last> of each account;
+/* Call it next. Of the kept messages so far, the client gets only the <last> of each account;
  * UINT64_MAX: all. Unless <until> is NULL, it wants nothing live: it gets each last value, and the kept messages that
  * this id covers. Any other text stands for the present. The protocol must then close it at NOTICE_LIVE. Closes the
  * client if memory runs out. */
-void client_limit_history(struct client *client, uint64_t last, uint64_t recent_ns,
-                          const char *until);
+void client_limit_history(struct client *client, uint64_t last, const char *until);
 
-/* Lets the client hold a value that ends with its clients, as if it had published <body> again. False if the subject
- * has another value, or one that should be renewed, or if the client may not publish there. */
-bool client_hold_value(struct client *client, struct bytes subject, struct bytes body);
+enum hold_request {
+    HOLD_SET,   /* the subject is to have this body */
+    HOLD_RENEW, /* the same, but a value that somebody else has published meanwhile stays */
+    HOLD_END
+};
+
+/* Begins or ends the client's hold of a value that ends with its clients, and publishes nothing. False if the client
+ * has to publish <body> instead: the value is missing, different or too old, or the permission is in doubt. */
+bool client_hold_value(struct client *client, enum hold_request request, struct bytes subject,
+                       struct bytes body);
 
 /* Its subscriptions are complete. NOTICE_LIVE follows their confirmation and their stored messages, also if no subject
  * has a history. */

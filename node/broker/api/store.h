@@ -128,7 +128,7 @@ struct store_callbacks {
     /* The home shard has seen a kept batch, wherever that has entered. */
     void (*flush)(struct shard *home, struct account *account);
 
-    /* --- clients. False means a lack of memory in the first four --- */
+    /* --- clients. False means a lack of memory in the first five --- */
 
     /* A plain subscription is new, or wants its stored messages again. Sends nothing yet. */
     bool (*subscribed)(struct subscription *sub, bool is_repeated);
@@ -136,18 +136,23 @@ struct store_callbacks {
     bool (*request)(struct subscription *inbox, struct bytes reply, struct bytes pattern);
     /* The client becomes a reader. <last_id> may be any bytes, or NULL. <sid> is for client_notify(). */
     bool (*begin_reader)(struct client *client, const struct bytes *last_id, struct bytes sid);
+    /* A new plain subscription, which has skipped subscribed(), becomes a reader by itself. It begins after <last_id>;
+     * or, if that is NULL, with the <last> kept messages, where UINT64_MAX means all. */
+    bool (*read)(struct subscription *sub, const struct bytes *last_id, uint64_t last);
     /* These two: see history.h. */
-    bool (*limit_reader)(struct client *client, uint64_t last, uint64_t recent_ns,
-                         const char *until);
-    bool (*hold)(struct client *client, struct bytes subject, struct bytes body);
+    bool (*limit_reader)(struct client *client, uint64_t last, const char *until);
+    bool (*hold)(struct client *client, enum hold_request request, struct bytes subject,
+                 struct bytes body);
     void (*start_reader)(struct client *client); /* its subscriptions are complete */
     void (*end_reader)(struct client *client, struct bytes sid); /* if it has this sid */
-    /* Whether the client must not get kept messages of <account> on their ordinary way. Within a delivery. */
-    bool (*is_reader)(struct client *client, const struct account *account);
+    /* Whether <sub> must not get kept messages of <account> on their ordinary way. Within a delivery. */
+    bool (*is_reader)(struct client *client, const struct subscription *sub,
+                      const struct account *account);
     /* Whether it gets a batch of STORED_FOR_READERS, whose last message has <number> and <reply>. <is_slow>: its rule
      * of slow_subscribers would let messages wait. Within a delivery. */
-    bool (*reader_takes)(struct client *client, const struct account *account, uint64_t number,
-                         struct bytes reply, bool is_slow);
+    bool (*reader_takes)(struct client *client, const struct subscription *sub,
+                         const struct account *account, uint64_t number, struct bytes reply,
+                         bool is_slow);
     /* Sends stored messages while client_has_room(). Returns the nanoseconds after which it wants to go on, or
      * UINT64_MAX. The broker also calls it after each write. */
     uint64_t (*refill)(struct client *client);

@@ -131,6 +131,9 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
         info.host = advertised.host;
         info.port = advertised.port;
     }
+    if (client->connect.heartbeats && client->peer.expires_ns > client->peer.shard->now_ns)
+        info.expires_in_ms =
+            (int64_t)((client->peer.expires_ns - client->peer.shard->now_ns) / CLOCK_NS_A_MS) + 1;
     if (names_account) { /* only after the first PONG, as in nats-server */
         info.connect_info = true;
         info.remote_account = client->account->name;

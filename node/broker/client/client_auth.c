@@ -155,6 +155,8 @@ static enum status accept_client(struct peer *p, const struct user *user)
         st = STATUS_NODE_FULL;
     if (st == STATUS_OK)
         client_send_ok(client_of(p));
+    if (st == STATUS_OK && client_of(p)->connect.heartbeats)
+        client_send_info(client_of(p), true);
     return st;
 }
 

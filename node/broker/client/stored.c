@@ -238,19 +238,24 @@ void stored_start_reader(struct client *c)
         store_callbacks->start_reader(c);
 }
 
-void client_notify(struct client *c, struct bytes sid, enum notice notice, struct bytes id)
+void stored_send_notice(struct client *c, struct bytes sid, struct bytes id, struct bytes text)
 {
-    const char *word = notice_name(notice);
     char memory[EVENT_ID_MAX + 64];
     struct buffer end = buffer_over(memory, sizeof memory);
 
-    if (c->peer.kind->format != NULL) {
-        client_protocols[c->port_kind].notify(c, notice, id);
-        return;
-    }
     BUFFER_FORMAT(&end, id.len > 0 ? " " CATCH_UP_PREFIX "%" : "%", id);
-    buffer_printf(&end, " %zu\r\n%s\r\n", strlen(word), word);
+    buffer_printf(&end, " %zu\r\n", text.len);
     peer_send(&c->peer, bytes_of_str("MSG " CATCH_UP_SUBJECT " "));
     peer_send(&c->peer, sid);
     peer_send(&c->peer, buffer_bytes(&end));
+    peer_send(&c->peer, text);
+    peer_send(&c->peer, bytes_of_str("\r\n"));
+}
+
+void client_notify(struct client *c, struct bytes sid, enum notice notice, struct bytes id)
+{
+    if (c->peer.kind->format != NULL)
+        client_protocols[c->port_kind].notify(c, notice, id);
+    else
+        stored_send_notice(c, sid, id, bytes_of_str(notice_name(notice)));
 }

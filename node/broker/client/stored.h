@@ -26,6 +26,9 @@ bool stored_begin_reader(struct client *c, const struct bytes *last_id, struct b
 void stored_start_reader(struct client *c);
 void stored_forget(struct client *c, const struct subscription *sub);
 
+/* Sends a NATS client one of the node's own messages for a reader. <id> may be empty. */
+void stored_send_notice(struct client *c, struct bytes sid, struct bytes id, struct bytes text);
+
 /* The rest needs c->waiting. */
 
 /* Sends the next portion. Removes subscriptions that reach their maximum, so no batch may be pending. May close the

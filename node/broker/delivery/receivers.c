@@ -240,7 +240,7 @@ static bool is_for_reader(const struct delivery *d, const struct subscription *s
     struct client *c = client_of(sub->peer);
 
     return (d->source.flags & MESSAGE_KEPT) != 0 && stored_knows(c) &&
-           store_callbacks->is_reader(c, d->source.account);
+           store_callbacks->is_reader(c, sub, d->source.account);
 }
 
 /* Delivers a batch with MESSAGE_FOR_READERS. Its reply subjects are ids, which nobody hides. */
@@ -257,7 +257,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
 
         if (c->peer.is_closing || subscription_is_exhausted(sub) || !stored_knows(c) ||
             !store_callbacks->reader_takes(
-                c, d->source.account, d->source.stamp.version_ns + all.count - 1,
+                c, sub, d->source.account, d->source.stamp.version_ns + all.count - 1,
                 bytes_of(last->tail, last->reply_len),
                 g->rule != NULL && c->peer.outbox.pending > WAITING_PASS_BYTES))
             continue;

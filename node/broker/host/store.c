@@ -42,19 +42,21 @@ void client_resume_after(struct client *c, struct bytes id)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
 
-void client_limit_history(struct client *c, uint64_t last, uint64_t recent_ns, const char *until)
+void client_limit_history(struct client *c, uint64_t last, const char *until)
 {
     if (stored_knows(c) && (last != UINT64_MAX || until != NULL) &&
-        !store_callbacks->limit_reader(c, last, recent_ns, until))
+        !store_callbacks->limit_reader(c, last, until))
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
 
-bool client_hold_value(struct client *c, struct bytes subject, struct bytes body)
+bool client_hold_value(struct client *c, enum hold_request request, struct bytes subject,
+                       struct bytes body)
 {
     const struct permissions *p = c->login.permissions;
 
-    return store_callbacks != NULL && (p == NULL || permissions_may_publish(p, subject)) &&
-           waiting_begin(c) && store_callbacks->hold(c, subject, body);
+    return store_callbacks != NULL &&
+           (request == HOLD_END || p == NULL || permissions_may_publish(p, subject)) &&
+           waiting_begin(c) && store_callbacks->hold(c, request, subject, body);
 }
 
 bool client_is_overtaken(struct client *c, struct bytes subject, uint64_t time_ns)

@@ -29,6 +29,10 @@
 #include "node/broker/shard/traffic.h"
 #include "node/config/permissions.h"
 
+#include <stdio.h>
+
+#define HEARTBEAT_NS                                                                               \
+    (20 * CLOCK_NS_A_SECOND) /* proxies close a connection after 30 to 60 s of silence */
 #define SYSTEM_QUEUE "_sys_" /* reserved for servers */
 
 /* --- SUB and UNSUB ---------------------------------------------------------------------------- */
@@ -67,12 +71,64 @@ enum status client_session_check_subscription(const struct client *c, struct byt
                                                            : STATUS_OK;
 }
 
+/* A reader learns of a refusal under its sid, since most errors do not name their subscription. */
+static void refuse_reader(struct client *c, struct bytes sid, struct bytes pattern, enum status why)
+{
+    struct buffer text = {.max = SIZE_MAX / 2};
+
+    peer_log_refusal(&c->peer, why);
+    if (why == STATUS_DENIED)
+        BUFFER_FORMAT(&text, "refused Permissions Violation for Subscription to \"%\"", pattern);
+    else
+        buffer_printf(&text, "refused %s", status_reason(why));
+    if (text.has_failed)
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    stored_send_notice(c, sid, bytes_of("", 0), buffer_bytes(&text));
+    buffer_fini(&text);
+}
+
+/* Handles a SUB to READ_PREFIX, whose <rest> is "ALL.pattern", "LAST.count.pattern" or "AFTER.id.pattern". */
+static enum status on_read(struct client *c, const struct event *e, struct bytes rest)
+{
+    bool is_all = bytes_skip(&rest, "ALL.");
+    bool is_after = !is_all && bytes_skip(&rest, "AFTER.");
+    bool is_last = !is_all && !is_after && bytes_skip(&rest, "LAST.");
+    struct bytes start = is_all ? bytes_of("", 0) : bytes_take_until(&rest, '.');
+    struct subscription_request request = {
+        .pattern = rest, .sid = e->sid, .queue = e->queue, .skips_stored = true};
+    uint64_t last = UINT64_MAX;
+    enum status st = STATUS_BAD_SUBJECT;
+
+    client_send_ok(c);
+    if (client_find_subscription(c, e->sid) != NULL)
+        return STATUS_OK;
+    if ((is_last ? bytes_to_u64(start, INT64_MAX, &last) : is_all || is_after) &&
+        e->queue.len == 0 && subject_check_subscription(rest) == STATUS_OK &&
+        person_may_use(c->login.user, e->sid))
+        st = client_session_check_subscription(c, rest, e->queue, client_subscription_count(c));
+    if (st == STATUS_OK)
+        st = client_add_subscription(c, &request);
+    c->has_subscribed = true;
+    if (st == STATUS_OUT_OF_MEMORY)
+        return st;
+    if (st != STATUS_OK)
+        refuse_reader(c, e->sid, rest, st);
+    else if (store_callbacks == NULL)
+        client_notify(c, e->sid, NOTICE_LIVE, bytes_of("", 0));
+    else if (!waiting_begin(c) || !store_callbacks->read(client_find_subscription(c, e->sid),
+                                                         is_after ? &start : NULL, last))
+        return STATUS_OUT_OF_MEMORY;
+    return STATUS_OK;
+}
+
 static enum status on_subscribe(struct client *c, const struct event *e)
 {
     struct subscription_request request = {.pattern = e->subject, .sid = e->sid, .queue = e->queue};
     enum status st;
 
     c->peer.active_ns = c->peer.shard->now_ns;
+    if (bytes_start_with(e->subject, bytes_of_str(READ_PREFIX)))
+        return on_read(c, e, bytes_after(e->subject, sizeof READ_PREFIX - 1));
     if (store_callbacks != NULL && catch_up_is_subject(e->subject)) { /* it needs no permission */
         struct bytes id = e->subject;
 
@@ -136,12 +192,13 @@ static bool is_reserved_subject(struct bytes subject)
            bytes_start_with(subject, bytes_of("$GR.", 4));
 }
 
-/* As in nats-server, only the system account may use the subjects of JetStream's elections. */
+/* As in nats-server, only the system account may use the subjects of JetStream's elections. A reader would take a
+ * message to CATCH_UP_SUBJECT for one of the node. */
 static bool is_reserved_for(const struct client *c, struct bytes subject)
 {
     if (atomic_load(&c->account->leafnodes) > 0) /* see on_message() in leaf_session.c */
         subject = subject_without_gateway(subject);
-    return is_reserved_subject(subject) ||
+    return is_reserved_subject(subject) || bytes_equal_str(subject, CATCH_UP_SUBJECT) ||
            (bytes_start_with(subject, bytes_of_str(JETSTREAM_RAFT_PREFIX)) &&
             c->account != &c->peer.shard->broker->system);
 }
@@ -317,6 +374,65 @@ static bool may_publish(struct client *c, struct bytes subject)
     return false;
 }
 
+/* A message with a trace or with flags is a batch of its own. False if it is refused. */
+__attribute__((noinline)) static bool publish_alone(struct client *c, struct event *e,
+                                                    struct block *holder, unsigned flags)
+{
+    delivery_flush(c->peer.shard);
+    if (!check_publish(c, e) || !may_publish(c, e->subject))
+        return false;
+    client_send_ok(c);
+    delivery_publish_alone(c, e, holder, (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
+    return true;
+}
+
+/* Publishes the value of a hold. False if the client has got an error, which also names a drop. */
+static bool publish_held_value(struct client *c, struct event *e)
+{
+    struct denial denial = {.what = "Publish to", .name = e->subject};
+    const char *limit;
+    char text[100];
+
+    (void)client_take_refusal(c); /* of an earlier message */
+    if (store_callbacks == NULL || !store_callbacks->is_presence(c->account, e->subject)) {
+        denial.more = ", which is not stored with ends_with_client";
+    } else if (!publish_alone(c, e, NULL, 0)) {
+        if (c->peer.shard->last_loss != LOSS_RATE_LIMIT)
+            return false;
+        denial.more = ", since a rate limit has dropped it";
+    } else if ((limit = client_take_refusal(c)) != NULL) {
+        snprintf(text, sizeof text, ", which was delivered, but not stored: %s", limit);
+        denial.more = text;
+    }
+    if (denial.more != NULL)
+        client_deny(c, &denial);
+    return denial.more == NULL;
+}
+
+/* Handles a message to HOLD_PREFIX. False for any other message. */
+__attribute__((noinline)) static bool take_hold_request(struct client *c, struct event e)
+{
+    static const char *const prefixes[] = {[HOLD_SET] = HOLD_PREFIX "SET.",
+                                           [HOLD_RENEW] = HOLD_PREFIX "RENEW.",
+                                           [HOLD_END] = HOLD_PREFIX "END."};
+    struct bytes body = bytes_after(e.payload, e.header_len);
+    enum hold_request request = HOLD_SET;
+    struct bytes subject;
+
+    while (request <= HOLD_END && !bytes_skip(&e.subject, prefixes[request]))
+        request++;
+    if (request > HOLD_END || e.reply.len > 0 || client_protocol_is_module(c->port_kind))
+        return false;
+    subject = e.subject;
+    client_begin_operation(c);
+    if (client_hold_value(c, request, subject, body) || request == HOLD_END)
+        client_send_ok(c);
+    else if (!publish_held_value(c, &e) && c->login.permissions != NULL &&
+             !permissions_may_publish(c->login.permissions, subject))
+        client_hold_value(c, HOLD_END, subject, body); /* it may be of an earlier login */
+    return true;
+}
+
 /* Checks a message, and prepares the batch for it. Most take the short way: no checks, and the current batch. False if
  * it is refused or lost. */
 static inline __attribute__((always_inline)) bool
@@ -324,7 +440,7 @@ admit_message(struct client *c, const struct delivery *d, struct event *e, struc
               bool *is_new_subject)
 {
     if ((c->is_checked || may_be_reserved(e->subject) || may_be_reserved(e->reply)) &&
-        !check_publish(c, e))
+        ((e->subject.data[0] == '$' && take_hold_request(c, *e)) || !check_publish(c, e)))
         return false;
     *is_new_subject = !delivery_has_batch_for(d, e->subject);
     if (*is_new_subject && !may_publish(c, e->subject))
@@ -362,18 +478,6 @@ static bool may_trace(struct client *c, const struct event *e)
         return true;
     deny_publish(c, "Publish to", dest, NULL);
     return false;
-}
-
-/* A message with a trace or with flags is a batch of its own. False if it is refused. */
-__attribute__((noinline)) static bool publish_alone(struct client *c, struct event *e,
-                                                    struct block *holder, unsigned flags)
-{
-    delivery_flush(c->peer.shard);
-    if (!check_publish(c, e) || !may_publish(c, e->subject))
-        return false;
-    client_send_ok(c);
-    delivery_publish_alone(c, e, holder, (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
-    return true;
 }
 
 /* False if it is refused. */
@@ -509,7 +613,7 @@ static enum status on_connect(struct client *c, const struct event *e)
     keepalive_begin_pings(&c->peer, c->peer.shard->now_ns);
     if (!c->login.has_task)
         connect_forget_secrets(&c->connect);
-    c->info_is_due |= !c->is_logged_in;
+    c->info_is_due |= !c->is_logged_in && !c->connect.heartbeats;
     c->has_new_login = true;
     return st;
 }
@@ -766,6 +870,9 @@ static struct ping_rules client_session_ping_rules(const struct peer *p)
     enum port_kind kind = ((const struct client *)p)->port_kind;
     struct port_options port = client_protocol_options(kind, options);
 
+    if (((const struct client *)p)->connect.heartbeats)
+        return (struct ping_rules){
+            .interval_ns = HEARTBEAT_NS, .unanswered_max = 1, .needs_answer = true};
     return (struct ping_rules){.interval_ns = (uint64_t)port.ping_interval_ns,
                                .is_left_to_tcp = client_protocol_is_module(kind),
                                .unanswered_max = options->ping_max};

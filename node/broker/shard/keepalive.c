@@ -74,7 +74,8 @@ static void check_socket_progress(struct peer *p)
 static bool is_alive(struct peer *p, uint64_t since_ns)
 {
     check_socket_progress(p);
-    return p->heard_ns >= since_ns || p->write_progress_ns > since_ns;
+    return p->heard_ns >= since_ns ||
+           (p->write_progress_ns > since_ns && !p->kind->ping_rules(p).needs_answer);
 }
 
 /* A busy connection to another server would get a PING once an hour. If it broke, all messages of that hour would be

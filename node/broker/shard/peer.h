@@ -47,6 +47,7 @@ struct ping_rules {
     uint64_t interval_ns;
     int64_t unanswered_max;
     bool is_left_to_tcp; /* its protocol has no PING for servers: see shard.probe_socket */
+    bool needs_answer;   /* taking output is no sign of life, since a proxy may do that */
     bool must_speak;     /* it is stale after one interval of silence */
 };
 

@@ -8,7 +8,7 @@
 
 /* The year 2106. A later time could push the following stamps beyond STAMP_NS_MAX. */
 #define BELIEVED_NS_MAX (STAMP_NS_MAX - STAMP_NS_MAX / 16)
-#define RENEWAL_PART 16 /* a new holder publishes a value again after this part of max_age */
+#define RENEWAL_PART 16 /* a holder publishes a value again after this part of max_age */
 
 /* The stamp of a node also identifies its message. If this node replaced it, a later fetch would store the message
  * again. So it believes nodes even if their clocks are wrong. */
@@ -165,12 +165,12 @@ static void note_publisher(struct store *store, const struct rule *rule, struct 
     if (rule->grace_ns > 0 && store->pinned != NULL && arrival->refusal == NULL &&
         !presence_note_message(store, store->pinned, m == NULL ? NULL : &m->holder))
         arrival->refusal = "max_last_value_bytes";
+    if (m != NULL && arrival->refusal != NULL)
+        m->guest->refusal = arrival->refusal;
     if (m == NULL || !arrival->is_awaited)
         return;
     m->stored_ns = arrival->stamp.time_ns + arrival->count - 1;
     m->has_kept |= arrival->is_kept;
-    if (arrival->refusal != NULL)
-        m->guest->refusal = arrival->refusal;
 }
 
 void arrivals_put(struct shard *shard, struct arrival *arrival)
@@ -207,24 +207,40 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         shard_count_work(shard, (uint64_t)arrival->count * STEP_VISITS_AN_OPERATION);
 }
 
-bool arrivals_hold(struct client *client, struct bytes subject, struct bytes body)
+/* Whether a holder of <body> need not publish it. The value of somebody else has half of max_age to be renewed. */
+static bool can_stay(const struct store *store, const struct subject *s, enum hold_request request,
+                     struct bytes body)
+{
+    uint64_t age_ns;
+
+    if (!subject_has_value(s) || s->rule->grace_ns == 0)
+        return false;
+    age_ns = entry_age_ns(s->value, store->now_ns);
+    if (bytes_equal(entry_body(s->value), body))
+        return age_ns < s->rule->max_age_ns / RENEWAL_PART;
+    return request == HOLD_RENEW && age_ns < s->rule->max_age_ns / 2;
+}
+
+bool arrivals_hold(struct client *client, enum hold_request request, struct bytes subject,
+                   struct bytes body)
 {
     struct client_view view = client_view(client);
     struct store *store = store_of(view.account);
     struct member *m = store == NULL ? NULL : guest_join(client, store);
+    bool is_done = true;
     struct subject *s;
-    bool is_held;
 
     if (m == NULL)
         return false;
     store_write(store, view.shard);
     s = subject_find(store, subject);
-    is_held = subject_has_value(s) && s->rule->grace_ns > 0 &&
-              bytes_equal(entry_body(s->value), body) &&
-              entry_age_ns(s->value, store->now_ns) < s->rule->max_age_ns / RENEWAL_PART &&
-              presence_hold(store, &m->holder, HOLDS_UP, s);
+    if (request != HOLD_END)
+        is_done =
+            can_stay(store, s, request, body) && presence_hold(store, &m->holder, HOLDS_UP, s);
+    else if (s != NULL)
+        presence_release(store, m->holder, s, VALUE_CLIENT_GONE);
     store_write_end(store, view.shard);
-    return is_held;
+    return is_done;
 }
 
 /* Messages from different shards overtake each other. The last one at this shard must be that of the value. */

@@ -1,5 +1,7 @@
 #include "node/features/values/guest.h"
 
+#include "node/features/values/reader.h"
+
 #include <stdlib.h>
 
 struct guest *guest_get(struct client *client)
@@ -57,8 +59,7 @@ void guest_free(struct client *client)
 void guest_forget(struct client *client, const struct subscription *sub)
 {
     replay_forget(guest_of(client), sub);
-    if (sub == NULL)
-        reader_end(guest_of(client));
+    readers_forget(guest_of(client), sub);
 }
 
 void guest_moved(struct client *client)
@@ -67,12 +68,7 @@ void guest_moved(struct client *client)
     unsigned index = client_shard_index(client);
     struct guest *guest = guest_of(client);
 
-    for (struct member *m = guest->members; m != NULL; m = m->other) {
-        if (m->back != NULL) {
-            LIST_REMOVE(m);
-            LIST_ADD(&m->store->readers[index], m);
-        }
-    }
+    readers_follow_client(guest);
     if (guest->back != NULL) {
         LIST_REMOVE(guest);
         LIST_ADD(&node->waiters[index], guest);
@@ -82,10 +78,12 @@ void guest_moved(struct client *client)
 size_t guest_bytes(const struct client *client)
 {
     const struct guest *guest = guest_of(client);
-    size_t bytes = sizeof *guest + guest->replay_bytes;
+    size_t readers = table_count(&guest->readers) + (guest->reader != NULL);
+    size_t bytes = sizeof *guest + guest->replay_bytes +
+                   readers * (sizeof(struct reader) + sizeof(struct cursor));
 
     for (const struct member *m = guest->members; m != NULL; m = m->other)
-        bytes += sizeof *m + m->position.count * sizeof *m->position.points;
+        bytes += sizeof *m;
     return bytes;
 }
 
@@ -110,19 +108,18 @@ uint64_t guest_refill(struct client *client)
     struct guest *guest = guest_of(client);
     uint64_t wait_ns = NEVER;
 
-    if (guest->oldest != NULL || (guest->state != READER_NONE && guest->state != READER_LIVE)) {
+    if (guest->oldest != NULL || guest->busy.oldest != NULL) {
         struct client_view view = client_view(client);
         struct account *payer = shard_set_payer(view.shard, view.account);
 
-        if (guest->has_values && !guest->was_reset) {
-            guest->was_reset = true;
-            reader_notify(guest, NOTICE_RESET, bytes_of("", 0));
-        }
+        reader_announce_values(guest->reader);
         replay_refill(guest);
-        wait_ns = guest->oldest != NULL ? 0 : reader_refill(guest);
+        wait_ns = readers_refill(guest);
+        wait_ns = guest->oldest != NULL ? 0 : wait_ns;
         shard_set_payer(view.shard, payer);
     }
-    if (guest->state == READER_NONE && guest->oldest == NULL && guest->members == NULL)
+    if (guest->reader == NULL && table_count(&guest->readers) == 0 && guest->oldest == NULL &&
+        guest->members == NULL)
         guest_free(client);
     return wait_ns;
 }

@@ -1,6 +1,6 @@
 /* guest: the module's state in a client, and the functions that serve clients.
  *
- * A client is a *member* of each store in which it reads kept messages, holds values, or waits for a confirmation.
+ * A client is a *member* of each store in which it holds values, or waits for a confirmation.
  *
  * Ownership  The client owns its guest, and has none while it needs none. A member holds its account.
  * Threads    The client's shard. The functions take the locks that they need. api/store.h describes most of them. */
@@ -16,24 +16,6 @@ struct member {
     struct holder *holder;
     uint64_t stored_ns; /* the time of its last message that is not confirmed; 0: none */
     bool has_kept;      /* one of these is kept */
-
-    /* of a reader */
-    bool is_wide;             /* it needs no search until it is live */
-    uint8_t index;            /* among those that read */
-    struct member *next;      /* in the store's <readers> */
-    struct member **back;     /* NULL: it does not read this store */
-    struct search *search;    /* see scan.h */
-    uint64_t released;        /* it has the messages up to this number */
-    uint64_t checked;         /* removals up to this change of the store mean no further gap */
-    struct position position; /* unless it is READER_LIVE in only one store */
-};
-
-enum reader_state {
-    READER_NONE,
-    READER_SUBSCRIBING,
-    READER_PLACING, /* the node may have to catch up first */
-    READER_BEHIND,  /* it reads from the store */
-    READER_LIVE     /* see news.h */
 };
 
 struct guest {
@@ -47,19 +29,13 @@ struct guest {
     uint32_t replay_bytes;
     uint16_t request_count;
 
-    /* reader.c */
-    enum reader_state state : 8;
-    uint8_t read_count; /* of members that read */
-    bool wants_nothing_live;
-    bool has_values;     /* its subscriptions may match values outside a history */
-    bool was_reset;      /* it has had NOTICE_RESET */
-    bool was_live;       /* it has had NOTICE_LIVE */
-    bool needs_id;       /* it gets NOTICE_ID when it is live again */
-    uint16_t sid_len;    /* a sid may contain NUL */
-    uint64_t placed_ns;  /* it waits no longer than this for its PING, or its place */
-    char *last_id;       /* while it has no place; NULL: it is new */
-    struct range *range; /* of reader_limit(), until it is live; or NULL */
-    char *sid;           /* NULL: an empty one */
+    /* reader.h */
+    struct table readers;  /* of single subscriptions, by their address */
+    struct reader *reader; /* of all other subscriptions, or NULL */
+    struct {
+        struct reader *oldest;
+        struct reader *newest;
+    } busy; /* those that are not live, in the order of their turns */
 
     /* confirm.c */
     struct guest *next;  /* in the node's <waiters> */
@@ -90,7 +66,8 @@ void guest_free(struct client *client);
 /* --- live messages: arrivals.c ---------------------------------------------------------------- */
 
 void arrivals_put(struct shard *shard, struct arrival *arrival);
-bool arrivals_hold(struct client *client, struct bytes subject, struct bytes body);
+bool arrivals_hold(struct client *client, enum hold_request request, struct bytes subject,
+                   struct bytes body);
 bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns);
 enum freshness arrivals_check(struct shard *shard, struct account *account, struct bytes subject,
                               uint64_t number);
@@ -109,28 +86,8 @@ bool arrivals_believe(struct store *store, struct link *link, uint64_t time_ns);
 
 bool replay_begin(struct subscription *sub, bool is_repeated);
 bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes pattern);
+bool replay_is_running(const struct guest *guest, const struct subscription *sub); /* NULL: any */
 void replay_refill(struct guest *guest);
 void replay_forget(struct guest *guest, const struct subscription *sub);
-
-/* --- kept messages: reader.c ------------------------------------------------------------------ */
-
-#define READER_ACCOUNTS_MAX 8
-#define READER_FEEDS_MAX 1000 /* with more of either, each start is a gap */
-
-bool reader_begin(struct client *client, const struct bytes *last_id, struct bytes sid);
-bool reader_limit(struct client *client, uint64_t last, uint64_t recent_ns, const char *until);
-void reader_start(struct client *client);
-void reader_end_sid(struct client *client, struct bytes sid);
-void reader_end(struct guest *guest);
-bool reader_reads(struct client *client, const struct account *account);
-bool reader_takes(struct client *client, const struct account *account, uint64_t number,
-                  struct bytes reply, bool is_slow);
-void reader_notify(const struct guest *guest, enum notice notice, struct bytes id);
-
-/* Returns the same as guest_refill(). */
-uint64_t reader_refill(struct guest *guest);
-
-/* Handles NOTE_REWIND and NOTE_ID. */
-void reader_on_note(struct store *store, struct shard *shard, const struct note *note);
 
 #endif

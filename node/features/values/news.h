@@ -14,8 +14,10 @@
 
 #define NEWS_BYTES_MAX (UINT64_C(32) << 20)
 
-/* Each second, one of so many readers gets a newer id, if it has had no message. */
-#define NEWS_REFRESH_TURNS 5
+/* Each second, one of so many readers gets a newer id, if it has had no message. A connection can have hundreds of
+ * readers of single subscriptions, so these wait longer. */
+#define NEWS_REFRESH_TURNS 30
+#define NEWS_CONNECTION_TURNS 5 /* a divisor of that */
 
 extern const char *const value_end_names[];
 

@@ -3,7 +3,7 @@
  * The live messages of the subscription wait meanwhile. A value that changes before it was sent is left out, since the
  * new one is among these. docs/reference/protocol.md has the rules. */
 #include "node/config/permissions.h"
-#include "node/features/values/guest.h"
+#include "node/features/values/reader.h"
 #include "node/features/values/scan.h"
 
 #include <stdlib.h>
@@ -124,6 +124,11 @@ static struct replay *find_replay(const struct guest *guest, const struct subscr
                        : table_find(&guest->replays, hash_of(sub), is_replay_to, sub);
 }
 
+bool replay_is_running(const struct guest *guest, const struct subscription *sub)
+{
+    return find_replay(guest, sub) != NULL;
+}
+
 void replay_forget(struct guest *guest, const struct subscription *sub)
 {
     for (struct replay *r; (r = find_replay(guest, sub)) != NULL;)
@@ -144,14 +149,14 @@ static bool begin_feed(const struct feed *feed, void *arg)
     struct store *store = store_of(feed->account);
     unsigned kinds =
         rules_overlapped(store, feed->pattern) & ~(feed->takes_retained ? 0 : 1U << RUN_RETAINED);
-    struct guest *guest = guest_of(subscription_view(feed->sub).client);
+    struct reader *reader = reader_find(guest_of(subscription_view(feed->sub).client), feed->sub);
     struct replay model = {.sub = feed->sub, .store = store, .feed_id = feed_id(feed)};
 
     if (store == NULL || kinds == 0)
         return false;
-    if (guest != NULL && guest->state == READER_SUBSCRIBING && (kinds & 1U << RUN_VALUES) != 0)
-        guest->has_values = true;
-    if (guest != NULL && guest->wants_nothing_live)
+    if (reader != NULL && reader->state == READER_SUBSCRIBING && (kinds & 1U << RUN_VALUES) != 0)
+        reader->has_values = true;
+    if (reader != NULL && reader->wants_nothing_live)
         return !add_request(model, feed->pattern, bytes_of("", 0));
     /* It is in the interest by now, so it gets the messages of all higher numbers. */
     if (b->number == 0)
@@ -194,8 +199,8 @@ static bool is_visible(const struct turn *turn, const struct subject *s)
 /* A reader gets kept values with the history. */
 static bool gets_history(const struct turn *turn)
 {
-    return !turn->guest->was_live &&
-           reader_reads(turn->guest->client, turn->replay->store->account);
+    return reader_reads(turn->guest->client, turn->feed.sub, turn->replay->store->account) &&
+           !reader_find(turn->guest, turn->feed.sub)->was_live;
 }
 
 static bool history_has_all_values(const struct turn *turn)

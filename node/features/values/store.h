@@ -212,7 +212,7 @@ struct store {
     uint32_t refreshes_left;
     uint32_t refresh_turn;
     uint32_t reader_count;
-    struct member *readers[SHARDS_MAX]; /* each list belongs to its shard, and needs no lock */
+    struct cursor *readers[SHARDS_MAX]; /* each list belongs to its shard, and needs no lock */
 
     /* see exchange.h; the home shard's */
     struct exchange *exchanges;

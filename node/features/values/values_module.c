@@ -4,8 +4,8 @@
 #include "node/config/auth.h"
 #include "node/features/values/confirm.h"
 #include "node/features/values/event_id.h"
-#include "node/features/values/guest.h"
 #include "node/features/values/news.h"
+#include "node/features/values/reader.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -396,6 +396,7 @@ static const struct store_callbacks callbacks = {
     .subscribed = replay_begin,
     .request = replay_request,
     .begin_reader = reader_begin,
+    .read = reader_begin_single,
     .limit_reader = reader_limit,
     .hold = arrivals_hold,
     .start_reader = reader_start,

@@ -58,11 +58,10 @@ enum http_stream_format { HTTP_FORMAT_JSON, HTTP_FORMAT_RAW, HTTP_FORMAT_NAMED }
 
 /* The parameters that matter only until a stream has begun. */
 struct http_stream_options {
-    uint64_t last; /* UINT64_MAX: all */
-    uint64_t recent_ms;
+    uint64_t last;             /* UINT64_MAX: all */
     uint64_t lifetime_seconds; /* 0: none */
     uint8_t skips_values;
-    uint8_t is_partial;
+    bool is_checked;    /* its subjects are permitted, and the node has room for it */
     uint8_t held_count; /* of its presences, so far */
 };
 
@@ -100,8 +99,7 @@ struct http_client {
     bool is_reader;                 /* its stream has begun, and has not ended */
     bool is_sse;                    /* server-sent events, and not lines of JSON */
     bool ends_when_live;
-    uint8_t sends_via; /* messages name the sid of their subscription */
-    uint8_t format;    /* enum http_stream_format */
+    uint8_t format; /* enum http_stream_format */
 };
 
 static inline uint64_t http_now_ns(const struct http_client *h)
@@ -126,8 +124,7 @@ void http_end(struct client *c, enum status why);
 bool http_header_mentions(const struct http_request *request, const char *name, const char *word);
 
 /* At an error, both set the status and the reason. The second concerns the messages since its last call. */
-void http_subscribe(struct http_client *h, unsigned sid, struct bytes pattern, const char *queue,
-                    bool skips_stored);
+void http_subscribe(struct http_client *h, unsigned sid, struct subscribing request);
 void http_fail_if_not_stored(struct http_client *h, int status);
 
 /* Fails with 503 and the reason why a job has reached no worker, unless <loss> is LOSS_NONE. */
@@ -145,8 +142,8 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
 /* After the login. If the client has to wait, call it again. */
 void http_open_stream(struct http_client *h, const struct http_request *request);
 
-/* Ends the stream for a drain. One with a lifetime gets "renew" first. */
-void http_move_stream(struct http_client *h);
+/* Ends a stream with the event "closed", behind the messages so far. */
+void http_end_stream(struct http_client *h, const char *reason);
 
 void http_follow_shard(struct client *c);
 void http_end_lifetime(struct http_client *h);
@@ -189,10 +186,6 @@ bool http_refuse(struct http_client *h, int status, const char *reason);
 
 int http_status_of(enum status why);
 void http_begin_stream(struct http_client *h);
-void http_send_renew(struct http_client *h, uint64_t in_ms);
-
-/* Turns the error so far into the event "refused", which the stream gets when it begins. */
-void http_note_refusal(struct http_client *h, const char *parameter, const char *subject);
 
 /* Appends "<prefix><name>: <value>" CR LF. False, and appends nothing, unless both are safe in HTTP and in NATS. */
 bool http_put_header(struct buffer *out, const char *prefix, struct bytes name, struct bytes value);

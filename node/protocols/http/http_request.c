@@ -246,21 +246,18 @@ static bool read_head(struct http_client *h, struct bytes *in, size_t head_len)
     return check_origin(h, &request, &rules.origins) && read_action(h, &request);
 }
 
-void http_subscribe(struct http_client *h, unsigned sid, struct bytes pattern, const char *queue,
-                    bool skips_stored)
+void http_subscribe(struct http_client *h, unsigned sid, struct subscribing request)
 {
     char text[200];
-    struct subscribing request = {.pattern = pattern,
-                                  .sid = bytes_of(text, bytes_put_u64(text, sid)),
-                                  .queue = bytes_of_str(queue),
-                                  .skips_stored = skips_stored};
-    enum status st = client_subscribe(h->client, &request);
+    enum status st;
 
+    request.sid = bytes_of(text, bytes_put_u64(text, sid));
+    st = client_subscribe(h->client, &request);
     if (st == STATUS_OK)
         return;
     h->exchange->status = http_status_of(st);
     snprintf(text, sizeof text, "Permissions Violation for Subscription to \"%.*s\"",
-             BYTES_ARG(pattern));
+             BYTES_ARG(request.pattern));
     if (st == STATUS_DENIED)
         http_set_reason(h, text);
     else if (st == STATUS_LINE_TOO_LONG)
@@ -303,7 +300,8 @@ static bool begin_action(struct http_client *h)
     }
     x->phase = HTTP_IN_BODY;
     if (x->action == HTTP_REQUESTS)
-        http_subscribe(h, 1, buffer_bytes(&x->reply), "", true);
+        http_subscribe(
+            h, 1, (struct subscribing){.pattern = buffer_bytes(&x->reply), .skips_stored = true});
     if (x->status != 0)
         return http_refuse(h, x->status, NULL);
     if (http_parse_expects_continue(x->parse))

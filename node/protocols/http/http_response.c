@@ -11,9 +11,8 @@
 #define RETRY_SOON "retry: 100\n"          /* if the node itself spreads the reconnects */
 #define REPLY_FIELDS_MAX ((size_t)8 << 10) /* bytes; further headers of a reply are left out */
 
-/* A variant has these flags besides its enum http_stream_format. Above them is a number: the cid for an inbox, or
- * the member "via". */
-enum { VARIANT_SSE = 4, VARIANT_ONLY_STORED = 8, VARIANT_INBOX = 16, VARIANT_NUMBER = 32 };
+/* A variant has these flags besides its enum http_stream_format. Above them is the cid for an inbox. */
+enum { VARIANT_SSE = 4, VARIANT_ONLY_STORED = 8, VARIANT_INBOX = 16, VARIANT_CID = 32 };
 
 bool http_put_header(struct buffer *out, const char *prefix, struct bytes name, struct bytes value)
 {
@@ -202,30 +201,6 @@ static void send_event(struct http_client *h, const char *name, struct bytes id,
     send_text(h, &out);
 }
 
-void http_send_renew(struct http_client *h, uint64_t in_ms)
-{
-    struct buffer out = {.max = SIZE_MAX / 2};
-
-    begin_event(h->is_sse, "renew", bytes_of("", 0), &out);
-    json_put_number(&out, "in_ms", in_ms);
-    if (h->reason != NULL)
-        json_put_str(&out, "reason", h->reason);
-    end_event(h->is_sse, bytes_of("", 0), &out);
-    send_text(h, &out);
-}
-
-void http_note_refusal(struct http_client *h, const char *parameter, const char *subject)
-{
-    struct http_exchange *x = h->exchange;
-
-    begin_event(h->is_sse, "refused", bytes_of("", 0), &x->body);
-    json_put_str(&x->body, parameter, subject);
-    json_put_str(&x->body, "reason", h->reason == NULL ? http_reason(x->status) : h->reason);
-    end_event(h->is_sse, bytes_of("", 0), &x->body);
-    http_set_reason(h, NULL);
-    x->status = 0;
-}
-
 static void put_base64(struct buffer *out, struct bytes payload)
 {
     size_t size = sodium_base64_encoded_len(payload.len, sodium_base64_VARIANT_ORIGINAL);
@@ -263,7 +238,7 @@ static void put_content(struct outgoing m, struct buffer *out)
 /* Whether a page would take an event with this name for one of the node, or of EventSource. */
 static bool is_reserved_name(struct bytes name)
 {
-    struct bytes rest = bytes_of_str("live reset gap id deleted closed renew refused open error");
+    struct bytes rest = bytes_of_str("live reset gap id deleted closed open error");
 
     for (struct bytes word; bytes_take_word(&rest, &word);) {
         if (bytes_equal(word, name))
@@ -329,8 +304,6 @@ static void write_message(const struct subscription *sub, const struct outgoing 
     }
     begin_event(is_sse, is_deleted ? "deleted" : NULL, m->id, out);
     json_put_text(out, "subject", m->subject);
-    if (m->variant >= VARIANT_NUMBER)
-        json_put_number(out, "via", m->variant / VARIANT_NUMBER);
     if (is_deleted)
         json_put_text(out, "reason", reason);
     else
@@ -338,7 +311,8 @@ static void write_message(const struct subscription *sub, const struct outgoing 
     end_event(is_sse, m->id, out);
 }
 
-static uint32_t number_of(const struct subscription *sub)
+/* An event can have seven times the size of its payload, so a stream gets one copy for all its subscriptions. */
+static uint32_t rank_of(const struct subscription *sub)
 {
     uint64_t number = 0;
 
@@ -346,23 +320,14 @@ static uint32_t number_of(const struct subscription *sub)
     return (uint32_t)number;
 }
 
-/* An event can have seven times the size of its payload, so a stream gets no copies that it cannot tell apart. */
-static uint32_t rank_of(const struct subscription *sub)
-{
-    const struct http_client *h = client_state(subscription_view(sub).client);
-
-    return h->sends_via ? 0 : number_of(sub);
-}
-
 static uint64_t variant_of(const struct subscription *sub)
 {
     const struct http_client *h = client_state(subscription_view(sub).client);
-    uint64_t via = h->sends_via ? number_of(sub) : 0;
 
     if (h->exchange != NULL && h->exchange->action == HTTP_REQUESTS)
-        return VARIANT_INBOX + client_view(h->client).cid * VARIANT_NUMBER;
-    return via * VARIANT_NUMBER + (uint64_t)(h->format | (h->is_sse ? VARIANT_SSE : 0) |
-                                             (h->ends_when_live ? VARIANT_ONLY_STORED : 0));
+        return VARIANT_INBOX + client_view(h->client).cid * VARIANT_CID;
+    return (uint64_t)(h->format | (h->is_sse ? VARIANT_SSE : 0) |
+                      (h->ends_when_live ? VARIANT_ONLY_STORED : 0));
 }
 
 const struct message_format http_format = {
@@ -376,7 +341,7 @@ static void notify_reader(struct http_client *h, enum notice notice, struct byte
         client_send(h->client, bytes_of_str(h->is_sse ? ":\n" : " "));
     } else if (notice == NOTICE_MOVE) {
         if (!h->ends_when_live)
-            http_move_stream(h);
+            http_end_stream(h, "Lame Duck Mode");
     } else if (notice != NOTICE_NO_RESPONDERS) {
         send_event(h, notice_name(notice), id, "");
     }

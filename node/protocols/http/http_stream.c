@@ -4,6 +4,7 @@
 #include "lib/nats/subject.h"
 #include "lib/settings/program.h"
 #include "node/broker/api/history.h"
+#include "node/config/permissions.h"
 #include "node/protocols/http/http_client.h"
 
 #include <stdio.h>
@@ -14,19 +15,12 @@
 #define PRESENCES_MAX 100
 #define LIFETIME_SECONDS_MAX 86400
 
-/* The event "renew" comes so long before the end, if the stream has at least the last of these times. */
-#define RENEW_NS (5 * CLOCK_NS_A_SECOND)
-#define RENEW_FOR_MOVE_NS (3 * CLOCK_NS_A_SECOND)
-#define RENEWED_NS_MIN (2 * CLOCK_NS_A_SECOND)
-
 /* --- the lifetime ----------------------------------------------------------------------------- */
 
 struct http_lifetime {
     struct deadline deadline; /* first */
     struct timers *timers;
     struct http_client *reader;
-    uint64_t end_ns;
-    bool has_warned;
 };
 
 static void set_timer(struct http_lifetime *life, uint64_t due_ns)
@@ -42,46 +36,25 @@ static void set_timer(struct http_lifetime *life, uint64_t due_ns)
 
 static void on_lifetime_due(struct deadline *deadline, uint64_t now_ns)
 {
-    struct http_lifetime *life = (struct http_lifetime *)deadline;
-    struct client *c = life->reader->client;
-
-    if (now_ns < life->end_ns) {
-        life->has_warned = true;
-        http_send_renew(life->reader, (life->end_ns - now_ns) / CLOCK_NS_A_MS);
-        set_timer(life, life->end_ns);
-    } else if (life->end_ns != session_view(c).expires_ns) { /* the broker ends a login */
-        http_explain(c, "End Of Lifetime");
-        client_reject(c, STATUS_PEER_CLOSED);
-    }
+    (void)now_ns;
+    http_end_stream(((struct http_lifetime *)deadline)->reader, "End Of Lifetime");
 }
 
 static void begin_lifetime(struct http_client *h, uint64_t seconds)
 {
-    struct http_lifetime *life = h->lifetime = malloc(sizeof *life);
-    uint64_t now_ns = http_now_ns(h);
-    uint64_t end_ns =
-        min_of(now_ns + seconds * CLOCK_NS_A_SECOND, session_view(h->client).expires_ns);
-    uint64_t left_ns = end_ns - min_of(end_ns, now_ns);
-
-    if (life == NULL) {
+    h->lifetime = malloc(sizeof *h->lifetime);
+    if (h->lifetime == NULL) {
         client_close(h->client, STATUS_OUT_OF_MEMORY);
         return;
     }
-    *life = (struct http_lifetime){.deadline.act = on_lifetime_due, .reader = h, .end_ns = end_ns};
-    set_timer(life, end_ns - (left_ns < RENEWED_NS_MIN ? 0 : min_of(left_ns / 3, RENEW_NS)));
+    *h->lifetime = (struct http_lifetime){.deadline.act = on_lifetime_due, .reader = h};
+    set_timer(h->lifetime, http_now_ns(h) + seconds * CLOCK_NS_A_SECOND);
 }
 
-void http_move_stream(struct http_client *h)
+void http_end_stream(struct http_client *h, const char *reason)
 {
-    struct http_lifetime *life = h->lifetime;
-
-    http_explain(h->client, "Lame Duck Mode");
-    if (life == NULL) {
-        client_reject(h->client, STATUS_PEER_CLOSED);
-    } else if (!life->has_warned) {
-        life->end_ns = min_of(life->end_ns, http_now_ns(h) + RENEW_FOR_MOVE_NS);
-        on_lifetime_due(&life->deadline, http_now_ns(h));
-    }
+    http_explain(h->client, reason);
+    client_reject(h->client, STATUS_PEER_CLOSED);
 }
 
 void http_follow_shard(struct client *c)
@@ -181,11 +154,13 @@ static bool read_subjects(struct http_client *h, const struct http_request *requ
     struct bytes cookie;
 
     for (struct bytes rest = request->query; take_parameter(&rest, "subject", text); subjects++) {
-        if (!h->exchange->stream.is_partial && !is_pattern(text))
+        if (!is_pattern(text))
             return http_refuse(h, 400, BAD_PATTERN);
     }
-    for (struct bytes rest = request->query; take_parameter(&rest, "presence", text);)
-        presences++;
+    for (struct bytes rest = request->query; take_parameter(&rest, "presence", text); presences++) {
+        if (!is_pattern(text) || subject_has_wildcard(bytes_of_str(text)))
+            return http_refuse(h, 400, BAD_PRESENCE);
+    }
     for (struct bytes rest = request->query; take_parameter(&rest, "presence_value", text);
          values++) {
         if (text[0] == '\0')
@@ -204,10 +179,9 @@ static bool read_subjects(struct http_client *h, const struct http_request *requ
 
 bool http_read_stream(struct http_client *h, const struct http_request *request)
 {
-    static const char *const names[] = {
-        "subject",   "queue",         "presence", "presence_value", "last",
-        "recent_ms", "last_event_id", "until",    "values",         "format",
-        "partial",   "lifetime",      "via",      "lastEventId",    NULL};
+    static const char *const names[] = {"subject", "queue",         "presence",    "presence_value",
+                                        "last",    "last_event_id", "until",       "values",
+                                        "format",  "lifetime",      "lastEventId", NULL};
     struct http_stream_options *o = &h->exchange->stream;
     struct bytes query = request->query;
     char text[HTTP_WORD_SIZE];
@@ -223,11 +197,8 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
         return http_refuse(h, 400, "until reads stored messages, and a queue gets none");
     if (!http_check_spelling(h, query, names) ||
         !http_read_number(h, query, "last", 0, INT32_MAX, &o->last) ||
-        !http_read_number(h, query, "recent_ms", 0, UINT32_MAX, &o->recent_ms) ||
         !http_read_number(h, query, "lifetime", 1, LIFETIME_SECONDS_MAX, &o->lifetime_seconds) ||
         !read_choice(h, query, "values", "true|false", &o->skips_values) ||
-        !read_choice(h, query, "partial", "false|true", &o->is_partial) ||
-        !read_choice(h, query, "via", "false|true", &h->sends_via) ||
         !read_choice(h, query, "format", "json|raw|named", &h->format) ||
         !read_subjects(h, request))
         return false;
@@ -237,19 +208,6 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
-/* Handles the error of one <parameter>, if it has caused one. */
-static bool settle_parameter(struct http_client *h, const char *parameter, const char *subject)
-{
-    struct http_exchange *x = h->exchange;
-
-    if (x->status == 0)
-        return true;
-    if (!x->stream.is_partial || x->status == 503 || x->phase == HTTP_IS_OVER)
-        return http_refuse(h, x->status, NULL);
-    http_note_refusal(h, parameter, subject);
-    return true;
-}
-
 /* A stream that follows another one finds its value in place, and tells nobody again. */
 static bool hold_presence(struct http_client *h, const char *subject, const char *value)
 {
@@ -257,16 +215,13 @@ static bool hold_presence(struct http_client *h, const char *subject, const char
 
     http_forget_message(x);
     buffer_put_str(&x->message, value);
-    if (!http_set_subject(&x->subject, bytes_of_str(subject)))
-        http_fail(h, 400, BAD_PRESENCE);
-    else if (!client_hold_value(h->client, bytes_of_str(subject), bytes_of_str(value)) &&
-             !http_publish(h))
+    buffer_put_str(&x->subject, subject);
+    if (!client_hold_value(h->client, HOLD_SET, bytes_of_str(subject), bytes_of_str(value)) &&
+        !http_publish(h))
         return false;
     client_begin_operation(h->client);
-    if (x->status == 429) /* a rate limit passes, so the page must try again */
-        return http_refuse(h, 429, NULL);
     http_fail_if_not_stored(h, 429);
-    return settle_parameter(h, "presence", subject);
+    return x->status == 0 || http_refuse(h, x->status, NULL);
 }
 
 /* After a wait, it goes on where it was. */
@@ -307,35 +262,65 @@ static void begin_reader(struct http_client *h, const struct http_request *reque
     client_resume_after(h->client, id);
     http_request_parameter(request, "until", text, sizeof text);
     client_limit_history(h->client, id.len > 0 ? UINT64_MAX : h->exchange->stream.last,
-                         h->exchange->stream.recent_ms * CLOCK_NS_A_MS,
                          h->ends_when_live ? text : NULL);
+}
+
+static bool subscribe_all(struct http_client *h, const struct http_request *request,
+                          bool only_checks)
+{
+    char text[HTTP_WORD_SIZE];
+    char queue[UINT8_MAX + 1];
+    unsigned sid = 1;
+
+    http_request_parameter(request, "queue", queue, sizeof queue);
+    for (struct bytes rest = request->query; take_parameter(&rest, "subject", text); sid++) {
+        client_begin_operation(h->client);
+        if (h->exchange->phase == HTTP_IS_OVER)
+            return false;
+        http_subscribe(h, sid,
+                       (struct subscribing){.pattern = bytes_of_str(text),
+                                            .queue = bytes_of_str(queue),
+                                            .skips_stored = h->exchange->stream.skips_values,
+                                            .check_count = only_checks ? sid : 0});
+        if (h->exchange->status != 0)
+            return http_refuse(h, h->exchange->status, NULL);
+    }
+    return h->exchange->phase != HTTP_IS_OVER;
+}
+
+/* A stream that will be refused must not announce its person. The first presence is checked when it is published. */
+static bool check_before_presence(struct http_client *h, const struct http_request *request)
+{
+    const struct permissions *p = client_view(h->client).permissions;
+    char subject[HTTP_WORD_SIZE];
+    char reason[200];
+    bool has_presence = false;
+
+    for (struct bytes rest = request->query; take_parameter(&rest, "presence", subject);
+         has_presence = true) {
+        if (has_presence && p != NULL && !permissions_may_publish(p, bytes_of_str(subject))) {
+            snprintf(reason, sizeof reason, "Permissions Violation for Publish to \"%.150s\"",
+                     subject);
+            return http_refuse(h, 403, reason);
+        }
+    }
+    return !has_presence || subscribe_all(h, request, true);
 }
 
 /* Presence is published before the subscriptions begin, so the reader finds its own value among the stored ones. */
 void http_open_stream(struct http_client *h, const struct http_request *request)
 {
-    const struct http_stream_options *o = &h->exchange->stream;
-    char text[HTTP_WORD_SIZE];
-    char queue[UINT8_MAX + 1];
-    unsigned sid = 1;
+    struct http_stream_options *o = &h->exchange->stream;
 
-    if ((!h->ends_when_live && !client_may_stay(h->client)) || !hold_presences(h, request->query))
+    o->is_checked = o->is_checked || ((h->ends_when_live || client_may_stay(h->client)) &&
+                                      check_before_presence(h, request));
+    if (!o->is_checked || !hold_presences(h, request->query))
         return;
     begin_reader(h, request);
-    http_request_parameter(request, "queue", queue, sizeof queue);
-    for (struct bytes rest = request->query; take_parameter(&rest, "subject", text); sid++) {
-        client_begin_operation(h->client);
-        if (!is_pattern(text))
-            http_fail(h, 400, BAD_PATTERN);
-        else if (h->exchange->phase != HTTP_IS_OVER)
-            http_subscribe(h, sid, bytes_of_str(text), queue, o->skips_values);
-        if (!settle_parameter(h, "subject", text))
-            return;
-    }
-    if (h->exchange->phase == HTTP_IS_OVER)
+    if (!subscribe_all(h, request, false))
         return;
     http_begin_stream(h);
-    client_catch_up(h->client); /* a node that drains ends the stream here, without "renew" */
+    client_catch_up(h->client); /* a node that drains ends the stream here */
     if (o->lifetime_seconds > 0)
         begin_lifetime(h, o->lifetime_seconds);
 }

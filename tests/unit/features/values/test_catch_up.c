@@ -1,7 +1,7 @@
 /* Readers of kept messages at one node, with other nodes played by the test. tests/sim has whole clusters. */
 #include "node/broker/session/turn.h"
 #include "node/features/values/event_id.h"
-#include "node/features/values/guest.h"
+#include "node/features/values/reader.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
@@ -456,7 +456,7 @@ Test(catch_up, burst_of_kept_messages_counts_towards_the_end_of_a_step)
     cr_assert_geq(step_visits(&feed->peer.shard->step) - visits, 20 * STEP_VISITS_AN_OPERATION);
 }
 
-Test(catch_up, idle_reader_of_one_account_needs_at_most_240_bytes)
+Test(catch_up, idle_reader_of_one_account_needs_at_most_320_bytes)
 {
     struct client *c;
 
@@ -464,7 +464,7 @@ Test(catch_up, idle_reader_of_one_account_needs_at_most_240_bytes)
     publish("c.a", "a");
     c = resume("c.>");
     cr_expect_str_eq(events(c), "a live ");
-    cr_expect_leq(guest_bytes(c), 240);
+    cr_expect_leq(guest_bytes(c), 320);
 }
 
 Test(catch_up, reset_begins_a_complete_list_of_values)

@@ -1,5 +1,5 @@
 /* Reading costs no more beside other people's data. These tests count visits; tests/bench/growth measures time. */
-#include "node/features/values/guest.h"
+#include "node/features/values/reader.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/features/values/store_probe.h"
 
@@ -55,7 +55,8 @@ static struct bytes heard_to_the_end(struct client *c)
 {
     const char *text = heard(c);
 
-    while (guest_of(c) != NULL && guest_of(c)->state != READER_LIVE) {
+    while (guest_of(c) != NULL &&
+           (guest_of(c)->busy.oldest != NULL || guest_of(c)->oldest != NULL)) {
         pass(1e-6);
         text = text_of("%s%s", text, heard(c));
     }

@@ -127,16 +127,6 @@ Test(http_stream, last_counts_the_messages_of_all_its_subjects_once)
                      "7 live ");
 }
 
-Test(http_stream, recent_messages_come_besides_the_last_ones)
-{
-    for (int i = 1; i <= 4; i++) {
-        publish("c.a", text_of("%d", i));
-        pass(1);
-    }
-    cr_expect_str_eq(events(stream("subject=c.a&last=0&recent_ms=2500")), "3 4 live ");
-    cr_expect_str_eq(events(stream("subject=c.a&last=1&recent_ms=2500")), "2 3 4 live ");
-}
-
 Test(http_stream, history_ends_at_an_id_however_much_follows)
 {
     const char *id, *text = "";
@@ -196,61 +186,37 @@ Test(http_stream, successor_holds_all_presences_without_a_message_or_a_list)
     cr_expect_str_eq(events(watcher), "deleted deleted ");
 }
 
-Test(http_stream, partial_stream_names_what_is_refused_and_has_the_rest)
+Test(http_stream, refused_stream_announces_nobody)
 {
-    struct client *c;
-    const char *text;
+    struct client *watcher = stream("subject=on.*");
 
     publish("on.no", "online");
     expect_in(heard(stream("presence=on.no")), "403 ");
-    c = stream("partial=true&subject=no&subject=a..b&subject=a&presence=on.no&presence=on.yes");
-    text = heard(c);
-    expect_in(text, "event: refused\ndata: {\"presence\":\"on.no\",\"reason\":\"Permissions");
-    expect_in(text, "event: refused\ndata: {\"subject\":\"no\",\"reason\":\"Permissions");
-    expect_in(text, "event: refused\ndata: {\"subject\":\"a..b\",\"reason\":\"invalid");
-    publish("no", "1");
-    publish("a", "2");
-    cr_expect_str_eq(events(c), "2 ");
-    cr_expect_str_eq(probe_value(backend->account, "on.yes"), "online");
+    expect_in(heard(stream("presence=on.yes&subject=a&subject=no")), "403 ");
+    expect_in(heard(stream("presence=on.yes&presence=on.no")), "403 ");
+    expect_in(heard(stream("presence=on.yes&presence=on.*")), "400 ");
+    cr_expect_str_eq(events(watcher), "reset live online ");
+    cr_expect_str_eq(probe_value(backend->account, "on.yes"), "");
 }
 
-Test(http_stream, stream_works_on_between_renew_and_its_end_also_on_another_shard)
+Test(http_stream, stream_ends_with_its_lifetime_also_on_another_shard)
 {
     struct client *c = stream("subject=a&lifetime=20");
 
     leave(stream("subject=a&lifetime=20"));
-    pass(14.9);
+    pass(19.9);
     cr_assert(peer_move(&c->peer, fixture.shards[1]));
     cr_expect_str_eq(events(c), "live ");
     pass(0.2);
-    publish("a", "1");
-    cr_expect_str_eq(events(c), "renew 1 ");
-    pass(5);
     fixture_carry();
     cr_expect_str_eq(events(c), "closed ");
 }
 
-Test(http_stream, drained_node_gives_a_stream_with_a_lifetime_time_to_move)
+Test(http_stream, drained_node_ends_a_stream_with_its_reason)
 {
     struct client *c = stream("subject=a&lifetime=60");
 
     client_moves_close(c);
-    pass(2.9);
-    cr_expect_str_eq(events(c), "live renew ");
-    pass(0.2);
-    fixture_carry();
-    cr_expect_str_eq(events(c), "closed ");
-}
-
-Test(http_stream, drain_gives_a_stream_with_a_lifetime_time_to_move)
-{
-    struct client *c = stream("subject=a&lifetime=60");
-
-    client_ask_to_move(c);
-    client_ask_to_move(c);
-    pass(2.9);
-    cr_expect_str_eq(events(c), "live renew ");
-    pass(0.2);
     fixture_carry();
     expect_in(heard(c), "Lame Duck Mode");
 }
