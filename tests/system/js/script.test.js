@@ -3,27 +3,30 @@
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
+const { randomUUID } = require('node:crypto');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
 const { fetchEventSource } = require('@microsoft/fetch-event-source');
 const { EventSource } = require('eventsource');
 const nats = require('nats');
-const { clusterBlock, pause, startNode, until } = require('../../harness');
+const WebSocket = require('ws');
+const { clusterBlock, dial, pause, startNode, until } = require('../../harness');
 const { tokenEntry, tokenOf } = require('./tokens.js');
 
 const SOURCE = fs.readFileSync(require.resolve('../../../node/protocols/http/script/natter.js'), 'utf8');
 const CONFIG = `
     accounts {
         WEB { users: [ { user: web, password: x } ], imports: [ { stream: { account: SHOP, subject: "orders.*" } } ]
-              last_value: [ { subject: "room.*", keep: 10000 }, "price.*"
-                            { subject: "online.*", ends_with_client: true, grace: "30s" } ] }
+              last_value: [ { subject: "room.*", keep: 10000 }, "price.*", { subject: "burst", keep: 10 }
+                            { subject: "online.*", ends_with_client: true, grace: "30s" }
+                            { subject: "brief.*", ends_with_client: true, grace: "100ms" } ] }
         SHOP { users: [ { user: shop, password: x } ], exports: [ { stream: "orders.*" } ]
                last_value: [ { subject: "orders.*", keep: 10000 } ] }
     }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, confirm_subscriptions: true, permissions {
-        subscribe: [ "room.{{rooms}}", "orders.*", "price.*", "online.*", "plain.>", "_INBOX.>" ]
-        publish: [ "online.{{sub}}", "plain.>" ] }`)} ] }`;
+        subscribe: [ "room.{{rooms}}", "orders.*", "price.*", "online.*", "brief.*", "burst", "plain.>", "_INBOX.>" ]
+        publish: [ "online.{{sub}}", "brief.{{sub}}", "plain.>" ] }`)} ] }`;
 
 const numbers = (count, first = 0) => Array.from({ length: count }, (_, i) => String(first + i));
 const basic = (user) => ({ authorization: `Basic ${btoa(`${user}:x`)}` });
@@ -32,9 +35,10 @@ const inSeconds = (seconds) => Math.ceil(Date.now() / 1000) + seconds;
 // Nodes behind a proxy. The backend publishes at the last node.
 class Site {
     nodes = [];
-    queries = []; // of all requests
-    streams = new Set(); // { from, to } of the open responses
-    intercept; // (query, response) returns true if it has handled a request
+    paths = []; // of all requests
+    upgrades = 0;
+    streams = new Set(); // { from, to } of the open responses and WebSockets
+    intercept; // (request, socket) returns true if it has handled a request
     cleanups = [];
 
     static async start(t, count = 1) {
@@ -43,21 +47,36 @@ class Site {
         while (site.nodes.length < count) {
             const routes = site.nodes.map(({ routePort }) => routePort);
             const config = (node) => `${CONFIG}\n${count > 1 ? clusterBlock(node, routes) : ''}`;
-            site.nodes.push(await startNode(config, 'no_tls: true, http: true', { killAfter: t }));
+            site.nodes.push(await startNode(config, 'no_tls: true, http: true, token_cookie: token', { killAfter: t }));
         }
         for (const node of site.nodes)
             await until(async () => (await node.page('routez')).num_routes === count - 1 && (await node.fetch('readyz')).ok);
         const proxy = http.createServer({ keepAliveTimeout: 0 }, (request, response) => site.forward(request, response));
+        proxy.on('upgrade', (request, socket) => site.upgrade(request, socket));
         await once(proxy.listen(0, '127.0.0.1'), 'listening');
         site.cleanups.push(() => proxy.close(), () => proxy.closeAllConnections());
         return Object.assign(site, { url: `http://127.0.0.1:${proxy.address().port}` });
     }
 
+    nextPort({ url }) { return this.nodes[(this.paths.push(url) - 1) % this.nodes.length].websocketPort; }
+
+    upgrade(request, to) {
+        const port = this.nextPort(request);
+        this.upgrades++;
+        to.on('error', () => {});
+        this.cleanups.push(() => to.destroy());
+        if (this.intercept?.(request, to)) return;
+        const from = dial(port).on('error', () => to.destroy());
+        const stream = { from, to };
+        this.streams.add(stream);
+        from.write(`GET ${request.url} HTTP/1.1\r\n${Object.entries(request.headers).map((h) => `${h.join(': ')}\r\n`).join('')}\r\n`);
+        to.on('close', () => this.streams.delete(stream) && from.destroy()).pipe(from).pipe(to);
+    }
+
     forward(request, to) {
         const { method, headers, url: path } = request;
-        const port = this.nodes[this.queries.length % this.nodes.length].websocketPort;
-        this.queries.push(new URL(path, this.url).searchParams);
-        if (this.intercept?.(this.queries.at(-1), to)) return;
+        const port = this.nextPort(request);
+        if (this.intercept?.(request, request.socket)) return;
         const upstream = http.request({ host: '127.0.0.1', port, method, headers, path, agent: false }, (from) => {
             const stream = { from, to };
             this.streams.add(stream);
@@ -68,19 +87,20 @@ class Site {
         request.pipe(upstream).on('error', () => (to.headersSent ? to.destroy() : to.writeHead(502).end()));
     }
 
-    answerWith502() { this.intercept = (query, response) => response.writeHead(502).end(); }
+    answerWith502() { this.intercept = (request, socket) => socket.end('HTTP/1.1 502 Down\r\nConnection: close\r\n\r\n'); }
 
     cutStreams() { this.streams.forEach(({ to }) => to.destroy()); }
 
     silenceStreams() { this.streams.forEach(({ from }) => from.unpipe()); }
 
-    // Publishes all payloads in one batch.
+    // Publishes all payloads in one batch, and returns the id of the last one.
     async publish(subject, ...payloads) {
         const response = await fetch(`http://127.0.0.1:${this.nodes.at(-1).websocketPort}/publish`, {
             method: 'POST', headers: basic(subject.startsWith('orders') ? 'shop' : 'web'),
             body: payloads.map((data) => `${JSON.stringify({ subject, data })}\n`).join(''),
         });
         assert.ok(response.ok);
+        return response.headers.get('nats-event-id');
     }
 
     // Publishes rising numbers to each subject while <action> runs, and once more. Returns these numbers.
@@ -94,12 +114,12 @@ class Site {
     }
 
     // Returns a client of Ann, with the list <states>. <constants> replace those of the script.
-    async connect(claims = () => ({}), constants = {}) {
+    async connect(claims = () => ({}), constants = {}, options = {}) {
         const source = SOURCE.replace(/^const (\w+) = (\w+)/gm, (_, name, value) => `const ${name} = ${constants[name] ?? value}`);
         const { connect } = await import(`data:text/javascript,${encodeURIComponent(`${source}//# sourceURL=natter.js`)}`);
         const states = [];
         const token = async () => tokenOf('ann', { rooms: ['a', 'b', 'c'], ...claims() });
-        const natter = connect({ url: this.url, token, onstate: (state) => states.push(state) });
+        const natter = connect({ url: this.url, token, WebSocket, onstate: (state) => states.push(state), ...options });
         this.cleanups.push(() => natter.close());
         return Object.assign(natter, { states });
     }
@@ -133,226 +153,247 @@ async function receives({ got }, expected) {
     assert.deepEqual(got, expected);
 }
 
-// A planned change loses no plain message, but an overloaded machine can miss the seconds that it has for one.
-async function receivesPlain(natter, sub, sent) {
-    if (process.env.NATTER_TIMED) assert.deepEqual(natter.states, ['live']);
-    if (natter.states.length === 1) await receives(sub, sent);
-    assert.equal(new Set(sub.got).size, sub.got.length);
-}
+// A WebSocket that calls onsend(text) for each frame, and lets onframe(socket, bytes, deliver) handle its input.
+const watchedSocket = ({ onsend, onframe = (socket, bytes, deliver) => deliver(bytes) }) => class extends WebSocket {
+    send(bytes) {
+        onsend?.(String(Buffer.from(bytes)));
+        super.send(bytes);
+    }
+
+    set onmessage(listener) { this.on('message', (bytes) => onframe(this, bytes, (data) => listener({ data }))); }
+};
 
 describe('natter.js', { concurrency: 3 }, () => {
-    it('renews tokens without a loss, a duplicate or a flicker', async (t) => {
-        const site = await Site.start(t, 2);
-        const renewals = () => site.queries.filter((query) => query.get('values') === 'false').length;
-        const natter = await site.connect(() => (renewals() < 1 ? { exp: inSeconds(6) } : {}));
-        const people = watchPeople(natter);
-        const [room, plain, price] = await subscribeAll(natter, 'room.a', 'plain.a', 'price.a');
-        const sent = await site.withTraffic(['room.a', 'plain.a', 'price.a'],
-            () => until(() => renewals() > 0 && site.queries.length > 2 && site.streams.size === 1));
-        await receives(room, sent);
-        await receivesPlain(natter, plain, sent);
-        await until(() => price.got.at(-1) === sent.at(-1));
-        await receives(people, ['online.ann']);
-        assert.ok(site.queries.every((query) => !query.has('until') && query.get('lifetime') <= 60));
+    it('renews its token on the same connection, and keeps bursts and a status', async (t) => {
+        const site = await Site.start(t);
+        let [tokens, logins] = [0, 0];
+        const natter = await site.connect(() => (++tokens === 1 ? { exp: inSeconds(20) } : {}), { HOLD_MS: 100 },
+            { WebSocket: watchedSocket({ onsend: (text) => { logins += text.includes('CONNECT '); } }) });
+        const [status, burst] = await subscribeAll(natter, 'online.ann', 'burst');
+        watchPeople(natter);
+        await receives(status, ['online']);
+        await site.publish('online.ann', 'busy');
+        let count = 0;
+        for (let after = 0; after < 3; after += logins > 1, count += 20) {
+            await site.publish('burst', ...numbers(20, count));
+            await pause(100);
+        }
+        await receives(burst, numbers(count));
+        assert.deepEqual([status.got, natter.states, site.upgrades, tokens], [['online', 'busy'], ['live'], 1, 2]);
     });
 
-    it('joins and leaves under traffic, also in an imported stream', async (t) => {
+    it('joins and reconnects with its valid token while token() fails', async (t) => {
+        const site = await Site.start(t);
+        let [isDown, failures] = [false, 0];
+        const natter = await site.connect(() => {
+            if (isDown) throw new Error(`failure ${++failures}`);
+            return failures > 0 ? { rooms: [...'abz'] } : {};
+        });
+        const a = await subscribe(natter, 'room.a');
+        isDown = true;
+        const b = await subscribe(natter, 'room.b');
+        site.cutStreams();
+        await Promise.all([site.publish('room.a', '1'), site.publish('room.b', '1'), site.publish('room.z', '1')]);
+        for (const sub of [a, b]) await receives(sub, ['1']);
+        assert.equal(failures, 0);
+        const z = subscribe(natter, 'room.z');
+        await until(() => failures > 1);
+        await natter.publish('plain.a', 'does not wait');
+        isDown = false;
+        await receives(await z, ['1']);
+        assert.deepEqual(natter.states, ['live', 'reconnecting', 'live']);
+    });
+
+    it('asks for one token for a batch of refusals', async (t) => {
+        const site = await Site.start(t);
+        let tokens = 0;
+        const natter = await site.connect(() => (++tokens > 1 ? { rooms: numbers(10) } : {}));
+        const revoked = await subscribe(natter, 'room.a');
+        const subs = await subscribeAll(natter, ...numbers(20).map((i) => `room.${i}`));
+        assert.deepEqual(subs.map(({ got }) => got.length), numbers(20).map((i) => Number(i >= 10)));
+        assert.deepEqual([revoked.got, tokens, site.upgrades], [['refused'], 2, 1]);
+    });
+
+    it('reconnects for a new cookie', async (t) => {
+        const site = await Site.start(t);
+        let cookie;
+        const natter = await site.connect(undefined, {}, {
+            token() { cookie = `token=${tokenOf('ann', { rooms: cookie ? ['a', 'b'] : ['a'] })}`; },
+            WebSocket: class extends WebSocket { constructor(url) { super(url, { headers: { cookie } }); } },
+        });
+        const subs = [await subscribe(natter, 'room.a'), await subscribe(natter, 'room.b'), await subscribe(natter, 'room.c')];
+        assert.deepEqual([subs.map(({ got }) => got), site.upgrades], [[[], [], ['refused']], 3]);
+    });
+
+    it('joins and leaves under traffic: its first kept subject, an imported one, and overlapping ones', async (t) => {
         const site = await Site.start(t, 2);
-        const natter = await site.connect(undefined, { OVERLAP_MS: 2000 });
-        const [first, plain, left] = await subscribeAll(natter, 'room.a', 'plain.a', 'room.c');
-        let joined;
-        const sent = await site.withTraffic(['room.a', 'room.b', 'room.c', 'orders.a', 'plain.a'], async () => {
-            await until(() => left.got.length > 5);
-            joined = await subscribeAll(natter, 'room.b', 'orders.a');
+        const natter = await site.connect();
+        const subs = await subscribeAll(natter, 'plain.a');
+        let left;
+        const sent = await site.withTraffic(['room.a', 'room.b', 'orders.a', 'plain.a'], async () => {
+            await until(() => subs[0].got.length > 5);
+            left = await subscribe(natter, 'room.a');
+            subs.push(...await subscribeAll(natter, 'room.b', 'orders.a'));
             left.close();
             left.got.length = 0;
-            joined.push(...await subscribeAll(natter, 'room.a', 'orders.*'));
-            await until(() => site.streams.size === 1);
+            subs.push(...await subscribeAll(natter, 'room.a', 'room.b', 'orders.*'));
         });
-        for (const sub of [first, plain, ...joined]) await receives(sub, sent);
-        assert.deepEqual([left.got, natter.states], [[], ['live']]);
+        for (const sub of subs) await receives(sub, sent);
+        assert.deepEqual([left.got, natter.states, site.upgrades], [[], ['live'], 1]);
+    });
+
+    it('gets the histories of 200 long subjects in one round trip', async (t) => {
+        const site = await Site.start(t);
+        const subjects = numbers(200).map(() => `orders.${randomUUID()}`);
+        for (const subject of subjects) await site.publish(subject, 'old', subject);
+        const frames = [];
+        const natter = await site.connect(undefined, {}, { WebSocket: watchedSocket({ onsend: (text) => frames.push(text) }) });
+        await subscribe(natter, 'plain.a');
+        frames.length = 0;
+        const subs = await Promise.all(subjects.map((subject) => subscribe(natter, subject, { last: 1 })));
+        assert.deepEqual(subs.flatMap(({ got }) => got), subjects);
+        assert.equal(frames.filter((text) => !/^P[IO]NG\r\n$/.test(text)).length, 1);
     });
 
     it('leaves a draining node, and survives a killed one', async (t) => {
         const site = await Site.start(t, 3);
         const natter = await site.connect();
         const people = watchPeople(natter);
-        const [a, b, plain] = await subscribeAll(natter, 'room.a', 'room.b', 'plain.a');
-        const sent = await site.withTraffic(['room.a', 'plain.a'], async () => {
-            const [old] = site.streams;
+        const room = await subscribe(natter, 'room.a');
+        await receives(room, await site.withTraffic(['room.a'], async () => {
             site.nodes[0].signal('SIGUSR2');
-            await until(() => !site.streams.has(old));
-        });
-        assert.ok(site.queries.every((query) => query.get('values') === 'true'), 'the next node may have other values');
-        await receives(a, sent);
-        await receivesPlain(natter, plain, sent);
-        await receives(b, await site.withTraffic(['room.b'], async () => {
+            await until(() => natter.states.length === 3);
             await site.nodes[1].kill();
-            await until(() => b.got.length > 20);
+            await until(() => natter.states.length === 5);
         }));
         await receives(people, ['online.ann']);
     });
 
-    it('gives each subscription its own last messages', async (t) => {
-        const site = await Site.start(t);
-        for (const room of 'abc') await site.publish(`room.${room}`, ...numbers(5));
+    it('begins with the last messages, or after the id of a publish or a message', async (t) => {
+        const site = await Site.start(t, 2);
+        const after = await site.publish('room.a', '0', '1');
+        await site.publish('room.a', '2', '3', '4');
         const natter = await site.connect();
-        const [a, b] = await Promise.all([subscribe(natter, 'room.a', { last: 2 }), subscribe(natter, 'room.b', { last: 2 })]);
-        const c = await subscribe(natter, 'room.c', { last: 0 });
-        for (const room of 'abc') await site.publish(`room.${room}`, '');
-        for (const sub of [a, b]) await receives(sub, ['3', '4', '']);
-        await receives(c, ['']);
+        const ids = [];
+        natter.subscribe('room.a', ({ id }) => ids.push(id));
+        await until(() => ids.length === 5);
+        const starts = [{ after }, { last: 2 }, { after: ids[3] }, { last: 0 }, { after: 'unknown' }];
+        const subs = await Promise.all(starts.map((options) => subscribe(natter, 'room.a', options)));
+        await site.publish('room.a', '');
+        for (const [i, got] of ['234', '34', '4', '', ['gap', ...'01234']].entries()) await receives(subs[i], [...got, '']);
     });
 
-    it('counts `last` from the call, and lets a publish follow the subscriptions before it', async (t) => {
+    it('goes on in the middle of a history, wherever frames and connections end', async (t) => {
         const site = await Site.start(t);
-        const natter = await site.connect();
-        await site.publish('room.a', 'old');
+        await site.publish('room.a', ...numbers(150));
+        const onframe = (socket, bytes, deliver) => {
+            for (let at = 0; at < bytes.byteLength && socket.readyState === socket.OPEN; at += 7) {
+                deliver(bytes.slice(at, at + 7));
+                if ((socket.parts = (socket.parts ?? 0) + 1) === 700) socket.terminate();
+            }
+        };
+        const natter = await site.connect(undefined, { QUICK_RETRIES: 99 }, { WebSocket: watchedSocket({ onframe }) });
+        await receives(await subscribe(natter, 'room.a', { last: 100 }), numbers(100, 50));
+        assert.ok(site.upgrades > 2);
+    });
+
+    it('reports a gap only to the subscription that has one', async (t) => {
+        const site = await Site.start(t);
+        const [burst, room] = await subscribeAll(await site.connect(), 'burst', 'room.a');
         site.answerWith502();
-        const joining = subscribe(natter, 'room.a', { last: 0 });
-        await until(() => site.queries.length > 5);
-        await pause(1500); // the node cannot know how long a request was on its way
-        await site.publish('room.a', 'new');
+        site.cutStreams();
+        await Promise.all([site.publish('burst', ...numbers(11)), site.publish('room.a', 'missed')]);
         site.intercept = undefined;
-        await receives(await joining, ['new']);
-        const [plain] = await Promise.all([subscribe(natter, 'plain.a'), natter.publish('plain.a', 'own')]);
-        await receives(plain, ['own']);
+        await receives(burst, ['gap', ...numbers(10, 1)]);
+        await receives(room, ['missed']);
     });
 
-    it('tries a refused presence again, and takes a wildcard in a subject literally', async (t) => {
-        const site = await Site.start(t);
-        const claims = { sub: 'eve' };
-        const natter = await site.connect(() => claims);
-        const people = watchPeople(natter, { onrefused() {} });
-        await receives(people, ['']);
-        claims.sub = 'ann';
-        const [one, all] = await subscribeAll(natter, 'orders.a', 'orders.*');
-        await receives(people, ['', 'online.ann']);
-        const shop = await nats.connect({ servers: site.nodes[0].address, user: 'shop', pass: 'x' });
-        shop.publish('orders.*', 'star');
-        await shop.drain();
-        await receives(all, ['star']);
-        assert.deepEqual(one.got, []);
-    });
-
-    it('joins a hundred times at once, and has no gap after its last room', async (t) => {
+    it('publishes to one subject in order, and after the subscriptions before it', async (t) => {
         const site = await Site.start(t);
         const natter = await site.connect();
-        const [plain, room] = await subscribeAll(natter, 'plain.a', 'room.a');
-        const orders = [];
-        const sent = await site.withTraffic(['orders.7', 'room.a'],
-            async () => orders.push(...await subscribeAll(natter, ...numbers(100).map((i) => `orders.${i}`))));
-        for (const sub of [room, orders[7]]) await receives(sub, sent);
-        assert.ok(site.queries.at(-1).get('last_event_id').length < 100);
-        for (const sub of [room, ...orders]) sub.close();
-        await until(() => site.queries.at(-1).getAll('subject').length === 1);
-        await receives(await subscribe(natter, 'room.a', { last: 1 }), sent.slice(-1));
-        assert.deepEqual(plain.got, []);
+        const [plain] = await Promise.all([subscribe(natter, 'plain.a'), ...numbers(30).map((n) => natter.publish('plain.a', n))]);
+        await receives(plain, numbers(30));
     });
 
-    it('delivers once to each of overlapping and equal patterns', async (t) => {
+    it('holds a published status through a reconnect, and releases it with its last watcher', async (t) => {
         const site = await Site.start(t);
-        const [, ...subs] = await subscribeAll(await site.connect(), 'bad..subject', 'plain.*.b', 'plain.a.*', 'plain.a.*', 'plain.>');
+        const natter = await site.connect();
+        const status = await subscribe(natter, 'online.ann');
+        watchPeople(natter);
+        await natter.publish('online.ann', 'busy');
+        site.cutStreams();
+        await until(() => natter.states.length === 3);
+        site.cutStreams();
+        await natter.publish('online.ann', 'away');
+        await receives(status, ['online', 'busy', 'away']);
+
+        const brief = await subscribe(natter, 'brief.*', { ondeleted: ({ reason }) => brief.got.push(reason) });
+        const [first, second] = numbers(2).map(() => natter.presence('brief.*', { as: 'brief.ann' }, () => {}));
+        first.close();
+        await natter.publish('brief.ann', 'still');
+        second.close();
+        await receives(brief, ['online', 'still', 'client_gone']);
+    });
+
+    it('delivers once to each of overlapping and equal patterns, and refuses invalid ones', async (t) => {
+        const site = await Site.start(t);
+        const natter = await site.connect();
+        const bad = await subscribeAll(natter, 'plain..a', 'plain.a 1\r\nX', '', `plain.${'x'.repeat(5000)}`);
+        const subs = await subscribeAll(natter, 'plain.*.b', 'plain.a.*', 'plain.a.*', 'plain.>');
         await site.publish('plain.a.b', ...'xyxxz');
         await site.publish('plain.a.b', 'end');
         for (const sub of subs) await receives(sub, [...'xyxxz', 'end']);
+        assert.deepEqual([bad.map(({ got }) => got.join()), site.upgrades], [Array(4).fill('refused'), 1]);
     });
 
     it('reports only differences after an outage with 502', async (t) => {
         const site = await Site.start(t);
         for (const name of 'abc') await site.publish(`price.${name}`, name);
         const natter = await site.connect();
-        const [prices, room] = await subscribeAll(natter, 'price.*', 'room.a');
+        const prices = await subscribe(natter, 'price.*');
         site.answerWith502();
         site.cutStreams();
-        await Promise.all([site.publish('price.a', 'new'), site.publish('price.b', ''), site.publish('room.a', 'missed')]);
-        await until(() => site.queries.length > 3);
+        await Promise.all([site.publish('price.a', 'new'), site.publish('price.b', '')]);
+        await until(() => site.upgrades > 2);
         site.intercept = undefined;
         await receives(prices, [...'abc', 'new', 'no price.b']);
-        await receives(room, ['missed']);
-        assert.deepEqual(natter.states, ['live', 'reconnecting', 'live']);
     });
 
-    it('keeps the old stream while a join fails, and repeats no broken history', async (t) => {
-        const site = await Site.start(t);
-        await site.publish('room.b', 'old');
-        const natter = await site.connect();
-        const room = await subscribe(natter, 'room.a');
-        site.answerWith502();
-        const joining = subscribe(natter, 'room.b');
-        const sent = await site.withTraffic(['room.a'], () => until(() => site.queries.length > 3));
-        await receives(room, sent);
-        site.intercept = (query, response) => {
-            if (query.get('subject') !== 'room.b') return false;
-            site.intercept = undefined;
-            return response.end('id: x\ndata: {"subject":"room.b","data":"old"}\n\n');
-        };
-        await receives(await joining, ['old']);
-        assert.deepEqual([room.got, natter.states], [sent, ['live']]);
+    it('tells a refused WebSocket from an unreachable node, with one request', async (t) => {
+        for (const diagnosis of [/^WebSocket refused/, /^unreachable/]) {
+            const site = await Site.start(t);
+            site.intercept = ({ headers }, socket) => headers.upgrade && socket.destroy();
+            if (diagnosis.test('unreachable')) site.answerWith502();
+            let reason;
+            const natter = await site.connect(undefined, {}, { onstate: (state, error) => { reason = error?.message; } });
+            natter.subscribe('room.a', () => {});
+            await until(() => site.upgrades > 5);
+            assert.match(reason, diagnosis);
+            assert.equal(site.paths.length - site.upgrades, 1);
+        }
     });
 
-    it('replaces a silent stream and a hanging request', async (t) => {
+    it('leaves a silent node and a hanging handshake', async (t) => {
         const site = await Site.start(t);
         const room = await subscribe(await site.connect(undefined, { SILENCE_MS: 1000, RESPONSE_TIMEOUT_MS: 2000 }), 'room.a');
-        const hanging = site.queries.length + 1;
-        site.intercept = () => site.queries.length === hanging;
+        const hanging = site.upgrades + 1;
+        site.intercept = () => site.upgrades === hanging;
         site.silenceStreams();
         await site.publish('room.a', 'missed');
         await receives(room, ['missed']);
     });
 
-    it('closes a response that comes after its timeout, even if fetch() has lost its signal', async (t) => {
-        const site = await Site.start(t);
-        const deafFetch = '500, fetch = (url, init) => globalThis.fetch(url, { ...init, signal: null })';
-        const natter = await site.connect(undefined, { RESPONSE_TIMEOUT_MS: deafFetch });
-        const responses = [];
-        site.intercept = (query, response) => responses.push(response);
-        natter.subscribe('room.a', () => {});
-        await until(() => responses.length > 1);
-        natter.close();
-        responses[0].write(':\n');
-        await until(() => responses[0].destroyed);
-    });
-
-    it('corrects values if a join replaces a silent stream', async (t) => {
-        const site = await Site.start(t);
-        for (const name of 'abc') await site.publish(`price.${name}`, name);
-        const natter = await site.connect();
-        const prices = await subscribe(natter, 'price.*');
-        site.silenceStreams();
-        await Promise.all([site.publish('price.a', 'new'), site.publish('price.b', '')]);
-        await subscribe(natter, 'plain.a');
-        await receives(prices, [...'abc', 'new', 'no price.b']);
-    });
-
-    it('repeats no plain message that the new stream brings seconds late', async (t) => {
-        const site = await Site.start(t);
-        const natter = await site.connect(undefined, { OVERLAP_MS: 2000 });
-        const plain = await subscribe(natter, 'plain.a');
-        await subscribe(natter, 'plain.b');
-        const { from, to } = [...site.streams].at(-1);
-        from.unpipe();
-        await site.publish('plain.a', 'once');
-        await pause(7000); // longer than the change takes
-        from.pipe(to);
-        await site.publish('plain.a', 'end');
-        await receives(plain, ['once', 'end']);
-    });
-
-    it('reports a lost permission to that subscription alone', async (t) => {
+    it('reports a refused token and a refused presence, and goes on watching', async (t) => {
         const site = await Site.start(t);
         const claims = { exp: 1 };
-        const natter = await site.connect(() => claims);
+        const natter = await site.connect(() => claims, { HOLD_MS: 100 });
         const refusals = [];
         const people = watchPeople(natter, { as: 'online.bob', onrefused: ({ subject }) => refusals.push(subject) });
         await until(() => natter.state === 'unauthorized');
         delete claims.exp;
-        const [a, b] = await subscribeAll(natter, 'room.a', 'room.b');
-        claims.rooms = ['a'];
-        site.cutStreams();
-        await receives(b, ['refused']);
-        await Promise.all([site.publish('room.a', 'still'), site.publish('online.eve', 'here')]);
-        await receives(a, ['still']);
+        await receives(people, ['']);
+        await assert.rejects(natter.publish('online.bob', 'busy'), { status: 403 });
+        await site.publish('online.eve', 'here');
         await receives(people, ['', 'online.eve']);
         assert.deepEqual(refusals, ['online.bob']);
     });
@@ -366,7 +407,7 @@ describe('natter.js', { concurrency: 3 }, () => {
         await assert.rejects(natter.request('plain.nobody', 'x'), { status: 503 });
         site.answerWith502();
         await assert.rejects(natter.publish('plain.a', 'x'), { status: 502 });
-        assert.equal(site.queries.length, 6);
+        assert.equal(site.paths.length, 6);
         await assert.rejects(natter.publish('plain.a', { a: 1 }), TypeError);
         site.intercept = undefined;
 
@@ -375,9 +416,10 @@ describe('natter.js', { concurrency: 3 }, () => {
         site.cleanups.push(() => service.close());
         service.subscribe('plain.ask', { callback: (error, message) => message.respond(message.headers.get('lang')) });
         await service.flush();
-        const plain = await subscribe(natter, 'plain.a');
-        await natter.publish('plain.a', Uint8Array.of(255));
-        await receives(plain, [Uint8Array.of(255)]);
+        const got = [];
+        natter.subscribe('plain.a', ({ bytes, headers }) => got.push(bytes, headers));
+        await natter.publish('plain.a', Uint8Array.of(255), { headers: { lang: 'en' } });
+        await receives({ got }, [Uint8Array.of(255), { lang: 'en' }]);
         assert.equal(await natter.request('plain.ask', '', { headers: { lang: 'en' }, timeoutMs: 45_000 }), 'en');
         natter.close();
         await until(() => site.streams.size === 0);
@@ -412,6 +454,16 @@ describe('other readers', { concurrency: 2 }, () => {
             await receives(reader, ['missed']);
             assert.equal(reader.resumed.id, reader.resumed.expected);
         }
+    });
+
+    it('nats.js reads the history of a later subscription', async (t) => {
+        const site = await Site.start(t);
+        const client = await nats.connect({ servers: site.nodes[0].address, user: 'web', pass: 'x' });
+        site.cleanups.push(() => client.close());
+        await site.publish('room.a', ...numbers(3));
+        const got = [];
+        client.subscribe('$SYS.READ.LAST.2.room.*', { callback: (error, m) => got.push(`${m.subject} ${m.string()}`) });
+        await receives({ got }, ['room.a 1', 'room.a 2', '$SYS.CATCH_UP live']);
     });
 
     it('nats.js misses nothing with its default reconnect', async (t) => {

@@ -1,10 +1,9 @@
 export type State = "connecting" | "live" | "reconnecting" | "unauthorized" | "closed";
 
-/** Text, or bytes if the payload is not UTF-8. */
 export type Payload = string | Uint8Array;
 
 export interface RequestError extends Error {
-    /** The HTTP status, if there was a response. */
+    /** The HTTP status, if there was a response; 401 for a refused login. */
     status?: number;
 }
 
@@ -16,16 +15,23 @@ export interface Refusal extends Error {
 export interface ConnectOptions {
     /** The node's WebSocket port, or a proxy. By default, the folder of the script's own URL. */
     url?: string | URL;
-    /** A function is called for each new stream, and after 401. It may refresh a cookie and return nothing. */
+    /** A function is called before the token expires, and after a refusal. It may refresh a cookie and return nothing. */
     token?: string | (() => string | void | Promise<string | void>);
     /** "include" sends cookies to another origin. */
     credentials?: "omit" | "same-origin" | "include";
+    /** Node.js before 22 needs the class of the package "ws". */
+    WebSocket?: new (url: string) => unknown;
     onstate?: (state: State, error?: RequestError) => void;
 }
 
 export interface Message {
     subject: string;
-    data: Payload;
+    /** The payload as UTF-8 text. */
+    data: string;
+    /** The same payload, unchanged. */
+    bytes: Uint8Array;
+    /** Of a kept message: pass it as `after` to go on behind this message. */
+    id?: string;
     headers: Record<string, string>;
     /** The reply subject of a request. */
     reply?: string;
@@ -38,6 +44,8 @@ export interface Message {
 export interface SubscribeOptions {
     /** How many kept messages to begin with. By default all. */
     last?: number;
+    /** In place of `last`: the id of a message, or the header Nats-Event-Id of a publish. */
+    after?: string | null;
     /** The stored messages have ended: at the start, and after each interruption. */
     onlive?: () => void;
     /** Kept messages may be missing. */
@@ -68,8 +76,8 @@ export interface Client {
     readonly state: State;
     subscribe(pattern: string, onmessage: (message: Message) => void): Subscription;
     subscribe(pattern: string, options: SubscribeOptions, onmessage: (message: Message) => void): Subscription;
-    presence(pattern: string, onpeople: (people: Map<string, Payload>) => void): Subscription;
-    presence(pattern: string, options: PresenceOptions, onpeople: (people: Map<string, Payload>) => void): Subscription;
+    presence(pattern: string, onpeople: (people: Map<string, string>) => void): Subscription;
+    presence(pattern: string, options: PresenceOptions, onpeople: (people: Map<string, string>) => void): Subscription;
     /** Rejects with a RequestError. */
     publish(subject: string, data?: Payload, options?: PublishOptions): Promise<void>;
     /** Returns the text of the first reply. Rejects with a RequestError. */

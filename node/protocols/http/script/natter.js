@@ -1,43 +1,40 @@
-// natter.js: subscriptions, presence and publishing over HTTP, for browsers and Node.js.
+// natter.js: subscriptions, presence and publishing, for browsers and Node.js.
 //
-// One stream (GET /subscribe) serves all subscriptions. A stream cannot change, so the client replaces it to join, to
-// leave, and when the node sends `renew`. The new stream opens before the old one closes:
+// One WebSocket serves all subscriptions and held values, in the NATS protocol. Each subscription remembers the id of
+// its last kept message, and goes on there after a reconnect. publish() and request() are HTTP requests.
 //
-// - Kept messages have ids. The new stream takes over at once, from the last id.
-// - Other messages come from the old stream until it ends. A Handover then removes those that both streams have.
+// Browsers delay the timers of a background tab by up to a minute. So the node's PINGs drive all routine work.
 //
-// docs/reference/script.md has the interface and its promises.
+// docs/reference/script.md has the interface and its promises, and docs/reference/protocol.md the lines.
 
 const RESPONSE_TIMEOUT_MS = 10_000;
-const SILENCE_MS = 45_000; // the node sends something at least every 30 s
-const OVERLAP_MS = 1000; // a message or subscription should reach all nodes in this time
-const RENEWAL_MS = 7000; // `closed` follows `renew` within 5 s
-const VALUES_MS = 600_000; // nodes can differ for a moment, so a renewal compares the last values this often
+const SILENCE_MS = 44_000; // the node sends something at least every 20 s
+const HEARTBEAT_MS = 15_000; // the node's PING may wait behind many messages, so a busy client speaks by itself
+const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
+const MISSING_MS = 2000; // a value that changes while the node lists all values comes after that list
+const RENEWAL_MS_MIN = 1000; // between two calls of token() for an expiry
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 15_000;
 const QUICK_RETRIES = 4; // a proxy may choose a dead node several times
-const STABLE_MS = 5000; // a stream that fails earlier does not reset the delay
+const STABLE_MS = 5000; // a connection that fails earlier does not reset the delay
+const TIMER_MS_MAX = 2 ** 31 - 1;
+const SUBJECT_BYTES_MAX = 3000; // with an id, it fits into the default max_control_line
+const VALUE_BYTES_MAX = 4095; // a held value is sent before the node names its limit, and must not close the connection
 const LIVE_SUBJECTS_MAX = 1000; // remembered by a subscription, in case they have last values
+
+const NOTICE_SUBJECT = "$SYS.CATCH_UP";
 const AGE_HEADER = "Nats-Last-Value-Age";
+const DELETED_HEADER = "Nats-Last-Value-Deleted";
+const NATS_JWT_START = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"; // of a user in operator mode
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 export function connect(options = {}) {
     return new Client(options);
 }
 
-// Whether a subject can match both patterns.
-function overlaps(first, second) {
-    const [a, b] = [first.split("."), second.split(".")];
-    for (let i = 0; i < a.length && i < b.length; i++) {
-        if (a[i] === ">" || b[i] === ">") return true;
-        if (a[i] !== b[i] && a[i] !== "*" && b[i] !== "*") return false;
-    }
-    return a.length === b.length;
-}
-
-// In the subject of a message, * and > are ordinary tokens. No pattern has a blank.
-const matches = (pattern, subject) => overlaps(pattern, subject.replace(/(^|\.)[*>](?=\.|$)/g, "$1 "));
-
-// Calls the application, whose exceptions must not end the stream.
+// Calls the application, whose exceptions must not end the connection.
 async function call(callback, ...values) {
     try {
         await callback?.(...values);
@@ -53,229 +50,305 @@ function inTime(promise, what) {
     });
 }
 
+function retryMs(failures) {
+    const ms = Math.min(RETRY_MS_MIN * 2 ** Math.max(0, failures - QUICK_RETRIES), RETRY_MS_MAX);
+    return ms * (0.2 + 0.8 * Math.random());
+}
+
+const errorWith = (reason, status) => Object.assign(new Error(reason), { status });
+
 async function errorOf(response) {
-    const reason = (await response.text()).trim() || `status ${response.status}`;
-    return Object.assign(new Error(reason), { status: response.status });
+    return errorWith((await response.text()).trim() || `status ${response.status}`, response.status);
 }
 
-// Parses one server-sent event. <content> is equal for all copies of a message, also for a stored one.
-function parseEvent(text) {
-    const fields = {};
-    for (const line of text.split("\n")) {
-        const colon = line.indexOf(": ");
-        if (colon > 0) fields[line.slice(0, colon)] = line.slice(colon + 2);
+// --- the protocol
+
+const bytesOf = (data) => (data instanceof Uint8Array ? data : encoder.encode(data ?? ""));
+
+function join(parts) {
+    const all = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+    let at = 0;
+    for (const part of parts) {
+        all.set(part, at);
+        at += part.length;
     }
-    const event = { ...JSON.parse(fields.data ?? "{}"), id: fields.id, name: fields.event ?? "message" };
-    const { [AGE_HEADER]: age, ...headers } = event.headers ?? {};
-    const content = JSON.stringify([event.subject, event.data, event.base64, headers, event.reply]);
-    return { ...event, headers, content, stored: age !== undefined, ageMs: Number(age ?? 0) };
+    return all;
 }
 
-// One response of GET /subscribe.
-class Stream {
-    liveAt; // the time of the event `live`
-    isRenewing = false;
-    closedAt; // the time of the event `closed`
-    hasGap = false; // its last event was `gap`
-    isStale = false; // its successor must fetch the last values
+// Any other subject would break its line, and with that the connection. The node checks the rest.
+const fitsLine = (subject) => /^[^\0- ]+$/.test(subject) && bytesOf(subject).length <= SUBJECT_BYTES_MAX;
+
+// The node renders a message once for all pages that use the same sid. So the sid is a hash of the pattern (FNV-1a).
+function sidOf(pattern) {
+    const hash = bytesOf(pattern).reduce((sum, byte) => Math.imul(sum ^ byte, 16777619), 2166136261);
+    return (hash >>> 12).toString(36);
+}
+
+function heldValue(data) {
+    const bytes = bytesOf(data);
+    if (bytes.length > VALUE_BYTES_MAX) throw errorWith(`a held value may have at most ${VALUE_BYTES_MAX} bytes`, 413);
+    return bytes;
+}
+
+function writeHeaders(headers = {}) {
+    const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
+    if (!lines.every((line) => /^[!-9;-~]+: [^\r\n]*\r\n$/.test(line))) throw new TypeError("invalid header");
+    return bytesOf(lines.length === 0 ? "" : `NATS/1.0\r\n${lines.join("")}\r\n`);
+}
+
+// <words> are those of "MSG subject sid [reply] size", or of "HMSG subject sid [reply] header-size size".
+function readMessage([operation, subject, , ...rest], payload) {
+    const [headerSize] = operation === "HMSG" ? rest.splice(-2) : [0, rest.pop()];
+    const fields = decoder.decode(payload.subarray(0, headerSize)).matchAll(/\n([^:\n]+):[ \t]*([^\r\n]*)/g);
+    const { [AGE_HEADER]: age, ...headers } = Object.fromEntries([...fields].map((field) => field.slice(1)));
+    const id = rest[0]?.startsWith(`${NOTICE_SUBJECT}.`) ? rest.pop().slice(NOTICE_SUBJECT.length + 1) : undefined;
+    const bytes = payload.slice(headerSize);
+    const data = decoder.decode(bytes);
+    return { subject, data, bytes, headers, reply: rest[0], id, stored: age !== undefined, ageMs: Number(age ?? 0) };
+}
+
+// One WebSocket. <events> has onmessage(sid, message), onrevoked(sid, reason), oninput() and onclose().
+class Connection {
+    hasOpened = false;
     error; // why it has ended
-    #abort = new AbortController();
+    expiresAt = Infinity; // the end of its login, on the clock of performance.now()
+    payloadMax = Infinity;
+    subs = new Map(); // by sid
+    #socket;
+    #events;
+    #unread = new Uint8Array();
+    #unsent = [];
+    #flushes = []; // { resolve, subject, denial } of each PING without a PONG
+    #sentAt = performance.now();
+    #silenceMs = RESPONSE_TIMEOUT_MS;
     #timer;
 
-    constructor(subs) {
-        this.subs = subs;
-        this.patterns = [...new Set(subs.map((sub) => sub.pattern))];
+    constructor(socket, events) {
+        this.#socket = socket;
+        this.#events = events;
+        socket.binaryType = "arraybuffer";
+        socket.onmessage = ({ data }) => this.#read(new Uint8Array(data));
+        socket.onclose = socket.onerror = () => this.close(new Error("the connection has ended"));
+        socket.onopen = () => {
+            this.hasOpened = true;
+            this.#write();
+        };
+        this.#expectData(RESPONSE_TIMEOUT_MS);
     }
 
-    async read(url, init, onevent) {
-        try {
-            this.#expectData(RESPONSE_TIMEOUT_MS);
-            const reader = await inTime(this.#request(url, init), "the request");
-            const decoder = new TextDecoder();
-            for (let rest = "", chunk; !this.error && !(chunk = await reader.read()).done;) {
-                this.#expectData(this.liveAt ? SILENCE_MS : RESPONSE_TIMEOUT_MS);
-                const texts = (rest + decoder.decode(chunk.value, { stream: true })).split("\n\n");
-                rest = texts.pop();
-                for (const text of texts) if (!this.error) onevent(this.#note(parseEvent(text)));
-            }
-            this.close();
-        } catch (error) {
-            this.close(error);
-        }
+    // Takes texts and bytes. All parts of one task share a frame.
+    send(...parts) {
+        if (this.#unsent.length === 0) queueMicrotask(() => this.#write());
+        this.#unsent.push(...parts.map(bytesOf));
     }
 
-    close(error = new Error("the stream has ended")) {
-        this.error ??= error;
+    // Resolves when the node has handled all lines so far. The result is an error if the connection has ended, or if
+    // the node has denied a publish to <subject>.
+    flush(subject) {
+        if (this.error) return Promise.resolve(this.error);
+        this.send("PING\r\n");
+        return new Promise((resolve) => this.#flushes.push({ resolve, subject }));
+    }
+
+    // Sends SET, RENEW or END for a held subject, and resolves like flush().
+    hold(verb, subject, data, headers) {
+        const [head, body] = [writeHeaders(headers), bytesOf(data)];
+        const size = head.length + body.length;
+        if (!fitsLine(subject)) return Promise.resolve(errorWith("invalid subject", 400));
+        if (size > this.payloadMax) return Promise.resolve(errorWith("the value is too large", 413));
+        if (head.length === 0) this.send(`PUB $SYS.HOLD.${verb}.${subject} ${size}\r\n`, body, "\r\n");
+        else this.send(`HPUB $SYS.HOLD.${verb}.${subject} ${head.length} ${size}\r\n`, head, body, "\r\n");
+        return this.flush(subject);
+    }
+
+    // Finds out soon whether the connection still works.
+    probe() {
+        this.flush();
+        this.#expectData(RESPONSE_TIMEOUT_MS);
+    }
+
+    close(error) {
+        if (this.error) return;
+        this.error = error;
         clearTimeout(this.#timer);
-        this.#abort.abort();
+        this.#socket.close();
+        for (const { resolve } of this.#flushes.splice(0)) resolve(error);
+        this.#events.onclose();
     }
 
-    // Node.js 18 can lose the signal of fetch() in a garbage collection. So this cancels the body, also a late one.
-    async #request(url, init) {
-        const response = await fetch(url, { ...init, signal: this.#abort.signal });
-        if (!response.ok) throw await errorOf(response);
-        const reader = response.body.getReader();
-        this.#abort.signal.onabort = () => reader.cancel().catch(() => {});
-        if (this.error) await reader.cancel();
-        return reader;
-    }
-
-    #note(event) {
-        if (event.name === "live") {
-            this.liveAt = performance.now();
-            this.#expectData(SILENCE_MS);
-        } else if (event.name === "renew") {
-            this.isRenewing = true;
-            if (event.reason) this.isStale = true; // a move: a new node does not report who has left before it began
-        } else if (event.name === "closed") {
-            this.closedAt = performance.now();
-            this.close(new Error(event.reason));
-        }
-        return event;
+    #write() {
+        if (!this.hasOpened || this.error || this.#unsent.length === 0) return;
+        this.#socket.send(join(this.#unsent.splice(0)));
+        this.#sentAt = performance.now();
     }
 
     #expectData(ms) {
         clearTimeout(this.#timer);
-        this.#timer = setTimeout(() => this.close(new Error("the stream is silent")), ms);
+        if (!this.error) this.#timer = setTimeout(() => this.close(new Error("the node is silent")), ms);
+    }
+
+    // A frame may end anywhere in a line or a payload.
+    #read(frame) {
+        let rest = this.#unread.length === 0 ? frame : join([this.#unread, frame]);
+        for (let lineSize; !this.error && (lineSize = rest.indexOf(10) + 1) > 0;) {
+            const words = decoder.decode(rest.subarray(0, lineSize - 2)).split(" ");
+            const isMessage = words[0] === "MSG" || words[0] === "HMSG";
+            const size = isMessage ? lineSize + Number(words.at(-1)) + 2 : lineSize;
+            if (size > rest.length) break;
+            if (isMessage) this.#events.onmessage(words[2], readMessage(words, rest.subarray(lineSize, size - 2)));
+            else this.#handle(words[0], words.slice(1).join(" "));
+            rest = rest.subarray(size);
+        }
+        if (this.error) return;
+        this.#unread = rest;
+        this.#expectData(this.#silenceMs);
+        this.#events.oninput();
+        if (this.#unsent.length === 0 && performance.now() - this.#sentAt > HEARTBEAT_MS) this.flush();
+    }
+
+    #handle(operation, text) {
+        if (operation === "PING") {
+            this.send("PONG\r\n");
+        } else if (operation === "PONG") {
+            const { resolve, denial } = this.#flushes.shift();
+            this.#silenceMs = SILENCE_MS;
+            resolve(denial);
+        } else if (operation === "INFO") {
+            const info = JSON.parse(text);
+            this.payloadMax = info.max_payload;
+            this.expiresAt = performance.now() + (info.expires_in_ms ?? Infinity);
+            if (info.ldm) this.close(Object.assign(new Error("Lame Duck Mode"), { isPlanned: true }));
+        } else if (operation === "-ERR") {
+            this.#handleError(text.slice(1, -1));
+        }
+    }
+
+    // The statuses are those that HTTP has for the same reasons.
+    #handleError(reason) {
+        const [, revocation, sid] = reason.match(/^(Permissions Violation for Subscription .*) \(sid "(.+)"\)$/s) ?? [];
+        const [, subject, more] = reason.match(/^Permissions Violation for Publish to "([^ ]*)"(.*)$/s) ?? [];
+        if (sid) {
+            this.#events.onrevoked(sid, revocation);
+        } else if (subject !== undefined) {
+            const status = /rate limit/.test(more) ? 429 : /not stored/.test(more) ? 507 : 403;
+            const flush = this.#flushes.find((each) => each.subject === subject && !each.denial);
+            if (flush) flush.denial = errorWith(reason, status);
+        } else {
+            const isRefused = /Authorization Violation|Authentication (Expired|Revoked)/.test(reason);
+            this.close(errorWith(reason, isRefused ? 401 : undefined));
+        }
     }
 }
 
-// Finds the messages without an id that a subscription gets from both the old stream and the new one.
-class Handover {
-    queue = []; // from the new stream, while the old one is the source
-    newest = new Map(); // subject -> the last event of the new stream
-    early = new Map(); // content -> how often the old stream has delivered it before the new one was live
-    late = new Map(); // the same, afterwards
-
-    constructor(stream) {
-        this.stream = stream;
-    }
-
-    noteDelivered({ content }) {
-        const counts = this.stream.liveAt ? this.late : this.early;
-        counts.set(content, (counts.get(content) ?? 0) + 1);
-    }
-
-    takeDuplicate(event) {
-        const counts = [this.late, this.early].find((each) => each.get(event.content) > 0);
-        counts?.set(event.content, counts.get(event.content) - 1);
-        if (!event.reply) this.newest.set(event.subject, event);
-        return counts !== undefined;
-    }
-}
+// --- subscriptions
 
 class Subscription {
-    hasHistory = false; // it has all its kept messages up to the client's id
     isClosed = false;
+    sid; // on the current connection; undefined: it has yet to be sent
+    confirmed; // the flush behind its SUB
     begin; // resolves <begun>
-    begun = new Promise((resolve) => (this.begin = resolve)); // it has been live, or is closed
-    #calledAt = performance.now();
-    #source; // the stream that delivers its messages without an id
-    #next; // the Handover from that stream
-    #previous; // the Handover to that stream, which may still bring duplicates
-    #lagging; // the same after the values are right, in case that stream is far behind
-    #values = new Map(); // subject -> { content, isValue } of its last message without an id
+    begun = new Promise((resolve) => (this.begin = resolve)); // a publish need not wait for it any more
+    #id; // it has all its kept messages up to this one
+    #values; // subject -> { content, isMissing }; undefined: no subject of its pattern can have a last value
+    #timer;
 
     constructor(pattern, options) {
         this.pattern = pattern;
         this.options = options;
+        this.#id = options.after ?? undefined;
     }
 
-    // The parameters for its history. Messages since the call of subscribe() are new, however late the request is.
-    get range() {
-        return { last: this.options.last, recent_ms: Math.floor(performance.now() - this.#calledAt) };
+    get subject() {
+        const { last } = this.options;
+        const start = this.#id ? `AFTER.${this.#id}` : Number.isInteger(last) ? `LAST.${last}` : "ALL";
+        return `$SYS.READ.${start}.${this.pattern}`;
     }
 
     notify(name, ...values) {
         if (!this.isClosed) call(this.options[name], ...values);
     }
 
-    deliver({ name, subject, data, base64, headers, reply, reason, stored, ageMs }) {
-        if (name === "deleted") return this.notify("ondeleted", { subject, reason });
-        data ??= Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
-        this.notify("onmessage", { subject, data, headers: { ...headers }, reply, stored, ageMs });
+    reportRefusal(subject, reason) {
+        this.options.onrefused ??= console.error;
+        this.notify("onrefused", Object.assign(new Error(reason), { subject, reason }));
     }
 
-    // <stream> is about to open. If it brings the last values, those that it leaves out have ended.
-    prepare(stream, bringsValues) {
-        this.#next = new Handover(stream);
-        for (const subject of bringsValues ? this.#values.keys() : []) {
-            this.#next.newest.set(subject, { name: "deleted", subject, reason: "missing" });
-        }
-        if (this.#source && !this.#source.error) return;
-        [this.#source, this.#previous, this.#next] = [stream, this.#next, undefined];
+    // The node no longer has it.
+    detach() {
+        this.sid = undefined;
+        clearTimeout(this.#timer);
     }
 
-    // Takes a message without an id.
-    take(stream, event) {
-        if (stream === this.#source) {
-            this.#next?.noteDelivered(event);
-            const mayLag = stream === this.#lagging?.stream && performance.now() - stream.liveAt < SILENCE_MS;
-            const handover = mayLag && !this.#isValue(event) ? this.#lagging : this.#previous;
-            if (!handover?.takeDuplicate(event)) this.#update(event);
-        } else if (stream === this.#next?.stream) {
-            if (event.stored && !stream.liveAt) this.#next.newest.set(event.subject, event);
-            else this.#next.queue.push(event);
+    takeNotice({ data: word, id }) {
+        if (word === "live" || word === "id") this.#id = id;
+        if (word === "gap") this.notify("ongap");
+        if (word === "live") this.#goLive();
+        if (word === "reset") {
+            this.#values ??= new Map();
+            for (const value of this.#values.values()) value.isMissing = true;
         }
     }
 
-    goLive(stream) {
-        this.begin();
-        if (stream === this.#source || this.#source.error) this.notify("onlive");
-    }
-
-    // The old stream has ended. Duplicates may still follow, and so may values that have changed during the replay.
-    finishHandover() {
-        const handover = this.#next ?? this.#previous;
-        if (this.#next) this.#correctValues();
-        [this.#source, this.#previous, this.#next] = [handover.stream, handover, undefined];
-        for (const event of handover.queue.splice(0)) this.take(this.#source, event);
-        handover.early.clear();
-        this.#lagging = handover;
-        setTimeout(() => handover.stream.error || this.#correctValues(), 2 * OVERLAP_MS).unref?.();
-    }
-
-    // The old stream may have missed a change, or a change may have looked like a duplicate.
-    #correctValues() {
-        for (const event of this.#previous?.newest.values() ?? []) {
-            if (this.#isValue(event)) this.#update({ ...event, stored: true });
+    takeMessage(message) {
+        const { subject, id, headers } = message;
+        const reason = message.data === "" ? headers[DELETED_HEADER] : undefined;
+        this.#id = id ?? this.#id;
+        if (reason && (!id || headers["Nats-Rollup"])) { // other empty kept messages may be parts of a text
+            if (id || this.#values?.delete(subject)) this.notify("ondeleted", { subject, reason });
+        } else if (id || message.reply || !this.#values || this.#noteValue(message)) {
+            this.notify("onmessage", message);
         }
-        this.#previous = undefined;
     }
 
-    // A live message does not show whether its subject has a last value.
-    #isValue({ subject, stored }) {
-        return Boolean(stored || this.options.ondeleted || this.#values.get(subject)?.isValue);
-    }
-
-    // Delivers an event, unless it only repeats the state of a value.
-    #update(event) {
-        const { subject, content, stored } = event;
+    // False if a stored value only repeats the last message. A live message does not show whether it is a value.
+    #noteValue({ subject, data, bytes, headers, stored }) {
+        const content = JSON.stringify([data.includes("\ufffd") ? bytes.join() : data, headers]);
         const known = this.#values.get(subject);
-        const isValue = this.#isValue(event);
-        if (event.reply) return this.deliver(event); // a request changes no value
-        if (event.name === "deleted") {
-            if (this.#values.delete(subject)) this.deliver(event);
-            return;
+        if (stored || known || this.options.ondeleted || this.#values.size < LIVE_SUBJECTS_MAX) {
+            this.#values.set(subject, { content });
         }
-        if (isValue || known || this.#values.size < LIVE_SUBJECTS_MAX) this.#values.set(subject, { content, isValue });
-        if (!stored || content !== known?.content) this.deliver(event);
+        return !stored || content !== known?.content;
+    }
+
+    #goLive() {
+        if (this.#values) this.#timer = setTimeout(() => this.#reportMissing(), MISSING_MS);
+        this.confirmed.then((error) => {
+            if (error) return;
+            this.begin();
+            this.notify("onlive");
+        });
+    }
+
+    #reportMissing() {
+        for (const [subject, { isMissing }] of this.#values) {
+            if (isMissing && this.#values.delete(subject)) this.notify("ondeleted", { subject, reason: "missing" });
+        }
     }
 }
 
+// --- the client
+
+// Each call of token() has a number, and so has the login that uses its result. A subscription or a held value notes
+// the latest number when it begins. If a login up to that number lacks the permission, a newer token may have it.
 class Client {
     state = "connecting";
     #options;
     #url;
-    #token;
+    #connection;
     #subs = new Set();
-    #hasChanged = false; // #subs differs from the subscriptions of #stream
-    #streams = new Set(); // all that are open
-    #stream; // the last one that has become live
-    #id; // of the last kept message
-    #reader; // the stream that delivers kept messages
-    #paused; // { stream, events }: the former reader, as long as the client can return to it
-    #valuesAt; // when a stream has last brought the last values
+    #holds = new Map(); // subject -> { value, tokenNumber, isSent, awaitsLogin, refusal }
+    #heldAt = 0; // when they were last renewed
+    #publishes = new Map(); // subject -> the last publish that has not ended
+    #tokenNumber = 0;
+    #fetching; // the running call of token()
+    #latest; // { token, number } from the last call
+    #login; // the last of these that a node has accepted, with <expiresAt> and <renewAt>
+    #sentNumber; // of the last login on this connection
+    #isRenewing = false;
+    #renewalFailures = 0;
+    #renewalTimer;
+    #isHidden = false; // the page is in the browser's back/forward cache
+    #listeners = new AbortController();
     #wake = () => {};
 
     constructor(options) {
@@ -283,14 +356,18 @@ class Client {
         this.#url = new URL(options.url ?? import.meta.url.replace(/[^/]*$/, ""), globalThis.location?.href);
         if (!this.#url.protocol.startsWith("http")) throw new TypeError("connect() needs the HTTP url of natter");
         if (!this.#url.pathname.endsWith("/")) this.#url.pathname += "/";
+        for (const name of ["pagehide", "pageshow", "online"]) {
+            globalThis.addEventListener?.(name, () => this.#follow(name), { signal: this.#listeners.signal });
+        }
         this.#run();
     }
 
     subscribe(pattern, options, onmessage) {
         if (typeof options === "function") return this.subscribe(pattern, {}, options);
-        const last = options?.last ?? undefined;
-        if (!Number.isInteger(last ?? 0) || last < 0) throw new RangeError("last must be a whole number");
-        return this.#add(new Subscription(pattern, { ...options, last, onmessage }));
+        const last = options?.last ?? 0;
+        if (!Number.isSafeInteger(last) || last < 0) throw new RangeError("last must be a whole number");
+        if (!/^[\w-]{0,600}$/.test(options?.after ?? "")) throw new TypeError("after must be the id of a kept message");
+        return this.#add(new Subscription(pattern, { ...options, as: undefined, onmessage }));
     }
 
     presence(pattern, options, onpeople) {
@@ -323,255 +400,343 @@ class Client {
     }
 
     async publish(subject, data, { headers } = {}) {
-        await this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
+        const before = this.#publishes.get(subject);
+        const published = this.#prepare(data).finally(() => before).then(() => {
+            if (this.#holds.has(subject)) return this.#changeHold(subject, data, headers);
+            return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
+        });
+        const ended = published.catch(() => {}).then(() => {
+            if (this.#publishes.get(subject) === ended) this.#publishes.delete(subject);
+        });
+        this.#publishes.set(subject, ended);
+        await published;
     }
 
-    request(subject, data, { headers, timeoutMs = 5000 } = {}) {
+    async request(subject, data, { headers, timeoutMs = 5000 } = {}) {
+        await this.#prepare(data);
         return this.#post(`request/${encodeURIComponent(subject)}?timeout_ms=${timeoutMs}`, data, headers, timeoutMs);
     }
 
     close() {
-        for (const sub of this.#subs) this.#remove(sub);
-        for (const stream of this.#streams) stream.close();
         this.#setState("closed");
+        this.#connection?.close(new Error("the client is closed"));
+        for (const sub of this.#subs) this.#remove(sub);
+        this.#listeners.abort();
         this.#wake();
     }
 
-    #add(sub) {
-        if (this.state === "closed") throw new Error("the client is closed");
-        if (typeof sub.pattern !== "string") throw new TypeError("the pattern must be a string");
-        this.#subs.add(sub);
-        this.#hasChanged = true;
-        this.#wake();
-        return { close: () => this.#remove(sub) };
-    }
-
-    #remove(sub) {
-        sub.isClosed = true;
-        sub.begin();
-        if (this.#subs.delete(sub)) this.#hasChanged = true;
-        this.#wake();
-    }
-
-    #setState(state, error) {
-        if (this.state === state || this.state === "closed") return;
+    #setState(state, error, isNews = state !== this.state) {
+        if (!isNews || this.state === "closed") return;
         this.state = state;
         call(this.#options.onstate, state, error);
     }
 
-    // --- requests
+    // --- HTTP
 
-    async #refreshToken() {
-        const { token } = this.#options;
-        this.#token = (typeof token === "function" ? await inTime(token(), "token()") : token) ?? "";
+    // A page must see its own message, and the answers to it.
+    async #prepare(data) {
+        if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
+        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()");
     }
 
-    #fetchOptions(headers) {
+    #fetch(path, init, waitMs = 0) {
         if (this.state === "closed") throw new Error("the client is closed");
-        if (this.#token) headers = [...headers, ["Authorization", `Bearer ${this.#token}`]];
-        return { headers, cache: "no-store", credentials: this.#options.credentials };
+        const { credentials } = this.#options;
+        const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS + waitMs);
+        return fetch(new URL(path, this.#url), { ...init, credentials, signal, cache: "no-store" });
     }
 
     // Repeats only after 401 or 403, which a new token may solve. After other errors, the message may be published.
-    async #post(path, body, headers, waitMs) {
-        if (body?.constructor === Object || Array.isArray(body)) throw new TypeError("use JSON.stringify() for data");
-        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()");
-        const fields = Object.entries(headers ?? {}).map(([name, value]) => [`Nats-Header-${name}`, value]);
+    async #post(path, body, fields, waitMs) {
         for (let isRepeat = false; ; isRepeat = true) {
-            if (isRepeat || this.#token === undefined) await this.#refreshToken();
-            const init = { method: "POST", body, signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS + waitMs) };
-            const response = await fetch(new URL(path, this.#url), { ...this.#fetchOptions(fields), ...init });
+            const { token } = isRepeat || !this.#latest ? await this.#fetchToken() : this.#latest;
+            const headers = Object.entries(fields ?? {}).map(([name, value]) => [`Nats-Header-${name}`, value]);
+            if (token) headers.push(["Authorization", `Bearer ${token}`]);
+            const response = await this.#fetch(path, { method: "POST", headers, body }, waitMs);
             if (response.ok) return response.text();
             const error = await errorOf(response);
             if (![401, 403].includes(error.status) || isRepeat || typeof this.#options.token !== "function") throw error;
         }
     }
 
-    // Returns when the stream is live. A parameter may be undefined or a list.
-    async #open(stream, parameters, onevent = (event) => this.#handle(stream, event)) {
-        const url = new URL("subscribe?partial=true", this.#url);
-        const subject = stream.patterns;
-        const via = subject.some((a) => subject.some((b) => a !== b && overlaps(a, b))) || undefined;
-        for (const [name, values] of Object.entries({ subject, via, ...parameters })) {
-            for (const value of [values ?? []].flat()) url.searchParams.append(name, value);
+    // Browsers do not say why a WebSocket has failed. A node answers this request with 400.
+    async #diagnose() {
+        try {
+            const error = await errorOf(await this.#fetch("subscribe"));
+            if (error.status === 400) return new Error("WebSocket refused: HTTP works, so check the proxy and the network");
+            return errorWith(`unreachable: ${error.message}`, error.status);
+        } catch {
+            return new Error("unreachable: natter does not answer, or does not allow the origin of this page");
         }
-        this.#streams.add(stream);
-        stream.read(url, this.#fetchOptions([["Accept", "text/event-stream"]]), onevent).then(() => {
-            this.#streams.delete(stream);
-            if (stream === this.#stream) this.#setState("reconnecting", stream.error);
+    }
+
+    // --- subscriptions
+
+    #add(sub) {
+        if (this.state === "closed") throw new Error("the client is closed");
+        if (typeof sub.pattern !== "string") throw new TypeError("the pattern must be a string");
+        if (!this.#options.WebSocket && !globalThis.WebSocket) throw new TypeError("connect() needs the option WebSocket");
+        const { as, value } = sub.options;
+        if (as && (value || !this.#holds.has(as))) {
+            this.#holds.set(as, { value: heldValue(value || "online"), tokenNumber: this.#tokenNumber });
+        }
+        sub.tokenNumber = this.#tokenNumber;
+        this.#subs.add(sub);
+        this.#wake();
+        return { close: () => this.#remove(sub) };
+    }
+
+    // Messages for its sid may still be on their way, so that stays taken until the node has answered.
+    #remove(sub) {
+        const [connection, { sid }, { as }] = [this.#connection, sub, sub.options];
+        if (!this.#subs.delete(sub)) return;
+        sub.isClosed = true;
+        sub.begin();
+        sub.detach();
+        if (as && this.#holdersOf(as).length === 0 && this.#holds.delete(as)) connection?.hold("END", as);
+        if (!sid) return;
+        connection.send(`UNSUB ${sid}\r\n`);
+        connection.flush().then(() => connection.subs.delete(sid));
+    }
+
+    // Held values come first, so that a page finds itself among the people.
+    #sendNew() {
+        const connection = this.#connection;
+        const isDue = (item) => !item.awaitsLogin || this.#sentNumber > item.tokenNumber;
+        for (const sub of this.#subs) if (!sub.sid && !fitsLine(sub.pattern)) this.#refuse(sub, "Invalid Subject");
+        for (const [subject, hold] of this.#holds) if (!hold.isSent && isDue(hold)) this.#sendHold("SET", subject, hold);
+        const subs = [...this.#subs].filter((sub) => !sub.sid && isDue(sub) && fitsLine(sub.pattern));
+        for (const sub of subs) {
+            const hash = sub.sid = sidOf(sub.pattern);
+            for (let i = 1; connection.subs.has(sub.sid); i++) sub.sid = `${hash}-${i}`;
+            sub.sentNumber = this.#sentNumber;
+            sub.awaitsLogin = false;
+            connection.subs.set(sub.sid, sub);
+            connection.send(`SUB ${sub.subject} ${sub.sid}\r\n`);
+        }
+        const confirmed = subs.length > 0 && connection.flush();
+        for (const sub of subs) sub.confirmed = confirmed;
+    }
+
+    #take(sub, message) {
+        if (!sub?.sid) return;
+        if (message.subject !== NOTICE_SUBJECT) sub.takeMessage(message);
+        else if (message.data.startsWith("refused ")) this.#refuse(sub, message.data.slice("refused ".length));
+        else sub.takeNotice(message);
+    }
+
+    #refuse(sub, reason, sentNumber = sub.sentNumber) {
+        this.#connection.subs.delete(sub.sid);
+        sub.detach();
+        if (reason.startsWith("Permissions") && this.#awaitLogin(sub, sentNumber)) return;
+        sub.reportRefusal(sub.pattern, reason);
+        this.#remove(sub);
+    }
+
+    // --- held values
+
+    #holdersOf(subject) {
+        return [...this.#subs].filter((sub) => sub.options.as === subject);
+    }
+
+    // Each renewal also tries a refused value again.
+    async #sendHold(verb, subject, hold) {
+        const [connection, sentNumber] = [this.#connection, this.#sentNumber];
+        hold.isSent = true;
+        hold.awaitsLogin = false;
+        if (hold.value.length === 0) return; // publish() has deleted it
+        const error = await connection.hold(verb, subject, hold.value);
+        if (connection.error || error?.message === hold.refusal) return;
+        if (error?.status === 403 && this.#awaitLogin(hold, sentNumber)) {
+            hold.isSent = false;
+            return;
+        }
+        hold.refusal = error?.message;
+        for (const sub of error ? this.#holdersOf(subject) : []) sub.reportRefusal(subject, error.message);
+    }
+
+    // Unless the node refuses the new value, the next connection holds it, too. So this waits for that connection.
+    async #changeHold(subject, data, headers) {
+        const hold = this.#holds.get(subject);
+        const before = hold.value;
+        hold.value = heldValue(data);
+        for (const endAt = performance.now() + RESPONSE_TIMEOUT_MS; this.#holds.get(subject) === hold;) {
+            const connection = this.state === "live" ? this.#connection : undefined;
+            const error = await inTime(connection?.hold("SET", subject, data, headers), "publish()");
+            if (connection && !connection.error) {
+                if (!error) return;
+                hold.value = before;
+                throw error;
+            }
+            if (performance.now() > endAt) throw new Error("publish() has timed out");
+            await new Promise((resolve) => setTimeout(resolve, RETRY_MS_MIN));
+        }
+        throw new Error("the subject is no longer held");
+    }
+
+    // --- tokens
+
+    // All callers share a running call. Without a token, the cookies count.
+    #fetchToken() {
+        const ask = async (number) => {
+            const { token } = this.#options;
+            return (this.#latest = { token: typeof token === "function" ? await inTime(token(), "token()") : token, number });
+        };
+        return (this.#fetching ??= ask(++this.#tokenNumber).finally(() => (this.#fetching = undefined)));
+    }
+
+    get #canRenew() {
+        return typeof this.#options.token !== "string";
+    }
+
+    // Lets a refused subscription or held value wait for a newer login. False if that cannot help.
+    #awaitLogin(item, sentNumber) {
+        item.awaitsLogin = this.#canRenew && sentNumber <= item.tokenNumber;
+        this.#wake();
+        return item.awaitsLogin;
+    }
+
+    // Sends CONNECT, and all that has waited for it. Throws if the connection ends.
+    async #logIn(login) {
+        const connection = this.#connection;
+        const field = login.token?.startsWith(NATS_JWT_START) ? "jwt" : "auth_token";
+        const options = { lang: "natter.js", verbose: false, pedantic: false, headers: true, protocol: 1, heartbeats: true };
+        connection.send(`CONNECT ${JSON.stringify({ ...options, [field]: login.token?.trim() || undefined })}\r\n`);
+        const accepted = connection.flush();
+        this.#sentNumber = login.number;
+        this.#sendNew();
+        const error = await accepted;
+        if (error) throw error;
+        const leftMs = connection.expiresAt - performance.now();
+        login.expiresAt = connection.expiresAt;
+        login.renewAt ??= performance.now() + Math.max(leftMs * (2 / 3 + Math.random() / 6), RENEWAL_MS_MIN);
+        this.#login = login;
+    }
+
+    #setRenewalTimer() {
+        const ms = Math.min(this.#login.renewAt - performance.now() + 1, TIMER_MS_MAX);
+        clearTimeout(this.#renewalTimer);
+        if (this.#canRenew && !this.#isRenewing) this.#renewalTimer = setTimeout(() => this.#wake(), ms);
+    }
+
+    #needsRenewal() {
+        const isAwaited = [...this.#subs, ...this.#holds.values()].some((item) => item.awaitsLogin);
+        return performance.now() >= this.#login.renewAt || (isAwaited && this.#renewalFailures === 0);
+    }
+
+    // A browser sends cookies only when a WebSocket opens. If anything fails, the old token serves as long as it can.
+    async #renew() {
+        const [connection, old] = [this.#connection, this.#login];
+        this.#isRenewing = true;
+        try {
+            const login = await this.#fetchToken();
+            if (connection.error) return;
+            if (login.token) {
+                await this.#logIn(login);
+            } else {
+                this.#login = Object.assign(login, { expiresAt: Infinity });
+                connection.close(Object.assign(new Error("the login needs new cookies"), { isPlanned: true }));
+            }
+            this.#renewalFailures = 0;
+        } catch {
+            old.renewAt = performance.now() + retryMs(QUICK_RETRIES + ++this.#renewalFailures);
+            for (const sub of this.#subs) if (sub.awaitsLogin) sub.begin();
+        } finally {
+            this.#isRenewing = false;
             this.#wake();
+        }
+    }
+
+    // --- the connection
+
+    #follow(event) {
+        if (event !== "online") this.#isHidden = event === "pagehide";
+        if (this.#isHidden) this.#connection?.close(Object.assign(new Error("the page is hidden"), { isPlanned: true }));
+        else if (event === "online") this.#connection?.probe();
+        this.#wake(true);
+    }
+
+    // Only #run() waits here. Resolves with true if a delay before the next attempt should end.
+    #nextChange() {
+        return new Promise((resolve) => (this.#wake = resolve));
+    }
+
+    #oninput() {
+        if (this.state !== "live") return;
+        if (this.#canRenew && performance.now() >= this.#login.renewAt) this.#wake();
+        if (performance.now() - this.#heldAt < HOLD_MS) return;
+        this.#heldAt = performance.now();
+        for (const [subject, hold] of this.#holds) if (hold.isSent) this.#sendHold("RENEW", subject, hold);
+    }
+
+    #open() {
+        const url = new URL("subscribe", this.#url).href.replace("http", "ws");
+        const connection = new Connection(new (this.#options.WebSocket ?? WebSocket)(url), {
+            onmessage: (sid, message) => this.#take(connection.subs.get(sid), message),
+            onrevoked: (sid, reason) => {
+                const sub = connection.subs.get(sid);
+                if (sub?.sid) this.#refuse(sub, reason, this.#sentNumber);
+            },
+            oninput: () => this.#oninput(),
+            onclose: () => this.#wake(),
         });
-        await this.#until(() => stream.liveAt || stream.error);
-        if (!stream.liveAt) throw stream.error;
+        this.#heldAt = performance.now();
+        return (this.#connection = connection);
     }
 
-    // --- events
-
-    #handle(stream, event) {
-        if (event.name === "refused") {
-            for (const sub of stream.subs) this.#refuse(sub, event);
-        } else if (event.id || event.name === "gap" || event.name === "live") {
-            if (stream === this.#reader) this.#handleKept(stream, event);
-            else if (stream === this.#paused?.stream) this.#paused.events.push(event);
-        } else if (event.subject) {
-            const pattern = stream.patterns[event.via - 1] ?? stream.patterns.find((p) => matches(p, event.subject));
-            for (const sub of stream.subs) if (sub.pattern === pattern) sub.take(stream, event);
+    // Makes one connection, and returns how it has ended.
+    async #connect() {
+        const isReused = this.#login?.expiresAt > performance.now() + RENEWAL_MS_MIN;
+        let connection, liveAt;
+        try {
+            const login = isReused ? this.#login : await this.#fetchToken();
+            if (this.state === "closed" || this.#isHidden) return {};
+            connection = this.#open();
+            await this.#logIn(login);
+            liveAt = performance.now();
+            this.#setState("live");
+            while (!connection.error) {
+                const change = this.#nextChange();
+                this.#sendNew();
+                if (this.#canRenew && !this.#isRenewing && this.#needsRenewal()) this.#renew();
+                this.#setRenewalTimer();
+                await change;
+            }
+            throw connection.error;
+        } catch (error) {
+            const isRefused = [401, 403].includes(error?.status) && !liveAt;
+            if (isRefused) this.#login = undefined;
+            connection?.close(error);
+            return { error, liveAt, isBlocked: connection?.hasOpened === false, isUnauthorized: isRefused && !isReused };
+        } finally {
+            this.#connection = undefined;
+            clearTimeout(this.#renewalTimer);
+            for (const sub of this.#subs) sub.detach();
+            for (const hold of this.#holds.values()) hold.isSent = false;
         }
-        if (event.name === "live" || event.name === "renew") this.#wake();
-    }
-
-    // A gap counts only if an id follows. Otherwise the client has just left its last kept subject.
-    #handleKept(stream, event) {
-        const followsGap = stream.hasGap && event.id;
-        stream.hasGap = event.name === "gap";
-        if (stream.hasGap) return;
-        if (event.id !== this.#id) this.#paused = undefined;
-        this.#id = event.id;
-        for (const sub of stream.subs) {
-            sub.hasHistory = true;
-            if (followsGap) sub.notify("ongap");
-            if (event.subject && matches(sub.pattern, event.subject)) sub.deliver(event);
-        }
-    }
-
-    #refuse(sub, { subject, presence, reason }) {
-        if (presence === undefined ? subject !== sub.pattern : presence !== sub.options.as) return;
-        if (presence !== undefined && sub.refusal === reason) return; // each new stream tries it again
-        sub.refusal = reason;
-        sub.options.onrefused ??= console.error;
-        sub.notify("onrefused", Object.assign(new Error(reason), { subject: subject ?? presence, reason }));
-        if (presence === undefined) this.#remove(sub);
-    }
-
-    // --- the loop that replaces the stream
-
-    // Only the loop waits here. Events drive renewals, because background tabs delay timers.
-    async #until(isDone, timeoutMs) {
-        let isLate = false;
-        const timer = timeoutMs && setTimeout(() => {
-            isLate = true;
-            this.#wake();
-        }, timeoutMs);
-        while (!isDone() && !isLate && this.state !== "closed") await new Promise((wake) => (this.#wake = wake));
-        clearTimeout(timer);
     }
 
     async #run() {
-        for (let failures = 0; this.state !== "closed";) {
-            try {
-                await this.#until(() => this.#hasChanged || this.#stream?.isRenewing || this.#stream?.error);
-                const old = this.#stream;
-                if (old?.error) {
-                    if (performance.now() - old.liveAt > STABLE_MS) failures = 0;
-                    this.#stream = undefined;
-                    throw old.error;
-                }
-                await this.#replaceStream(old);
-                if (old) failures = 0;
-            } catch (error) {
-                this.#hasChanged = true;
-                await this.#backOff(error, ++failures);
+        let [failures, blocked] = [0, 0]; // attempts in a row, and those whose WebSocket did not even open
+        while (this.state !== "closed") {
+            if (this.#subs.size === 0 || this.#isHidden) {
+                await this.#nextChange();
+                continue;
             }
+            const diagnosis = blocked === QUICK_RETRIES ? await this.#diagnose() : undefined;
+            const { error, liveAt, isBlocked, isUnauthorized } = await this.#connect();
+            const isPlanned = liveAt && error.isPlanned;
+            failures = isPlanned || performance.now() - liveAt > STABLE_MS ? 1 : failures + 1;
+            blocked = isBlocked ? blocked + 1 : 0;
+            if (diagnosis && isBlocked) this.#setState("reconnecting", diagnosis, true);
+            else this.#setState(isUnauthorized ? "unauthorized" : "reconnecting", error);
+            if (!isPlanned) await this.#pause(retryMs(failures));
         }
     }
 
-    async #backOff(error, failures) {
-        const stream = this.#stream;
-        if (!stream || stream.error) {
-            if (error?.status === 401 || error?.status === 403) this.#setState("unauthorized", error);
-            else this.#setState("reconnecting", error);
-        }
-        const ms = Math.min(RETRY_MS_MIN * 2 ** Math.max(0, failures - QUICK_RETRIES), RETRY_MS_MAX);
-        await this.#until(() => stream?.error, ms * (0.2 + 0.8 * Math.random()));
-    }
-
-    async #replaceStream(old) {
-        const stream = new Stream([...this.#subs]);
-        const isRenewal = old?.isRenewing && !old.isStale && stream.subs.every((sub) => old.subs.includes(sub));
-        this.#hasChanged = false;
-        if (stream.subs.length === 0) {
-            old?.close();
-            this.#stream = undefined;
-            return this.#setState("live");
-        }
-        await this.#refreshToken();
-        this.#paused = old && old === this.#reader ? { stream: old, events: [] } : undefined;
-        this.#reader = undefined;
-        try {
-            const range = await this.#join(stream.subs);
-            const values = !isRenewal || old.error !== undefined || performance.now() - this.#valuesAt > VALUES_MS;
-            await this.#openSuccessor(stream, range, values);
-            if (values) this.#valuesAt = performance.now();
-        } catch (error) {
-            this.#reader = this.#paused?.stream;
-            for (const event of this.#paused?.events ?? []) this.#handleKept(old, event);
-            throw error;
-        } finally {
-            this.#paused = undefined;
-        }
-        this.#stream = stream;
-        this.#setState("live");
-        for (const sub of stream.subs) sub.goLive(stream);
-        if (old) await this.#retire(old, stream);
-        for (const sub of stream.subs) sub.finishHandover();
-    }
-
-    // Brings new subscriptions to the id of the others. If the stream itself can do that, returns their range.
-    async #join(subs) {
-        const readers = subs.filter((sub) => !sub.options.onpeople);
-        const joined = readers.filter((sub) => sub.hasHistory);
-        const joining = readers.filter((sub) => !sub.hasHistory);
-        if (joined.length === 0) this.#id = this.#paused = undefined;
-        if (joining.length === 0) return undefined;
-        const { last } = joining[0].options;
-        if (this.#id) { // the id of quiet subjects may be old
-            this.#reader = new Stream(joined);
-            await this.#open(this.#reader, { last_event_id: this.#id, until: "now", values: false });
-        } else if (joining.length === 1 || (!last && joining.every((sub) => sub.options.last === last))) {
-            return joining[0].range;
-        }
-        for (const sub of joining) await this.#fetchHistory(sub);
-        return undefined;
-    }
-
-    // Delivers all or nothing, so that another attempt repeats nothing.
-    async #fetchHistory(sub) {
-        const events = [];
-        const parameters = { until: this.#id ?? "now", ...sub.range, values: false };
-        await this.#open(new Stream([sub]), parameters, (event) => events.push(event));
-        const { id } = events.find((event) => event.name === "live");
-        if (id && !this.#id?.includes(id)) this.#id = (this.#id ?? "") + id; // it may be of another account
-        this.#paused = undefined;
-        sub.hasHistory = true;
-        for (const event of events) {
-            if (event.name === "refused") this.#refuse(sub, event);
-            else if (event.name === "gap" && id) sub.notify("ongap");
-            else if (event.subject) sub.deliver(event);
-        }
-    }
-
-    // A proxy can keep the stream of a lost client open. So a stream that holds presence has a short life.
-    #openSuccessor(stream, range, values) {
-        const held = stream.subs.map((sub) => sub.options).filter(({ as }) => as);
-        for (const sub of stream.subs) sub.prepare(stream, values);
-        this.#reader = stream;
-        return this.#open(stream, {
-            ...range,
-            last_event_id: this.#id,
-            values,
-            lifetime: Math.round((held.length > 0 ? 60 : 3600) * (1 - Math.random() / 12)),
-            presence: held.map(({ as }) => as),
-            presence_value: held.map(({ value }) => value || "online"),
-        });
-    }
-
-    // Lets both streams run for a while. If the old one ends too early, a further stream fetches the values.
-    async #retire(old, stream) {
-        const isHurried = () => !old.isRenewing || this.#hasChanged || stream.isRenewing || stream.error;
-        await this.#until(() => old.error, OVERLAP_MS);
-        await this.#until(() => old.error || isHurried(), RENEWAL_MS);
-        const isSeamless = old.error ? old.isRenewing && old.closedAt - stream.liveAt > OVERLAP_MS / 4 : isHurried();
-        old.close();
-        if (!isSeamless) stream.isStale = this.#hasChanged = true;
+    async #pause(ms) {
+        const timer = setTimeout(() => this.#wake(true), ms);
+        while (this.state !== "closed" && !await this.#nextChange());
+        clearTimeout(timer);
     }
 }
