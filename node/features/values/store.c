@@ -12,7 +12,8 @@
 #define DELETIONS_PART 8
 #define MARKS_PART 16 /* of a full store that its marks may take */
 #define SLACK_PART 32 /* of the node's memory: see must_evict_now() */
-/* New values of known subjects may exceed max_retained_bytes by this part. */
+/* New values of known subjects may exceed max_retained_bytes by this part. So may fetched ones, or a new node
+ * could not take all that the others have. */
 #define REPLACING_PART 8
 #define EVICTIONS_MIN 64 /* that one message may cause; large ones may cause more */
 
@@ -304,7 +305,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t per
 }
 
 /* Returns the limit that <e> exceeds together with all that cannot make room for it, or NULL. */
-static const char *find_refusal(const struct store *store, const struct entry *e)
+static const char *find_refusal(const struct store *store, const struct entry *e, bool is_fetched)
 {
     const struct rule *rule = e->subject->rule;
     const struct entry *old = e->is_kept ? NULL : e->subject->value;
@@ -323,9 +324,9 @@ static const char *find_refusal(const struct store *store, const struct entry *e
         (rule->grace_ns > 0 && must_evict_now(store) && victim_in_store(store) == NULL))
         return "max_memory";
     if (rule->is_retained) {
-        return exceeded_in_rule(
-            rule, replaces ? (struct amount){0, in_rule.bytes - in_rule.bytes / REPLACING_PART}
-                           : in_rule);
+        if (replaces || is_fetched)
+            in_rule.bytes -= in_rule.bytes / REPLACING_PART;
+        return exceeded_in_rule(rule, in_rule);
     }
     if (rule->grace_ns == 0 || entry_body(e).len == 0) {
         in_rule = size;
@@ -556,7 +557,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     if (e != NULL || (!a->has_won && !is_kept))
         return;
     e = runs_reserve(store, key.run, key.time_ns) ? new_entry(store, a, is_kept) : NULL;
-    a->refusal = e == NULL ? out_of_memory : find_refusal(store, e);
+    a->refusal = e == NULL ? out_of_memory : find_refusal(store, e, a->via != 0);
     if (a->refusal != NULL) {
         free(e);
         refuse_addition(store, rule, a);

@@ -71,6 +71,13 @@ Test(retained, mqtt_5_learns_that_the_store_is_full)
     cr_expect_eq(count_of(fake_route_heard(b), "CHECK "), 0, "QoS 0 does not wait");
 }
 
+Test(retained, node_fetches_values_that_have_grown_beyond_the_limit)
+{
+    for (int i = 0; i < 2; i++)
+        fake_route_sayf(b, "LVAL $G %d retained %llu 0 0 0 0 0 50\r\n%050d\r\n", i, in(i), 0);
+    cr_expect_eq(probe_figures(&fixture.broker.global).values, 2);
+}
+
 /* --- wills ------------------------------------------------------------------------------------ */
 
 #define WITH_WILL(...)                                                                             \
