@@ -298,8 +298,11 @@ void mqtt_will_end(struct client *c, enum status why)
 {
     struct mqtt_client *m = client_state(c);
     struct shard *shard = client_view(c).shard;
+    struct shard_view view = shard_view(shard);
+    /* Other nodes would otherwise retain "online" for a device that never returns. */
+    bool ends_status = m->will != NULL && m->will->is_retained && view.has_routes;
 
-    if (why == STATUS_OK || (why == STATUS_SHUTDOWN && !shard_view(shard).is_lame_duck))
+    if (why == STATUS_OK || (why == STATUS_SHUTDOWN && !view.is_lame_duck && !ends_status))
         mqtt_drop_will(m);
     if (m->will != NULL)
         note_end(m->will, shard, why);

@@ -144,6 +144,16 @@ itAlone('nodes without a subscriber store retained messages, also those that sta
     await untilRetained(await mqttNode(t, 'third', { seed: second }), 'r/#', ['r/a=2', 'r/c=1']);
 });
 
+itAlone('a node that stops without a drain leaves no device online', async (t) => {
+    const first = await mqttNode(t, 'first');
+    await publish(first, 'a', 'r/state=online');
+    const second = await mqttNode(t, 'second', { seed: first });
+    await untilRetained(second, 'r/#', ['r/state=online']);
+    await join(first, 'a', { will: { topic: 'r/state', payload: 'offline', retain: true } });
+    first.signal('SIGTERM');
+    await untilRetained(second, 'r/#', ['r/state=offline']);
+});
+
 itAlone('a device that disconnects while its acknowledgement waits has no will', async (t) => {
     const first = await mqttNode(t, 'first');
     await publish(first, 'a', 'r/state=online');
