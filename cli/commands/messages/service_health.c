@@ -13,8 +13,8 @@
 static const struct status {
     const char *name;
     bool is_healthy;
-} statuses[] = {{"ok", true},       {"moving", true},  {"unknown", true},
-                {"failing", false}, {"silent", false}, {"new", false}};
+} statuses[] = {
+    {"ok", true}, {"moving", true}, {"failing", false}, {"silent", false}, {"new", false}};
 
 #define STATUS_COUNT (sizeof statuses / sizeof statuses[0])
 

@@ -83,7 +83,7 @@ static void put_service_metrics(struct api_call *call)
                        "1 if the daemon does not hear all nodes, and may miss instances.",
                        directory->is_partial);
     metrics_put_head(out, DAEMON "service_healthy_instances", "gauge",
-                     "Instances of a service that are ok, moving or unknown.");
+                     "Instances of a service that are ok or moving.");
     put_service_samples(call, DAEMON "service_healthy_instances{service=", DIRECTORY_HEALTHY);
     metrics_put_head(out, DAEMON "service_broken_instances", "gauge",
                      "Instances of a service that are silent or failing.");
@@ -133,16 +133,41 @@ static bool check_service(void *arg, const struct service *service)
     return true;
 }
 
+/* Reports the first such instance of each account. */
+static bool check_permissions(void *arg, const struct instance *instance)
+{
+    struct down_services *down = arg;
+    const struct service *service = instance->service;
+    const struct problem problem = {.severity = WARNING,
+                                    .kind = "service_denied",
+                                    .since_wall_ns = instance->status_since_wall_ns,
+                                    .service = service->name,
+                                    .account = service->account,
+                                    .cluster = service->cluster};
+
+    if (!instance->may_not_answer || down->account == service->owner)
+        return true;
+    down->account = service->owner;
+    problems_add(down->problems, problem,
+                 "Permissions keep an instance of '%.*s' from answering, so it gets no traffic. "
+                 "Its user needs $SRV.*.NAME.* and allow_responses.",
+                 (int)(service->name.len < 128 ? service->name.len : 128), service->name.data);
+    return true;
+}
+
 static void check_services(struct problems *problems)
 {
     const struct directory *directory = directory_of(problems->registry);
     const struct directory_query all = {.wants_empty = true};
+    const struct directory_query silent = {.statuses = DIRECTORY_STATUS(INSTANCE_SILENT)};
     uint64_t since_ns = instances_of(problems->registry)->partial_since_wall_ns;
     struct problem partial = {
         .severity = WARNING, .kind = "services_incomplete", .since_wall_ns = since_ns};
 
     if (!instances_can_judge(problems->registry))
         return;
+    directory_instances(directory, &silent, check_permissions,
+                        &(struct down_services){.problems = problems});
     directory_services(directory, &all, check_service,
                        &(struct down_services){.problems = problems});
     if (directory->is_partial && problems->registry->wall_ns > since_ns + PARTIAL_NS) {

@@ -54,7 +54,7 @@ bool query_read(struct api_call *call, struct query *query)
         directory_read_statuses(bytes_of_str(status), &query->selects.statuses))
         return true;
     call_explain(call, 400, "INVALID_ARG_STATUS",
-                 "Write passing, new, ok, silent, failing, moving or unknown.");
+                 "Write passing, new, ok, silent, failing or moving.");
     return false;
 }
 

@@ -23,9 +23,7 @@
 
 /* Sets of statuses. */
 #define DIRECTORY_STATUS(status) (1U << (status))
-#define DIRECTORY_HEALTHY                                                                          \
-    (DIRECTORY_STATUS(INSTANCE_OK) | DIRECTORY_STATUS(INSTANCE_MOVING) |                           \
-     DIRECTORY_STATUS(INSTANCE_UNKNOWN))
+#define DIRECTORY_HEALTHY (DIRECTORY_STATUS(INSTANCE_OK) | DIRECTORY_STATUS(INSTANCE_MOVING))
 #define DIRECTORY_BROKEN (DIRECTORY_STATUS(INSTANCE_SILENT) | DIRECTORY_STATUS(INSTANCE_FAILING))
 
 /* Pointers in the order of their names. */

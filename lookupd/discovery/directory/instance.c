@@ -21,10 +21,11 @@
 
 const char *instance_status_name(enum instance_status status)
 {
-    static const char *const names[INSTANCE_STATUSES] = {
-        [INSTANCE_NEW] = "new",       [INSTANCE_OK] = "ok",
-        [INSTANCE_SILENT] = "silent", [INSTANCE_FAILING] = "failing",
-        [INSTANCE_MOVING] = "moving", [INSTANCE_UNKNOWN] = "unknown"};
+    static const char *const names[INSTANCE_STATUSES] = {[INSTANCE_NEW] = "new",
+                                                         [INSTANCE_OK] = "ok",
+                                                         [INSTANCE_SILENT] = "silent",
+                                                         [INSTANCE_FAILING] = "failing",
+                                                         [INSTANCE_MOVING] = "moving"};
 
     return names[status];
 }
@@ -36,12 +37,13 @@ struct bytes instance_reason(const struct instance *instance, char out[INSTANCE_
         [INSTANCE_OK] = "",
         [INSTANCE_SILENT] = "it does not answer",
         [INSTANCE_FAILING] = "its check fails",
-        [INSTANCE_MOVING] = "its node is gone, or has asked it to move",
-        [INSTANCE_UNKNOWN] = "permissions keep it from answering"};
+        [INSTANCE_MOVING] = "its node is gone, or has asked it to move"};
     struct bytes output = instance->stats.check_output;
 
     if (instance->status == INSTANCE_OK && instance->profile.is_cut)
         return bytes_of_str("some of its metadata is left out, because it is too long or no text");
+    if (instance->status == INSTANCE_SILENT && instance->may_not_answer)
+        return bytes_of_str("permissions keep it from answering");
     if (instance->status != INSTANCE_FAILING || output.len == 0)
         return bytes_of_str(reasons[instance->status]);
     snprintf(out, INSTANCE_REASON_SIZE, "its check fails: %.*s", BYTES_ARG(output));

@@ -34,11 +34,10 @@ enum instance_status {
     INSTANCE_SILENT,  /* did not answer the last time; the statistics are older */
     INSTANCE_FAILING, /* its check fails */
     INSTANCE_MOVING, /* was healthy when its node went away or drained, and may come back elsewhere */
-    INSTANCE_UNKNOWN, /* permissions keep it from answering */
     INSTANCE_STATUSES
 };
 
-/* "new", "ok", "silent", "failing", "moving", "unknown" */
+/* "new", "ok", "silent", "failing", "moving" */
 const char *instance_status_name(enum instance_status status);
 
 enum instance_address_kind {
@@ -132,7 +131,8 @@ struct instance {
     uint64_t end_ns;               /* while it is unseen: see unseen.h */
     struct probe *probe;           /* the same; may be NULL */
     bool is_expired;               /* what the daemon knows of it is too old */
-    bool says_failing;             /* it subscribes to $SRV.CHECK.NAME.ID */
+    bool is_urgent;                /* it is asked before its turn */
+    uint32_t tried_members;        /* in a row, without an answer */
     uint64_t status_since_wall_ns; /* when it began or ceased to be silent or failing */
     struct member *member;         /* NULL: nobody subscribes to its subject, and <timer> ends it */
     struct request *request;       /* for $SRV.STATS, while it waits for the answer */

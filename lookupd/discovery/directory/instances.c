@@ -72,14 +72,12 @@ static enum instance_status find_status(const struct instance *instance)
 {
     enum instance_status health = instance->health;
 
-    if (health == INSTANCE_FAILING || instance->says_failing)
+    if (health == INSTANCE_FAILING)
         return INSTANCE_FAILING;
     if (instance->is_expired)
         return INSTANCE_SILENT;
     if (instance->member == NULL || instance->has_mute_node)
         return INSTANCE_MOVING;
-    if (instance->may_not_answer && (health == INSTANCE_NEW || health == INSTANCE_SILENT))
-        return INSTANCE_UNKNOWN;
     return health;
 }
 
@@ -301,23 +299,19 @@ static bool make_room(struct registry *registry, size_t bytes, struct bytes spar
     return true;
 }
 
-static bool subscribes_to_check(const struct registry *registry, const struct instance *instance)
+/* Returns its subject $SRV.PING.NAME.ID, or NULL. */
+static struct subject *find_subject(const struct registry *registry,
+                                    const struct instance *instance)
 {
     const struct service *service = instance->service;
-    char text[SUBJECTS_WORD_MAX + 16];
+    char text[SUBJECTS_WORD_MAX];
     struct buffer pattern = buffer_over(text, sizeof text);
-    const struct subject *subject;
-    const struct holding *h;
 
-    BUFFER_FORMAT(&pattern, MICRO_CHECK_PREFIX "%.%", service->name, instance->id);
-    subject = subjects_find(&registry->subjects,
-                            &(struct subject_name){.account = service->account,
-                                                   .cluster = service->cluster,
-                                                   .pattern = buffer_bytes(&pattern)});
-    h = subject == NULL ? NULL : subject->holdings;
-    while (h != NULL && h->member != instance->member)
-        h = h->next;
-    return h != NULL;
+    BUFFER_FORMAT(&pattern, MICRO_PING_PREFIX "%.%", service->name, instance->id);
+    return subjects_find(&registry->subjects,
+                         &(struct subject_name){.account = service->account,
+                                                .cluster = service->cluster,
+                                                .pattern = buffer_bytes(&pattern)});
 }
 
 /* The node of <member> must have been prepared, and the timer be set or reserved. */
@@ -333,7 +327,6 @@ static void place_instance(struct registry *registry, struct instance *instance,
     instance->member = member;
     instance->has_mute_node = false;
     instance->goodbye_ns = 0;
-    instance->says_failing = subscribes_to_check(registry, instance);
     instance->since_wall_ns = registry->wall_ns / CLOCK_NS_A_SECOND * CLOCK_NS_A_SECOND;
     if (!instances_of(registry)->is_passive)
         (void)timers_set(&instances_of(registry)->timers, &instance->timer,
@@ -442,20 +435,36 @@ static void remove_former(struct registry *registry, const struct instance *inst
     remove_instance(registry, search.found);
 }
 
-/* An instance that has reconnected is at two nodes, until the old one notices. <changed> has the latest news. */
-static struct member *choose_member(const struct subject *subject, struct member *changed,
-                                    const struct member *current)
+/* Anybody may have subscribed at another node, so an instance stays at its <current> one while it can. */
+static struct member *choose_member(const struct subject *subject, const struct member *current)
 {
     struct member *chosen = NULL;
 
     for (const struct holding *h = subject == NULL ? NULL : subject->holdings; h != NULL;
          h = h->next) {
-        if (h->member == changed)
-            return changed;
         if (chosen == NULL || h->member == current)
             chosen = h->member;
     }
     return chosen;
+}
+
+/* An instance that has reconnected is at two nodes, until the old one notices. So one that has not answered moves to
+ * the next node with its subscription. False if all have been tried. Libraries use no queue group for this subject. */
+static bool try_next_member(struct registry *registry, struct instance *instance)
+{
+    const struct subject *subject = find_subject(registry, instance);
+    struct member *next = NULL;
+    uint32_t others = 0;
+
+    for (const struct holding *h = subject == NULL ? NULL : subject->holdings;
+         h != NULL && h->queue_len == 0; h = h->next) {
+        if (h->member != instance->member && (others++ == 0 || h->prev->member == instance->member))
+            next = h->member;
+    }
+    if (instance->tried_members++ >= others || !prepare_node(next))
+        return false;
+    place_instance(registry, instance, next);
+    return true;
 }
 
 /* Returns the instance of a subject $SRV.CHECK.NAME.ID, or NULL. */
@@ -471,17 +480,13 @@ static struct instance *find_by_check(const struct registry *registry,
     return directory_find(directory_of(registry), &service, rest);
 }
 
-/* The subscription also ends with the connection, so only a new answer makes the instance healthy again. */
-static void on_check_changed(struct registry *registry, struct instance *instance)
+/* Further calls neither delay the question, nor end one that waits for its answer. */
+static void ask_soon(struct registry *registry, struct instance *instance)
 {
-    if (instance->member == NULL ||
-        instance->says_failing == subscribes_to_check(registry, instance))
+    if (instance->member == NULL || instance->is_urgent || instances_of(registry)->is_passive)
         return;
-    instance->says_failing = !instance->says_failing;
-    instance->health = INSTANCE_FAILING;
-    stop_asking(registry, instance);
+    instance->is_urgent = true;
     (void)timers_set(&instances_of(registry)->timers, &instance->timer, registry->now_ns + SLOT_NS);
-    review_instance(registry, instance);
 }
 
 /* The directory has a limit of its own. */
@@ -491,7 +496,7 @@ static bool instances_need(struct registry *registry, const struct subject_name 
     struct bytes service, id;
 
     if (!subjects_service(name->pattern, &service, &id))
-        return find_by_check(registry, name) != NULL;
+        return false;
     excess = directory_find_excess(directory_of(registry), NEW_INSTANCE_BYTES);
     return excess == NULL || !bytes_equal(excess->account, name->account);
 }
@@ -504,11 +509,13 @@ static void instances_interest(struct registry *registry, struct member *member,
     struct bytes id;
 
     if (instance != NULL)
-        on_check_changed(registry, instance);
+        ask_soon(registry, instance);
     if (!subjects_service(name->pattern, &service.name, &id))
         return;
     instance = directory_find(directory_of(registry), &service, id);
-    member = choose_member(subjects_find(&registry->subjects, name), member,
+    if (instance != NULL && instance->member != member)
+        ask_soon(registry, instance);
+    member = choose_member(subjects_find(&registry->subjects, name),
                            instance == NULL ? NULL : instance->member);
     if (instance == NULL && member != NULL)
         add_instance(registry, member, &service, id);
@@ -547,9 +554,9 @@ static void on_client(void *arg, uint32_t tag, const struct request_client *clie
     struct instance_client *own = &instance->client;
 
     (void)tag;
-    if (instance->status == INSTANCE_UNKNOWN && !client->is_denied)
-        instance->health = INSTANCE_OK; /* it stays healthy until this request has ended */
     instance->may_not_answer = client->is_denied;
+    if (client->is_denied && may_move(instance))
+        return; /* this may be another client than the one that has answered */
     describe_machine(instance->member, own);
     own->cid = client->cid;
     snprintf(own->name, sizeof own->name, "%.*s", BYTES_ARG(client->name));
@@ -639,6 +646,12 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
     set_request(instances_of(registry), instance, &instance->request, NULL);
     if (json.data == NULL && registry->now_ns > due_ns + REQUESTS_WAIT_NS / 2)
         return; /* the daemon was suspended, and may not have read the answer yet */
+    if (json.len == 0 && try_next_member(registry, instance))
+        return;
+    instance->tried_members = 0;
+    if (instance->is_urgent) /* the answer may be older than the reason to ask */
+        (void)timers_set(&instances_of(registry)->timers, &instance->timer,
+                         registry->now_ns + SLOT_NS);
     is_mute = json.data == NULL && may_move(instance) &&
               instance->node->lagged_ns + REQUESTS_WAIT_NS > due_ns;
     if (is_mute && !instance->has_mute_node)
@@ -662,9 +675,11 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
 static void ask_instance(struct registry *registry, struct instance *instance)
 {
     set_due(instances_of(registry), instance, false);
-    if (instance->member != NULL && instance->request == NULL)
-        set_request(instances_of(registry), instance, &instance->request,
-                    send_request(registry, instance, "STATS", on_stats));
+    if (instance->member == NULL || instance->request != NULL)
+        return;
+    instance->is_urgent = false;
+    set_request(instances_of(registry), instance, &instance->request,
+                send_request(registry, instance, "STATS", on_stats));
 }
 
 /* A node gets a PING in each sweep while an answer is due. If it stalls at any time, the instance is not to blame. */

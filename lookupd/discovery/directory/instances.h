@@ -2,7 +2,7 @@
  *
  *     RS+ $G $SRV.PING.adder.42  -->  new  --$SRV.STATS.adder.42, every 4 s-->  ok, failing or silent
  *     RS- $G $SRV.PING.adder.42  -->  removed after a goodbye; otherwise moving for a while
- *     RS+ $G $SRV.CHECK.adder.42 -->  failing at once; after RS- it is asked at once
+ *     RS+ $G $SRV.CHECK.adder.42 -->  it is asked at once, and after RS- too
  *
  * The results are in the directory (directory.h). The wall clock and the instance's ID decide when it is asked.
  * So the requests are spread evenly, and all daemons see the same counters at the same time.

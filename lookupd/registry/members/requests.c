@@ -277,10 +277,10 @@ bool requests_receive(struct server_session *session, struct bytes account,
 
     if (request == NULL)
         return false;
-    /* A leaf node answers "denied" in the place of its client. */
+    /* A leaf node answers "denied" in the place of its client. That says nothing about a client of the node itself. */
     if (is_client || (!request->is_introduced && bytes_equal_str(body, "denied")))
         receive_client(session->registry, request, body);
-    else
+    else if (!bytes_equal_str(body, "denied"))
         end_request(session->registry, request, body);
     return true;
 }

@@ -15,8 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define INSTANCE_MAX 4096  /* bytes of "<name>.<id>" */
-#define SUBSCRIBERS_MAX 16 /* that are looked at; other nodes may have the same instance */
+#define INSTANCE_MAX 4096 /* bytes of "<name>.<id>" */
 
 /* Removes the operation from the subject of a request, which leaves "<name>.<id>". False if it is no such request. */
 static bool skip_operation(struct bytes *subject)
@@ -52,30 +51,6 @@ static bool is_check(const struct event *message)
            subject_matches(bytes_of_str("_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"), message->reply);
 }
 
-/* Returns the client or leaf node that has subscribed to the instance's $SRV.PING subject, or NULL. The account must be
- * locked. A subscription that another account has imported is no instance of this account. */
-static struct peer *find_instance(const struct account *account, const struct event *request)
-{
-    char memory[sizeof MICRO_PING_PREFIX + INSTANCE_MAX];
-    struct buffer ping = buffer_over(memory, sizeof memory);
-    struct bytes name = request->subject;
-    struct interest_entry *entry;
-
-    if (!skip_operation(&name) || name.len > INSTANCE_MAX)
-        return NULL;
-    BUFFER_FORMAT(&ping, MICRO_PING_PREFIX "%", name);
-    entry = interest_find_literal(&account->interest, buffer_bytes(&ping));
-    for (unsigned i = 0; entry != NULL && i < SUBSCRIBERS_MAX; i++, entry = entry->next) {
-        const struct subscription *sub = subscription_of(entry);
-        const struct link *link = link_of(sub->peer);
-
-        if ((client_of(sub->peer) != NULL && subscription_has_sid(sub)) ||
-            (link != NULL && link->account == account && !link->is_gone && !link->source.is_hub))
-            return sub->peer;
-    }
-    return NULL;
-}
-
 /* Whether the permissions of a client or leaf node let it receive the request, and answer it. */
 static bool may_answer(struct peer *instance, const struct event *request)
 {
@@ -91,6 +66,38 @@ static bool may_answer(struct peer *instance, const struct event *request)
            (permissions_may_subscribe(p, request->subject, bytes_of("", 0)) != SUBSCRIBE_DENIED &&
             (permissions_may_publish(p, request->reply) ||
              (p->has_responses && !permissions_deny_by_name(p, request->reply))));
+}
+
+/* Returns the client or leaf node that has subscribed to the instance's $SRV.PING subject, or NULL. The account must be
+ * locked. A subscription that another account has imported is no instance of this account. Among several, those that
+ * may answer come first, and of these a client. */
+static struct peer *find_instance(const struct account *account, const struct event *request)
+{
+    char memory[sizeof MICRO_PING_PREFIX + INSTANCE_MAX];
+    struct buffer ping = buffer_over(memory, sizeof memory);
+    struct bytes name = request->subject;
+    struct interest_entry *first;
+    struct peer *found = NULL;
+
+    if (!skip_operation(&name) || name.len > INSTANCE_MAX)
+        return NULL;
+    BUFFER_FORMAT(&ping, MICRO_PING_PREFIX "%", name);
+    first = interest_find_literal(&account->interest, buffer_bytes(&ping));
+    for (struct interest_entry *entry = first; entry != NULL;
+         entry = entry->next == first ? NULL : entry->next) {
+        const struct subscription *sub = subscription_of(entry);
+        const struct link *link = link_of(sub->peer);
+        bool is_client = client_of(sub->peer) != NULL && subscription_has_sid(sub);
+        bool is_leaf =
+            link != NULL && link->account == account && !link->is_gone && !link->source.is_hub;
+        bool is_allowed = (is_client || is_leaf) && may_answer(sub->peer, request);
+
+        if (is_client && is_allowed)
+            return sub->peer;
+        if (is_allowed || (found == NULL && (is_client || is_leaf)))
+            found = sub->peer;
+    }
+    return found;
 }
 
 /* Writes " <cid> <ip> <name>". A long name is cut between two characters. The interface of a link-local address means

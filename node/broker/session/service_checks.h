@@ -8,7 +8,7 @@
  * docs/internals/lookupd-protocol.md.
  *
  * Threads    The link's shard. It locks the account to read a client of another shard.
- * Cost       One table lookup for each request, and one comparison for each entry in the client's permissions. */
+ * Cost       One table lookup for each request, and one comparison for each entry in a subscriber's permissions. */
 #ifndef NATTER_NODE_BROKER_SESSION_SERVICE_CHECKS_H
 #define NATTER_NODE_BROKER_SESSION_SERVICE_CHECKS_H
 

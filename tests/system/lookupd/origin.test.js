@@ -90,11 +90,11 @@ describe('an instance', { concurrency: true }, () => {
         }
     }));
 
-    it('is unknown if permissions keep it from answering, and gets no errors', withCluster(async (cluster, t) => {
+    it('is silent if permissions keep it from answering, and gets no errors', withCluster(async (cluster, t) => {
         const users = {
-            deaf: ['unknown', 'subscribe: "$SRV.PING.>"'],
-            mute: ['unknown', 'publish: "orders"'],
-            gagged: ['unknown', 'publish: { deny: "_INBOX.>" }, allow_responses: true'],
+            deaf: ['silent', 'subscribe: "$SRV.PING.>"'],
+            mute: ['silent', 'publish: "orders"'],
+            gagged: ['silent', 'publish: { deny: "_INBOX.>" }, allow_responses: true'],
             responder: ['ok', 'allow_responses: true'],
             publisher: ['ok', 'publish: "_INBOX.*.lookupd.*"'],
         };
@@ -108,6 +108,18 @@ describe('an instance', { concurrency: true }, () => {
             await client.say('');
             assert.doesNotMatch(client.heard, status === 'ok' ? /-ERR/ : /-ERR|MSG /);
         }));
+    }));
+
+    it('keeps its address when a user who may not answer subscribes to its subjects', withCluster(async (cluster, t) => {
+        const daemon = await cluster.daemon();
+        const node = await readyNode(cluster, { config: `authorization { users: [ { user: web, password: x }
+            { user: reader, password: x, permissions: { subscribe: ">", publish: { deny: ">" } } } ] }` });
+        const intrude = (subjects) => runRawClient(t, node, { user: 'reader', pass: 'x' }, subjects, 'web');
+        await runService(t, node.url, 'web', { user: 'web', pass: 'x' });
+        const { id } = await instanceWith(daemon, 'web', 'ok');
+        await intrude([...Array(20).fill(`$SRV.PING.web.${id}`), `$SRV.CHECK.web.${id}`, '$SRV.PING.later.1']);
+        await until(async () => (await instancesOf(daemon, 'later')).some((i) => i.status !== 'new'), 'the daemon asks');
+        assert.deepEqual((await instancesOf(daemon, 'web')).map((i) => [i.status, i.address]), [['ok', '127.0.0.1']]);
     }));
 
     it('counts behind leaf nodes and at a nats-server, with no address but its own', withCluster(async (cluster, t) => {
@@ -141,19 +153,19 @@ describe('an instance', { concurrency: true }, () => {
         const leaf = await cluster.node({ daemons: [], cluster: 'east', config: leafOf(port) });
         await runService(t, leaf.url, 'billing');
         await runService(t, leaf.url, 'till');
-        const instance = await instanceWith(daemon, 'till', 'unknown', { account: 'SHOP' });
+        const instance = await instanceWith(daemon, 'till', 'silent', { account: 'SHOP' });
         assert.ok(!instance.client && !instance.address, JSON.stringify(instance));
         assert.deepEqual(await instancesOf(daemon, 'billing', 'SHOP'), []);
     }));
 
-    it('is unknown if its permissions at a leaf node keep it from answering', withCluster(async (cluster, t) => {
+    it('is silent if its permissions at a leaf node keep it from answering', withCluster(async (cluster, t) => {
         const daemon = await cluster.daemon();
         const port = await freePort();
         await readyNode(cluster, { config: `${ACCOUNTS}leafnodes { listen: "127.0.0.1:${port}" }` });
         const leaf = await cluster.node({ daemons: [], cluster: 'east', config: `${leafOf(port)}
             authorization { users: [ { user: mute, password: x, permissions: { publish: "orders" } } ] }` });
         const client = await runRawClient(t, leaf, { user: 'mute', pass: 'x' }, ['$SRV.PING.mute.1', '$SRV.*.mute.1'], 'mute');
-        await instanceWith(daemon, 'mute', 'unknown', { account: 'SHOP' });
+        await instanceWith(daemon, 'mute', 'silent', { account: 'SHOP' });
         await client.say('');
         assert.doesNotMatch(client.heard, /-ERR|MSG /);
     }));

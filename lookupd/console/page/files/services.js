@@ -21,8 +21,8 @@ export function leave() {
     search = '';
 }
 
-const HEALTHY = ['ok', 'moving', 'unknown']; // as in the API's count "healthy", which only the list has
-const WORST_FIRST = ['down', 'failing', 'silent', 'degraded', 'moving', 'unknown', 'new', 'ok'];
+const HEALTHY = ['ok', 'moving']; // as in the API's count "healthy", which only the list has
+const WORST_FIRST = ['down', 'failing', 'silent', 'degraded', 'moving', 'new', 'ok'];
 const rankOf = ({ status }) => WORST_FIRST.indexOf(status);
 
 const watch = watched(async (path, round, last) => {

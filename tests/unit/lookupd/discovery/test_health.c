@@ -17,10 +17,11 @@
 
 /* An instance of the service "web". Its ID is its index, from 1. */
 struct program {
-    struct server *server; /* NULL: it does not run */
-    const char *metadata;  /* members of an object */
-    const char *endpoint;  /* the same */
-    const char *ip;        /* of its client */
+    struct server *server;   /* NULL: it does not run */
+    const char *metadata;    /* members of an object */
+    const char *endpoint;    /* the same */
+    const char *ip;          /* of its client */
+    struct server *intruder; /* there, a client that may not answer has the same subscription */
     bool hangs;
     bool is_denied;
     unsigned requests;
@@ -38,8 +39,9 @@ static const struct directory *const directory = &fixture.instances.directory;
 static void answer(struct server *server, const char *verb, unsigned id, const char *inbox)
 {
     struct program *program = &programs[id];
-    const char *client =
-        text_of("%s 7 %s shop", program->is_denied ? "denied" : "allowed", program->ip);
+    bool is_denied = program->is_denied || server == program->intruder;
+    const char *client = text_of("%s 7 %s shop", is_denied ? "denied" : "allowed",
+                                 server == program->intruder ? "10.6.6.6" : program->ip);
     bool is_info = strcmp(verb, "INFO") == 0;
     const char *json =
         text_of("{\"name\":\"web\",\"version\":\"1.0.0\",%s\"metadata\":{%s},\"endpoints\":[{"
@@ -51,7 +53,7 @@ static void answer(struct server *server, const char *verb, unsigned id, const c
     program->asked += !is_info;
     program->asked_for_info += is_info;
     says(server, "RMSG $G $SYS.LOOKUPD.CLIENT %s %zu\r\n%s\r\n", inbox, strlen(client), client);
-    if (!program->hangs && !program->is_denied)
+    if (!program->hangs && !is_denied && server == program->server)
         says(server, "RMSG $G %s %zu\r\n%s\r\n", inbox, strlen(json), json);
 }
 
@@ -371,20 +373,44 @@ Test(health, failing_instance_never_passes)
     cr_expect_str_eq(served(), "");
 }
 
-Test(health, change_of_a_check_counts_at_once_also_without_permission_to_answer)
+Test(health, subscription_to_the_check_only_makes_the_daemon_ask)
 {
-    for (int is_denied = 0; is_denied < 2; is_denied++) {
-        starts(a, 1, "")->is_denied = is_denied;
-        run_for(1);
-        says(a, "RS+ $G $SRV.CHECK.web.1\r\n");
-        cr_expect_str_eq(served(), "");
-        run_for(5);
-        says(a, "RS- $G $SRV.CHECK.web.1\r\n");
-        cr_expect_str_eq(served(), "");
+    struct program *one = starts(a, 1, "");
+
+    run_for(1);
+    says(a, "RS+ $G $SRV.CHECK.web.1\r\n");
+    cr_expect_str_eq(served(), "1:ok");
+    run_for(0.1);
+    cr_expect_str_eq(served(), "1:ok");
+    one->endpoint = FAILING_CHECK;
+    says(a, "RS- $G $SRV.CHECK.web.1\r\n");
+    run_for(0.1);
+    cr_expect_str_eq(served(), "");
+}
+
+Test(health, subscriptions_at_another_node_do_not_take_an_instance_over)
+{
+    starts(a, 1, "")->endpoint = PASSING_CHECK;
+    programs[1].intruder = b;
+    run_for(1);
+    for (int i = 0; i < 150; i++) {
+        says(b, "RS%c $G $SRV.PING.web.1\r\n", "+-"[i % 2]);
         run_for(0.1);
-        cr_expect_str_neq(served(), "");
-        ends(1);
+        cr_assert_str_eq(served(), "1:ok");
+        expect_text(first_instance()->address.text, "10.1.1.1");
     }
+}
+
+Test(health, instance_is_found_although_another_client_has_subscribed_first)
+{
+    says(b, "RS+ $G $SRV.PING.web.1\r\n");
+    starts(a, 1, "")->intruder = b;
+    run_for(0.3);
+    cr_expect_str_eq(served(), "1:ok");
+    expect_text(first_instance()->address.text, "10.1.1.1");
+    programs[1].hangs = true;
+    run_for(6.3);
+    cr_expect_str_eq(served(), "");
 }
 
 Test(health, result_of_a_check_counts_for_ten_seconds)
@@ -483,7 +509,9 @@ Test(health, other_subscriptions_of_the_account_keep_no_service_out)
     starts(a, 1, "");
     run_for(1);
     cr_expect_str_eq(served(), "1:ok");
+    programs[1].endpoint = FAILING_CHECK;
     says(a, "RS+ $G $SRV.CHECK.web.1\r\n");
+    run_for(0.1);
     cr_expect_str_eq(served(), "");
 }
 
@@ -558,11 +586,12 @@ Test(health, host_names_of_all_instances_that_answer_together_are_resolved)
     resolver_free(fixture.instances.resolver);
 }
 
-Test(health, instance_that_may_not_answer_is_unknown_and_passes)
+Test(health, instance_that_may_not_answer_does_not_pass_and_is_a_problem)
 {
     starts(a, 1, "")->is_denied = true;
     run_for(20);
-    cr_expect_str_eq(list_of(PASSING), "1:unknown");
+    cr_expect_str_eq(list_of(ALL), "1:silent");
+    cr_expect_eq(count_of(ask_text("/problems"), "service_denied"), 1);
     expect_text(first_instance()->address.text, "10.1.1.1");
 }
 
@@ -638,7 +667,9 @@ Test(health, instance_stays_at_its_new_node_when_the_old_one_notices)
     starts(a, 1, "");
     run_for(1);
     starts(b, 1, "");
+    run_for(2.3);
     cr_expect_str_eq(first_instance()->node->id, "b");
+    cr_expect_eq(count_of(new_events(), "silent"), 0);
     server_leaves(a);
     run_for(20);
     cr_expect_str_eq(list_of(ALL), "1:ok");

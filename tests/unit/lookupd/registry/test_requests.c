@@ -128,7 +128,7 @@ Test(requests, leaf_node_can_deny_a_request_but_a_known_client_cannot)
     inbox = ask(a);
     introduces(a, inbox, "allowed 17 ::1 ");
     says(a, "RMSG $G %s 6\r\ndenied\r\n", inbox);
-    cr_expect_str_eq(calls, "no client;denied;none;17,::1,;denied;");
+    cr_expect_str_eq(calls, "no client;denied;none;17,::1,;");
 }
 
 Test(requests, dropped_request_to_a_leaf_node_calls_nobody)
