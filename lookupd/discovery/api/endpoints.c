@@ -79,6 +79,9 @@ static void put_service_metrics(struct api_call *call)
 
     metrics_put_single(out, DAEMON "service_instances", "gauge", "Running service instances.",
                        directory->instance_count);
+    metrics_put_single(out, DAEMON "service_instances_refused", "gauge",
+                       "Instances that the full directory leaves out.",
+                       instances_of(call->registry)->refused_count);
     metrics_put_single(out, DAEMON "services_incomplete", "gauge",
                        "1 if the daemon does not hear all nodes, and may miss instances.",
                        directory->is_partial);
@@ -155,6 +158,22 @@ static bool check_permissions(void *arg, const struct instance *instance)
     return true;
 }
 
+static void check_refused(struct problems *problems)
+{
+    const struct instances *instances = instances_of(problems->registry);
+    const struct problem problem = {.severity = CRITICAL,
+                                    .kind = "services_refused",
+                                    .since_wall_ns = instances->refused_since_wall_ns};
+
+    if (instances->refused_count > 0) {
+        problems_add(
+            problems, problem,
+            "The directory is full, and leaves out %u instances of the users who hold most. "
+            "Look for service.refused in the log.",
+            instances->refused_count);
+    }
+}
+
 static void check_services(struct problems *problems)
 {
     const struct directory *directory = directory_of(problems->registry);
@@ -166,6 +185,7 @@ static void check_services(struct problems *problems)
 
     if (!instances_can_judge(problems->registry))
         return;
+    check_refused(problems);
     directory_instances(directory, &silent, check_permissions,
                         &(struct down_services){.problems = problems});
     directory_services(directory, &all, check_service,

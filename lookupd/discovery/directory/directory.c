@@ -2,11 +2,12 @@
 
 #include "lib/base/array.h"
 #include "lib/nats/server_info.h"
+#include "lookupd/registry/catalog/subjects.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-#define EXACT_ACCOUNTS_MAX 1000 /* see find_largest() */
+#define NAME_COPIES 4     /* the names of an instance are also in its subject and its requests */
 #define OVERHEAD_BYTES 96 /* of an instance or a service, in lists, timers and the allocator */
 #define INDEX_MAX ((UINT64_C(1) << 53) - 1)
 
@@ -373,6 +374,7 @@ static struct service *add_service(struct directory *directory, const struct ser
     service->cluster = instance_copy_text(&at, name->cluster);
     account->bytes += service_bytes(service);
     directory->bytes += service_bytes(service);
+    directory->service_bytes += service_bytes(service);
     return service;
 }
 
@@ -384,6 +386,7 @@ void directory_remove_service(struct directory *directory, struct service *servi
     list_remove(&directory->services, compare_service, &name);
     service->owner->bytes -= service_bytes(service);
     directory->bytes -= service_bytes(service);
+    directory->service_bytes -= service_bytes(service);
     remove_account_if_empty(directory, service->owner);
     free(service->instances.items);
     free(service);
@@ -423,6 +426,7 @@ struct instance *directory_add(struct directory *directory, const struct service
     at = instance->text;
     instance->id = instance_copy_text(&at, id);
     instance->service = service;
+    instance->share = directory_share(name->account, DIRECTORY_NEWCOMERS);
     directory->instance_count++;
     return instance;
 }
@@ -440,8 +444,7 @@ static void count_instance(struct directory *directory, struct instance *instanc
     service->owner->bytes += bytes - instance->bytes;
     directory->digest += digest - instance->digest;
     directory->bytes += bytes - instance->bytes;
-    if (service->owner->bytes > directory->account_bytes_bound)
-        directory->account_bytes_bound = service->owner->bytes;
+    directory->shares[instance->share] += (uint32_t)(bytes - instance->bytes);
     directory->changes += digest != instance->digest;
     instance->counted_as = instance->status;
     instance->digest = digest;
@@ -452,6 +455,8 @@ void directory_update(struct directory *directory, struct instance *instance)
 {
     struct bytes address = instance->profile.address;
     const char *ip = instance->client.ip;
+    size_t names_len =
+        instance->service->account.len + instance->service->name.len + instance->id.len;
     bool is_beside_node = address.len == 0 && server_info_is_loopback(ip);
 
     instance->has_local_address = is_beside_node && instance->client.is_node_local;
@@ -462,8 +467,9 @@ void directory_update(struct directory *directory, struct instance *instance)
         address = bytes_of_str(strcmp(ip, "::1") == 0 ? "127.0.0.1" : ip);
     instance->address = instance_address_read(address);
     count_instance(directory, instance, digest_instance(instance),
-                   sizeof *instance + OVERHEAD_BYTES + instance->id.len + instance->profile.bytes +
-                       instance->stats.details.len + instance->stats.check_output.len);
+                   sizeof *instance + OVERHEAD_BYTES + NAME_COPIES * names_len +
+                       instance->profile.bytes + instance->stats.details.len +
+                       instance->stats.check_output.len);
 }
 
 void directory_remove(struct directory *directory, struct instance *instance)
@@ -476,50 +482,31 @@ void directory_remove(struct directory *directory, struct instance *instance)
     free(instance);
 }
 
-/* Every name of an account is before a key of that account. */
-static int compare_account_end(const void *item, const void *key)
+uint32_t directory_share(struct bytes account, uint64_t user)
 {
-    return compare(((const struct service *)item)->account, *(const struct bytes *)key, false) <= 0
-               ? -1
-               : 1;
+    return (uint32_t)((bytes_hash(account) + user) % DIRECTORY_SHARES);
 }
 
-/* Among very many accounts, the next one that has half as much as the largest will do. Otherwise each new instance
- * would cost a look at all of them. */
-static const struct directory_account *find_largest(struct directory *directory)
+/* The remainder keeps a user out of the share of its account's newcomers. */
+void directory_set_user(struct directory *directory, struct instance *instance, uint64_t user)
 {
-    uint32_t count = table_count(&directory->accounts);
-    const struct directory_account *largest = NULL;
-
-    if (count <= EXACT_ACCOUNTS_MAX)
-        directory->cursor = 0;
-    for (uint32_t seen = 0; seen < count;) {
-        const struct directory_account *account =
-            table_next(&directory->accounts, &directory->cursor);
-
-        if (account == NULL) {
-            directory->cursor = 0;
-            continue;
-        }
-        if (count > EXACT_ACCOUNTS_MAX && 2 * account->bytes >= directory->account_bytes_bound)
-            return account;
-        if (largest == NULL || account->bytes > largest->bytes)
-            largest = account;
-        seen++;
-    }
-    directory->account_bytes_bound = largest == NULL ? 0 : largest->bytes;
-    return largest;
+    directory->shares[instance->share] -= (uint32_t)instance->bytes;
+    instance->share = directory_share(instance->service->account, user % (DIRECTORY_SHARES - 1));
+    directory->shares[instance->share] += (uint32_t)instance->bytes;
+    instance->has_user = true;
 }
 
-struct service *directory_find_excess(struct directory *directory, size_t more_bytes)
+bool directory_has_room(const struct directory *directory, struct bytes account, uint32_t share,
+                        size_t spare_bytes)
 {
-    const struct directory_account *largest =
-        directory->bytes + more_bytes <= DIRECTORY_BYTES_MAX ? NULL : find_largest(directory);
+    size_t used = directory->bytes + spare_bytes;
+    const struct directory_account *owner;
 
-    if (largest == NULL)
-        return NULL;
-    return directory->services
-        .items[list_search(&directory->services, compare_account_end, &largest->name) - 1];
+    if (used + DIRECTORY_RESERVE_BYTES <= DIRECTORY_BYTES_MAX)
+        return true;
+    owner = find_account(directory, account);
+    return used + directory->shares[share] <= DIRECTORY_BYTES_MAX &&
+           (owner == NULL || used + owner->bytes / SUBJECTS_RESERVE_FACTOR <= DIRECTORY_BYTES_MAX);
 }
 
 void directory_fini(struct directory *directory)

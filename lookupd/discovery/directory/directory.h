@@ -12,14 +12,16 @@
  * Ownership  Owns services and instances. Pointers to them are valid until the registry gets input or a tick.
  * Threads    The registry's thread.
  * Cost       Queries allocate nothing. A binary search finds a service; then only its instances are looked at.
- * Limits     DIRECTORY_BYTES_MAX for everything. At that limit, the account that has most loses instances. */
+ * Limits     DIRECTORY_BYTES_MAX for everything. See directory_has_room(). */
 #ifndef NATTER_LOOKUPD_DISCOVERY_DIRECTORY_DIRECTORY_H
 #define NATTER_LOOKUPD_DISCOVERY_DIRECTORY_DIRECTORY_H
 
 #include "lib/base/table.h"
 #include "lookupd/discovery/directory/instance.h"
 
-#define DIRECTORY_BYTES_MAX ((size_t)32 << 20)
+#define DIRECTORY_BYTES_MAX ((size_t)40 << 20)
+#define DIRECTORY_RESERVE_BYTES ((size_t)16 << 20) /* of these, for users who hold little */
+#define DIRECTORY_SHARES 16384                     /* users with the same hash count as one */
 
 /* Sets of statuses. */
 #define DIRECTORY_STATUS(status) (1U << (status))
@@ -54,18 +56,10 @@ struct service {
 
 /* The services of one account, in all clusters. It is freed with its last one. */
 struct directory_account {
-    struct directory_account *older; /* among the accounts that take turns to be asked */
-    struct directory_account *newer;
-    struct {
-        struct instance *oldest;
-        struct instance *newest;
-    } due;
     struct {
         struct host_name *oldest; /* is being resolved; the others wait */
         struct host_name *newest;
     } names;
-    bool has_turn;
-    uint32_t asked; /* requests without an answer */
     uint64_t digest;
     size_t bytes;
     struct bytes name;
@@ -79,11 +73,11 @@ struct directory {
     bool is_partial; /* some nodes, or all, are out of the daemon's reach */
     struct directory_list services; /* by account, name without regard to case, name, and cluster */
     struct table accounts;          /* struct directory_account by name */
-    uint32_t cursor;                /* in <accounts>, for directory_find_excess() */
-    size_t account_bytes_bound;     /* about the most that one account has, or more */
     uint32_t instance_count;
     uint64_t digest;
     size_t bytes;
+    size_t service_bytes;              /* the part for services, without their instances */
+    uint32_t shares[DIRECTORY_SHARES]; /* the bytes of each user's instances */
 };
 
 /* Empty texts and zeros select everything. */
@@ -165,8 +159,16 @@ void directory_remove(struct directory *directory, struct instance *instance);
 void directory_remove_service(struct directory *directory,
                               struct service *service); /* an empty one */
 
-/* NULL if there is room for <more_bytes>. Otherwise the last service of the account that has most bytes. */
-struct service *directory_find_excess(struct directory *directory, size_t more_bytes);
+/* The index of a user in directory->shares. <user> is the number that its node reports. Until then, an instance belongs
+ * to DIRECTORY_NEWCOMERS. */
+#define DIRECTORY_NEWCOMERS UINT64_MAX
+uint32_t directory_share(struct bytes account, uint64_t user);
+void directory_set_user(struct directory *directory, struct instance *instance, uint64_t user);
+
+/* Whether a user may grow, if <spare_bytes> more were in use. It may use the reserve while it holds less than it leaves
+ * free, and its account less than SUBJECTS_RESERVE_FACTOR times that. So the user who holds most is refused first. */
+bool directory_has_room(const struct directory *directory, struct bytes account, uint32_t share,
+                        size_t spare_bytes);
 
 void directory_fini(struct directory *directory); /* every service must have been removed */
 void directory_check(const struct directory *directory);

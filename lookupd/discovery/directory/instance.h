@@ -124,6 +124,9 @@ struct instance {
     /* The rest is for the directory and for instances.c. */
     uint64_t digest; /* its part of an index; 0: it is not counted */
     size_t bytes;
+    uint32_t share; /* see directory_share() */
+    bool has_user;  /* it is no newcomer */
+    bool may_stay;  /* its user has had room for it, with this profile */
     enum instance_status counted_as;
     enum instance_status health; /* by its answers alone */
     uint64_t answered_ns;
@@ -138,7 +141,7 @@ struct instance {
     struct request *request;       /* for $SRV.STATS, while it waits for the answer */
     struct request *info_request;  /* the same for $SRV.INFO */
     struct timer timer;            /* when it is asked next */
-    struct instance *older;        /* among those of its account that are due */
+    struct instance *older;        /* among those that are due */
     struct instance *newer;
     bool is_due;
     bool needs_info;

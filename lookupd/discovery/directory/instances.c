@@ -16,7 +16,20 @@
 
 #define SLOT_NS (50 * CLOCK_NS_A_MS) /* instances are asked in batches, to save system calls */
 #define SWEEP_NS (500 * CLOCK_NS_A_MS)
-#define NEW_INSTANCE_BYTES 16384 /* more than a new instance and its service take */
+#define EMPTY_SERVICES_BYTES                                                                       \
+    ((size_t)4 << 20) /* when services take more, empty ones are not kept */
+
+/* Spare bytes for directory_has_room(). */
+#define NEW_INSTANCE_BYTES 32768 /* more than a new instance and its service take */
+#define RETRY_BYTES ((size_t)1 << 20)
+#define STATISTICS_BYTES ((size_t)8 << 20)
+
+/* The mark on the subject of a refused instance. Its user is forgotten with it. */
+enum refusal {
+    NOT_REFUSED,
+    REFUSED_NEWCOMER,  /* is tried again when newcomers have room */
+    REFUSED_LARGE_USER /* is tried again when everybody has room */
+};
 
 static bool has_status(const struct instance *instance, unsigned statuses)
 {
@@ -49,6 +62,10 @@ static void review_service(struct registry *registry, struct service *service)
     }
     if (service->instances.count > 0)
         return;
+    if (directory_of(registry)->service_bytes > EMPTY_SERVICES_BYTES) {
+        timers_cancel(timers, &service->timer);
+        is_down = false; /* no user pays for an empty service */
+    }
     if (!timer_is_set(&service->timer) &&
         !(is_down && timers_set(timers, &service->timer, registry->now_ns + INSTANCES_MISSED_NS)))
         directory_remove_service(directory_of(registry), service);
@@ -108,39 +125,13 @@ static bool may_move(const struct instance *instance)
 
 /* --- turns ------------------------------------------------------------------------------------ */
 
-static void review_turn(struct instances *instances, struct directory_account *account)
-{
-    bool has_turn = account->due.oldest != NULL && account->asked < INSTANCES_ASKED_OF_ACCOUNT_MAX;
-
-    if (has_turn && !account->has_turn)
-        QUEUE_ADD(&instances->turns, account);
-    if (!has_turn && account->has_turn)
-        QUEUE_REMOVE(&instances->turns, account);
-    account->has_turn = has_turn;
-}
-
 static void set_due(struct instances *instances, struct instance *instance, bool is_due)
 {
-    struct directory_account *account = instance->service->owner;
-
     if (is_due && !instance->is_due)
-        QUEUE_ADD(&account->due, instance);
+        QUEUE_ADD(&instances->due, instance);
     if (!is_due && instance->is_due)
-        QUEUE_REMOVE(&account->due, instance);
+        QUEUE_REMOVE(&instances->due, instance);
     instance->is_due = is_due;
-    review_turn(instances, account);
-}
-
-/* <slot> is one of the two requests of <instance>. NULL means that it has ended. */
-static void set_request(struct instances *instances, const struct instance *instance,
-                        struct request **slot, struct request *request)
-{
-    uint32_t more = (uint32_t)(request != NULL) - (uint32_t)(*slot != NULL);
-
-    *slot = request;
-    instances->asked += more;
-    instance->service->owner->asked += more;
-    review_turn(instances, instance->service->owner);
 }
 
 static void stop_asking(struct registry *registry, struct instance *instance)
@@ -150,7 +141,7 @@ static void stop_asking(struct registry *registry, struct instance *instance)
     for (size_t i = 0; i < 2; i++) {
         if (*slots[i] != NULL)
             requests_drop(registry, *slots[i]);
-        set_request(instances_of(registry), instance, slots[i], NULL);
+        *slots[i] = NULL;
     }
     set_due(instances_of(registry), instance, false);
 }
@@ -280,25 +271,6 @@ static void remove_instance(struct registry *registry, struct instance *instance
     review_service(registry, service);
 }
 
-/* Removes instances and services of the accounts that have most, until there is room for <bytes>. Returns false when it
- * would be the turn of <spared>, the name of an account. */
-static bool make_room(struct registry *registry, size_t bytes, struct bytes spared)
-{
-    struct service *service;
-
-    while ((service = directory_find_excess(directory_of(registry), bytes)) != NULL) {
-        if (bytes_equal(service->account, spared))
-            return false;
-        if (service->instances.count > 0) {
-            remove_instance(registry, service->instances.items[service->instances.count - 1]);
-        } else {
-            timers_cancel(&instances_of(registry)->service_timers, &service->timer);
-            directory_remove_service(directory_of(registry), service);
-        }
-    }
-    return true;
-}
-
 /* Returns its subject $SRV.PING.NAME.ID, or NULL. */
 static struct subject *find_subject(const struct registry *registry,
                                     const struct instance *instance)
@@ -334,20 +306,88 @@ static void place_instance(struct registry *registry, struct instance *instance,
     review_instance(registry, instance);
 }
 
-/* Does nothing if there is no room, or memory runs out. */
-static void add_instance(struct registry *registry, struct member *member,
-                         const struct service_name *name, struct bytes id)
+/* <subject> may be NULL. */
+static void mark_refused(struct registry *registry, struct subject *subject, bool has_large_user)
 {
-    struct instance *instance;
+    if (subject == NULL)
+        return;
+    subject->mark = has_large_user ? REFUSED_LARGE_USER : REFUSED_NEWCOMER;
+    instances_of(registry)->refused_count++;
+}
 
-    if (!make_room(registry, NEW_INSTANCE_BYTES, name->account) || !prepare_node(member) ||
-        !timers_reserve(&instances_of(registry)->timers))
+/* Call this after an instance has grown. Without room it drops its statistics, or else removes it and returns false. */
+static bool limit_growth(struct registry *registry, struct instance *instance)
+{
+    struct directory *directory = directory_of(registry);
+    const struct service *service = instance->service;
+
+    if (!directory_has_room(directory, service->account, instance->share, STATISTICS_BYTES)) {
+        free((char *)(uintptr_t)instance->stats.details.data);
+        instance->stats.details = instance->stats.check_output = (struct bytes){0};
+        directory_update(directory, instance);
+    }
+    instance->may_stay |= directory_has_room(directory, service->account, instance->share, 0);
+    if (instance->may_stay)
+        return true;
+    log_ratelimited(LOG_WARN, "service.refused", "account=%.*s service=\"%.*s\" ip=%s",
+                    BYTES_ARG(service->account), BYTES_ARG(service->name), instance->client.ip);
+    mark_refused(registry, find_subject(registry, instance),
+                 directory->shares[instance->share] > DIRECTORY_RESERVE_BYTES / 3);
+    remove_instance(registry, instance);
+    return false;
+}
+
+/* Whether the subject is that of an instance, and newcomers have room. */
+static bool instances_need(struct registry *registry, const struct subject_name *name)
+{
+    struct bytes service, id;
+
+    return directory_has_room(directory_of(registry), name->account,
+                              directory_share(name->account, DIRECTORY_NEWCOMERS),
+                              NEW_INSTANCE_BYTES) &&
+           subjects_service(name->pattern, &service, &id);
+}
+
+/* Refuses the instance if there is no room, or memory runs out. <subject> must have a holding. */
+static void add_instance(struct registry *registry, struct subject *subject)
+{
+    const struct subject_name name = subject_name(subject);
+    struct service_name service = {.account = name.account, .cluster = name.cluster};
+    struct member *member = subject->holdings->member;
+    struct instance *instance = NULL;
+    struct bytes id;
+
+    if (instances_need(registry, &name) && subjects_service(name.pattern, &service.name, &id) &&
+        prepare_node(member) && timers_reserve(&instances_of(registry)->timers))
+        instance = directory_add(directory_of(registry), &service, id);
+    if (instance == NULL) {
+        mark_refused(registry, subject, false);
         return;
-    instance = directory_add(directory_of(registry), name, id);
-    if (instance == NULL)
-        return;
+    }
+    subject->mark = NOT_REFUSED;
     place_instance(registry, instance, member);
     report_instance(registry, instance, "service.added");
+}
+
+/* Looks at all subjects, but only while instances are refused. */
+static void retry_refused(struct registry *registry)
+{
+    struct instances *instances = instances_of(registry);
+    struct subject *subject;
+
+    if (instances->refused_count == 0) {
+        instances->refused_since_wall_ns = registry->wall_ns;
+        return;
+    }
+    instances->refused_count = 0;
+    for (uint32_t at = 0; (subject = table_next(&registry->subjects.by_name, &at)) != NULL;) {
+        if (subject->mark == REFUSED_LARGE_USER &&
+            instances->directory.bytes + RETRY_BYTES + DIRECTORY_RESERVE_BYTES >
+                DIRECTORY_BYTES_MAX)
+            instances->refused_count++;
+        else if (subject->mark != NOT_REFUSED)
+            add_instance(registry, subject);
+    }
 }
 
 /* Nobody subscribes to its subject any more. For its own clients, a natter node sends a goodbye if the program has
@@ -489,18 +529,6 @@ static void ask_soon(struct registry *registry, struct instance *instance)
     (void)timers_set(&instances_of(registry)->timers, &instance->timer, registry->now_ns + SLOT_NS);
 }
 
-/* The directory has a limit of its own. */
-static bool instances_need(struct registry *registry, const struct subject_name *name)
-{
-    const struct service *excess;
-    struct bytes service, id;
-
-    if (!subjects_service(name->pattern, &service, &id))
-        return false;
-    excess = directory_find_excess(directory_of(registry), NEW_INSTANCE_BYTES);
-    return excess == NULL || !bytes_equal(excess->account, name->account);
-}
-
 static void instances_interest(struct registry *registry, struct member *member,
                                const struct subject_name *name)
 {
@@ -518,7 +546,7 @@ static void instances_interest(struct registry *registry, struct member *member,
     member = choose_member(subjects_find(&registry->subjects, name),
                            instance == NULL ? NULL : instance->member);
     if (instance == NULL && member != NULL)
-        add_instance(registry, member, &service, id);
+        add_instance(registry, subjects_find(&registry->subjects, name));
     if (instance == NULL || instance->member == member)
         return;
     if (member == NULL)
@@ -552,6 +580,7 @@ static void on_client(void *arg, uint32_t tag, const struct request_client *clie
 {
     struct instance *instance = arg;
     struct instance_client *own = &instance->client;
+    struct registry *registry = instance->member->session->registry;
 
     (void)tag;
     instance->may_not_answer = client->is_denied;
@@ -561,7 +590,11 @@ static void on_client(void *arg, uint32_t tag, const struct request_client *clie
     own->cid = client->cid;
     snprintf(own->name, sizeof own->name, "%.*s", BYTES_ARG(client->name));
     snprintf(own->ip, sizeof own->ip, "%.*s", BYTES_ARG(client->ip));
-    review_instance(instance->member->session->registry, instance);
+    directory_set_user(directory_of(registry), instance, client->user);
+    review_instance(registry, instance);
+    if (!instance->may_stay &&
+        !directory_has_room(directory_of(registry), instance->service->account, instance->share, 0))
+        ask_soon(registry, instance); /* its timer refuses it, which this callback must not do */
 }
 
 /* <verb> is "STATS" or "INFO". NULL if there are too many requests, or memory runs out. */
@@ -595,6 +628,7 @@ static bool take_profile(struct instance *instance, struct bytes json)
     }
     if (!bytes_equal(profile.address, instance->profile.address))
         host_name_forget(instance);
+    instance->may_stay &= profile.bytes <= instance->profile.bytes;
     free(instance->profile.memory);
     instance->profile = profile;
     return true;
@@ -606,13 +640,13 @@ static void on_info(void *arg, uint32_t tag, struct bytes json)
     struct registry *registry = instance->member->session->registry;
 
     (void)tag;
-    set_request(instances_of(registry), instance, &instance->info_request, NULL);
+    instance->info_request = NULL;
     if (!take_profile(instance, json))
         return;
     instance->needs_info = false;
     review_instance(registry, instance);
     host_name_resolve(instances_of(registry)->resolver, instance);
-    (void)make_room(registry, 0, bytes_of("", 0));
+    (void)limit_growth(registry, instance);
 }
 
 static void take_stats(struct registry *registry, struct instance *instance,
@@ -628,8 +662,7 @@ static void take_stats(struct registry *registry, struct instance *instance,
     instance->stats = *stats;
     instance->health = stats->fails_check ? INSTANCE_FAILING : INSTANCE_OK;
     if (instance->needs_info && instance->info_request == NULL)
-        set_request(instances_of(registry), instance, &instance->info_request,
-                    send_request(registry, instance, "INFO", on_info));
+        instance->info_request = send_request(registry, instance, "INFO", on_info);
 }
 
 static void on_stats(void *arg, uint32_t tag, struct bytes json)
@@ -643,9 +676,11 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
     bool is_mute;
 
     (void)tag;
-    set_request(instances_of(registry), instance, &instance->request, NULL);
+    instance->request = NULL;
     if (json.data == NULL && registry->now_ns > due_ns + REQUESTS_WAIT_NS / 2)
         return; /* the daemon was suspended, and may not have read the answer yet */
+    if (!instance->has_user)
+        directory_set_user(directory_of(registry), instance, 0);
     if (json.len == 0 && try_next_member(registry, instance))
         return;
     instance->tried_members = 0;
@@ -669,7 +704,7 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
     host_name_resolve(instances_of(registry)->resolver, instance);
     if (is_first && may_move(instance))
         remove_former(registry, instance);
-    (void)make_room(registry, 0, bytes_of("", 0));
+    (void)limit_growth(registry, instance);
 }
 
 static void ask_instance(struct registry *registry, struct instance *instance)
@@ -678,8 +713,7 @@ static void ask_instance(struct registry *registry, struct instance *instance)
     if (instance->member == NULL || instance->request != NULL)
         return;
     instance->is_urgent = false;
-    set_request(instances_of(registry), instance, &instance->request,
-                send_request(registry, instance, "STATS", on_stats));
+    instance->request = send_request(registry, instance, "STATS", on_stats);
 }
 
 /* A node gets a PING in each sweep while an answer is due. If it stalls at any time, the instance is not to blame. */
@@ -748,6 +782,8 @@ static void on_instance_timer(struct registry *registry, struct instance *instan
     uint64_t wait_ns =
         INSTANCES_INTERVAL_NS - (registry->wall_ns + slot * SLOT_NS) % INSTANCES_INTERVAL_NS;
 
+    if (instance->has_user && !limit_growth(registry, instance))
+        return;
     if (wait_ns < SLOT_NS)
         wait_ns += INSTANCES_INTERVAL_NS; /* the two clocks differ a little */
     if ((instance->member == NULL && !may_be_cut_off(registry, instance)) ||
@@ -763,31 +799,28 @@ static void on_instance_timer(struct registry *registry, struct instance *instan
     }
 }
 
-static bool may_ask(const struct instances *instances)
-{
-    return instances->turns.oldest != NULL && instances->asked < INSTANCES_ASKED_MAX;
-}
-
 static void instances_tick(struct registry *registry)
 {
     struct instances *instances = instances_of(registry);
     struct timer *timer;
 
-    if (registry->now_ns >= instances->sweep_ns)
+    if (registry->now_ns >= instances->sweep_ns) {
         sweep(registry);
+        retry_refused(registry);
+    }
     while ((timer = timers_take_due(&instances->timers, registry->now_ns)) != NULL)
         on_instance_timer(registry, (struct instance *)(void *)((char *)timer -
                                                                 offsetof(struct instance, timer)));
     while ((timer = timers_take_due(&instances->service_timers, registry->now_ns)) != NULL)
         on_service_timer(
             registry, (struct service *)(void *)((char *)timer - offsetof(struct service, timer)));
-    while (may_ask(instances)) {
-        struct directory_account *account = instances->turns.oldest;
-
-        QUEUE_REMOVE(&instances->turns, account);
-        QUEUE_ADD(&instances->turns, account);
-        ask_instance(registry, account->due.oldest);
+    if (registry->now_ns >= instances->batch_end_ns) {
+        instances->batch_end_ns = registry->now_ns + SLOT_NS;
+        instances->batch_count = 0;
     }
+    for (; instances->due.oldest != NULL && instances->batch_count < INSTANCES_BATCH_MAX;
+         instances->batch_count++)
+        ask_instance(registry, instances->due.oldest);
     if (instances->settle_due_ns != 0 && instances->settle_due_ns <= registry->now_ns)
         settle(registry);
 }
@@ -797,8 +830,8 @@ static uint64_t instances_next_due(const struct registry *registry)
     const struct instances *instances = instances_of(registry);
     uint64_t due_ns = timers_next_due(&instances->timers);
 
-    if (may_ask(instances))
-        return registry->now_ns;
+    if (instances->due.oldest != NULL)
+        due_ns = min_of(due_ns, instances->batch_end_ns);
     due_ns = min_of(due_ns, timers_next_due(&instances->service_timers));
     if (!instances->is_passive && registry->member_count + instances->directory.instance_count > 0)
         due_ns = min_of(due_ns, instances->sweep_ns);
@@ -842,7 +875,6 @@ void instances_fini(struct registry *registry)
 void instances_check(const struct registry *registry)
 {
     const struct directory_list *services = &directory_of(registry)->services;
-    uint32_t asked = 0;
 
     directory_check(directory_of(registry));
     for (uint32_t at = 0; at < services->count; at++) {
@@ -854,8 +886,6 @@ void instances_check(const struct registry *registry)
 
             assert(instance->status == find_status(instance));
             assert(instance->member != NULL || timer_is_set(&instance->timer));
-            asked += (uint32_t)((instance->request != NULL) + (instance->info_request != NULL));
         }
     }
-    assert(asked == instances_of(registry)->asked);
 }

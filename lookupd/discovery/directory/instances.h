@@ -8,16 +8,16 @@
  * So the requests are spread evenly, and all daemons see the same counters at the same time.
  *
  * Threads    The registry's thread.
- * Limits     At DIRECTORY_BYTES_MAX, the account that has most gets no new instances, and loses some to make room for
- *            others. The requests that wait for an answer are limited as below, and accounts take turns. */
+ * Limits     A full directory drops statistics, and then refuses the growth of the users who hold most. No instance
+ *            leaves for another. Instances are asked at a fixed pace, whether or not others have answered. */
 #ifndef NATTER_LOOKUPD_DISCOVERY_DIRECTORY_INSTANCES_H
 #define NATTER_LOOKUPD_DISCOVERY_DIRECTORY_INSTANCES_H
 
 #include "lookupd/discovery/directory/directory.h"
 #include "lookupd/registry/members/registry.h"
 
-#define INSTANCES_ASKED_MAX 8000
-#define INSTANCES_ASKED_OF_ACCOUNT_MAX 2000
+#define INSTANCES_BATCH_MAX                                                                        \
+    1000 /* are asked in 50 ms, so a full directory takes less than the interval */
 #define INSTANCES_INTERVAL_NS (4 * CLOCK_NS_A_SECOND)
 /* A client library subscribes to several subjects for a service. All of them exist after this time. */
 #define INSTANCES_DELAY_NS (100 * CLOCK_NS_A_MS)
@@ -41,10 +41,13 @@ struct instances {
     struct timers timers; /* of instances */
     struct timers service_timers; /* of services that are down */
     struct {
-        struct directory_account *oldest;
-        struct directory_account *newest;
-    } turns;                   /* accounts that have an instance that is due, and may ask it */
-    uint32_t asked;            /* requests without an answer, to all instances */
+        struct instance *oldest;
+        struct instance *newest;
+    } due; /* to be asked */
+    uint32_t batch_count;
+    uint64_t batch_end_ns;
+    uint32_t refused_count; /* of instances; exact after each sweep */
+    uint64_t refused_since_wall_ns;
     struct ev_loop *loop;      /* for the probes of unseen.h; NULL: none */
     struct resolver *resolver; /* for host_names.h; may be NULL. The caller owns it */
     uint32_t probe_count;

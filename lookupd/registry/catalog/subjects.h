@@ -84,7 +84,8 @@ struct subject {
     struct holding *holdings; /* NULL: removed, and soon freed by the order */
     struct subjects_place *place;
     uint16_t pattern_len;
-    bool has_wildcard;
+    bool has_wildcard : 1;
+    uint8_t mark : 2; /* for the watcher of the registry; 0 at first */
     char pattern[];
 };
 

@@ -235,7 +235,7 @@ static struct request *find_by_inbox(const struct server_session *session, struc
     return request != NULL && request->member == session->member ? request : NULL;
 }
 
-/* Reads "<allowed or denied>[ <cid> <ip> <name>]". */
+/* Reads "<allowed or denied>[[ user <hash>] <cid> <ip> <name>]". */
 static bool read_client(struct bytes text, struct request_client *client)
 {
 
@@ -245,6 +245,8 @@ static bool read_client(struct bytes text, struct request_client *client)
         return false;
     if (text.len == 0)
         return true;
+    if (bytes_skip(&text, " user") && !bytes_take_u64(&text, UINT32_MAX, &client->user))
+        return false;
     if (!bytes_take_u64(&text, INT64_MAX, &client->cid) || !bytes_take_word(&text, &client->ip))
         return false;
     bytes_skip(&text, " ");

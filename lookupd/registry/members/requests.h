@@ -25,7 +25,7 @@ struct member;
 struct registry;
 struct server_session;
 
-#define REQUESTS_MAX 10000
+#define REQUESTS_MAX 100000 /* more than the instances of services can take */
 #define REQUESTS_WAIT_NS (UINT64_C(2) * 1000 * 1000 * 1000)
 
 /* Receives the payload of the answer, or <json> with data NULL if none came in time. Called exactly once for each
@@ -38,6 +38,7 @@ typedef void request_answered_fn(void *arg, uint32_t tag, struct bytes json);
 struct request_client {
     bool
         is_denied; /* permissions keep it from answering, so the request ends now, without an answer */
+    uint64_t user;     /* a hash of its name; 0: it has none */
     uint64_t cid;      /* 0: the client is not known, and the texts are empty */
     struct bytes ip;   /* at most REQUEST_CLIENT_IP_MAX bytes */
     struct bytes name; /* chosen by the client; at most SERVER_INFO_CLIENT_NAME_MAX bytes */

@@ -1,5 +1,6 @@
 #include "node/broker/session/service_checks.h"
 
+#include "lib/base/text.h"
 #include "lib/nats/micro.h"
 #include "lib/nats/route_parser.h"
 #include "lib/nats/subject.h"
@@ -100,13 +101,17 @@ static struct peer *find_instance(const struct account *account, const struct ev
     return found;
 }
 
-/* Writes " <cid> <ip> <name>". A long name is cut between two characters. The interface of a link-local address means
- * nothing on another machine. */
+/* Writes "[ user <hash>] <cid> <ip> <name>". A long name is cut between two characters. The interface of a link-local
+ * address means nothing on another machine. */
 static void write_client(const struct client *c, struct buffer *out)
 {
     const char *name = c->connect.name == NULL ? "" : c->connect.name;
     size_t len = strnlen(name, SERVER_INFO_CLIENT_NAME_MAX);
+    const struct user *user = c->login.user;
+    const char *id = user == NULL ? NULL : text_is_set(user->nkey) ? user->nkey : user->name;
 
+    if (text_is_set(id))
+        buffer_printf(out, " user %u", (unsigned)bytes_digest(bytes_of_str(id), 0));
     while (len > 0 && ((unsigned char)name[len] & 0xc0) == 0x80)
         len--;
     buffer_printf(out, " %llu ", (unsigned long long)c->peer.cid);
@@ -133,7 +138,8 @@ bool service_checks_introduce(struct route *route, struct account *account,
                               const struct event *request)
 {
     const struct shard *shard = route->peer.shard;
-    char memory[sizeof "allowed   " + BYTES_U64_MAX + PEER_IP_MAX + SERVER_INFO_CLIENT_NAME_MAX];
+    char memory[sizeof "allowed user    " + 2 * BYTES_U64_MAX + PEER_IP_MAX +
+                SERVER_INFO_CLIENT_NAME_MAX];
     struct buffer verdict = buffer_over(memory, sizeof memory);
     struct peer *instance;
     bool is_allowed;

@@ -112,7 +112,7 @@ describe('an instance', { concurrency: true }, () => {
 
     it('keeps its address when a user who may not answer subscribes to its subjects', withCluster(async (cluster, t) => {
         const daemon = await cluster.daemon();
-        const node = await readyNode(cluster, { config: `authorization { users: [ { user: web, password: x }
+        const node = await readyNode(cluster, { config: `authorization { timeout: 60, users: [ { user: web, password: x }
             { user: reader, password: x, permissions: { subscribe: ">", publish: { deny: ">" } } } ] }` });
         const intrude = (subjects) => runRawClient(t, node, { user: 'reader', pass: 'x' }, subjects, 'web');
         await runService(t, node.url, 'web', { user: 'web', pass: 'x' });
@@ -189,5 +189,18 @@ describe('an instance', { concurrency: true }, () => {
 
         await instanceWith(daemon, 'billing', 'ok');
         assert.deepEqual((await instancesOf(daemon, 'billing')).map((i) => [i.id, i.version]), [[id, '1.0.0']]);
+    }));
+});
+
+// This keeps the test's process busy, so it runs after the others.
+describe('an instance beside a crowd', () => {
+    it('enters although another user has filled the directory', withCluster(async (cluster, t) => {
+        const daemon = await cluster.daemon();
+        const node = await readyNode(cluster, { config: 'authorization { timeout: 60, users: [ { user: web, password: x }, { user: fat, password: x } ] }' });
+        const subjects = Array.from({ length: 3000 }, (_, i) => `$SRV.PING.fat.${String(i).padStart(3000, '0')}`);
+        await runRawClient(t, node, { user: 'fat', pass: 'x' }, subjects, 'fat');
+        await until(async () => (await daemon.get('/problems')).body.includes('services_refused'), 'the directory is full');
+        await runService(t, node.url, 'web', { user: 'web', pass: 'x', metadata: { text: 'x'.repeat(16000) } });
+        await instanceWith(daemon, 'web', 'ok');
     }));
 });

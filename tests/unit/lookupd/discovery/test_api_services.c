@@ -319,9 +319,10 @@ static void runs_greedy_services(struct server *server, unsigned count, int id_l
 
 Test(api_services, many_new_instances_are_asked_in_portions)
 {
-    runs_greedy_services(server_registers("a"), INSTANCES_ASKED_OF_ACCOUNT_MAX + 50, 1);
+    runs_greedy_services(server_registers("a"), INSTANCES_BATCH_MAX + 50, 1);
     pass(0.1);
-    cr_expect_eq(fixture.instances.asked, INSTANCES_ASKED_OF_ACCOUNT_MAX);
+    cr_expect_eq(fixture.instances.batch_count, INSTANCES_BATCH_MAX);
+    cr_expect_not_null(fixture.instances.due.oldest);
 }
 
 Test(api_services, greedy_account_displaces_only_its_own_instances)
@@ -330,6 +331,8 @@ Test(api_services, greedy_account_displaces_only_its_own_instances)
 
     runs_service(a, "old", "1");
     runs_greedy_services(a, 9000, 3500);
+    pass(0.2);
+    hears(a);
     runs_service(a, "adder", "1");
     cr_expect_lt(fixture.instances.directory.instance_count, 9000);
     pass(0.1);
@@ -342,8 +345,8 @@ Test(api_services, silent_instances_of_one_account_delay_others_only_until_their
 {
     struct server *a = server_registers("a");
 
-    runs_greedy_services(a, INSTANCES_ASKED_MAX + 100, 1);
-    pass(0.1);
+    runs_greedy_services(a, 8100, 1);
+    pass(0.5);
     hears(a);
     runs_service(a, "adder", "1");
     pass(0.1);
