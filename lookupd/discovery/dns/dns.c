@@ -7,6 +7,7 @@
 #include "lookupd/registry/choice/choice.h"
 #include "lookupd/registry/choice/client_url.h"
 #include "lookupd/registry/members/member.h"
+#include "lookupd/registry/members/server_session.h"
 
 #include <assert.h>
 
@@ -110,13 +111,22 @@ static int find_instances(struct lookup *lookup, const struct dns_name *name)
     return name->service.data[0] == '_' && name->tag[0] == '\0' ? ns_r_noerror : ns_r_nxdomain;
 }
 
+/* A node without client_advertise names all addresses of its machine, also that of Docker's bridge. Only the one from
+ * which it has registered is known to work between machines. */
 static void add_node(struct lookup *lookup, const struct member *member)
 {
-    const char *urls[URLS_A_NODE];
-    size_t count = client_url_gather(&member->info.connect_urls, urls, 0, URLS_A_NODE);
+    const char *urls[CLIENT_URLS_LOOKED_AT];
+    size_t count = client_url_gather(&member->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
+    const char *ip = member->session->ip;
+    uint16_t port;
 
-    for (size_t i = 0; i < count; i++) {
-        uint16_t port;
+    for (size_t i = 0; i < count && !server_info_is_loopback(ip); i++) {
+        if (bytes_equal_str(client_url_split(urls[i], &port), ip)) {
+            urls[0] = urls[i];
+            count = 1;
+        }
+    }
+    for (size_t i = 0; i < count && i < URLS_A_NODE; i++) {
         struct instance_address address = instance_address_read(client_url_split(urls[i], &port));
 
         (void)add_target(lookup, &address, port, member->zone);

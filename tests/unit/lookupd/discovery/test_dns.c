@@ -324,6 +324,21 @@ Test(dns, nodes_are_those_that_accept_clients)
     cr_expect_eq(member_of(west)->sent_clients, 0);
 }
 
+Test(dns, node_has_only_the_address_from_which_it_has_registered)
+{
+    struct server *c = server_registers_with("c", "shop",
+                                             ",\"zone\":\"north\",\"connect_urls\":[\"172.17.0.1:"
+                                             "4222\",\"10.0.0.3:4222\",\"127.0.0.1:4222\"]");
+    static const char *const others[] = {"127.0.0.1", "192.0.2.1"};
+
+    expect("nodes.north.zone.natter", ns_t_a, "10.0.0.3");
+    for (size_t i = 0; i < 2; i++) {
+        snprintf(c->session->ip, sizeof c->session->ip, "%s", others[i]);
+        code_of("nodes.north.zone.natter", ns_t_a);
+        cr_expect_eq(count(ns_s_an), 3);
+    }
+}
+
 Test(dns, udp_answer_is_truncated_only_if_its_own_records_do_not_fit)
 {
     static const size_t sizes[][2] = {{0, 512}, {100, 512}, {600, 600}, {4096, DNS_UDP_MAX}};
