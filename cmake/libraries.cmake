@@ -16,6 +16,9 @@ add_library(natter::ev INTERFACE IMPORTED)
 target_include_directories(natter::ev SYSTEM INTERFACE ${EV_INCLUDE})
 target_link_libraries(natter::ev INTERFACE ${EV_LIBRARY})
 
+pkg_check_modules(CARES REQUIRED IMPORTED_TARGET libcares>=1.18)
+add_library(natter::cares ALIAS PkgConfig::CARES)
+
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson>=2.14)
 add_library(natter::jansson ALIAS PkgConfig::JANSSON)
 

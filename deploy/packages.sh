@@ -4,6 +4,7 @@
 packages_build=(
     build-essential cmake ninja-build pkg-config ccache
     libev-dev            # the event loop
+    libc-ares-dev        # host names
     libjansson-dev       # INFO and CONNECT
     libxxhash-dev        # hashing, header only
     libhttp-parser-dev   # HTTP parser

@@ -3,228 +3,283 @@
 #include "lib/base/list.h"
 #include "lib/base/text.h"
 
-#include <assert.h>
-#include <errno.h>
+#include <ares.h>
 #include <netdb.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* A request takes this way:
- *
- *     resolver_ask() --> queue <waiting> --> a thread --> queue <answered> --> the loop calls back, and frees it
- *
- * A request belongs to the thread that removes it from a queue. That thread frees it if it is cancelled meanwhile. */
+#define TICK_SECONDS 0.25
+#define FIRST_TIMEOUT_MS 2000   /* for each name server; the second try waits twice as long */
+#define RECEIVE_BYTES (1 << 20) /* many answers can arrive at one socket together */
+#define BLANKS " \t\r\n"
+
+/* c-ares cannot cancel a single query, so a cancelled request lasts until its answer. */
 struct resolver_request {
     struct resolver *resolver;
-    struct queue *queue; /* NULL during the lookup */
-    struct resolver_request *older;
+    struct dns_client *client;
+    struct resolver_request *older; /* among the answered ones */
     struct resolver_request *newer;
-    bool is_cancelled; /* during the lookup */
-    resolver_done_fn *done;
+    resolver_done_fn *done; /* NULL: it is cancelled */
     void *arg;
     char host[ADDRESS_HOST_MAX + 1];
-
-    char addresses[RESOLVER_ADDRESSES_MAX][ADDRESS_IP_SIZE];
+    char (*addresses)[ADDRESS_IP_SIZE];
     size_t count;
-    struct net_error error; /* if there is no address */
+    int status; /* of c-ares */
 };
 
-struct queue {
-    struct resolver_request *oldest;
-    struct resolver_request *newest;
-    size_t count;
+struct dns_socket {
+    ev_io watcher;
+    struct dns_socket *next;
+    struct dns_socket **back;
 };
 
-/* Still exists after resolver_free() while a thread is resolving a name. */
+/* A channel of c-ares, which reads resolv.conf only when it starts. So it takes requests until its first tick, and ends
+ * after their answers. */
+struct dns_client {
+    struct dns_client *next;
+    struct dns_client **back;
+    struct ev_loop *loop;
+    ares_channel channel;
+    struct dns_socket *sockets;
+    ev_timer tick;
+    size_t requests;
+    bool is_old;
+};
+
 struct resolver {
     struct ev_loop *loop;
+    struct dns_client *clients; /* the newest first */
+    struct {
+        struct resolver_request *oldest;
+        struct resolver_request *newest;
+    } answered;
     ev_async answers_came;
-    size_t requests; /* neither answered nor cancelled; only for the loop's thread */
-
-    pthread_mutex_t lock; /* for everything below */
-    pthread_cond_t request_came;
-    struct queue waiting;
-    struct queue answered;
-    unsigned threads;
-    unsigned idle; /* threads that wait for a request */
-    unsigned refs; /* one for each thread, one for the owner, one while answers are delivered */
-    bool is_closed;
+    size_t requests; /* neither called back nor cancelled */
+    bool *is_freed;  /* while it calls back; otherwise NULL */
 };
 
-/* --- queues ---------------------------------------------------------------------------------- */
-
-static void queue_add(struct queue *queue, struct resolver_request *request)
-{
-    QUEUE_ADD(queue, request);
-    request->queue = queue;
-    queue->count++;
-}
-
-/* Removes and returns <request>, which may be NULL. */
-static struct resolver_request *queue_remove(struct queue *queue, struct resolver_request *request)
-{
-    if (request != NULL) {
-        QUEUE_REMOVE(queue, request);
-        request->queue = NULL;
-        queue->count--;
-    }
-    return request;
-}
-
-static void queue_free_all(struct queue *queue)
-{
-    for (struct resolver_request *at = queue->oldest, *next; at != NULL; at = next) {
-        next = at->newer;
-        free(at);
-    }
-    *queue = (struct queue){0};
-}
-
-/* --- one name -------------------------------------------------------------------------------- */
+/* --- answers --------------------------------------------------------------------------------- */
 
 /* Leaves out duplicates. */
 static void add_address(struct resolver_request *request, const struct sockaddr *socket_address)
 {
     struct address_ip address;
+    void *more;
 
     address_of_socket(socket_address, &address);
     for (size_t i = 0; i < request->count; i++) {
         if (strcmp(request->addresses[i], address.ip) == 0)
             return;
     }
-    if (request->count < RESOLVER_ADDRESSES_MAX)
-        memcpy(request->addresses[request->count++], address.ip, sizeof address.ip);
-}
-
-/* Blocks until the system has an answer. */
-static void resolve_name(struct resolver_request *request)
-{
-    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    struct addrinfo *found;
-    int result = getaddrinfo(request->host, NULL, &hints, &found);
-
-    if (result != 0) {
-        net_error_set(&request->error, "cannot find the address of \"%s\": %s", request->host,
-                      result == EAI_SYSTEM ? strerror(errno) : gai_strerror(result));
-        request->error.is_absent = result == EAI_NONAME || result == EAI_NODATA;
+    if (request->count == RESOLVER_ADDRESSES_MAX ||
+        (more = realloc(request->addresses, (request->count + 1) * ADDRESS_IP_SIZE)) == NULL)
         return;
-    }
-    for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
-        if (at->ai_family == AF_INET || at->ai_family == AF_INET6)
-            add_address(request, at->ai_addr);
-    }
-    if (request->count == 0)
-        net_error_set(&request->error, "\"%s\" has no address", request->host);
-    freeaddrinfo(found);
+    request->addresses = more;
+    memcpy(request->addresses[request->count++], address.ip, sizeof address.ip);
 }
 
-/* --- threads --------------------------------------------------------------------------------- */
-
-/* The caller holds the lock, and loses it. */
-static void unlock_and_unref(struct resolver *resolver)
+/* False if <text> is no IP address. */
+static bool add_literal(struct resolver_request *request, const char *text)
 {
-    bool is_last = --resolver->refs == 0;
+    struct sockaddr_storage literal;
 
-    pthread_mutex_unlock(&resolver->lock);
-    if (!is_last)
-        return;
-    pthread_cond_destroy(&resolver->request_came);
-    pthread_mutex_destroy(&resolver->lock);
-    free(resolver);
+    if (address_to_socket(text, 0, &literal) == 0)
+        return false;
+    add_address(request, (struct sockaddr *)&literal);
+    return true;
 }
 
-/* Passes an answer to the loop. The caller holds the lock, and the resolver must not be closed: its loop may no longer
- * exist then. */
-static void queue_answer(struct resolver *resolver, struct resolver_request *request)
+/* Newer versions of c-ares merge the lines that share a name or an address. A node's name would then also have the
+ * addresses of the other nodes, if all have a common alias. */
+static bool find_in_hosts(struct resolver_request *request)
 {
-    queue_add(&resolver->answered, request);
-    ev_async_send(resolver->loop, &resolver->answers_came);
-}
+    FILE *file = fopen(_PATH_HOSTS, "re");
+    char *line = NULL;
+    size_t size = 0;
 
-static void *run_resolver_thread(void *arg)
-{
-    struct resolver *resolver = arg;
+    if (file == NULL)
+        return false;
+    while (getline(&line, &size, file) > 0) {
+        const char *ip, *name;
+        char *rest;
 
-    pthread_mutex_lock(&resolver->lock);
-    while (!resolver->is_closed) {
-        struct resolver_request *request =
-            queue_remove(&resolver->waiting, resolver->waiting.oldest);
-
-        if (request == NULL) {
-            resolver->idle++;
-            pthread_cond_wait(&resolver->request_came, &resolver->lock);
-            resolver->idle--;
-            continue;
+        line[strcspn(line, "#")] = '\0';
+        ip = strtok_r(line, BLANKS, &rest);
+        while (ip != NULL && (name = strtok_r(NULL, BLANKS, &rest)) != NULL) {
+            if (strcasecmp(name, request->host) == 0)
+                add_literal(request, ip);
         }
-        pthread_mutex_unlock(&resolver->lock);
-        resolve_name(request);
-        pthread_mutex_lock(&resolver->lock);
-        if (resolver->is_closed || request->is_cancelled)
-            free(request);
-        else
-            queue_answer(resolver, request);
     }
-    unlock_and_unref(resolver);
-    return NULL;
+    free(line);
+    (void)fclose(file);
+    return request->count > 0;
 }
 
-/* Starts a detached thread that blocks all signals. Returns 0 or an errno. The caller holds the lock. */
-static int start_resolver_thread(struct resolver *resolver)
+static void queue_answer(struct resolver_request *request, int status)
 {
-    pthread_t thread;
-    sigset_t all;
-    sigset_t before;
-    int result;
-
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    result = pthread_create(&thread, NULL, run_resolver_thread, resolver);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (result != 0)
-        return result;
-    pthread_detach(thread);
-    resolver->threads++;
-    resolver->refs++;
-    return 0;
+    request->status = status == ARES_SUCCESS && request->count == 0 ? ARES_ENODATA : status;
+    QUEUE_ADD(&request->resolver->answered, request);
+    ev_async_send(request->resolver->loop, &request->resolver->answers_came);
 }
 
-/* --- the loop's side ------------------------------------------------------------------------- */
-
-static void call_back(struct resolver_request *request)
+static void call_back(const struct resolver_request *request)
 {
     const char *addresses[RESOLVER_ADDRESSES_MAX];
+    struct net_error error;
 
     for (size_t i = 0; i < request->count; i++)
         addresses[i] = request->addresses[i];
+    net_error_set(&error, "cannot find the address of \"%s\": %s", request->host,
+                  ares_strerror(request->status));
+    error.is_absent = request->status == ARES_ENOTFOUND || request->status == ARES_ENODATA ||
+                      request->status == ARES_EBADNAME;
     request->resolver->requests--;
-    request->done(request->arg, addresses, request->count,
-                  request->count == 0 ? &request->error : NULL);
-    free(request);
+    request->done(request->arg, addresses, request->count, request->count == 0 ? &error : NULL);
 }
 
-/* Delivers the answers that are there now, one at a time: a callback can cancel other requests or free the resolver.
- * New answers wait for the next turn, so a callback that always asks again cannot block the loop. */
+/* Frees the answered requests that are there now. A callback can cancel others, or free the resolver. New answers wait
+ * for the next turn, so a callback that always asks again cannot block the loop. */
+static void end_answered(struct resolver *resolver, const bool *is_freed)
+{
+    struct resolver_request *request = resolver->answered.oldest;
+
+    resolver->answered.oldest = resolver->answered.newest = NULL;
+    for (struct resolver_request *next; request != NULL; request = next) {
+        next = request->newer;
+        if (!*is_freed && request->done != NULL)
+            call_back(request);
+        free(request->addresses);
+        free(request);
+    }
+}
+
 static void on_answers(struct ev_loop *loop, ev_async *watcher, int events)
 {
     struct resolver *resolver = watcher->data;
-    struct queue *answered = &resolver->answered;
+    bool is_freed = false;
 
     (void)loop;
     (void)events;
-    pthread_mutex_lock(&resolver->lock);
-    resolver->refs++;
-    for (size_t count = answered->count; count > 0 && answered->oldest != NULL; count--) {
-        struct resolver_request *request = queue_remove(answered, answered->oldest);
-
-        pthread_mutex_unlock(&resolver->lock);
-        call_back(request);
-        pthread_mutex_lock(&resolver->lock);
-    }
-    unlock_and_unref(resolver);
+    resolver->is_freed = &is_freed;
+    end_answered(resolver, &is_freed);
+    if (!is_freed)
+        resolver->is_freed = NULL;
 }
+
+/* --- c-ares ---------------------------------------------------------------------------------- */
+
+static void on_dns_answer(void *arg, int status, int timeouts, struct ares_addrinfo *found)
+{
+    struct resolver_request *request = arg;
+
+    (void)timeouts;
+    if (found != NULL) {
+        for (const struct ares_addrinfo_node *at = found->nodes; at != NULL; at = at->ai_next)
+            add_address(request, at->ai_addr);
+        ares_freeaddrinfo(found);
+    }
+    request->client->requests--;
+    queue_answer(request, status);
+}
+
+static void on_dns_socket(struct ev_loop *loop, ev_io *watcher, int events)
+{
+    const struct dns_client *client = watcher->data;
+
+    (void)loop;
+    ares_process_fd(client->channel, (events & EV_READ) != 0 ? watcher->fd : ARES_SOCKET_BAD,
+                    (events & EV_WRITE) != 0 ? watcher->fd : ARES_SOCKET_BAD);
+}
+
+/* If memory runs out, the queries at this socket time out. */
+static void watch_dns_socket(void *arg, ares_socket_t fd, int reads, int writes)
+{
+    struct dns_client *client = arg;
+    struct dns_socket *entry = client->sockets;
+    int events = (reads ? EV_READ : 0) | (writes ? EV_WRITE : 0);
+
+    while (entry != NULL && entry->watcher.fd != fd)
+        entry = entry->next;
+    if (entry != NULL) {
+        ev_io_stop(client->loop, &entry->watcher);
+        LIST_REMOVE(entry);
+    }
+    if (events == 0 || (entry == NULL && (entry = malloc(sizeof *entry)) == NULL)) {
+        free(entry);
+        return;
+    }
+    LIST_ADD(&client->sockets, entry);
+    ev_io_init(&entry->watcher, on_dns_socket, fd, events);
+    entry->watcher.data = client;
+    ev_io_start(client->loop, &entry->watcher);
+}
+
+/* Answers its requests, and closes its sockets. */
+static void free_dns_client(struct dns_client *client)
+{
+    ares_destroy(client->channel);
+    ev_timer_stop(client->loop, &client->tick);
+    LIST_REMOVE(client);
+    free(client);
+}
+
+static void on_dns_tick(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    struct dns_client *client = timer->data;
+
+    (void)loop;
+    (void)events;
+    client->is_old = true;
+    ares_process_fd(client->channel, ARES_SOCKET_BAD, ARES_SOCKET_BAD); /* for the timeouts */
+    if (client->requests == 0)
+        free_dns_client(client);
+}
+
+/* Returns a status of c-ares. */
+static int add_dns_client(struct resolver *resolver)
+{
+    const int chosen = ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_RCVBUF |
+                       ARES_OPT_LOOKUPS | ARES_OPT_SOCK_STATE_CB;
+    struct dns_client *client = calloc(1, sizeof *client);
+    struct ares_options options = {.timeout = FIRST_TIMEOUT_MS,
+                                   .tries = 2,
+                                   .socket_receive_buffer_size = RECEIVE_BYTES,
+                                   .lookups = (char[]){"b"}, /* only DNS */
+                                   .sock_state_cb = watch_dns_socket,
+                                   .sock_state_cb_data = client};
+    int status =
+        client == NULL ? ARES_ENOMEM : ares_init_options(&client->channel, &options, chosen);
+
+    if (status != ARES_SUCCESS) {
+        free(client);
+        return status;
+    }
+    client->loop = resolver->loop;
+    LIST_ADD(&resolver->clients, client);
+    ev_timer_init(&client->tick, on_dns_tick, TICK_SECONDS, TICK_SECONDS);
+    client->tick.data = client;
+    ev_timer_start(client->loop, &client->tick);
+    return ARES_SUCCESS;
+}
+
+static void ask_dns(struct resolver *resolver, struct resolver_request *request)
+{
+    const struct ares_addrinfo_hints hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+    int status = resolver->clients == NULL || resolver->clients->is_old ? add_dns_client(resolver)
+                                                                        : ARES_SUCCESS;
+
+    if (status != ARES_SUCCESS) {
+        queue_answer(request, status);
+        return;
+    }
+    request->client = resolver->clients;
+    request->client->requests++;
+    ares_getaddrinfo(request->client->channel, request->host, NULL, &hints, on_dns_answer, request);
+}
+
+/* --- requests -------------------------------------------------------------------------------- */
 
 struct resolver *resolver_new(struct ev_loop *loop)
 {
@@ -233,9 +288,6 @@ struct resolver *resolver_new(struct ev_loop *loop)
     if (resolver == NULL)
         return NULL;
     resolver->loop = loop;
-    resolver->refs = 1;
-    pthread_mutex_init(&resolver->lock, NULL);
-    pthread_cond_init(&resolver->request_came, NULL);
     ev_async_init(&resolver->answers_came, on_answers);
     resolver->answers_came.data = resolver;
     ev_async_start(loop, &resolver->answers_came);
@@ -246,79 +298,48 @@ void resolver_free(struct resolver *resolver)
 {
     if (resolver == NULL)
         return;
-    pthread_mutex_lock(&resolver->lock);
-    resolver->is_closed = true;
-    queue_free_all(&resolver->waiting);
-    queue_free_all(&resolver->answered);
-    pthread_cond_broadcast(&resolver->request_came);
+    for (struct dns_client *client = resolver->clients, *next; client != NULL; client = next) {
+        next = client->next;
+        free_dns_client(client);
+    }
+    end_answered(resolver, &(bool){true});
+    if (resolver->is_freed != NULL)
+        *resolver->is_freed = true;
     ev_async_stop(resolver->loop, &resolver->answers_came);
-    unlock_and_unref(resolver);
-}
-
-/* Queues a request, and starts another thread if all are busy. The caller holds the lock. */
-static bool queue_request(struct resolver *resolver, struct resolver_request *request,
-                          struct net_error *error)
-{
-    struct sockaddr_storage literal;
-    int result = 0;
-
-    if (address_to_socket(request->host, 0, &literal) != 0) {
-        add_address(request, (struct sockaddr *)&literal);
-        queue_answer(resolver, request);
-        return true;
-    }
-    if (resolver->requests >= RESOLVER_WAITING_MAX) {
-        net_error_set(error, "too many names are being resolved: the limit is %d",
-                      RESOLVER_WAITING_MAX);
-        return false;
-    }
-    if (resolver->waiting.count >= resolver->idle && resolver->threads < RESOLVER_THREADS_MAX)
-        result = start_resolver_thread(resolver);
-    if (resolver->threads == 0) {
-        net_error_set(error, "cannot start a thread to resolve \"%s\": %s", request->host,
-                      strerror(result));
-        return false;
-    }
-    queue_add(&resolver->waiting, request);
-    pthread_cond_signal(&resolver->request_came);
-    return true;
+    free(resolver);
 }
 
 struct resolver_request *resolver_ask(struct resolver *resolver, const char *host,
                                       resolver_done_fn *done, void *arg, struct net_error *error)
 {
     struct resolver_request *request = calloc(1, sizeof *request);
-    bool is_queued = false;
 
     if (request == NULL) {
         net_error_set(error, "out of memory");
     } else if (!text_copy(bytes_of_str(host), request->host, sizeof request->host)) {
         net_error_set(error, "the host is %zu bytes long: at most %d are allowed", strlen(host),
                       ADDRESS_HOST_MAX);
+    } else if (!add_literal(request, host) && resolver->requests >= RESOLVER_WAITING_MAX) {
+        net_error_set(error, "too many names are being resolved: the limit is %d",
+                      RESOLVER_WAITING_MAX);
     } else {
         request->resolver = resolver;
         request->done = done;
         request->arg = arg;
-        pthread_mutex_lock(&resolver->lock);
-        is_queued = queue_request(resolver, request, error);
-        pthread_mutex_unlock(&resolver->lock);
+        resolver->requests++;
+        if (request->count > 0 || host[0] == '\0' || find_in_hosts(request) ||
+            (strcasecmp(host, "localhost") == 0 && add_literal(request, "127.0.0.1")))
+            queue_answer(request, ARES_SUCCESS);
+        else
+            ask_dns(resolver, request);
+        return request;
     }
-    if (!is_queued) {
-        free(request);
-        return NULL;
-    }
-    resolver->requests++;
-    return request;
+    free(request);
+    return NULL;
 }
 
 void resolver_cancel(struct resolver_request *request)
 {
-    struct resolver *resolver = request->resolver;
-
-    pthread_mutex_lock(&resolver->lock);
-    request->is_cancelled = true;
-    if (request->queue != NULL)
-        free(queue_remove(request->queue, request));
-    pthread_mutex_unlock(&resolver->lock);
-    resolver->requests--;
+    request->done = NULL;
+    request->resolver->requests--;
 }

@@ -5,6 +5,7 @@
 #include "lib/settings/option_field.h"
 #include "lib/settings/settings_show.h"
 
+#include <ares.h>
 #include <crypt.h>
 #include <ev.h>
 #include <gnu/libc-version.h>
@@ -412,6 +413,7 @@ void settings_write_libraries(FILE *out)
     unsigned long http = http_parser_version();
 
     fprintf(out, "  glibc %s\n", gnu_get_libc_version());
+    fprintf(out, "  c-ares %s\n", ares_version(NULL));
     fprintf(out, "  http-parser %lu.%lu.%lu\n", http >> 16 & 255, http >> 8 & 255, http & 255);
     fprintf(out, "  jansson %s\n", jansson_version_str());
     fprintf(out, "  libev %d.%d\n", ev_version_major(), ev_version_minor());

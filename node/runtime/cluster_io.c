@@ -139,7 +139,7 @@ static void resolve_seed(void *arg, struct seed *seed)
     attempt->seed = seed;
     snprintf(attempt->host, sizeof attempt->host, "%s", seed->url.host);
     attempt->request =
-        resolver_ask(cluster_io->seeds_resolver, attempt->host, on_seed_resolved, attempt, &error);
+        resolver_ask(cluster_io->resolver, attempt->host, on_seed_resolved, attempt, &error);
     if (attempt->request != NULL)
         return;
     note_unknown_seed(attempt, &error);
@@ -404,9 +404,7 @@ bool cluster_io_init(struct cluster_io *cluster_io, struct worker *home)
     cluster_io->stopping.data = cluster_io;
     ev_async_start(home->loop, &cluster_io->stopping);
     cluster_io->resolver = resolver_new(home->loop);
-    cluster_io->seeds_resolver = resolver_new(home->loop);
-    return cluster_io->resolver != NULL && cluster_io->seeds_resolver != NULL &&
-           random_secure(&seed, sizeof seed) &&
+    return cluster_io->resolver != NULL && random_secure(&seed, sizeof seed) &&
            membership_init(&cluster_io->cluster, &home->shard, &of_cluster, seed);
 }
 
@@ -461,8 +459,7 @@ void cluster_io_stop(struct cluster_io *cluster_io)
         end_attempt(attempt);
     }
     resolver_free(cluster_io->resolver);
-    resolver_free(cluster_io->seeds_resolver);
-    cluster_io->resolver = cluster_io->seeds_resolver = NULL;
+    cluster_io->resolver = NULL;
 }
 
 void cluster_io_fini(struct cluster_io *cluster_io)

@@ -22,12 +22,11 @@ struct cluster_io {
     struct worker *home; /* worker 0 */
     struct cluster cluster;
     struct acceptor acceptor;
-    struct tls_context *tls[2];      /* for new routes, by enum tls_side; NULL: no TLS */
-    struct resolver *resolver;       /* NULL: the node has no cluster */
-    struct resolver *seeds_resolver; /* separate, so that gossiped names cannot delay seeds */
-    struct attempt *attempts;        /* name lookups and dials in progress */
-    ev_timer failing;                /* reports attempts that could not be started */
-    ev_async stopping;               /* stops all workers, for the lanes; any thread may send it */
+    struct tls_context *tls[2]; /* for new routes, by enum tls_side; NULL: no TLS */
+    struct resolver *resolver;  /* NULL: the node has no cluster */
+    struct attempt *attempts;   /* name lookups and dials in progress */
+    ev_timer failing;           /* reports attempts that could not be started */
+    ev_async stopping;          /* stops all workers, for the lanes; any thread may send it */
 };
 
 /* Creates the cluster if the options of <home> configure one. Call it before any worker runs. False if memory or file

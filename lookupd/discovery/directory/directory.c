@@ -7,7 +7,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#define NAME_COPIES 4     /* the names of an instance are also in its subject and its requests */
+#define HOST_NAME_BYTES                                                                            \
+    1024              /* to resolve an address; this also keeps a user below RESOLVER_WAITING_MAX */
+#define NAME_COPIES 4 /* the names of an instance are also in its subject and its requests */
 #define OVERHEAD_BYTES 96 /* of an instance or a service, in lists, timers and the allocator */
 #define INDEX_MAX ((UINT64_C(1) << 53) - 1)
 
@@ -468,6 +470,7 @@ void directory_update(struct directory *directory, struct instance *instance)
     instance->address = instance_address_read(address);
     count_instance(directory, instance, digest_instance(instance),
                    sizeof *instance + OVERHEAD_BYTES + NAME_COPIES * names_len +
+                       (instance->address.kind == INSTANCE_ADDRESS_NAME ? HOST_NAME_BYTES : 0) +
                        instance->profile.bytes + instance->stats.details.len +
                        instance->stats.check_output.len);
 }

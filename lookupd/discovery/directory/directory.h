@@ -56,10 +56,6 @@ struct service {
 
 /* The services of one account, in all clusters. It is freed with its last one. */
 struct directory_account {
-    struct {
-        struct host_name *oldest; /* is being resolved; the others wait */
-        struct host_name *newest;
-    } names;
     uint64_t digest;
     size_t bytes;
     struct bytes name;

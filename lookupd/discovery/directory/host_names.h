@@ -14,18 +14,14 @@
 #define HOST_NAME_FAILURES_MAX 3 /* in a row; then the name has no addresses */
 
 struct host_name {
-    struct host_name *older; /* among the names of its account */
-    struct host_name *newer;
-    struct instance *instance;
-    struct resolver *resolver;        /* NULL: it is not among them */
     struct resolver_request *request; /* may be NULL */
     size_t count;                     /* of the last answer */
     uint32_t failures;
     char ips[HOST_NAME_IPS_MAX][ADDRESS_IP_SIZE];
 };
 
-/* Resolves the address. An account resolves one name at a time, so its slow names leave a thread to the others. Does
- * nothing if the address is no name, if <resolver> is NULL, or at the resolver's limit. */
+/* Resolves the address. Does nothing if the address is no name, if <resolver> is NULL, or at the resolver's
+ * limit. */
 void host_name_resolve(struct resolver *resolver, struct instance *instance);
 
 /* Frees instance->host_name, if there is one. */

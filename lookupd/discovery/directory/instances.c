@@ -628,7 +628,8 @@ static bool take_profile(struct instance *instance, struct bytes json)
     }
     if (!bytes_equal(profile.address, instance->profile.address))
         host_name_forget(instance);
-    instance->may_stay &= profile.bytes <= instance->profile.bytes;
+    instance->may_stay &= profile.bytes <= instance->profile.bytes &&
+                          bytes_equal(profile.address, instance->profile.address);
     free(instance->profile.memory);
     instance->profile = profile;
     return true;

@@ -1,12 +1,13 @@
 #include "lib/net/dialler.h"
 #include "lib/net/listener.h"
 
+#include <ares.h>
 #include <criterion/criterion.h>
 #include <dirent.h>
 #include <fcntl.h>
-#include <netdb.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -18,26 +19,31 @@
 static struct ev_loop *loop;
 static struct resolver *resolver;
 
-int __real_getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
-                       struct addrinfo **out);
-int __wrap_getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
-                       struct addrinfo **out);
+FILE *__real_fopen(const char *path, const char *mode);
+FILE *__wrap_fopen(const char *path, const char *mode);
 
-/* The name "three" has the addresses 127.0.0.1 to 127.0.0.3. No other name exists. */
-int __wrap_getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
-                       struct addrinfo **out)
+FILE *__wrap_fopen(const char *path, const char *mode)
 {
-    static const char *const ips[] = {"127.0.0.1", "127.0.0.2", "127.0.0.3"};
-    struct addrinfo numeric = *hints;
+    static char hosts[] = "127.0.0.1 three\n127.0.0.2 three\n127.0.0.3 three\n";
 
-    numeric.ai_flags |= AI_NUMERICHOST;
-    if (strcmp(host, "three") != 0)
-        return __real_getaddrinfo(host, service, &numeric, out);
-    for (size_t i = 0; i < 3; i++, out = &(*out)->ai_next) {
-        if (__real_getaddrinfo(ips[i], service, &numeric, out) != 0)
-            abort();
-    }
-    return 0;
+    return strcmp(path, "/etc/hosts") == 0 ? fmemopen(hosts, strlen(hosts), "r")
+                                           : __real_fopen(path, mode);
+}
+
+void __wrap_ares_getaddrinfo(ares_channel channel, const char *host, const char *service,
+                             const struct ares_addrinfo_hints *hints, ares_addrinfo_callback done,
+                             void *arg);
+
+/* No other name exists. */
+void __wrap_ares_getaddrinfo(ares_channel channel, const char *host, const char *service,
+                             const struct ares_addrinfo_hints *hints, ares_addrinfo_callback done,
+                             void *arg)
+{
+    (void)channel;
+    (void)host;
+    (void)service;
+    (void)hints;
+    done(arg, ARES_ENOTFOUND, 0, NULL);
 }
 
 static void set_up(void)

@@ -1,128 +1,100 @@
 #include "lib/net/resolver.h"
 
+#include <ares.h>
 #include <criterion/criterion.h>
-#include <dirent.h>
-#include <dlfcn.h>
-#include <netdb.h>
-#include <pthread.h>
-#include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
-#define DEADLINE_SECONDS 60.0 /* the system can take long for a name that does not exist */
+#define DEADLINE_SECONDS 60.0
 
-/* --- a fake DNS ------------------------------------------------------------------------------ */
+static struct ev_loop *loop;
+static struct resolver *resolver;
 
-/* Replaces getaddrinfo(). Names other than these are passed to the system:
- *
- *     hangs-<n>   192.0.2.1, but only after release_lookups()
- *     many        more addresses than an answer can hold, each twice
- *     mapped      10.0.0.7, as IPv4 and as an IPv4-mapped IPv6 address */
-static pthread_mutex_t dns_lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t dns_changed = PTHREAD_COND_INITIALIZER;
-static bool is_released;
-static int hanging;
-static atomic_int looked_up;
-static atomic_bool takes_signals;
+/* --- /etc/hosts, resolv.conf and a name server ------------------------------------------------ */
 
-typedef int getaddrinfo_fn(const char *host, const char *service, const struct addrinfo *hints,
-                           struct addrinfo **out);
+static char hosts[16384] = "10.0.0.7 mapped\n::ffff:10.0.0.7 mapped\n\n"
+                           "10.0.1.1 one all # two\n10.0.1.2\tTwo all\n";
+static int resolv_conf;
+static ev_io name_server;
+static uint16_t name_server_port;
 
-static int call_system(const char *host, const struct addrinfo *hints, struct addrinfo **out)
+FILE *__real_fopen(const char *path, const char *mode);
+FILE *__wrap_fopen(const char *path, const char *mode);
+
+FILE *__wrap_fopen(const char *path, const char *mode)
 {
-    getaddrinfo_fn *system_one;
-
-    *(void **)&system_one = dlsym(RTLD_NEXT, "getaddrinfo");
-    return system_one(host, NULL, hints, out);
+    return strcmp(path, "/etc/hosts") == 0 ? fmemopen(hosts, strlen(hosts), "r")
+                                           : __real_fopen(path, mode);
 }
 
-/* Puts an address at the front of *list, in the system's format. */
-static int add_known(const char *ip, struct addrinfo **list)
-{
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
-    struct addrinfo *one;
-    int result = call_system(ip, &hints, &one);
+int __real_ares_init_options(ares_channel *channel, struct ares_options *options, int chosen);
+int __wrap_ares_init_options(ares_channel *channel, struct ares_options *options, int chosen);
 
-    if (result != 0)
-        return result;
-    one->ai_next = *list;
-    *list = one;
-    return 0;
+int __wrap_ares_init_options(ares_channel *channel, struct ares_options *options, int chosen)
+{
+    static char path[64];
+
+    snprintf(path, sizeof path, "/proc/self/fd/%d", resolv_conf);
+    options->resolvconf_path = path;
+    options->udp_port = name_server_port;
+    return __real_ares_init_options(channel, options,
+                                    chosen | ARES_OPT_RESOLVCONF | ARES_OPT_UDP_PORT);
 }
 
-static int many_addresses(struct addrinfo **out)
+static void search_in(const char *domains)
 {
-    int result = 0;
-
-    for (int i = RESOLVER_ADDRESSES_MAX + 44; i > 0 && result == 0; i--) {
-        char ip[ADDRESS_IP_SIZE];
-
-        snprintf(ip, sizeof ip, i % 2 == 0 ? "10.0.%d.%d" : "2001:db8::%x:%x", i >> 8, i & 255);
-        result = add_known(ip, out);
-        if (result == 0)
-            result = add_known(ip, out);
-    }
-    return result;
+    cr_assert(ftruncate(resolv_conf, 0) == 0 && lseek(resolv_conf, 0, SEEK_SET) == 0);
+    dprintf(resolv_conf, "nameserver 127.0.0.1\nsearch %s\noptions ndots:5\n", domains);
 }
 
-static int hang_lookup(struct addrinfo **out)
+/* db.shop.test is 192.0.2.1, and db.empty.test has no address. "hangs" gets no answer. No other name exists. */
+static void on_query(struct ev_loop *own, ev_io *watcher, int events)
 {
-    pthread_mutex_lock(&dns_lock);
-    hanging++;
-    pthread_cond_broadcast(&dns_changed);
-    while (!is_released)
-        pthread_cond_wait(&dns_changed, &dns_lock);
-    hanging--;
-    pthread_mutex_unlock(&dns_lock);
-    return add_known("192.0.2.1", out);
+    static const unsigned char record[] = {0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 192, 0, 2, 1};
+    unsigned char packet[1024] = {0};
+    const char *name = (char *)packet + 12;
+    struct sockaddr_in from;
+    ssize_t received =
+        recvfrom(watcher->fd, packet, 512, 0, (struct sockaddr *)&from, &(socklen_t){sizeof from});
+    size_t len = 12 + strlen(name) + 5;
+    bool is_db = strcmp(name, "\2db\4shop\4test") == 0;
+
+    (void)own;
+    (void)events;
+    if (received < 0 || strstr(name, "hangs") != NULL)
+        return;
+    packet[2] = 0x81;
+    packet[3] = is_db || strcmp(name, "\2db\5empty\4test") == 0 ? 0x80 : 0x83;
+    packet[7] = is_db && packet[len - 3] == 1; /* answers */
+    packet[11] = 0;                            /* additional records */
+    memcpy(packet + len, record, sizeof record);
+    sendto(watcher->fd, packet, len + packet[7] * sizeof record, 0, (struct sockaddr *)&from,
+           sizeof from);
 }
 
-int getaddrinfo(const char *restrict host, const char *restrict service,
-                const struct addrinfo *restrict hints, struct addrinfo **restrict out)
+static void start_name_server(void)
 {
-    sigset_t blocked;
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK, 0);
 
-    (void)service;
-    pthread_sigmask(SIG_BLOCK, NULL, &blocked);
-    if (!sigismember(&blocked, SIGTERM) || !sigismember(&blocked, SIGHUP))
-        atomic_store(&takes_signals, true);
-    atomic_fetch_add(&looked_up, 1);
-    *out = NULL;
-    if (strncmp(host, "hangs", 5) == 0)
-        return hang_lookup(out);
-    if (strcmp(host, "many") == 0)
-        return many_addresses(out);
-    if (strcmp(host, "mapped") == 0)
-        return add_known("::ffff:10.0.0.7", out) != 0 ? EAI_FAIL : add_known("10.0.0.7", out);
-    return call_system(host, hints, out);
-}
-
-static void wait_for_hanging(int count)
-{
-    pthread_mutex_lock(&dns_lock);
-    while (hanging < count)
-        pthread_cond_wait(&dns_changed, &dns_lock);
-    pthread_mutex_unlock(&dns_lock);
-}
-
-static void release_lookups(void)
-{
-    pthread_mutex_lock(&dns_lock);
-    is_released = true;
-    pthread_cond_broadcast(&dns_changed);
-    pthread_mutex_unlock(&dns_lock);
+    cr_assert(fd >= 0 && bind(fd, (struct sockaddr *)&at, sizeof at) == 0);
+    getsockname(fd, (struct sockaddr *)&at, &(socklen_t){sizeof at});
+    name_server_port = ntohs(at.sin_port);
+    ev_io_init(&name_server, on_query, fd, EV_READ);
+    ev_io_start(loop, &name_server);
+    resolv_conf = memfd_create("resolv.conf", 0);
+    search_in("other.test");
 }
 
 /* --- requests -------------------------------------------------------------------------------- */
-static struct ev_loop *loop;
-static struct resolver *resolver;
-static int threads_before;
 
 struct answer {
     int calls;
     size_t count;
     char addresses[RESOLVER_ADDRESSES_MAX][ADDRESS_IP_SIZE];
+    bool is_absent;
     char error[NET_ERROR_TEXT_SIZE];
 };
 
@@ -133,6 +105,7 @@ static void record_answer(void *arg, const char *const *addresses, size_t count,
 
     answer->calls++;
     answer->count = count;
+    answer->is_absent = error != NULL && error->is_absent;
     cr_assert_eq(count == 0, error != NULL);
     for (size_t i = 0; i < count; i++)
         memcpy(answer->addresses[i], addresses[i], strlen(addresses[i]) + 1);
@@ -185,26 +158,6 @@ static struct answer resolve(const char *host)
     return answer;
 }
 
-static int threads(void)
-{
-    DIR *folder = opendir("/proc/self/task");
-    int count = 0;
-
-    cr_assert_not_null(folder);
-    for (struct dirent *entry; (entry = readdir(folder)) != NULL;)
-        count += entry->d_name[0] != '.';
-    closedir(folder);
-    return count;
-}
-
-static void wait_for_threads(int count)
-{
-    for (int i = 0; threads() != count; i++) {
-        cr_assert_lt(i, 10000, "the resolver's threads have not ended");
-        ev_sleep(0.001);
-    }
-}
-
 static void free_resolver(void)
 {
     resolver_free(resolver);
@@ -213,18 +166,16 @@ static void free_resolver(void)
 
 static void set_up(void)
 {
-    threads_before = threads();
     loop = ev_loop_new(EVFLAG_AUTO);
     resolver = resolver_new(loop);
     cr_assert_not_null(resolver);
+    start_name_server();
 }
 
 static void tear_down(void)
 {
     free_resolver();
     ev_loop_destroy(loop);
-    release_lookups();
-    wait_for_threads(threads_before);
 }
 
 TestSuite(resolver, .init = set_up, .fini = tear_down);
@@ -243,7 +194,7 @@ Test(resolver, resolves_a_name)
     }
 }
 
-Test(resolver, ip_address_needs_no_thread)
+Test(resolver, ip_address_is_its_own_answer)
 {
     struct answer ipv4 = resolve("192.0.2.1");
     struct answer ipv6 = resolve("2001:DB8:0::1");
@@ -252,8 +203,6 @@ Test(resolver, ip_address_needs_no_thread)
     cr_expect_str_eq(ipv4.addresses[0], "192.0.2.1");
     cr_assert_eq(ipv6.count, 1);
     cr_expect_str_eq(ipv6.addresses[0], "2001:db8::1");
-    cr_expect_eq(atomic_load(&looked_up), 0);
-    cr_expect_eq(threads(), threads_before);
 }
 
 Test(resolver, reports_unknown_names)
@@ -263,17 +212,40 @@ Test(resolver, reports_unknown_names)
     for (size_t i = 0; i < 2; i++) {
         struct answer answer = resolve(names[i]);
 
-        cr_expect_eq(answer.count, 0);
+        cr_expect(answer.count == 0 && answer.is_absent);
         cr_expect_not_null(strstr(answer.error, "cannot find the address of"), "%s", answer.error);
         cr_expect_not_null(strstr(answer.error, names[i]), "%s", answer.error);
     }
 }
 
+Test(resolver, name_in_hosts_has_only_the_addresses_of_its_own_lines)
+{
+    cr_expect_eq(resolve("one").count, 1);
+    cr_expect_eq(resolve("two").count, 1);
+    cr_expect_eq(resolve("all").count, 2);
+}
+
+Test(resolver, uses_the_search_domains_of_a_changed_resolv_conf)
+{
+    cr_expect_eq(resolve("db.shop.test").count, 1);
+    cr_expect(resolve("db").is_absent);
+    search_in("other.test empty.test shop.test");
+    for (ev_tstamp start = ev_time(); resolve("db").count == 0;)
+        cr_assert_lt(ev_time() - start, DEADLINE_SECONDS / 6);
+}
+
 Test(resolver, answer_has_no_duplicates_and_a_limited_length)
 {
-    struct answer many = resolve("many");
     struct answer mapped = resolve("mapped");
+    struct answer many;
 
+    for (int twice = 2; twice < 2 * RESOLVER_ADDRESSES_MAX + 88; twice++) {
+        int i = twice / 2;
+
+        snprintf(hosts + strlen(hosts), 32,
+                 i % 2 == 0 ? "10.0.%d.%d many\n" : "2001:db8::%x:%x many\n", i >> 8, i & 255);
+    }
+    many = resolve("many");
     cr_assert_eq(many.count, RESOLVER_ADDRESSES_MAX);
     cr_expect_str_eq(many.addresses[0], "2001:db8::1");
     cr_expect_str_eq(many.addresses[1], "10.0.0.2");
@@ -310,122 +282,43 @@ static void count_call(void *arg, const char *const *addresses, size_t count,
 
 Test(resolver, number_of_requests_is_limited)
 {
-    static const char *const hosts[] = {"mapped", "many", "localhost"};
     struct net_error error = {.text = ""};
     int calls = 0;
 
     for (int round = 1; round <= 2; round++) {
         for (int i = 0; i < RESOLVER_WAITING_MAX; i++)
-            start_request(hosts[i % 3], count_call, &calls);
+            start_request("mapped", count_call, &calls);
         cr_expect_null(resolver_ask(resolver, "mapped", count_call, &calls, &error));
-        cr_expect_not_null(strstr(error.text, "the limit is 256"), "%s", error.text);
+        cr_expect_not_null(strstr(error.text, "the limit is 20000"), "%s", error.text);
         cr_expect_not_null(resolver_ask(resolver, "::1", count_call, &calls, &error),
                            "the limit must not apply to IP addresses");
         run_until(&calls, round * (RESOLVER_WAITING_MAX + 1));
     }
-    cr_expect_leq(threads(), threads_before + RESOLVER_THREADS_MAX);
 }
 
-Test(resolver, single_thread_answers_in_order)
+Test(resolver, silent_names_delay_no_other_name_and_time_out)
 {
-    struct answer hanging_one = {0};
-    struct answer first = {0};
-    struct answer second = {0};
+    struct answer silent = {0};
 
-    start_request("hangs-1", record_answer, &hanging_one); /* occupies one of the two threads */
-    wait_for_hanging(1);
-    start_request("many", record_answer, &first);
-    start_request("nobody.invalid", record_answer, &second);
-    run_until(&second.calls, 1);
-    cr_expect_eq(first.calls, 1);
-    cr_expect_eq(hanging_one.calls, 0);
-    release_lookups();
-    run_until(&hanging_one.calls, 1);
-    cr_expect_str_eq(hanging_one.addresses[0], "192.0.2.1");
-}
-
-Test(resolver, number_of_threads_is_limited)
-{
-    int calls = 0;
-
-    for (int i = 0; i < 2 * RESOLVER_THREADS_MAX; i++)
-        start_request("hangs", count_call, &calls);
-    wait_for_hanging(RESOLVER_THREADS_MAX);
-    cr_expect_eq(threads(), threads_before + RESOLVER_THREADS_MAX);
-    release_lookups();
-    run_until(&calls, 2 * RESOLVER_THREADS_MAX);
-    cr_expect_eq(atomic_load(&looked_up), 2 * RESOLVER_THREADS_MAX);
-}
-
-Test(resolver, threads_block_signals)
-{
-    resolve("mapped");
-    cr_expect_eq(atomic_load(&looked_up), 1);
-    cr_expect(!atomic_load(&takes_signals));
+    for (int i = 0; i < 20; i++)
+        start_request("hangs", record_answer, &silent);
+    cr_expect_eq(resolve("db.shop.test").count, 1);
+    cr_expect_eq(silent.calls, 0);
+    run_until(&silent.calls, 20);
+    cr_expect(silent.count == 0 && !silent.is_absent);
 }
 
 /* --- cancelling ------------------------------------------------------------------------------ */
 
-Test(resolver, cancelled_requests_are_not_answered_in_any_state)
+Test(resolver, cancelled_requests_are_not_answered_and_do_not_count_as_waiting)
 {
-    struct resolver_request *requests[RESOLVER_THREADS_MAX + 3];
-    struct answer last = {0};
     int calls = 0;
 
-    for (int i = 0; i < RESOLVER_THREADS_MAX; i++)
-        requests[i] = start_request("hangs", count_call, &calls); /* being resolved */
-    wait_for_hanging(RESOLVER_THREADS_MAX);
-    requests[RESOLVER_THREADS_MAX] = start_request("mapped", count_call, &calls); /* waiting */
-    requests[RESOLVER_THREADS_MAX + 1] = start_request("many", count_call, &calls);
-    requests[RESOLVER_THREADS_MAX + 2] = start_request("::1", count_call, &calls); /* answered */
-    start_request("mapped", record_answer, &last);
-    for (int i = RESOLVER_THREADS_MAX + 2; i >= 0; i--)
-        resolver_cancel(requests[i]);
-    turn();
-    release_lookups();
-    run_until(&last.calls, 1);
-    free_resolver();
-    wait_for_threads(threads_before);
-    turn();
-    cr_expect_eq(calls, 0);
-    cr_expect_eq(last.count, 1);
-}
-
-Test(resolver, requests_after_a_cancelled_one_are_answered)
-{
-    struct resolver_request *lasts[2];
-    struct answer after[3] = {0};
-    int calls = 0;
-
-    for (int i = 0; i < RESOLVER_THREADS_MAX; i++)
-        start_request("hangs", count_call, &calls);
-    wait_for_hanging(RESOLVER_THREADS_MAX);
-    start_request("mapped", record_answer, &after[0]);
-    lasts[0] = start_request("mapped", count_call, &calls);
-    lasts[1] = start_request("::1", count_call, &calls);
-    resolver_cancel(lasts[0]);
-    resolver_cancel(lasts[1]);
-    start_request("mapped", record_answer, &after[1]);
-    start_request("::1", record_answer, &after[2]);
-    run_until(&after[2].calls, 1);
-    release_lookups();
-    run_until(&after[0].calls, 1); /* several threads answer, in any order */
-    run_until(&after[1].calls, 1);
-    run_until(&calls, RESOLVER_THREADS_MAX);
-}
-
-Test(resolver, cancelled_requests_do_not_count_as_waiting)
-{
-    struct resolver_request *requests[RESOLVER_WAITING_MAX];
-    struct answer last = {0};
-    int calls = 0;
-
+    resolver_cancel(start_request("hangs", count_call, &calls));
+    resolver_cancel(start_request("db.shop.test", count_call, &calls));
     for (int i = 0; i < RESOLVER_WAITING_MAX; i++)
-        requests[i] = start_request("hangs", count_call, &calls);
-    for (int i = 0; i < RESOLVER_WAITING_MAX; i++)
-        resolver_cancel(requests[(i * 7) % RESOLVER_WAITING_MAX]);
-    start_request("::1", record_answer, &last);
-    run_until(&last.calls, 1);
+        resolver_cancel(start_request("mapped", count_call, &calls));
+    cr_expect_eq(resolve("db.shop.test").count, 1);
     cr_expect_eq(calls, 0);
 }
 
@@ -531,20 +424,12 @@ Test(resolver, can_be_freed_during_lookups)
 {
     int calls = 0;
 
-    for (int i = 0; i < 3 * RESOLVER_THREADS_MAX; i++)
+    for (int i = 0; i < 6; i++)
         start_request("hangs", count_call, &calls);
     start_request("192.0.2.1", count_call, &calls);
-    wait_for_hanging(RESOLVER_THREADS_MAX);
     free_resolver(); /* returns, although lookups still hang */
     turn();
     cr_expect_eq(calls, 0);
-    cr_expect_eq(threads(), threads_before + RESOLVER_THREADS_MAX);
-    ev_loop_destroy(loop);
-    release_lookups();
-    wait_for_threads(
-        threads_before); /* they end without the loop, and without resolving the rest */
-    cr_expect_eq(atomic_load(&looked_up), RESOLVER_THREADS_MAX);
-    loop = ev_loop_new(EVFLAG_AUTO);
 }
 
 Test(resolver, can_be_freed_while_answers_arrive)
@@ -553,7 +438,7 @@ Test(resolver, can_be_freed_while_answers_arrive)
         int calls = 0;
 
         for (int k = 0; k < 4; k++)
-            start_request(k % 2 == 0 ? "mapped" : "many", count_call, &calls);
+            start_request(k % 2 == 0 ? "mapped" : "db.shop.test.", count_call, &calls);
         if (i % 2 == 0)
             run_until(&calls, 1 + i % 4);
         free_resolver();
@@ -565,18 +450,4 @@ Test(resolver, can_be_freed_without_requests)
 {
     free_resolver();
     resolver_free(NULL);
-    cr_expect_eq(threads(), threads_before);
-}
-
-/* In a suite of its own without tear_down(): the process ends while a thread is still resolving a name. Memory of that
- * thread is no leak. */
-Test(resolver_at_exit, pending_lookup_does_not_delay_exit, .init = set_up)
-{
-    int calls = 0;
-
-    start_request("hangs", count_call, &calls);
-    start_request("mapped", count_call, &calls);
-    wait_for_hanging(1);
-    free_resolver();
-    ev_loop_destroy(loop);
 }
