@@ -25,16 +25,6 @@ module.exports = [{
     measured: { update: 6, scale: 4, kill: 3 },
     cause: 'A pod may respond only on the connection that got the request. The job is done, but its caller times out.',
 }, {
-    rows: ['pages'],
-    measures: ['reconnects', 'slow reconnects'],
-    measured: { hang: 3 },
-    cause: 'The script replaces its stream to renew a token or presence. If the proxy chooses the hung node, the old stream ends first.',
-}, {
-    rows: ['pages'],
-    measures: ['people left over after a change of nodes'],
-    measured: { update: 1, scale: 9, kill: 0, hang: 7, partition: 36, link: 24 },
-    cause: 'The script moves to a node that no longer has a person, or never had. It gets no notice, and compares its list only after ten minutes.',
-}, {
     rows: ['instances'],
     measures: ['services denied', 'lookups of a database failed'],
     measured: { partition: 36 },

@@ -1,6 +1,7 @@
 'use strict';
 // pages: a chat with history and presence, on natter.js. Residents stay all day, visitors load the page and leave.
 
+const WebSocket = require('ws');
 const { pause, until } = require('../../harness');
 const { REQUEST_TIMEOUT_MS, inTime, makeToken, noteGap, post, several } = require('../clients.js');
 const { Feed } = require('../feed.js');
@@ -8,26 +9,26 @@ const { ANY_NODE, SPREAD_MS } = require('../promises.js');
 
 const AUTHORS = 8; // `keep` counts for each subject
 const FIRST_TOKEN_SECONDS = 20; // of some residents, who then renew it while a node hangs
-const { fetch } = globalThis;
 const pages = new Map(); // by person
 
-// Notes the node of each request of a page. The script waits for a new stream, so that node counts from the request on.
-function watchFetch(row) {
-    globalThis.fetch = async (url, init) => {
-        const { sub } = JSON.parse(Buffer.from(new Headers(init.headers).get('authorization').split('.')[1], 'base64url'));
-        const { connection } = pages.get(sub);
+// Returns a class of WebSockets that note their node in <connection>. That node counts from the handshake's start on.
+const watchedWebSocket = (row, connection) => class extends WebSocket {
+    constructor(url) {
+        super(url);
         const stay = { node: row.column.delaysConnections ? row.column.harms[0] : ANY_NODE, from: Date.now(), to: Infinity };
         connection.stays.unshift(stay);
-        const response = await fetch(url, init).finally(() => { stay.to = Date.now(); });
-        connection.arrive(stay.node = response.headers.get('x-node') ?? ANY_NODE);
-        return response;
-    };
-}
+        this.once('close', () => { stay.to = Math.min(stay.to, Date.now()); });
+        this.once('upgrade', ({ headers }) => {
+            stay.to = Date.now();
+            connection.arrive(stay.node = headers['x-node'] ?? ANY_NODE);
+        });
+    }
+};
 
-// The nodes that these pages have used. The list of people outlasts a stream.
+// The nodes that these pages have used. The list of people outlasts a connection.
 const nodesOf = (...some) => some.flatMap(({ connection }) => connection.nodesIn(0));
 
-// Returns a page, with the people that it shows as <online>. A new stream without an interruption is no reconnect.
+// Returns a page, with the people that it shows as <online>.
 async function openPage(row, site, person, reader, firstTokenSeconds) {
     const { connect } = await import('../../../node/protocols/http/script/natter.js');
     const { connection } = reader;
@@ -38,7 +39,7 @@ async function openPage(row, site, person, reader, firstTokenSeconds) {
     };
     const token = () => makeToken(site, person, connection.node ? undefined : firstTokenSeconds);
     pages.set(person, page);
-    page.natter = connect({ url: site.web, token, onstate });
+    page.natter = connect({ url: site.web, token, onstate, WebSocket: watchedWebSocket(row, connection) });
     page.natter.subscribe(`user.${person}.>`, ({ subject }) => row.fault('messages wrong', `${person} got ${subject}`));
     page.natter.subscribe('room.chat.>', { ongap: () => noteGap(row, reader, person) }, ({ data }) => reader.receive(data));
     page.natter.presence('online.*', { as: `online.${person}` }, (people) => {
@@ -67,21 +68,17 @@ async function visit(row, site, person, chat, residents) {
 }
 
 // All visitors have left. Neither the nodes nor the residents may show one.
-async function findLeftOvers(row, site, residents) {
+async function findLeftOvers(site, residents) {
     const headers = { authorization: `Bearer ${makeToken(site, 'checker')}` };
     const read = async () => (await fetch(`${site.web}/subscribe?subject=online.*&until=now`, { headers })).text();
     const stored = (await several(6, read)).join().match(/visitor\d+/);
     if (stored) return { measure: 'people left over', example: `a node has ${stored}` };
     await pause(SPREAD_MS);
-    return residents.flatMap(({ person, online, connection }) => [...online].filter((name) => name.startsWith('visitor')).map((name) => {
-        const nodes = connection.nodesIn(0);
-        const hasMoved = new Set(nodes).size > 1 || nodes.includes(ANY_NODE);
-        return { measure: `people left over${hasMoved ? ' after a change of nodes' : ''}`, example: `${person} shows ${name}`, isFinal: hasMoved && row.column.lastsAMinute };
-    }));
+    return residents.flatMap(({ person, online }) => [...online].filter((name) => name.startsWith('visitor'))
+        .map((name) => ({ measure: 'people left over', example: `${person} shows ${name}` })));
 }
 
 module.exports = async (row, site) => {
-    watchFetch(row);
     const chat = new Feed(row, 'kept messages', { isKept: true });
     const residents = await several(24, (i) => openPage(row, site, `resident${i}`, chat.reader(row.connection()),
         row.column.delaysConnections && i < 9 ? FIRST_TOKEN_SECONDS : undefined));
@@ -96,5 +93,5 @@ module.exports = async (row, site) => {
     let visitors = 0;
     row.repeat('visits', { everyMs: 2000, burst: 5 }, () => visit(row, site, `visitor${visitors++}`, chat, residents));
 
-    row.atEnd(() => findLeftOvers(row, site, residents));
+    row.atEnd(() => findLeftOvers(site, residents));
 };
