@@ -71,6 +71,8 @@ function decode(text, level = 4) {
         if (value.type.endsWith('suback')) {
             takeBlock();
             value.codes = [...text.slice(at, end)].map((code) => code.charCodeAt(0));
+        } else if (at < end) {
+            value.reason = byte();
         }
     }
     return { value, end };

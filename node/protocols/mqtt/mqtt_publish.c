@@ -232,6 +232,8 @@ publish_retained(struct mqtt_client *m, const struct mqtt_publish *message)
 {
     struct published result;
 
+    client_begin_operation(m->client);
+    (void)client_take_refusal(m->client); /* of an earlier message */
     mqtt_will_note_retained(m, message->topic);
     result = publish_message(m, message, 0);
     client_backdate(m->client, 0);

@@ -244,6 +244,16 @@ itMixed('a hub that restricts the leaf node and knows no retain flag keeps the c
     assert.doesNotMatch(hub.log, /Violation/);
 });
 
+itAlone('a retained message does not get the refusal of an earlier value', async (t) => {
+    const config = (node) => `mqtt { listen: "127.0.0.1:${node.mqttPort}" }
+        last_value: [ { subject: "on.*", ends_with_client: true, max_messages: 1 } ]`;
+    const device = await join(Object.assign(await startServer({ config, killAfter: t }), { t }), 'a', { level: 5 });
+    const packet = (topic, options) => mqtt.encode.publish(topic, '1', { level: 5, ...options });
+    device.write(packet('on/a') + packet('on/b') + packet('r', { ...RETAIN, qos: 1, id: 1 }));
+    const { type, reason = 0 } = await device.next();
+    assert.deepEqual([type, reason], ['puback', 0]);
+});
+
 itAlone('a reload that sets max_retained_bytes to 0 drops the retained messages, and another one keeps new ones', async (t) => {
     const node = await mqttNode(t, 'reloaded', { more: 'max_retained_bytes: 5000' });
     const file = node.config;
