@@ -163,11 +163,7 @@ struct shard_stats peer_traffic(const struct peer *p)
 
 /* --- errors and closing ---------------------------------------------------------------------- */
 
-void peer_log_refusal(const struct peer *p, enum status st)
-{
-    log_event(LOG_DEBUG, "peer.refused", "kind=%s cid=%llu ip=%s port=%u status=%s", p->kind->name,
-              (unsigned long long)p->cid, p->ip, p->port, status_name(st));
-}
+#define LIMIT_ADVICE "%s; see limits.%s in authorization.tokens"
 
 /* Returns the member of "limits" that raises the limit of a person, or NULL. */
 static const char *limit_of_person(enum status st)
@@ -178,6 +174,20 @@ static const char *limit_of_person(enum status st)
                                                  : NULL;
 }
 
+static void log_limit(const struct peer *p, enum status st)
+{
+    if (p->is_person && limit_of_person(st) != NULL)
+        log_ratelimited(LOG_INFO, "person.limited", "cid=%llu ip=%s reason=\"" LIMIT_ADVICE "\"",
+                        (unsigned long long)p->cid, p->ip, status_text(st), limit_of_person(st));
+}
+
+void peer_log_refusal(const struct peer *p, enum status st)
+{
+    log_event(LOG_DEBUG, "peer.refused", "kind=%s cid=%llu ip=%s port=%u status=%s", p->kind->name,
+              (unsigned long long)p->cid, p->ip, p->port, status_name(st));
+    log_limit(p, st);
+}
+
 void peer_explain(struct peer *p, enum status st)
 {
     const char *limit = p->is_person ? limit_of_person(st) : NULL;
@@ -185,11 +195,8 @@ void peer_explain(struct peer *p, enum status st)
     char with_advice[128];
 
     if (limit != NULL) { /* clients compare only the beginning of these errors */
-        snprintf(with_advice, sizeof with_advice, "%s; see limits.%s in authorization.tokens", text,
-                 limit);
+        snprintf(with_advice, sizeof with_advice, LIMIT_ADVICE, text, limit);
         text = with_advice;
-        log_ratelimited(LOG_INFO, "person.limited", "cid=%llu ip=%s reason=\"%s\"",
-                        (unsigned long long)p->cid, p->ip, text);
     }
     if (p->kind->explain != NULL)
         p->kind->explain(p, text != NULL ? text : status_reason(st));
@@ -292,6 +299,7 @@ void peer_close(struct peer *p, enum status why)
     if (!p->kind->is_lane)
         count_close(p, why);
     log_close(p, why);
+    log_limit(p, why);
     peer_refill(p, REFILL_LAST);
     if (!keeps_front)
         send_status(p, why);
