@@ -188,7 +188,22 @@ static bool is_connected(const struct history_reader *r)
     return r->budget > 0 && !r->client->is_gone;
 }
 
-/* In a calm time it uses only nodes that are ready, as behind a load balancer. Two of its patterns overlap. */
+/* Either one subscription is the reader, or the connection, two of whose patterns overlap. */
+static void subscribe(const struct history_reader *r)
+{
+    bool is_new = r->id[0] == '\0';
+
+    if (!r->reads_all && (oracle.count + r->budget) % 2 == 0) {
+        sim_client_sayf(r->client, "SUB " READ_PREFIX "%s%s.long.* 1\r\nPING\r\n",
+                        is_new ? "ALL" : "AFTER.", is_new ? "" : r->id + strlen(CATCH_UP_PREFIX));
+    } else {
+        sim_client_sayf(r->client, "SUB %s 9\r\nSUB long.* 1\r\nSUB long.a 2\r\n%sPING\r\n",
+                        is_new ? CATCH_UP_SUBJECT : r->id,
+                        r->reads_all ? "SUB short.* 3\r\nSUB expiring.a 4\r\n" : "");
+    }
+}
+
+/* In a calm time it uses only nodes that are ready, as behind a load balancer. */
 static void connect_reader(struct history_reader *r, uint32_t budget)
 {
     struct sim *sim = oracle.sim;
@@ -208,9 +223,7 @@ static void connect_reader(struct history_reader *r, uint32_t budget)
         sim_client_join(r->client, r->account, false);
         sim_log(&sim->trace, "r%td reads at %s from \"%s\"", r - oracle.readers, node->host.name,
                 r->id);
-        sim_client_sayf(r->client, "SUB %s 9\r\nSUB long.* 1\r\nSUB long.a 2\r\n%sPING\r\n",
-                        r->id[0] == '\0' ? CATCH_UP_SUBJECT : r->id,
-                        r->reads_all ? "SUB short.* 3\r\nSUB expiring.a 4\r\n" : "");
+        subscribe(r);
         return;
     }
 }
