@@ -39,7 +39,7 @@ static const struct {
     {"idle", mode_idle, false, "the broker's memory for each of --connections"},
     {"subscriptions", mode_subscriptions, false, "the broker's memory for each of --subscriptions"},
     {"readers", mode_readers, false,
-     "--connections browsers: memory, deliveries, reconnecting: -- [FILE OF TOKENS]"},
+     "--connections browsers: memory, deliveries, reconnecting: -- [FILE OF OPENINGS]"},
     {"fanout", mode_fanout, false,
      "--connections subscribers get bursts to --outstanding new subjects"},
     {"interest", mode_interest, false,

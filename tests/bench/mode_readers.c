@@ -1,7 +1,10 @@
 /* Thousands of readers as browsers are: each has one connection, with server-sent events or a WebSocket.
  *
  * Each payload ends with a MARK, which occurs nowhere else in what a server sends, except in the heads of WebSocket
- * frames. So a reader counts its messages without parsing them, and all servers cost the load generator the same. */
+ * frames. So a reader counts its messages without parsing them, and all servers cost the load generator the same.
+ *
+ * A file may have a line for each connection. For events, that is the request without its Host. For a WebSocket, it is
+ * the first frame. A tab stands for CRLF. */
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -24,6 +27,7 @@
     "CONNECT {\"verbose\":false,\"user\":\"reader\",\"pass\":\"bench\"}\r\nSUB " SUBJECT           \
     ".> 1\r\nPING\r\n"
 #define MARK '^'
+#define OPENING_BYTES 4096
 #define TIMEOUT_S 60
 #define PROBE_MS 20
 #define EVENTS_MAX 256
@@ -54,7 +58,7 @@ struct crowd {
     uint64_t published;
     uint64_t deliveries;
     int epoll;
-    FILE *tokens; /* one on each line; NULL: readers do not log in */
+    FILE *openings; /* NULL: all readers send the same */
     struct load_broker web;
     struct peer publisher;
     char buffer[PEER_READ_BYTES];
@@ -92,13 +96,24 @@ static void close_reader(struct reader *reader)
     reader->state = CLOSED;
 }
 
-/* Each connection takes the next token, so that a server gains nothing by remembering tokens. */
-static void read_token(FILE *tokens, char *token, int size)
+/* Each connection takes the next line, so that a server gains nothing by remembering tokens. */
+static const char *next_opening(FILE *file, const char *usual, char text[OPENING_BYTES])
 {
-    if (fgets(token, size, tokens) == NULL &&
-        (fseek(tokens, 0, SEEK_SET) != 0 || fgets(token, size, tokens) == NULL))
-        fail("the file has no tokens");
-    token[strcspn(token, "\n")] = '\0';
+    char line[OPENING_BYTES / 2];
+    size_t len = 0;
+
+    if (file == NULL)
+        return usual;
+    if (fgets(line, sizeof line, file) == NULL &&
+        (fseek(file, 0, SEEK_SET) != 0 || fgets(line, sizeof line, file) == NULL))
+        fail("the file has no lines");
+    for (const char *at = line; *at != '\n' && *at != '\0'; at++) {
+        if (*at == '\t')
+            text[len++] = '\r';
+        text[len++] = (char)(*at == '\t' ? '\n' : *at);
+    }
+    text[len] = '\0';
+    return text;
 }
 
 /* If sending fails, the next read says so. */
@@ -109,14 +124,11 @@ static void send_request(struct crowd *crowd, struct reader *reader)
     static const char upgrade[] =
         "GET / HTTP/1.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
         "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
-    char token[2048] = "";
-    int len;
+    char text[OPENING_BYTES];
+    int len = snprintf(
+        crowd->buffer, sizeof crowd->buffer, "%s\r\nHost: 127.0.0.1\r\n\r\n",
+        crowd->kind == READER_WEBSOCKET ? upgrade : next_opening(crowd->openings, events, text));
 
-    if (crowd->tokens != NULL)
-        read_token(crowd->tokens, token, sizeof token);
-    len = snprintf(crowd->buffer, sizeof crowd->buffer, "%s\r\nHost: 127.0.0.1%s%s\r\n\r\n",
-                   crowd->kind == READER_WEBSOCKET ? upgrade : events,
-                   token[0] != '\0' ? "\r\nAuthorization: Bearer " : "", token);
     if (crowd->kind == READER_NATS)
         len = snprintf(crowd->buffer, sizeof crowd->buffer,
                        crowd->is_fanout ? FANOUT_SUBSCRIPTION : SUBSCRIPTION);
@@ -125,13 +137,16 @@ static void send_request(struct crowd *crowd, struct reader *reader)
     watch(crowd, reader, EPOLL_CTL_MOD, EPOLLIN);
 }
 
-static void send_subscription(const struct reader *reader)
+static void send_frame(const struct reader *reader, const char *text)
 {
-    static const char text[] = SUBSCRIPTION;
-    uint8_t frame[6 + sizeof text - 1] = {0x82, 0x80 | (sizeof text - 1)}; /* the mask is 0 */
+    size_t len = strlen(text);
+    uint8_t frame[8 + OPENING_BYTES] = {0x82, (uint8_t)(0x80 | (len < 126 ? len : 126))};
+    size_t head_len = len < 126 ? 6 : 8; /* the mask is 0 */
 
-    memcpy(frame + 6, text, sizeof text - 1);
-    (void)send(reader->fd, frame, sizeof frame, 0);
+    if (len >= 126)
+        memcpy(frame + 2, &(uint16_t){htons((uint16_t)len)}, 2);
+    memcpy(frame + head_len, text, len + 1);
+    (void)send(reader->fd, frame, head_len + len, 0);
 }
 
 /* Takes bytes from <rest> up to the end of <text>, which may have begun in an earlier read. False: not found yet. */
@@ -217,9 +232,11 @@ static void read_reader(struct crowd *crowd, struct reader *reader)
         return;
     }
     if (reader->state == IN_HEAD && skip_past(reader, &rest, "\r\n\r\n")) {
+        char text[OPENING_BYTES];
+
         reader->state = SUBSCRIBING;
         if (crowd->kind == READER_WEBSOCKET)
-            send_subscription(reader);
+            send_frame(reader, next_opening(crowd->openings, SUBSCRIPTION, text));
     }
     if (crowd->kind == READER_WEBSOCKET)
         take_frames(crowd, reader, rest);
@@ -382,8 +399,11 @@ static struct rates publish_for(struct crowd *crowd, enum load_number duration, 
 
 static void measure_deliveries(struct crowd *crowd, const char *name, unsigned burst)
 {
-    struct rates rates = publish_for(crowd, LOAD_DURATION_MS, burst);
+    struct rates rates;
 
+    for (unsigned i = 0; i < crowd->count && crowd->kind == READER_WEBSOCKET; i++)
+        send_frame(&crowd->readers[i], "PONG\r\n"); /* a node soon closes a silent page */
+    rates = publish_for(crowd, LOAD_DURATION_MS, burst);
     printf(" %s_per_s=%.0f %s_per_cpu_s=%.0f", name, rates.per_s, name, rates.per_cpu_s);
 }
 
@@ -416,7 +436,7 @@ static struct crowd *open_crowd(const struct load_options *options, enum load_re
     crowd->web = options->broker;
     crowd->web.at.v4.sin_port = htons((uint16_t)port);
     crowd->epoll = epoll_create1(EPOLL_CLOEXEC);
-    if (options->command[0] != NULL && (crowd->tokens = fopen(options->command[0], "re")) == NULL)
+    if (options->command[0] != NULL && (crowd->openings = fopen(options->command[0], "re")) == NULL)
         fail_errno("%s", options->command[0]);
     open_publisher(crowd);
     return crowd;
@@ -427,8 +447,8 @@ static void close_crowd(struct crowd *crowd)
     close_readers(crowd);
     peer_abort(&crowd->publisher);
     close(crowd->epoll);
-    if (crowd->tokens != NULL)
-        fclose(crowd->tokens);
+    if (crowd->openings != NULL)
+        fclose(crowd->openings);
     free(crowd->readers);
     free(crowd);
 }
