@@ -83,6 +83,12 @@ static inline struct client *client_of(struct peer *p)
     return p->type == PEER_CLIENT ? (struct client *)p : NULL;
 }
 
+/* Returns what all connections of its person have used, or NULL if the client is no person. */
+static inline struct person_usage *client_person(const struct client *c)
+{
+    return c->peer.is_person && c->login.user != NULL ? c->login.user->usage : NULL;
+}
+
 /* Creates a client and adds it to its shard. The runtime calls client_session_begin() instead. Returns
  * NULL if memory runs out. */
 struct client *client_new(const struct peer_setup *setup);

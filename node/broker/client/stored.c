@@ -194,6 +194,26 @@ static size_t find_portion_end(const struct client *c)
 }
 
 #define JOINING_RETRY_NS (50 * CLOCK_NS_A_MS)
+#define SEARCH_NS_A_VISIT 400
+
+/* A portion without output goes on by a timer, and so does not take turns with other clients. A person pays for it,
+ * or searches that find nothing could keep the shard busy. */
+static uint64_t send_portion(struct client *c)
+{
+    struct shard *shard = c->peer.shard;
+    struct person_usage *before = shard->step.person;
+    uint64_t visits = step_visits(&shard->step);
+    size_t pending = c->peer.outbox.pending;
+    uint64_t wait_ns;
+
+    shard->step.person = client_person(c);
+    wait_ns = store_callbacks->refill(c);
+    if (shard->step.person != NULL && wait_ns == 0 && c->peer.outbox.pending == pending &&
+        client_has_room(c))
+        step_charge(shard, c->account, (step_visits(&shard->step) - visits) * SEARCH_NS_A_VISIT);
+    shard->step.person = before;
+    return wait_ns;
+}
 
 void stored_refill(struct client *c)
 {
@@ -205,10 +225,12 @@ void stored_refill(struct client *c)
     if (!stored_knows(c) || c->peer.is_closing)
         return;
     throttled_ns = work_budget_throttled_ns(&c->account->work_budget, shard->now_ns);
+    if (throttled_ns == 0 && client_person(c) != NULL)
+        throttled_ns = step_person_wait_ns(client_person(c), shard->now_ns);
     portion->pending_max = throttled_ns > 0 ? 0 : find_portion_end(c);
     do {
         portion->ending = NULL;
-        wait_ns = shard->broker->expects_to_join ? JOINING_RETRY_NS : store_callbacks->refill(c);
+        wait_ns = shard->broker->expects_to_join ? JOINING_RETRY_NS : send_portion(c);
         if (portion->ending != NULL)
             subscriber_note_delivered(portion->ending, false);
     } while (portion->ending != NULL && stored_knows(c) && !shard->step.is_over);

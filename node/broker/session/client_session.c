@@ -674,18 +674,13 @@ static void reject_operation(struct peer *p, enum status st)
         peer_refuse(p, st);
 }
 
-static struct person_usage *person_of(const struct client *c)
-{
-    return c->peer.is_person && c->login.user != NULL ? c->login.user->usage : NULL;
-}
-
 static uint64_t input_wait_ns(const struct client *c)
 {
     uint64_t now_ns = c->peer.shard->now_ns;
     uint64_t wait_ns = work_budget_wait_ns(&c->account->work_budget, now_ns);
 
-    return wait_ns == 0 && person_of(c) != NULL ? step_person_wait_ns(person_of(c), now_ns)
-                                                : wait_ns;
+    return wait_ns == 0 && client_person(c) != NULL ? step_person_wait_ns(client_person(c), now_ns)
+                                                    : wait_ns;
 }
 
 static void throttle(struct client *c, uint64_t wait_ns)
@@ -713,7 +708,7 @@ bool client_session_begin_input(struct client *c)
     if (!c->login.is_admitted || peer_is_waiting(p))
         return false;
     step_set_payer(p->shard, c->account);
-    p->shard->step.person = person_of(c);
+    p->shard->step.person = client_person(c);
     return true;
 }
 

@@ -60,7 +60,7 @@ struct shard_step {
     bool blocks_others;  /* messages of other accounts may wait behind it, in a route or a ring */
     int64_t visits_left; /* until the next reading */
     struct account *payer;
-    struct person_usage *person; /* if <sender> is one; otherwise NULL */
+    struct person_usage *person; /* whose input or stored messages these are; or NULL */
     const struct peer *sender;   /* of the input, or NULL */
     uint64_t begun_ns;
     uint64_t added_ns;    /* to the deadline: see step_count_and_renew() */

@@ -687,6 +687,30 @@ Test(tokens, person_who_changes_subscriptions_waits_alone)
     cr_expect_null(strstr(fixture_log(), "account.throttled"), "%s", fixture_log());
 }
 
+Test(tokens, person_whose_searches_find_nothing_waits_alone)
+{
+    struct client *backend, *eve, *ann;
+
+    configure(
+        text_of("last_value: [ \"*.*\" ], authorization { users: [ {user: backend, password: x} ]\n"
+                "tokens: [ %s ] }",
+                issuer_with("permissions { subscribe: \"*.*\" }")));
+    backend = join_as(0, "backend");
+    for (int i = 0; i < 5000; i++)
+        sayf(backend, "PUB %d.a 1\r\nx\r\n", i);
+    eve = person("eve", "");
+    ann = person("ann", "");
+    for (int i = 0; i < 200; i++)
+        sayf(eve, "SUB $SYS.READ.ALL.*.none %d\r\n", i);
+    heard(eve);
+    say(ann, "SUB $SYS.READ.ALL.*.none 1\r\n");
+    heard(ann);
+    pass(0.01);
+    cr_expect_eq(count_of(heard(ann), "\nlive\r\n"), 1);
+    cr_expect_eq(count_of(heard(eve), "\nlive\r\n"), 0);
+    cr_expect_gt(step_person_wait_ns(client_person(eve), fixture.now_ns - WORK_TOLERANCE_NS), 0);
+}
+
 Test(tokens, crowd_that_changes_subscriptions_throttles_its_account)
 {
     begin_with_route();
