@@ -204,6 +204,31 @@ describe('natter.js', { concurrency: 3 }, () => {
         assert.deepEqual(natter.states, ['live', 'reconnecting', 'live']);
     });
 
+    it('joins a new room after token() has failed until the end of a login', async (t) => {
+        const site = await Site.start(t);
+        let rooms;
+        const natter = await site.connect(() => {
+            if (!natter.states.includes('live')) return { exp: inSeconds(3) };
+            if (!rooms) throw new Error('down');
+            return { rooms };
+        });
+        await subscribe(natter, 'room.a');
+        await until(() => natter.state !== 'live');
+        rooms = ['a'];
+        await until(() => natter.state === 'live');
+        rooms = ['a', 'z'];
+        assert.deepEqual((await subscribe(natter, 'room.z')).got, []);
+    });
+
+    it('stays connected if the subject to hold is invalid', async (t) => {
+        const site = await Site.start(t);
+        const natter = await site.connect();
+        const refused = new Set(), subjects = ['online.*', 'online.', 'online..a', 'online.a b', 'online.a"b', 'plain.a'];
+        for (const as of subjects) watchPeople(natter, { as, onrefused: ({ subject }) => refused.add(subject) });
+        await until(() => refused.size === subjects.length || site.upgrades > 1);
+        assert.deepEqual(natter.states, ['live']);
+    });
+
     it('asks for one token for a batch of refusals', async (t) => {
         const site = await Site.start(t);
         let tokens = 0;

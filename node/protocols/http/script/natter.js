@@ -56,6 +56,7 @@ function retryMs(failures) {
 }
 
 const errorWith = (reason, status) => Object.assign(new Error(reason), { status });
+const plannedEnd = (reason) => Object.assign(new Error(reason), { isPlanned: true }); // reconnects without a delay
 
 async function errorOf(response) {
     return errorWith((await response.text()).trim() || `status ${response.status}`, response.status);
@@ -96,7 +97,7 @@ function writeHeaders(headers = {}) {
     return bytesOf(lines.length === 0 ? "" : `NATS/1.0\r\n${lines.join("")}\r\n`);
 }
 
-// <words> are those of "MSG subject sid [reply] size", or of "HMSG subject sid [reply] header-size size".
+// Takes the words of "MSG subject sid [reply] size", or of "HMSG subject sid [reply] header-size size".
 function readMessage([operation, subject, , ...rest], payload) {
     const [headerSize] = operation === "HMSG" ? rest.splice(-2) : [0, rest.pop()];
     const fields = decoder.decode(payload.subarray(0, headerSize)).matchAll(/\n([^:\n]+):[ \t]*([^\r\n]*)/g);
@@ -107,7 +108,7 @@ function readMessage([operation, subject, , ...rest], payload) {
     return { subject, data, bytes, headers, reply: rest[0], id, stored: age !== undefined, ageMs: Number(age ?? 0) };
 }
 
-// One WebSocket. <events> has onmessage(sid, message), onrevoked(sid, reason), oninput() and onclose().
+// One WebSocket. <events> has onmessage(sub, message), onrevoked(sub, reason), oninput() and onclose().
 class Connection {
     hasOpened = false;
     error; // why it has ended
@@ -151,8 +152,7 @@ class Connection {
     }
 
     // Sends SET, RENEW or END for a held subject, and resolves like flush().
-    hold(verb, subject, data, headers) {
-        const [head, body] = [writeHeaders(headers), bytesOf(data)];
+    hold(verb, subject, body = bytesOf(), head = bytesOf()) {
         const size = head.length + body.length;
         if (!fitsLine(subject)) return Promise.resolve(errorWith("invalid subject", 400));
         if (size > this.payloadMax) return Promise.resolve(errorWith("the value is too large", 413));
@@ -195,7 +195,8 @@ class Connection {
             const isMessage = words[0] === "MSG" || words[0] === "HMSG";
             const size = isMessage ? lineSize + Number(words.at(-1)) + 2 : lineSize;
             if (size > rest.length) break;
-            if (isMessage) this.#events.onmessage(words[2], readMessage(words, rest.subarray(lineSize, size - 2)));
+            const payload = rest.subarray(lineSize, size - 2);
+            if (isMessage) this.#events.onmessage(this.subs.get(words[2]), readMessage(words, payload));
             else this.#handle(words[0], words.slice(1).join(" "));
             rest = rest.subarray(size);
         }
@@ -217,7 +218,7 @@ class Connection {
             const info = JSON.parse(text);
             this.payloadMax = info.max_payload;
             this.expiresAt = performance.now() + (info.expires_in_ms ?? Infinity);
-            if (info.ldm) this.close(Object.assign(new Error("Lame Duck Mode"), { isPlanned: true }));
+            if (info.ldm) this.close(plannedEnd("Lame Duck Mode"));
         } else if (operation === "-ERR") {
             this.#handleError(text.slice(1, -1));
         }
@@ -228,7 +229,7 @@ class Connection {
         const [, revocation, sid] = reason.match(/^(Permissions Violation for Subscription .*) \(sid "(.+)"\)$/s) ?? [];
         const [, subject, more] = reason.match(/^Permissions Violation for Publish to "([^ ]*)"(.*)$/s) ?? [];
         if (sid) {
-            this.#events.onrevoked(sid, revocation);
+            this.#events.onrevoked(this.subs.get(sid), revocation);
         } else if (subject !== undefined) {
             const status = /rate limit/.test(more) ? 429 : /not stored/.test(more) ? 507 : 403;
             const flush = this.#flushes.find((each) => each.subject === subject && !each.denial);
@@ -336,16 +337,15 @@ class Client {
     #url;
     #connection;
     #subs = new Set();
-    #holds = new Map(); // subject -> { value, tokenNumber, isSent, awaitsLogin, refusal }
+    #holds = new Map(); // subject -> { value, tokenNumber, isSent, awaitsLogin, refusal, change }
     #heldAt = 0; // when they were last renewed
     #publishes = new Map(); // subject -> the last publish that has not ended
     #tokenNumber = 0;
     #fetching; // the running call of token()
     #latest; // { token, number } from the last call
-    #login; // the last of these that a node has accepted, with <expiresAt> and <renewAt>
+    #login; // the last of these that a node has accepted, with <expiresAt>, <renewAt> and <failedRenewals>
     #sentNumber; // of the last login on this connection
     #isRenewing = false;
-    #renewalFailures = 0;
     #renewalTimer;
     #isHidden = false; // the page is in the browser's back/forward cache
     #listeners = new AbortController();
@@ -402,7 +402,7 @@ class Client {
     async publish(subject, data, { headers } = {}) {
         const before = this.#publishes.get(subject);
         const published = this.#prepare(data).finally(() => before).then(() => {
-            if (this.#holds.has(subject)) return this.#changeHold(subject, data, headers);
+            if (this.#holds.has(subject)) return this.#changeHold(this.#holds.get(subject), data, writeHeaders(headers));
             return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
         });
         const ended = published.catch(() => {}).then(() => {
@@ -463,7 +463,7 @@ class Client {
     async #diagnose() {
         try {
             const error = await errorOf(await this.#fetch("subscribe"));
-            if (error.status === 400) return new Error("WebSocket refused: HTTP works, so check the proxy and the network");
+            if (error.status === 400) return new Error("WebSocket refused: check the proxy, the network and allowed_origins");
             return errorWith(`unreachable: ${error.message}`, error.status);
         } catch {
             return new Error("unreachable: natter does not answer, or does not allow the origin of this page");
@@ -539,39 +539,34 @@ class Client {
         return [...this.#subs].filter((sub) => sub.options.as === subject);
     }
 
-    // Each renewal also tries a refused value again.
+    // Each renewal also tries a refused value again. The result goes to the publish() that waits, or else to onrefused.
     async #sendHold(verb, subject, hold) {
-        const [connection, sentNumber] = [this.#connection, this.#sentNumber];
+        const [connection, sentNumber, { change }] = [this.#connection, this.#sentNumber, hold];
         hold.isSent = true;
         hold.awaitsLogin = false;
-        if (hold.value.length === 0) return; // publish() has deleted it
-        const error = await connection.hold(verb, subject, hold.value);
-        if (connection.error || error?.message === hold.refusal) return;
+        if (hold.value.length === 0 && !change) return; // publish() has deleted it
+        const error = await connection.hold(verb, subject, hold.value, change?.headers);
+        if (connection.error) return;
         if (error?.status === 403 && this.#awaitLogin(hold, sentNumber)) {
             hold.isSent = false;
-            return;
+        } else if (change) {
+            change.resolve(error);
+        } else if (error?.message !== hold.refusal) {
+            hold.refusal = error?.message;
+            for (const sub of error ? this.#holdersOf(subject) : []) sub.reportRefusal(subject, error.message);
         }
-        hold.refusal = error?.message;
-        for (const sub of error ? this.#holdersOf(subject) : []) sub.reportRefusal(subject, error.message);
     }
 
-    // Unless the node refuses the new value, the next connection holds it, too. So this waits for that connection.
-    async #changeHold(subject, data, headers) {
-        const hold = this.#holds.get(subject);
+    // Unless the node refuses the new value, later connections hold it, too.
+    async #changeHold(hold, data, headers) {
         const before = hold.value;
-        hold.value = heldValue(data);
-        for (const endAt = performance.now() + RESPONSE_TIMEOUT_MS; this.#holds.get(subject) === hold;) {
-            const connection = this.state === "live" ? this.#connection : undefined;
-            const error = await inTime(connection?.hold("SET", subject, data, headers), "publish()");
-            if (connection && !connection.error) {
-                if (!error) return;
-                hold.value = before;
-                throw error;
-            }
-            if (performance.now() > endAt) throw new Error("publish() has timed out");
-            await new Promise((resolve) => setTimeout(resolve, RETRY_MS_MIN));
-        }
-        throw new Error("the subject is no longer held");
+        Object.assign(hold, { value: heldValue(data), isSent: false });
+        const result = new Promise((resolve) => (hold.change = { headers, resolve }));
+        this.#wake();
+        const error = await inTime(result, "publish()").finally(() => (hold.change = undefined));
+        if (!error) return;
+        hold.value = before;
+        throw error;
     }
 
     // --- tokens
@@ -579,8 +574,9 @@ class Client {
     // All callers share a running call. Without a token, the cookies count.
     #fetchToken() {
         const ask = async (number) => {
-            const { token } = this.#options;
-            return (this.#latest = { token: typeof token === "function" ? await inTime(token(), "token()") : token, number });
+            const source = this.#options.token;
+            const token = typeof source === "function" ? await inTime(source(), "token()") : source;
+            return (this.#latest = { token, number, expiresAt: Infinity, failedRenewals: 0 });
         };
         return (this.#fetching ??= ask(++this.#tokenNumber).finally(() => (this.#fetching = undefined)));
     }
@@ -613,15 +609,13 @@ class Client {
         this.#login = login;
     }
 
-    #setRenewalTimer() {
-        const ms = Math.min(this.#login.renewAt - performance.now() + 1, TIMER_MS_MAX);
+    #renewWhenDue() {
         clearTimeout(this.#renewalTimer);
-        if (this.#canRenew && !this.#isRenewing) this.#renewalTimer = setTimeout(() => this.#wake(), ms);
-    }
-
-    #needsRenewal() {
+        if (!this.#canRenew || this.#isRenewing) return;
         const isAwaited = [...this.#subs, ...this.#holds.values()].some((item) => item.awaitsLogin);
-        return performance.now() >= this.#login.renewAt || (isAwaited && this.#renewalFailures === 0);
+        const ms = this.#login.renewAt - performance.now();
+        if (ms <= 0 || (isAwaited && this.#login.failedRenewals === 0)) this.#renew();
+        else this.#renewalTimer = setTimeout(() => this.#wake(), Math.min(ms + 1, TIMER_MS_MAX));
     }
 
     // A browser sends cookies only when a WebSocket opens. If anything fails, the old token serves as long as it can.
@@ -634,12 +628,11 @@ class Client {
             if (login.token) {
                 await this.#logIn(login);
             } else {
-                this.#login = Object.assign(login, { expiresAt: Infinity });
-                connection.close(Object.assign(new Error("the login needs new cookies"), { isPlanned: true }));
+                this.#login = login;
+                connection.close(plannedEnd("the login needs new cookies"));
             }
-            this.#renewalFailures = 0;
         } catch {
-            old.renewAt = performance.now() + retryMs(QUICK_RETRIES + ++this.#renewalFailures);
+            old.renewAt = performance.now() + retryMs(QUICK_RETRIES + ++old.failedRenewals);
             for (const sub of this.#subs) if (sub.awaitsLogin) sub.begin();
         } finally {
             this.#isRenewing = false;
@@ -651,7 +644,7 @@ class Client {
 
     #follow(event) {
         if (event !== "online") this.#isHidden = event === "pagehide";
-        if (this.#isHidden) this.#connection?.close(Object.assign(new Error("the page is hidden"), { isPlanned: true }));
+        if (this.#isHidden) this.#connection?.close(plannedEnd("the page is hidden"));
         else if (event === "online") this.#connection?.probe();
         this.#wake(true);
     }
@@ -671,17 +664,13 @@ class Client {
 
     #open() {
         const url = new URL("subscribe", this.#url).href.replace("http", "ws");
-        const connection = new Connection(new (this.#options.WebSocket ?? WebSocket)(url), {
-            onmessage: (sid, message) => this.#take(connection.subs.get(sid), message),
-            onrevoked: (sid, reason) => {
-                const sub = connection.subs.get(sid);
-                if (sub?.sid) this.#refuse(sub, reason, this.#sentNumber);
-            },
+        this.#heldAt = performance.now();
+        return new Connection(new (this.#options.WebSocket ?? WebSocket)(url), {
+            onmessage: (sub, message) => this.#take(sub, message),
+            onrevoked: (sub, reason) => sub?.sid && this.#refuse(sub, reason, this.#sentNumber),
             oninput: () => this.#oninput(),
             onclose: () => this.#wake(),
         });
-        this.#heldAt = performance.now();
-        return (this.#connection = connection);
     }
 
     // Makes one connection, and returns how it has ended.
@@ -691,15 +680,14 @@ class Client {
         try {
             const login = isReused ? this.#login : await this.#fetchToken();
             if (this.state === "closed" || this.#isHidden) return {};
-            connection = this.#open();
+            connection = this.#connection = this.#open();
             await this.#logIn(login);
             liveAt = performance.now();
             this.#setState("live");
             while (!connection.error) {
                 const change = this.#nextChange();
                 this.#sendNew();
-                if (this.#canRenew && !this.#isRenewing && this.#needsRenewal()) this.#renew();
-                this.#setRenewalTimer();
+                this.#renewWhenDue();
                 await change;
             }
             throw connection.error;
