@@ -41,11 +41,14 @@ natter.subscribe(`notify.${me}.*`, ({ subject, data, ageMs }) => {
 // --- Rooms
 
 let room, subscription;
+const answers = new Map(); // subject -> the function that stops watching it
 
 function enterRoom() {
   room = location.hash.slice(1) || 'lobby';
   for (const link of $('nav').children) link.ariaCurrent = link.text === room;
   subscription?.close();
+  for (const stop of answers.values()) stop();
+  answers.clear();
   $('#chat').replaceChildren();
   subscription = natter.subscribe(`room.${room}.>`, {
     last: 1000,
@@ -55,14 +58,35 @@ function enterRoom() {
 }
 
 function showMessage({ subject, data, ageMs }) {
-  const [, , sender, answerId] = subject.split('.');
-  if (!answerId) return $('#chat').append(newItem(sender, data, ageMs));
+  const sender = subject.split('.')[2];
+  if (sender !== 'bot') return $('#chat').append(newItem(sender, data, ageMs));
 
-  const { number, word, isLast } = JSON.parse(data);
-  const item = document.getElementById(answerId) ?? $('#chat').appendChild(newItem(sender, '', ageMs));
-  if (number <= item.lastNumber) return; // the backend has repeated this word
-  Object.assign(item, { id: answerId, lastNumber: number, ariaBusy: !isLast });
-  item.querySelector('p').append(`${word} `);
+  if (answers.has(data)) return; // the bot sends the subject of its answer, and may repeat it
+  const item = $('#chat').appendChild(newItem(sender, '', ageMs));
+  const show = (text, state) => {
+    Object.assign(item, { className: state, ariaBusy: state === 'writing' });
+    item.querySelector('p').textContent = text;
+  };
+  show('', 'writing');
+  answers.set(data, watchAnswer(data, show));
+}
+
+function watchAnswer(subject, show) { // calls show(text, state), and returns a function that stops
+  const parts = [];
+  let text = '', next = 0, timer;
+  const expectMore = () => { clearTimeout(timer); timer = setTimeout(() => show(text, 'incomplete'), 15_000); };
+  const stop = () => { clearTimeout(timer); subscription.close(); };
+  const subscription = natter.subscribe(subject, ({ data }) => {
+    const { number, part, whole } = JSON.parse(data);
+    if (whole !== undefined) { stop(); return show(whole, 'done'); }
+    parts[number] = part;
+    if (number !== next) return; // it is early, or a repeat
+    while (next in parts) text += parts[next++];
+    show(text, 'writing');
+    expectMore();
+  });
+  expectMore();
+  return stop;
 }
 
 addEventListener('hashchange', enterRoom);

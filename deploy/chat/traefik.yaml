@@ -1,8 +1,10 @@
 # `run` replaces the words between two @.
 http:
   routers:
-    natter: { service: natter, rule: "Path(`/natter.js`) || Path(`/subscribe`) || PathPrefix(`/publish/`)" }
+    natter: { service: natter, rule: 'PathRegexp(`^/(natter\.js|subscribe|publish)(/|$)`)', middlewares: [ retry ] }
     backend: { service: backend, rule: "PathPrefix(`/`)" }
+  middlewares:
+    retry: { retry: { attempts: 20 } }
   services:
     natter:
       loadBalancer:

@@ -339,6 +339,9 @@ if(NOT NATTER_SANITIZE)
     natter_add_test(system/page/guide LABELS system docs slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             ${CMAKE_CURRENT_SOURCE_DIR}/page/run guide.test.js)
+    natter_add_test(system/page/production LABELS system docs slow
+        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+            ${CMAKE_CURRENT_SOURCE_DIR}/page/run production.test.js)
     natter_add_test(system/page/clients LABELS system lookupd slow
         COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
             NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>

@@ -13,10 +13,10 @@ const { ROOT, startExample, startLink } = require('./chat_example');
 const PROXIES = ['nginx', 'caddy', 'traefik'];
 const KEEP = 1000; // of each subject, in node.conf
 const GRACE_MS = 15_000; // in node.conf
-const LIFETIME_MS = 60_000; // of a stream that holds presence
+const SILENCE_MS = 60_000; // a node closes a silent page within this time
 const ANSWER = fs.readFileSync(`${ROOT}/deploy/chat/backend`, 'utf8').match(/"""(.*)"""/s)[1].replaceAll('\n', ' ');
 // Nodes die, and on a busy machine a token can expire before it is used.
-const FAILED_REQUEST = /ERR_INCOMPLETE_CHUNKED_ENCODING|ERR_CONNECTION_|ERR_EMPTY_RESPONSE|status of (401|50[023])/;
+const FAILED_REQUEST = /WebSocket connection to|ERR_CONNECTION_|ERR_EMPTY_RESPONSE|status of (40[01]|50[023])/;
 
 let browser;
 before(async () => { browser = await openBrowser({ throttlesHiddenTabs: true }); });
@@ -76,7 +76,7 @@ const nodeOf = (nodes, name) => until(async () => {
         if (JSON.stringify(await node.ask('connz?subs=1')).includes(`notify.${name}.`)) return node;
     }
     return undefined;
-}, `a node has the stream of ${name}`);
+}, `a node has the connection of ${name}`);
 
 // Publishes numbered messages at <node>, one after another, until stop() or until the node is dead. It repeats none,
 // and never publishes more than the nodes keep. <sent> has the texts that a node has confirmed.
@@ -152,7 +152,7 @@ async function chat(t) {
     });
 
     await t.test('nobody writes or reads as another person', async () => {
-        for (const subject of ['room.lobby.ann', 'room.lobby.bot.1', 'room.staff.eve', 'notify.bob.ann', 'online.ann'])
+        for (const subject of ['room.lobby.ann', 'room.lobby.bot', 'answer.lobby.1', 'room.staff.eve', 'notify.bob.ann', 'online.ann'])
             assert.equal((await fetchAs(example, 'eve', `${example.url}/publish/${subject}`, 'forged')).status, 403, subject);
         for (const query of ['subject=notify.bob.*', 'subject=notify.*.*', 'subject=online.*&presence=online.dan'])
             assert.equal((await fetchAs(example, 'eve', `${example.url}/subscribe?${query}`)).status, 403, query);
@@ -202,23 +202,21 @@ async function killNodeOfPage(t, delaysMs, choose) {
 
 async function leaveDuringReconnect(t) {
     const example = await startExample(t);
-    const ann = await openChat(example, 'ann');
+    const port = Number(new URL(example.url).port), network = await startLink(t, port);
+    const ann = await openChat({ url: `http://${network.address}` }, 'ann');
     const bob = await openChat(example, 'bob');
     await seesOnline(ann, ['ann', 'bob']);
     const hasPeople = (node, count) => eventually(async () => ((await node.ask('varz')).natter.last_values?.values ?? 0) === count);
     for (const node of example.nodes) await hasPeople(node, 2);
 
-    let release;
-    const released = new Promise((resolve) => { release = resolve; });
-    await ann.page.setRequestInterception(true);
-    ann.page.on('request', (request) => released.then(() => request.continue()));
+    network.to = undefined;
     const victim = await nodeOf(example.nodes, 'ann');
     await victim.stop('SIGKILL');
     await ann.sees('reconnecting', '#state');
     await close(bob);
     for (const node of example.nodes.filter((other) => other !== victim)) await hasPeople(node, 0);
 
-    release();
+    network.to = port;
     await ann.sees('Logged in as ann', '#state');
     await seesOnline(ann, ['ann']);
     await close(ann);
@@ -229,7 +227,7 @@ async function loseNetwork(t, proxy) {
     const hidden = await openChat(example, 'ann');
     await hidden.newTab();
     await until(() => hidden.evaluate(() => document.hidden), 'the tab is hidden');
-    const firstHoldEnds = pause(LIFETIME_MS + GRACE_MS + 1000);
+    const silenceWouldShow = pause(SILENCE_MS + GRACE_MS + 1000);
     const network = await startLink(t, Number(new URL(example.url).port));
     const phone = await openChat({ url: `http://${network.address}` }, 'bob');
     await seesOnline(hidden, ['ann', 'bob']);
@@ -237,9 +235,9 @@ async function loseNetwork(t, proxy) {
 
     network.isBlackHole = true;
     const begun = Date.now();
-    await seesOnline(hidden, ['ann'], 90_000);
+    await seesOnline(hidden, ['ann'], SILENCE_MS + GRACE_MS);
     t.diagnostic(`offline after ${Date.now() - begun} ms`);
-    await firstHoldEnds;
+    await silenceWouldShow;
     assert.deepEqual(await lists(), [['ann']]);
     assert.ok(await hidden.evaluate(() => document.hidden));
     await phone.sees('reconnecting', '#state');
@@ -260,7 +258,7 @@ function keepAsking({ url }, tab) {
     return () => { isStopped = true; return done; };
 }
 
-const seesAnswers = (tab, count) => eventually(() => tab.evaluate((count) => document.querySelectorAll('[aria-busy=false]').length >= count, count), `answer ${count} is complete`, 2 * TIMEOUT_MS);
+const seesAnswers = (tab, count) => eventually(() => tab.evaluate((count) => document.querySelectorAll('.done').length >= count, count), `answer ${count} is complete`, 2 * TIMEOUT_MS);
 
 async function reloadUpdateAndKill(t, proxy) {
     const example = await startExample(t, proxy, 10);
@@ -290,8 +288,6 @@ async function reloadUpdateAndKill(t, proxy) {
         await node.startAgain(t);
     }
     for (const tab of [ann, bob]) assert.deepEqual(await textsOf(tab, 'Note'), [], 'an update causes no gap');
-    // nginx avoids a node for ten seconds after an error.
-    await eventually(async () => (await nodes[2].ask('varz')).total_connections > 0, 'the proxy uses the last node again');
 
     await ann.page.waitForSelector('[aria-busy=true]', { timeout: TIMEOUT_MS });
     await stop(await nodeOf(nodes, 'ann'), 'SIGKILL');
@@ -313,7 +309,7 @@ async function reloadUpdateAndKill(t, proxy) {
 // These tests mostly wait, so several run side by side.
 describe('the chat', { concurrency: true }, () => {
     for (const proxy of PROXIES)
-        it(`${proxy}: a person without a network is offline within 90 s, and a hidden tab stays online`, (t) => loseNetwork(t, proxy));
+        it(`${proxy}: a person without a network is offline within 75 s, and a hidden tab stays online`, (t) => loseNetwork(t, proxy));
 
     describe('meanwhile', { concurrency: 1 }, () => {
         describe('with tokens of an hour', { concurrency: 3 }, () => {

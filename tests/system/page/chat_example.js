@@ -35,7 +35,8 @@ async function startLink(t, port) {
         }
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    link.close = () => { server.close(); sockets.forEach((socket) => socket.destroy()); };
+    link.cut = () => sockets.forEach((socket) => socket.destroy());
+    link.close = () => { server.close(); link.cut(); };
     t.after(link.close);
     return Object.assign(link, { address: `127.0.0.1:${server.address().port}` });
 }

@@ -2,29 +2,20 @@
 // The configuration and the pages of docs/guides/browsers.md and README.md, as they are written there.
 
 const assert = require('node:assert/strict');
-const { createHmac } = require('node:crypto');
+const { spawnSync } = require('node:child_process');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
 const { pipeline } = require('node:stream');
 const { after, before, test } = require('node:test');
-const { freePort, newFolder, pause, programs, startProcess, until } = require('../../harness');
+const { dial, freePort, newFolder, pause, programs, startProcess, until } = require('../../harness');
 const { openBrowser } = require('./browser');
+const { SECRET, blocks, sign } = require('./guide');
 const { dependencies } = require('./package.json');
-
-const GUIDE = fs.readFileSync(`${__dirname}/../../../docs/guides/browsers.md`, 'utf8');
-const SECRET = 'a secret of at least thirty-two bytes';
-const blocks = (language) => [...GUIDE.matchAll(/^```(\w+)\n(.*?)^```/gms)].filter((block) => block[1] === language).map((block) => block[2]);
 
 let browser;
 before(async () => { browser = await openBrowser(); });
 after(() => browser?.close());
-
-function sign(seconds) {
-    const claims = { sub: 'ann', rooms: [7, 8], exp: Math.ceil(Date.now() / 1000) + seconds };
-    const text = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
-    return `${text}.${createHmac('sha256', SECRET).update(text).digest('base64url')}`;
-}
 
 const withLocalPackages = (html) => html.replace(/https:\/\/unpkg\.com\/(.+?)@([\d.]+)/g, (_, name, version) => {
     assert.equal(version, dependencies[name]);
@@ -59,14 +50,26 @@ async function startSite(t, html) {
             request.pipe(http.request({ host: '127.0.0.1', port, path, method, headers }, pass).on('error', () => response.destroy()));
         }
     });
+    const sockets = [];
+    server.on('upgrade', ({ url, headers }, socket) => {
+        sockets.push(socket.on('error', () => {}));
+        if (isDown) {
+            refusals++;
+            return socket.end('HTTP/1.1 502 Down\r\n\r\n');
+        }
+        const node = dial(port);
+        node.write(`GET ${url} HTTP/1.1\r\n${Object.entries(headers).map((field) => `${field.join(': ')}\r\n`).join('')}\r\n`);
+        pipeline(socket, node, socket, () => {});
+    });
+    const cut = () => { server.closeAllConnections(); sockets.forEach((socket) => socket.destroy()); };
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    t.after(() => { server.close(); server.closeAllConnections(); });
+    t.after(() => { server.close(); cut(); });
 
     return Object.assign(site, {
         async open() {
             const tab = await browser.open(`http://127.0.0.1:${server.address().port}/`);
             // htmx logs the event of each error.
-            tab.expectErrors(/net::ERR_|status of (401|502)|^(JSHandle@object|\[object Event\])/);
+            tab.expectErrors(/net::ERR_|WebSocket connection to|status of (400|401|502)|^(JSHandle@object|\[object Event\])/);
             return tab;
         },
         async publish(subject, body) {
@@ -75,7 +78,7 @@ async function startSite(t, html) {
         },
         async duringOutage(act) {
             isDown = true;
-            server.closeAllConnections();
+            cut();
             await until(() => refusals > 0, 'the page gets 502');
             await act();
             isDown = false;
@@ -138,8 +141,19 @@ test('the page of the README, opened as a file, shows kept and live messages', a
     await publish('first');
     await publish('second');
     const tab = await browser.open(`file://${folder}/news.html`);
-    tab.expectErrors(/net::ERR_/); // the node stops before the tab closes
+    tab.expectErrors(/net::ERR_|WebSocket connection to/); // the node stops before the tab closes
     await tab.sees('first\nsecond');
     await publish('<b>third</b>');
     await tab.sees('first\nsecond\n<b>third</b>');
+});
+
+test('the types of the script pass strict TypeScript, also with the package ws', () => {
+    const folder = newFolder();
+    fs.symlinkSync(`${__dirname}/node_modules`, `${folder}/node_modules`);
+    fs.writeFileSync(`${folder}/page.mts`, `import WebSocket from 'ws';
+        import { connect } from '${__dirname}/../../../node/protocols/http/script/natter.js';
+        connect({ WebSocket }).subscribe('a', { after: new Headers().get('Nats-Event-Id') }, (message) => JSON.parse(message.data));`);
+    const args = ['--strict', '--noEmit', '--skipLibCheck', '--module', 'nodenext', '--types', 'node', 'page.mts'];
+    const { status, stdout } = spawnSync('node_modules/.bin/tsc', args, { cwd: folder, encoding: 'utf8' });
+    assert.equal(status, 0, stdout);
 });

@@ -1,0 +1,232 @@
+'use strict';
+// docs/guides/browsers.md in a cluster: the lines for each proxy, the streamed answer, and the script in Chromium.
+
+const assert = require('node:assert/strict');
+const fs = require('node:fs');
+const { after, before, describe, it } = require('node:test');
+const WebSocket = require('ws');
+const { TIMEOUT_MS, clusterBlock, freePort, newFolder, pause, startNode, startProcess, until } = require('../../harness');
+const { openBrowser } = require('./browser');
+const { ROOT, startLink } = require('./chat_example');
+const { SECRET, blocks, sign } = require('./guide');
+
+const PAGES = Number(process.env.NATTER_PAGES ?? 50);
+const WATCH_ANSWER = blocks('js').at(-1);
+
+// It logs in with the cookie, and shows the answer whose subject is in the fragment of its URL.
+const PAGE = `<link rel="icon" href="data:,"><output></output><main></main><a>next</a>
+    <script src="react.js"></script><script src="react-dom.js"></script>
+    <script type="module">
+        import { connect } from '/natter.js';
+        const { StrictMode, createElement, useEffect, useState } = React;
+        window.natter = connect({ onstate: (state) => { document.querySelector('output').value = state; } });
+        ${WATCH_ANSWER}
+        ${blocks('jsx')[0]}
+        function Answer({ subject }) {
+            const { text, state } = window.answer = useAnswer(subject);
+            return state + ': ' + text.slice(-20);
+        }
+        const root = ReactDOM.createRoot(document.querySelector('main'));
+        onhashchange = () => root.render(createElement(StrictMode, {}, createElement(Answer, { subject: location.hash.slice(1) })));
+        onhashchange();
+        onpageshow = ({ persisted }) => { window.wasCached = persisted; };
+        document.querySelector('a').href = '?' + Math.random() + location.hash;
+    </script>`;
+
+// For each proxy: the language of its block in the guide, the file around these lines, and its arguments.
+const PROXIES = {
+    nginx: {
+        language: 'nginx',
+        file: (lines, port) => `daemon off; master_process off; pid pid; events { worker_connections ${1000 + 4 * PAGES}; }
+            http { access_log off; ${['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path tmp;`).join('')}
+            ${lines.replace('listen 80', `root .; listen 127.0.0.1:${port}`)} }`,
+        args: (file) => ['-p', '.', '-c', file, '-e', 'stderr'],
+    },
+    haproxy: {
+        language: 'haproxy',
+        file: (lines, port) => lines.replace('bind :80', `bind 127.0.0.1:${port}`),
+        args: (file) => ['-f', file],
+    },
+    caddy: {
+        language: 'caddyfile',
+        file: (lines, port) => `{\nadmin off\n}\n${lines.replace(':80 {', `:${port} {\nbind 127.0.0.1`)}`,
+        args: (file) => ['run', '--adapter', 'caddyfile', '--config', file],
+    },
+    traefik: {
+        language: 'yaml',
+        file: (lines) => lines,
+        args: (file, port) => [`--entrypoints.web.address=127.0.0.1:${port}`, '--global.checknewversion=false',
+            `--providers.file.filename=${file}`, '--providers.file.watch=false'],
+    },
+};
+
+const isReady = (node) => until(async () => (await node.page('routez')).num_routes === 1 && (await node.fetch('readyz')).ok);
+
+// Two nodes behind a proxy, and the guide's backend. nginx also serves PAGE.
+async function startSite(t, proxy = 'nginx') {
+    const folder = newFolder(), nodes = [];
+    fs.writeFileSync(`${folder}/token.secret`, SECRET);
+    fs.writeFileSync(`${folder}/index.html`, PAGE);
+    for (const name of ['react', 'react-dom']) fs.symlinkSync(`${__dirname}/node_modules/${name}/umd/${name}.development.js`, `${folder}/${name}.js`);
+    const rules = blocks('conf')[0].replace(/^websocket.*/, 'drain_timeout: 25s')
+        .replace('token.secret', `"${folder}/token.secret"`).replace('authorization {', '$& timeout: 45');
+    const routes = [await freePort(), await freePort()];
+    for (const routePort of routes)
+        nodes.push(await startNode(rules + clusterBlock({ routePort }, routes), 'no_tls: true, http: true, token_cookie: token', { killAfter: t }));
+    for (const node of nodes) await isReady(node);
+
+    const { language, file, args } = PROXIES[proxy], port = await freePort(), url = `http://127.0.0.1:${port}`;
+    const lines = blocks(language)[0].replace(/10\.0\.0\.(\d):8080/g, (_, n) => `127.0.0.1:${nodes[n - 1].websocketPort}`);
+    fs.writeFileSync(`${folder}/proxy.${language}`, file(lines, port));
+    startProcess(t, proxy, args(`proxy.${language}`, port), { cwd: folder, env: { ...process.env, XDG_CONFIG_HOME: folder, XDG_DATA_HOME: folder } });
+    await until(async () => (await (await fetch(`${url}/natter.js`)).text()).includes('connect'), `${proxy} serves the script`);
+    return { url, port, nodes, ...new Function('NATTER_URL', `${blocks('mjs')[0]} return { publish, streamAnswer };`)(url) };
+}
+
+async function restart(node, signal) {
+    node.signal(signal);
+    await until(() => !fs.existsSync(`/proc/${node.pid}`), 'the node ends');
+    await node.startAgain();
+    await isReady(node);
+}
+
+async function updateWithIdlePages(t, proxy) {
+    const { connect } = await import(`${ROOT}/node/protocols/http/script/natter.js`);
+    const { url, nodes, publish } = await startSite(t, proxy);
+    const refusals = [], got = [];
+    const pages = Array.from({ length: PAGES }, (_, i) => connect({ url, WebSocket: class extends WebSocket {
+        constructor(address) {
+            super(address, { origin: url, headers: { cookie: `token=${sign(3600, `person${i}`)}` } });
+            this.on('error', ({ message }) => /response: 50[234]/.test(message) && refusals.push(message));
+        }
+    } }));
+    t.after(() => pages.forEach((page) => page.close()));
+    for (const page of pages) page.subscribe('room.7.>', ({ data }) => got.push(data));
+    await until(() => pages.every(({ state }) => state === 'live'));
+
+    for (const signal of ['SIGTERM', 'SIGINT']) { // with and without a drain
+        for (const node of nodes) await restart(node, signal);
+    }
+    const updatedAt = Date.now();
+    await until(() => pages.every(({ state }) => state === 'live'));
+    t.diagnostic(`${PAGES} pages are live ${Date.now() - updatedAt} ms after the update`);
+    await publish({ subject: 'room.7.bob', data: 'hello' });
+    await until(() => got.length === PAGES);
+    assert.equal(refusals.length, 0, `${refusals.length} times: ${refusals[0]}`);
+}
+
+let browser;
+before(async () => { browser = await openBrowser(); });
+after(() => browser?.close());
+
+async function openPage(t, url, subject = 'answer.7.1') {
+    const tab = await (await browser.newProfile(/WebSocket connection to|Failed to load.*subscribe/))();
+    t.after(() => tab.page.browserContext().close());
+    await tab.page.browserContext().setCookie({ name: 'token', value: sign(3600), domain: '127.0.0.1', httpOnly: true });
+    await tab.page.goto(`${url}/#${subject}`, { timeout: TIMEOUT_MS });
+    await tab.sees('live', 'output');
+    return tab;
+}
+
+const publishPart = (site, number, part) => site.publish({ subject: 'answer.7.1', data: JSON.stringify({ number, part }) });
+
+async function streamLongAnswer(t) {
+    const site = await startSite(t);
+    const words = Array.from({ length: 5000 }, (_, i) => `wörd${i} `);
+    const tabs = [await openPage(t, site.url)];
+    const addTab = async () => tabs.push(await openPage(t, site.url));
+    async function allShowTheAnswer(state) {
+        for (const tab of tabs) {
+            await tab.sees(new RegExp(`^(${state}).*rd4999`), 'main');
+            assert.equal(await tab.evaluate(() => window.answer.text), words.join(''));
+        }
+    }
+    async function stall(node) {
+        node.signal('SIGSTOP');
+        await pause(2000);
+        node.signal('SIGCONT');
+    }
+    const [a, b] = site.nodes;
+    const events = [() => restart(a, 'SIGTERM'), () => restart(b, 'SIGTERM'), addTab, () => restart(a, 'SIGKILL'),
+        () => stall(b), () => tabs[0].page.reload({ timeout: TIMEOUT_MS }), () => stall(a), () => restart(b, 'SIGKILL')];
+
+    // Each event has its share of the words, which come slowly as long as it lasts.
+    async function* write() {
+        const share = words.length / events.length;
+        for (const [i, event] of events.entries()) {
+            const ended = event();
+            for (const word of words.slice(i * share, (i + 1) * share)) yield Promise.race([ended, pause(15)]).then(() => word);
+            await ended;
+        }
+        await addTab();
+        await allShowTheAnswer('writing|incomplete'); // from its parts alone
+    }
+    await site.streamAnswer('answer.7.1', write());
+    await addTab();
+    await allShowTheAnswer('done');
+    const kept = await fetch(`${site.url}/subscribe?subject=answer.7.1&until=now`, { headers: { cookie: `token=${sign(3600)}` } });
+    assert.equal((await kept.text()).match(/"subject"/g).length, 1);
+}
+
+async function missParts(t) {
+    assert.ok(fs.readFileSync(`${ROOT}/deploy/chat/chat.js`, 'utf8').includes(WATCH_ANSWER), 'the chat has the same code');
+    const site = await startSite(t);
+    for (const number of [1, 0, 0, 3]) await publishPart(site, number, 'abcd'[number]);
+    const tab = await openPage(t, site.url), expired = await openPage(t, site.url, 'answer.7.0');
+    await tab.sees(/^incomplete: ab$/, 'main');
+    await expired.sees(/^incomplete:$/, 'main');
+    await publishPart(site, 2, 'c');
+    await tab.sees('writing: abcd', 'main');
+    await expired.evaluate(() => { location.hash = 'answer.7.1'; });
+    await expired.sees('writing: abcd', 'main');
+}
+
+async function followLinks(t) {
+    const site = await startSite(t);
+    await publishPart(site, 0, 'a');
+    const tab = await openPage(t, site.url);
+    for (let i = 0; i < 7; i++) {
+        await Promise.all([tab.page.waitForNavigation({ timeout: TIMEOUT_MS }), tab.page.click('a')]);
+        await tab.sees(': a', 'main');
+    }
+    const lists = () => Promise.all(site.nodes.map((node) => node.page('connz')));
+    await until(async () => (await lists()).flatMap(({ connections }) => connections).filter(({ lang }) => lang === 'natter.js').length === 1);
+    await publishPart(site, 1, 'b');
+    await tab.evaluate(() => history.back());
+    await until(() => tab.evaluate(() => window.wasCached), 'the page comes from the cache');
+    await tab.sees(': ab', 'main');
+}
+
+async function comeOnline(t) {
+    const site = await startSite(t), network = await startLink(t, site.port);
+    const tab = await openPage(t, `http://${network.address}`);
+    await tab.evaluate(() => { Math.random = () => 1e5; }); // the delay before the next attempt becomes hours
+    network.cut();
+    await tab.sees('reconnecting', 'output');
+    await publishPart(site, 0, 'missed');
+    await tab.evaluate(() => dispatchEvent(new Event('online'))); // Chromium needs a real network for that
+    await tab.sees('missed', 'main');
+}
+
+// Browsers send a cookie to all ports of its host.
+async function useForeignOrigin(t) {
+    const site = await startSite(t);
+    const tab = await openPage(t, site.url);
+    const firstState = (token) => tab.evaluate(async (url, token) => {
+        const { connect } = await import('/natter.js');
+        return new Promise((onstate) => connect({ url, token, onstate }).subscribe('room.7.>', () => {}));
+    }, `http://127.0.0.1:${site.nodes[0].websocketPort}`, token);
+    await tab.evaluate(() => window.natter.publish('room.7.ann', 'with the cookie'));
+    assert.equal(await firstState(sign(3600)), 'live');
+    assert.equal(await firstState(), 'unauthorized');
+}
+
+describe('the guide in production', { concurrency: 4 }, () => {
+    it('an answer of 5,000 words is right in old and new tabs, through an update, kills and stalls', streamLongAnswer);
+    for (const proxy of Object.keys(PROXIES))
+        it(`${proxy} refuses no idle page during a quick update`, (t) => updateWithIdlePages(t, proxy));
+    it('a page places parts by number, and says if an answer is incomplete', missParts);
+    it('a page in the back/forward cache has no connection, and catches up when it returns', followLinks);
+    it('a page reconnects as soon as its browser is online', comeOnline);
+    it('a page of another origin logs in with a token, but not with the cookie', useForeignOrigin);
+});
