@@ -5,13 +5,14 @@
  * ordered at random, so many clients asking at once spread evenly. Nodes that are draining or
  * tombstoned, or that name no usable client URL (client_url.h), are never picked. Nodes whose load
  * has reached their max_connections come last, and so do those without memory for new clients.
+ * Nodes that are split off, or are not heard, are picked only if there is no other.
  *
  * If the request names no cluster, the cluster with the most nodes is used, and the first by
  * name among equals. That choice does not depend on the load, so clients always end up in the
  * same cluster.
  *
  * Threads   The registry's thread.
- * Memory    Allocates nothing. Each call looks at every member once. */
+ * Memory    Allocates nothing. Each call looks at every member once, and calls split_mark(). */
 #ifndef NATTER_LOOKUPD_REGISTRY_CHOICE_CHOICE_H
 #define NATTER_LOOKUPD_REGISTRY_CHOICE_CHOICE_H
 

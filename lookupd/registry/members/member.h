@@ -48,6 +48,7 @@ struct member {
     struct load_routes routes;
     uint64_t apart_since_wall_ns; /* since when it misses a route; 0: it does not */
     const struct member *part;    /* set by split_find() */
+    bool is_split_off;            /* see split_mark() */
     uint64_t mark;                /* see member_mark() */
     struct condition condition;
     json_t *depths; /* by "cluster account subject group": see lost_nodes.h; may be NULL */
@@ -102,6 +103,9 @@ void member_set_routes(struct member *member, const struct load_routes *routes);
 /* Whether the node has been registered for half a minute without a load report. Its system account
  * is probably not the one that the daemon uses. */
 bool member_lacks_load(const struct member *member);
+
+/* False once a PING is a second late. */
+bool member_is_heard(const struct member *member);
 
 /* The number of clients connected to this node or on their way there. */
 uint64_t member_expected_connections(const struct member *member);

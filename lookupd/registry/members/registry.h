@@ -142,6 +142,7 @@ struct registry {
     struct registry_watcher *watcher; /* or NULL */
     struct timers timers;             /* one for each session, and tombstones_end */
     bool is_gate_hidden;              /* some nodes ignore our gate: see registration_show_gate() */
+    uint64_t split_due_ns;            /* see split_mark() */
     struct registry_counts counts;
     struct refused_logins refused_logins;
     bool has_had_ready_node;         /* stays true: see registry_lacks_usable_node() */

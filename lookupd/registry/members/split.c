@@ -81,3 +81,29 @@ bool split_find(struct registry *registry)
         is_split = m->part == m && has_other_part(registry, m);
     return is_split;
 }
+
+static uint32_t count_part(const struct registry *registry, const struct member *part)
+{
+    uint32_t count = 0;
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next)
+        count += m->part == part && member_is_heard(m);
+    return count;
+}
+
+void split_mark(struct registry *registry)
+{
+    bool is_split;
+
+    if (registry->now_ns < registry->split_due_ns)
+        return;
+    registry->split_due_ns = registry->now_ns + CLOCK_NS_A_SECOND;
+    is_split = split_find(registry);
+    for (struct member *m = registry->members; m != NULL; m = m->next) {
+        const struct member *other = is_split && m->part != NULL ? registry->members : NULL;
+
+        for (m->is_split_off = false; other != NULL && !m->is_split_off; other = other->next)
+            m->is_split_off = other->part == other && member_may_meet(other, m) &&
+                              count_part(registry, other) > count_part(registry, m->part);
+    }
+}

@@ -22,4 +22,7 @@ void split_note(struct registry *registry, struct member *member);
  * the square of the number of nodes, but only while some node misses another one. False if no cluster is split. */
 bool split_find(struct registry *registry);
 
+/* Sets member->is_split_off if its cluster has a larger part. Further calls within a second do nothing. */
+void split_mark(struct registry *registry);
+
 #endif

@@ -64,6 +64,42 @@ Test(choice, least_loaded_node_comes_first)
     cr_expect_str_eq(choose(CHOICE_MAX), "b c a");
 }
 
+Test(choice, silent_node_is_chosen_only_if_there_is_no_other)
+{
+    struct server *b = server_registers("b");
+
+    server_registers("a")->is_silent = true;
+    pass((double)fixture.options.ping_interval_ns / 1e9 + 1.5);
+    cr_expect_str_eq(choose(3), "b");
+    server_leaves(b);
+    cr_expect_str_eq(choose(3), "a");
+}
+
+static void reports_routes(struct server *server, unsigned clients, const char *routes)
+{
+    const char *json =
+        text_of("{\"server\":{\"id\":\"%s\"},\"statsz\":{\"connections\":%u,\"routes\":[%s]}}",
+                server->id, clients, routes);
+
+    says(server, "RMSG $SYS $SYS.SERVER.%s.STATSZ %zu\r\n%s\r\n", server->id, strlen(json), json);
+}
+
+Test(choice, node_that_is_split_off_gets_no_clients)
+{
+    struct server *a = server_registers("a");
+    struct server *b = server_registers("b");
+    struct server *c = server_registers("c");
+
+    pass(11);
+    reports_routes(a, 0, "");
+    reports_routes(b, 10, "{\"name\":\"name-c\"}");
+    reports_routes(c, 20, "{\"name\":\"name-b\"}");
+    cr_expect_str_eq(choose(3), "b c");
+    reports_routes(a, 0, "{\"name\":\"name-b\"}");
+    pass(1);
+    cr_expect_str_eq(choose(3), "a b c");
+}
+
 Test(choice, chooses_nothing_without_nodes)
 {
     cr_expect_str_eq(choose(3), "");
