@@ -236,14 +236,18 @@ static void on_loop_sleep(struct ev_loop *loop, ev_prepare *watcher, int events)
 {
     struct server *server = watcher->data;
     const struct directory *directory = &server->instances.directory;
+    const struct directory_query healthy = {.statuses = DIRECTORY_HEALTHY};
     uint64_t due_ns = min_of(registry_next_due(&server->registry), server->balance_due_ns);
     uint64_t now_ns = server->registry.now_ns;
     double seconds = due_ns <= now_ns ? 0 : (double)(due_ns - now_ns) / 1e9;
 
     (void)events;
+    if (directory->is_known || now_ns >= server->registry.started_ns + INSTANCES_LATE_NODES_NS)
+        dns_port_serve(server->dns);
     server->process.lacks_dns_answers =
         server->dns != NULL &&
-        (!directory->is_known || server->registry.member_count + directory->instance_count == 0);
+        (!directory->is_known || (server->registry.members == NULL &&
+                                  !directory_instances(directory, &healthy, NULL, NULL)));
     ev_timer_stop(loop, &server->due);
     ev_timer_set(&server->due, seconds < IDLE_SECONDS ? seconds : IDLE_SECONDS, 0.);
     ev_timer_start(loop, &server->due);

@@ -41,7 +41,7 @@ struct dns_port {
     unsigned tcp_turn; /* of the loop, in which TCP queries have taken <tcp_ns> */
     uint64_t tcp_ns;
     ev_io udp[LISTENER_SOCKETS_MAX];
-    size_t udp_count;
+    size_t udp_count; /* 0: it does not serve yet */
     struct datagram datagrams[BATCH];
     char tcp_answer[NS_INT16SZ + NS_MAXMSG];
 };
@@ -219,7 +219,7 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
 {
     static const struct channel_handler handler = {.input = on_input, .closed = on_closed};
     struct dns_port *port = arg;
-    struct dns_client *client = calloc(1, sizeof *client);
+    struct dns_client *client = port->udp_count == 0 ? NULL : calloc(1, sizeof *client);
 
     if (client == NULL) {
         close(accepted->fd);
@@ -241,7 +241,7 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
 
 /* --- opening and closing ---------------------------------------------------------------------- */
 
-static void close_sockets(struct dns_port *port)
+static void close_udp(struct dns_port *port)
 {
     while (port->udp_count > 0) {
         ev_io *watcher = &port->udp[--port->udp_count];
@@ -249,14 +249,10 @@ static void close_sockets(struct dns_port *port)
         ev_io_stop(port->channels.loop, watcher);
         close(watcher->fd);
     }
-    acceptor_close(&port->acceptor);
 }
 
-static bool open_sockets(struct dns_port *port, const char *host, int number,
-                         struct net_error *error)
+static bool open_udp(struct dns_port *port, struct net_error *error)
 {
-    if (!acceptor_listen(&port->acceptor, port->channels.loop, host, number, error))
-        return false;
     while (port->udp_count < listener_count(port->acceptor.listener)) {
         ev_io *watcher = &port->udp[port->udp_count];
         int fd = open_udp_like(listener_fd(port->acceptor.listener, port->udp_count));
@@ -264,7 +260,7 @@ static bool open_sockets(struct dns_port *port, const char *host, int number,
         if (fd < 0) {
             net_error_set(error, "cannot use UDP port %u: %s", dns_port_number(port),
                           strerror(errno));
-            close_sockets(port);
+            close_udp(port);
             return false;
         }
         ev_io_init(watcher, on_datagrams, fd, EV_READ);
@@ -291,8 +287,12 @@ struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
     net_error_set(&error, "out of memory");
     if (port != NULL)
         channels_init(&port->channels, loop, &limits);
-    while (port != NULL && !is_open && tries-- > 0)
-        is_open = open_sockets(port, host, number, &error);
+    while (port != NULL && !is_open && tries-- > 0) {
+        acceptor_close(&port->acceptor);
+        is_open =
+            acceptor_listen(&port->acceptor, loop, host, number, &error) && open_udp(port, &error);
+        close_udp(port);
+    }
     if (!is_open) {
         log_event(LOG_ERROR, "dns.failed", "reason=\"%s\"", error.text);
         dns_port_close(port);
@@ -303,6 +303,14 @@ struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
     acceptor_reserve_files(&port->acceptor);
     log_event(LOG_INFO, "dns.open", "host=%s port=%u", host, dns_port_number(port));
     return port;
+}
+
+void dns_port_serve(struct dns_port *port)
+{
+    struct net_error error;
+
+    if (port != NULL && !open_udp(port, &error))
+        log_ratelimited(LOG_ERROR, "dns.port_taken", "reason=\"%s\"", error.text);
 }
 
 void dns_port_set_options(struct dns_port *port, const struct dns_options *options)
@@ -320,7 +328,8 @@ void dns_port_close(struct dns_port *port)
 {
     if (port == NULL)
         return;
-    close_sockets(port);
+    close_udp(port);
+    acceptor_close(&port->acceptor);
     channels_fini(&port->channels);
     for (struct dns_client *client = port->oldest, *next; client != NULL; client = next) {
         next = client->newer;

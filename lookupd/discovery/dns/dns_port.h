@@ -23,11 +23,14 @@
 
 struct dns_port;
 
-/* <host> and <number> are those of acceptor_listen(). NULL after a failure, which has been logged. */
+/* <host> and <number> are those of acceptor_listen(). NULL after a failure, which has been logged. The port
+ * is only reserved: it refuses queries until dns_port_serve(), so that resolvers ask another daemon at once. */
 struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
                                const struct dns_options *options, const char *host, int number);
 
 /* These accept NULL for a closed port, whose number is 0. */
+void dns_port_serve(
+    struct dns_port *port); /* logs a failure; further calls try again, or do nothing */
 void dns_port_set_options(struct dns_port *port, const struct dns_options *options);
 unsigned dns_port_number(const struct dns_port *port);
 void dns_port_close(struct dns_port *port);

@@ -23,7 +23,7 @@ const digAt = async (host, port, ...args) =>
     (await run('dig', ['-r', `@${host}`, '-p', String(port), '+timeout=10', ...args])).stdout;
 const dig = (port, ...args) => digAt('127.0.0.1', port, ...args);
 
-// The data of the records, sorted.
-const records = async (port, ...args) => (await dig(port, '+short', ...args)).split('\n').filter(Boolean).sort();
+// The data of the records, sorted. Errors of dig are comments.
+const records = async (port, ...args) => (await dig(port, '+short', ...args)).split('\n').filter((line) => /^[^;]/.test(line)).sort();
 
 module.exports = { dig, digAt, dnsDaemon, records, register };

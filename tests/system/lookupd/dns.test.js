@@ -7,7 +7,7 @@ const { once } = require('node:events');
 const fs = require('node:fs');
 const net = require('node:net');
 const { describe, test } = require('node:test');
-const { programs, run, until, withCluster } = require('../../harness');
+const { programs, run, pause, until, withCluster } = require('../../harness');
 const { dig, digAt, dnsDaemon, records, register } = require('./dns.js');
 
 const CONNECTIONS_MAX = 256;
@@ -30,12 +30,27 @@ async function connection(t, port) {
     return socket;
 }
 
+// A daemon opens its port soon after a node has registered.
+async function servingDaemon(cluster, options) {
+    const daemon = await dnsDaemon(cluster, options);
+    await cluster.node();
+    await until(async () => /status: NOERROR/.test(await dig(daemon.dnsPort, 'natter', 'SOA')) || pause(100));
+    return daemon;
+}
+
 describe('DNS', { concurrency: true }, () => {
+    test('a daemon that knows nothing refuses queries for its first 12 seconds', withCluster(async (cluster) => {
+        const begin = Date.now();
+        const { dnsPort } = await dnsDaemon(cluster);
+        await Promise.all(['+notcp', '+tcp'].map(async (transport) => {
+            await until(async () => /status: SERVFAIL/.test(await dig(dnsPort, transport, 'billing.service.natter')) || pause(500));
+            assert.ok(Date.now() - begin >= 12_000, transport);
+        }));
+    }));
+
     test('dig finds services and nodes, and a reload changes the domain', withCluster(async (cluster, t) => {
         const daemon = await dnsDaemon(cluster);
         const port = daemon.dnsPort;
-        assert.match(await dig(port, 'billing.service.natter'), /status: SERVFAIL/);
-
         const node = await cluster.node();
         const leaving = await register(t, node, 'billing', { port: '81', tags: 'primary' });
         await register(t, node, 'billing', { address: 'fd00::7', port: '82' });
@@ -60,13 +75,13 @@ describe('DNS', { concurrency: true }, () => {
     // dig ignores an answer from another address.
     test('a port on all addresses answers from the one that was asked', withCluster(async (cluster) => {
         for (const host of ['0.0.0.0', '"0"']) { // with IPv6, and without
-            const daemon = await dnsDaemon(cluster, `host: ${host}, accounts: [A]`);
+            const daemon = await servingDaemon(cluster, `host: ${host}, accounts: [A]`);
             assert.match(await digAt('127.0.0.9', daemon.dnsPort, '-b', '127.0.0.1', 'natter', 'SOA'), /status: NOERROR/, host);
         }
     }));
 
     test('TCP takes queries in pieces and in a row, and closes after anything else', withCluster(async (cluster, t) => {
-        const socket = await connection(t, (await dnsDaemon(cluster)).dnsPort);
+        const socket = await connection(t, (await servingDaemon(cluster)).dnsPort);
         const ids = Array.from({ length: 200 }, (_, i) => i);
         socket.write(Buffer.concat([...ids.map(query), query(200).subarray(0, 1)]));
         await until(() => socket.ids.length === 200);
@@ -76,7 +91,7 @@ describe('DNS', { concurrency: true }, () => {
     }));
 
     test('idle connections and garbage do not keep others from asking', withCluster(async (cluster, t) => {
-        const daemon = await dnsDaemon(cluster);
+        const daemon = await servingDaemon(cluster);
         const sockets = [];
         for (let i = 0; i <= CONNECTIONS_MAX; i++) sockets.push(await connection(t, daemon.dnsPort));
         await until(() => sockets[0].destroyed, 'the oldest connection is closed');
