@@ -79,9 +79,10 @@ struct route {
     uint32_t *connections;
     uint32_t connections_cap;
     bool has_left; /* the other node has announced that it stops, so its clients do not count */
-    uint32_t info_number; /* cluster->info_number when it received this node's INFO */
-    bool was_sent_keys;   /* see key_sharing.h */
-    bool has_other_keys;  /* from a source that this node has none from */
+    uint32_t info_number;              /* cluster->info_number when it received this node's INFO */
+    bool was_sent_keys;                /* see key_sharing.h */
+    bool has_other_keys;               /* from a source that this node has none from */
+    struct relay_inbox *relay_inboxes; /* see session/service_checks.h */
     uint64_t registered_ns;
     struct lane *lane;   /* NULL, unless this connection is a lane of another route: see lane.h */
     struct lanes *lanes; /* see lanes.h; NULL: it can have none, or has closed */
