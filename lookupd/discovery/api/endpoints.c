@@ -85,6 +85,9 @@ static void put_service_metrics(struct api_call *call)
     metrics_put_single(out, DAEMON "services_incomplete", "gauge",
                        "1 if the daemon does not hear all nodes, and may miss instances.",
                        directory->is_partial);
+    metrics_put_single(out, DAEMON "services_in_doubt", "gauge",
+                       "1 if the daemon has lost at least half of the nodes of a cluster.",
+                       directory->is_in_doubt);
     metrics_put_head(out, DAEMON "service_healthy_instances", "gauge",
                      "Instances of a service that are ok or moving.");
     put_service_samples(call, DAEMON "service_healthy_instances{service=", DIRECTORY_HEALTHY);
@@ -182,6 +185,9 @@ static void check_services(struct problems *problems)
     uint64_t since_ns = instances_of(problems->registry)->partial_since_wall_ns;
     struct problem partial = {
         .severity = WARNING, .kind = "services_incomplete", .since_wall_ns = since_ns};
+    struct problem doubt = {.severity = WARNING,
+                            .kind = "services_in_doubt",
+                            .since_wall_ns = instances_of(problems->registry)->doubt_since_wall_ns};
 
     if (!instances_can_judge(problems->registry))
         return;
@@ -190,6 +196,11 @@ static void check_services(struct problems *problems)
                         &(struct down_services){.problems = problems});
     directory_services(directory, &all, check_service,
                        &(struct down_services){.problems = problems});
+    if (directory->is_in_doubt && directory->instance_count > 0) {
+        problems_add(problems, doubt,
+                     "This daemon has lost at least half of the nodes, and gives no answer for "
+                     "their services. If the nodes are gone for good, use 'natter dismiss'.");
+    }
     if (directory->is_partial && problems->registry->wall_ns > since_ns + PARTIAL_NS) {
         problems_add(
             problems, partial,

@@ -238,26 +238,30 @@ bool directory_instances(const struct directory *directory, const struct directo
            (query->near.len > 0 && directory_services(directory, query, walk_service, &far));
 }
 
-static bool until_expired(void *arg, const struct instance *instance)
+/* An instance also expires at a node that is well, if the daemon is late with its question. If the daemon has seen the
+ * last healthy instance fail or end, it must say so. Otherwise load balancers would keep that instance. */
+static bool until_doubted(void *arg, const struct instance *instance)
 {
-    (void)arg;
-    return !instance->is_expired;
-}
+    const struct service *service = instance->service;
 
-static bool while_expired(void *arg, const struct instance *instance)
-{
-    return !until_expired(arg, instance);
+    (void)arg;
+    return !(
+        instance->is_expired && (service->is_out_of_sight || service->was_healthy) &&
+        (instance->doubt_end_ns != 0 || (instance->member != NULL && !instance->has_mute_node)));
 }
 
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query)
 {
-    struct directory_query any = *query;
+    struct directory_query healthy = *query;
+    struct directory_query silent = *query;
 
-    if (directory_instances(directory, query, query->name.len > 0 ? while_expired : NULL, NULL))
-        return directory->is_known;
-    any.statuses = 0;
-    return directory->is_known && !directory->is_partial &&
-           !directory_instances(directory, &any, until_expired, NULL);
+    healthy.statuses = DIRECTORY_HEALTHY;
+    silent.statuses = DIRECTORY_STATUS(INSTANCE_SILENT);
+    if (!directory->is_known ||
+        (directory->is_blind && !directory_instances(directory, query, NULL, NULL)))
+        return false;
+    return query->name.len == 0 || directory_instances(directory, &healthy, NULL, NULL) ||
+           !directory_instances(directory, &silent, until_doubted, NULL);
 }
 
 /* --- the index -------------------------------------------------------------------------------- */
@@ -288,7 +292,7 @@ uint64_t directory_index(const struct directory *directory, const struct directo
 uint64_t directory_version(const struct directory *directory, const struct directory_query *query)
 {
     const struct directory_account *account;
-    uint64_t sum = directory->is_known + 2U * directory->is_partial;
+    uint64_t sum = directory->is_known + 2U * directory->is_blind;
 
     if (query->name.len > 0) {
         directory_services(directory, query, add_service_digest, &sum);

@@ -48,7 +48,8 @@ struct service {
     struct directory_account *owner;
     uint64_t digest; /* the sum of those of its instances */
     bool was_healthy;
-    bool has_lasted; /* it has been down for long enough to be an incident */
+    bool is_out_of_sight; /* the last instance that ceased to be healthy has only expired */
+    bool has_lasted;      /* it has been down for long enough to be an incident */
     bool has_incident;
     struct timer timer; /* while it is down */
     char text[];
@@ -65,8 +66,10 @@ struct directory_account {
 struct directory {
     /* Grows with each change of any answer, except of counters. Compare it once in each turn of the event loop. */
     uint64_t changes;
-    bool is_known;   /* the daemon has asked the instances that it found at its start */
-    bool is_partial; /* some nodes, or all, are out of the daemon's reach */
+    bool is_known;    /* the daemon has asked the instances that it found at its start */
+    bool is_partial;  /* some nodes, or all, are out of the daemon's reach */
+    bool is_blind;    /* all are */
+    bool is_in_doubt; /* about some cluster: see unseen.h */
     struct directory_list services; /* by account, name without regard to case, name, and cluster */
     struct table accounts;          /* struct directory_account by name */
     uint32_t instance_count;
@@ -93,8 +96,8 @@ struct directory_query {
         rotation; /* the instances of a service begin with this one, modulo their number; to spread load */
 };
 
-/* False if the directory is not known, or if the query selects nothing and that may be wrong. In a query with a name,
- * expired instances count as nothing. Answer 503 or SERVFAIL in that case. */
+/* False if the directory is not known, or is blind and has nothing for the query. Also if a query with a name finds no
+ * healthy instance, but one that may be healthy out of the daemon's sight. Answer 503 or SERVFAIL in that case. */
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query);
 
 /* Reads the name of a status, or "passing". False if it is neither. */

@@ -21,6 +21,7 @@
 struct host_name;
 struct member;
 struct probe;
+struct registry;
 struct request;
 struct service;
 
@@ -94,12 +95,13 @@ struct instance_client {
 
 /* The node of an instance. Its instances share this copy, which outlives the node while they are moving. */
 struct instance_node {
+    struct registry *registry;
     uint32_t users;
     uint64_t pinged_ns;
     uint64_t lagged_ns; /* when a PING was last found unanswered */
     bool is_lost;       /* its connection has ended without notice */
     bool has_named_cluster;
-    bool is_reached; /* by another node, as of <judged_ns> */
+    bool is_doubted; /* its cluster is, as of <judged_ns> */
     uint64_t judged_ns;
     char id[64];
     char name[257];
@@ -133,6 +135,7 @@ struct instance {
     uint64_t goodbye_ns;           /* its last goodbye takes effect */
     uint64_t end_ns;               /* while it is unseen: see unseen.h */
     struct probe *probe;           /* the same; may be NULL */
+    uint64_t doubt_end_ns;         /* the same; 0: the daemon is not in doubt about it */
     bool is_expired;               /* what the daemon knows of it is too old */
     bool is_urgent;                /* it is asked before its turn */
     uint32_t tried_members;        /* in a row, without an answer */

@@ -105,6 +105,9 @@ static void review_instance(struct registry *registry, struct instance *instance
     bool was_broken = has_status(instance, DIRECTORY_BROKEN);
 
     instance->status = find_status(instance);
+    if ((DIRECTORY_STATUS(before) & DIRECTORY_HEALTHY) != 0 &&
+        has_status(instance, DIRECTORY_BROKEN))
+        instance->service->is_out_of_sight = instance->is_expired;
     if (instance->status != INSTANCE_MOVING)
         unseen_forget(instance);
     directory_update(directory_of(registry), instance);
@@ -172,6 +175,7 @@ static bool prepare_node(struct member *member)
     member->watcher_state = node = calloc(1, sizeof *node);
     if (node == NULL)
         return false;
+    node->registry = member->session->registry;
     node->users = 1;
     describe_node(member, node);
     return true;
@@ -191,13 +195,13 @@ static struct unseen_nodes review_nodes(struct registry *registry)
 {
     struct instances *instances = instances_of(registry);
     struct unseen_nodes nodes = unseen_find_nodes(registry);
-    bool is_partial = (nodes.are_some && instances->directory.is_known) ||
-                      registry->now_ns < instances->partial_end_ns;
+    bool is_blind = nodes.are_all || registry->now_ns < instances->blind_end_ns;
 
     if (!instances->directory.is_partial || nodes.are_all)
         instances->partial_since_wall_ns = registry->wall_ns;
-    instances->directory.changes += is_partial != instances->directory.is_partial;
-    instances->directory.is_partial = is_partial;
+    instances->directory.changes += is_blind != instances->directory.is_blind;
+    instances->directory.is_blind = is_blind;
+    instances->directory.is_partial = is_blind || nodes.are_some;
     return nodes;
 }
 
@@ -206,8 +210,9 @@ static void instances_member_joined(struct registry *registry)
     struct instances *instances = instances_of(registry);
     uint64_t after_ns = registry->now_ns - instances->first_join_ns;
 
-    if (instances->directory.is_partial) /* the node has yet to announce its instances */
-        instances->partial_end_ns = registry->now_ns + INSTANCES_SETTLE_NS;
+    if (instances->directory.is_blind &&
+        instances->directory.is_known) /* the node has yet to announce its instances */
+        instances->blind_end_ns = registry->now_ns + INSTANCES_SETTLE_NS;
     if (instances->directory.is_known)
         return;
     if (registry->member_count == 1)
@@ -267,6 +272,8 @@ static void remove_instance(struct registry *registry, struct instance *instance
 
     if (instance->member == NULL || !instance->member->needs_reset)
         report_instance(registry, instance, "service.removed");
+    if (has_status(instance, DIRECTORY_HEALTHY))
+        service->is_out_of_sight = false;
     free_instance(registry, instance);
     review_service(registry, service);
 }
@@ -597,20 +604,24 @@ static void on_client(void *arg, uint32_t tag, const struct request_client *clie
         ask_soon(registry, instance); /* its timer refuses it, which this callback must not do */
 }
 
-/* <verb> is "STATS" or "INFO". NULL if there are too many requests, or memory runs out. */
+/* <verb> is "STATS" or "INFO". <via> is its node, or a relay. NULL if there are too many requests, or memory runs
+ * out. */
 static struct request *send_request(struct registry *registry, struct instance *instance,
-                                    const char *verb, request_answered_fn *answered)
+                                    struct member *via, const char *verb,
+                                    request_answered_fn *answered)
 {
     char memory[SUBJECTS_WORD_MAX + 16];
     struct buffer subject = buffer_over(memory, sizeof memory);
     struct request_text text = {.account = instance->service->account,
                                 .payload = "",
-                                .introduced = strcmp(verb, "STATS") == 0 ? on_client : NULL};
+                                .is_relayed = via != instance->member};
 
+    if (!text.is_relayed && strcmp(verb, "STATS") == 0)
+        text.introduced = on_client;
     BUFFER_FORMAT(&subject, "$SRV.%.%.%", bytes_of_str(verb), instance->service->name,
                   instance->id);
     text.subject = buffer_bytes(&subject);
-    if (!requests_send(registry, instance->member, &text, answered, instance, 0))
+    if (!requests_send(registry, via, &text, answered, instance, 0))
         return NULL;
     return registry->requests.newest;
 }
@@ -662,8 +673,9 @@ static void take_stats(struct registry *registry, struct instance *instance,
     free((char *)(uintptr_t)instance->stats.details.data);
     instance->stats = *stats;
     instance->health = stats->fails_check ? INSTANCE_FAILING : INSTANCE_OK;
-    if (instance->needs_info && instance->info_request == NULL)
-        instance->info_request = send_request(registry, instance, "INFO", on_info);
+    if (instance->needs_info && instance->info_request == NULL && instance->member != NULL)
+        instance->info_request =
+            send_request(registry, instance, instance->member, "INFO", on_info);
 }
 
 static void on_stats(void *arg, uint32_t tag, struct bytes json)
@@ -708,13 +720,40 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
     (void)limit_growth(registry, instance);
 }
 
+/* The lack of an answer proves nothing here, so the instance only grows older. */
+static void on_relayed_stats(void *arg, uint32_t tag, struct bytes json)
+{
+    struct instance *instance = arg;
+    struct registry *registry = instance->node->registry;
+    struct instance_stats stats;
+
+    (void)tag;
+    instance->request = NULL;
+    if (!instance_stats_read(json, &stats))
+        return;
+    take_stats(registry, instance, &stats, json);
+    unseen_forget(instance);
+    instance->answered_ns = registry->now_ns;
+    instance->end_ns = registry->now_ns + INSTANCES_MOVING_NS;
+    instance->is_expired = false;
+    if (instance->member == NULL)
+        (void)timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns);
+    review_instance(registry, instance);
+    host_name_resolve(instances_of(registry)->resolver, instance);
+    (void)limit_growth(registry, instance);
+}
+
 static void ask_instance(struct registry *registry, struct instance *instance)
 {
+    struct member *relay = unseen_find_relay(registry, instance);
+    struct member *via = relay != NULL ? relay : instance->member;
+
     set_due(instances_of(registry), instance, false);
-    if (instance->member == NULL || instance->request != NULL)
+    if (via == NULL || instance->request != NULL)
         return;
     instance->is_urgent = false;
-    instance->request = send_request(registry, instance, "STATS", on_stats);
+    instance->request =
+        send_request(registry, instance, via, "STATS", relay != NULL ? on_relayed_stats : on_stats);
 }
 
 /* A node gets a PING in each sweep while an answer is due. If it stalls at any time, the instance is not to blame. */
@@ -722,7 +761,8 @@ static void ping_node(struct instance *instance, uint64_t now_ns)
 {
     struct instance_node *node = instance->node;
 
-    if (instance->request == NULL || !may_move(instance) || node->pinged_ns == now_ns)
+    if (instance->request == NULL || instance->member == NULL || !may_move(instance) ||
+        node->pinged_ns == now_ns)
         return;
     if (instance->member->session->heard_ns < node->pinged_ns)
         node->lagged_ns = now_ns;
@@ -739,8 +779,11 @@ static void review_age(struct registry *registry, struct instance *instance,
     bool is_moving = instance->status == INSTANCE_MOVING;
 
     ping_node(instance, now_ns);
-    if (is_moving)
-        unseen_review(registry, instance, nodes);
+    unseen_review(registry, instance, nodes);
+    directory_of(registry)->is_in_doubt |= instance->doubt_end_ns != 0;
+    if (instance->request == NULL && now_ns >= instance->answered_ns + INSTANCES_INTERVAL_NS &&
+        unseen_find_relay(registry, instance) != NULL)
+        set_due(instances_of(registry), instance, true);
     if (instance->member == NULL)
         (void)timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns);
     if (has_status(instance, DIRECTORY_HEALTHY) &&
@@ -757,6 +800,9 @@ static void sweep(struct registry *registry)
     const struct directory_list *services = &directory_of(registry)->services;
     struct unseen_nodes nodes = review_nodes(registry);
 
+    if (!directory_of(registry)->is_in_doubt)
+        instances_of(registry)->doubt_since_wall_ns = registry->wall_ns;
+    directory_of(registry)->is_in_doubt = nodes.are_half;
     instances_of(registry)->sweep_ns = registry->now_ns + SWEEP_NS;
     for (uint32_t at = 0; at < services->count; at++) {
         const struct service *service = services->items[at];
@@ -766,14 +812,12 @@ static void sweep(struct registry *registry)
     }
 }
 
-/* Whether the daemon may only be cut off from the instance's node, or from its whole cluster. A cluster without a
- * configured name returns under another one. */
-static bool may_be_cut_off(const struct registry *registry, const struct instance *instance)
+/* Whether the daemon may only be cut off from the instance's node. */
+static bool may_be_cut_off(struct registry *registry, const struct instance *instance)
 {
-    return instance->node->is_lost && registry->members != NULL &&
-           registry->now_ns < instance->answered_ns + UNSEEN_NS_MAX &&
-           (has_nodes(registry, instance->service->cluster) ? directory_of(registry)->is_partial
-                                                            : instance->node->has_named_cluster);
+    return instance->doubt_end_ns != 0 ||
+           (registry->now_ns < instance->answered_ns + UNSEEN_NS_MAX &&
+            unseen_find_relay(registry, instance) != NULL);
 }
 
 static void on_instance_timer(struct registry *registry, struct instance *instance)

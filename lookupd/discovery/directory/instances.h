@@ -51,8 +51,9 @@ struct instances {
     struct ev_loop *loop;      /* for the probes of unseen.h; NULL: none */
     struct resolver *resolver; /* for host_names.h; may be NULL. The caller owns it */
     uint32_t probe_count;
-    uint64_t sweep_ns;              /* when to look at the age of all instances */
-    uint64_t partial_end_ns;        /* a moment after a missing node has registered */
+    uint64_t sweep_ns;     /* when to look at the age of all instances */
+    uint64_t blind_end_ns; /* a moment after it has a node again */
+    uint64_t doubt_since_wall_ns;
     uint64_t partial_since_wall_ns; /* since when it hears only some nodes */
     uint64_t first_join_ns;
     uint64_t settle_end_ns; /* when to stop waiting for the answers of new instances */

@@ -2,6 +2,7 @@
 
 #include "lib/base/minmax.h"
 #include "lib/net/dialler.h"
+#include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -12,6 +13,9 @@
 #define PROBE_TIMEOUT_NS (3500 * CLOCK_NS_A_MS) /* TCP tries three times */
 /* A node that returns announces its instances within this time. */
 #define REPRIEVE_NS (2 * CLOCK_NS_A_SECOND)
+/* After a partition, the nodes do not return at the same moment. */
+#define DOUBT_LINGERS_NS (3 * CLOCK_NS_A_SECOND)
+#define WITNESSES_MAX 16 /* nodes whose routes are searched for one name */
 
 struct probe {
     struct dialler dialler;
@@ -23,48 +27,79 @@ struct probe {
 
 /* --- nodes ------------------------------------------------------------------------------------ */
 
-static bool is_heard(const struct registry *registry, const struct member *m)
-{
-    return registry->now_ns <
-           m->session->heard_ns + (uint64_t)registry->options->ping_interval_ns + REQUESTS_WAIT_NS;
-}
-
-/* The routes of a nats-server do not count: it also lists those to daemons, and those that are silent. */
-struct unseen_nodes unseen_find_nodes(const struct registry *registry)
-{
-    struct unseen_nodes nodes = {.are_all = true, .are_some = registry->members == NULL};
-    const char *cluster = NULL;
-    uint32_t count = 0; /* of its members */
-
-    for (const struct member *m = registry->members; m != NULL; m = m->next) {
-        if (cluster == NULL || strcmp(cluster, m->cluster) != 0) {
-            cluster = m->cluster;
-            count = 0;
-            for (const struct member *other = registry->members; other != NULL; other = other->next)
-                count += member_may_meet(m, other);
-        }
-        nodes.are_all &= !is_heard(registry, m);
-        nodes.are_some |=
-            !is_heard(registry, m) || (member_is_natter(m) && m->routes.heard_count >= count);
-    }
-    return nodes;
-}
-
-static bool is_heard_only_by_others(const struct registry *registry, const char *name,
-                                    struct bytes cluster)
+/* Returns a random node that has reported after <since_ns> that it hears the node <name>. NULL if there is none. The
+ * routes of a nats-server do not count: it also lists those to daemons, and those that are silent. */
+static struct member *find_witness(struct registry *registry, struct bytes cluster,
+                                   const char *name, uint64_t since_ns)
 {
     uint32_t hash = bytes_hash(bytes_of_str(name));
-    bool is_listed = false;
+    struct member *witness = NULL;
+    uint32_t searched = 0;
+    uint32_t found = 0;
+
+    for (struct member *m = registry->members; m != NULL && searched < WITNESSES_MAX; m = m->next) {
+        if (!member_is_heard(m) || !member_is_natter(m) || m->load.at_ns < since_ns ||
+            !bytes_equal_str(cluster, m->cluster))
+            continue;
+        searched++;
+        for (uint32_t i = 0; i < m->routes.heard_count; i++) {
+            if (m->routes.names[i] == hash && random_below(&registry->random, ++found) == 0)
+                witness = m;
+        }
+    }
+    return witness;
+}
+
+/* A registered node that is silent counts as lost: the reports of the others are too old to tell. */
+static struct unseen_nodes judge_cluster(struct registry *registry, struct bytes cluster)
+{
+    uint32_t direct = 0, indirect = 0, lost = 0;
+    uint64_t reported = 0; /* the most nodes that one of them hears, with itself */
+    bool is_recent;
+    bool has_silent;
 
     for (const struct member *m = registry->members; m != NULL; m = m->next) {
-        if (!is_heard(registry, m) || !bytes_equal_str(cluster, m->cluster))
+        if (!bytes_equal_str(cluster, m->cluster))
             continue;
-        if (strcmp(member_name(m), name) == 0)
-            return false;
-        for (uint32_t i = 0; i < m->routes.heard_count; i++)
-            is_listed |= m->routes.names[i] == hash && member_is_natter(m);
+        direct += member_is_heard(m);
+        lost += !member_is_heard(m);
+        if (member_is_natter(m))
+            reported = max_of(reported, m->routes.heard_count + 1);
     }
-    return is_listed;
+    is_recent = has_silent = lost > 0;
+    for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next) {
+        uint64_t age_ns = registry->now_ns + LOST_NODES_SHOWN_NS - t->until_ns;
+
+        if (!tombstone_is_missing(t) || tombstone_is_leaf(t) ||
+            !bytes_equal_str(cluster, t->cluster))
+            continue;
+        if (find_witness(registry, cluster, t->name, registry->now_ns - age_ns) != NULL) {
+            indirect++;
+        } else if (age_ns < UNSEEN_NS_MAX) {
+            lost++;
+            is_recent |= age_ns < UNSEEN_HALF_NS;
+        }
+    }
+    return (struct unseen_nodes){.are_all = direct == 0,
+                                 .are_some = has_silent || indirect > 0 || reported > direct,
+                                 .are_half = lost > direct + indirect ||
+                                             (lost == direct + indirect && is_recent)};
+}
+
+struct unseen_nodes unseen_find_nodes(struct registry *registry)
+{
+    struct unseen_nodes nodes = {.are_all = true, .are_some = registry->members == NULL};
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (m->next == NULL || strcmp(m->cluster, m->next->cluster) != 0) {
+            struct unseen_nodes of_cluster = judge_cluster(registry, bytes_of_str(m->cluster));
+
+            nodes.are_all &= of_cluster.are_all;
+            nodes.are_some |= of_cluster.are_some;
+            nodes.are_half |= of_cluster.are_half;
+        }
+    }
+    return nodes;
 }
 
 /* --- ports ------------------------------------------------------------------------------------ */
@@ -118,28 +153,55 @@ void unseen_forget(struct instance *instance)
 
 /* --- instances -------------------------------------------------------------------------------- */
 
+static bool is_node_unseen(const struct registry *registry, const struct instance *instance)
+{
+    const struct instance_node *node = instance->node;
+
+    if (instance->member != NULL)
+        return instance->has_mute_node;
+    return node->is_lost && registry_find_id(registry, bytes_of_str(node->id)) == NULL;
+}
+
+struct member *unseen_find_relay(struct registry *registry, const struct instance *instance)
+{
+    const struct instance_node *node = instance->node;
+
+    if (!is_node_unseen(registry, instance) ||
+        (instance->member != NULL ? instance->member->session->heard_ns >= node->lagged_ns
+                                  : registry_find(registry, bytes_of_str(node->name)) != NULL))
+        return NULL;
+    return find_witness(registry, instance->service->cluster, node->name, 0);
+}
+
 void unseen_review(struct registry *registry, struct instance *instance, struct unseen_nodes nodes)
 {
     struct instance_node *node = instance->node;
     const struct probe *probe = instance->probe;
     uint64_t now_ns = registry->now_ns;
-    bool is_node_unseen =
-        instance->member != NULL ||
-        (node->is_lost && registry_find_id(registry, bytes_of_str(node->id)) == NULL);
+    bool is_unseen = is_node_unseen(registry, instance);
 
+    if (is_unseen && node->judged_ns != now_ns) {
+        struct unseen_nodes own = judge_cluster(registry, instance->service->cluster);
+
+        /* A cluster without a configured name returns under another one. */
+        node->is_doubted =
+            own.are_half && (node->has_named_cluster || !own.are_all || nodes.are_all);
+        node->judged_ns = now_ns;
+    }
+    if (is_unseen && node->is_doubted)
+        instance->doubt_end_ns = now_ns + DOUBT_LINGERS_NS;
+    else if (now_ns >= instance->doubt_end_ns)
+        instance->doubt_end_ns = 0;
     /* An instance that may not answer may have a check. */
-    if (instance->stats.has_check || instance->may_not_answer || !(is_node_unseen || nodes.are_all))
+    if (instance->status != INSTANCE_MOVING || instance->stats.has_check ||
+        instance->may_not_answer || !(is_unseen || nodes.are_all))
         return;
-    if (node->judged_ns != now_ns)
-        node->is_reached =
-            is_heard_only_by_others(registry, node->name, instance->service->cluster);
-    node->judged_ns = now_ns;
     if (now_ns >= instance->answered_ns + UNSEEN_NS_MAX ||
         (probe != NULL && probe->was_open && !probe->is_open))
         instance->end_ns = now_ns;
     else if (nodes.are_all) /* its time to reconnect begins with the first node */
         instance->end_ns = now_ns + INSTANCES_MOVING_NS;
-    else if (node->is_reached || (probe != NULL && probe->is_open))
+    else if (probe != NULL && probe->is_open)
         instance->end_ns = max_of(instance->end_ns, now_ns + REPRIEVE_NS);
     probe_port(instances_of(registry), instance, now_ns);
 }

@@ -92,21 +92,28 @@ static bool add_instance(void *arg, const struct instance *instance)
 static int find_instances(struct lookup *lookup, const struct dns_name *name)
 {
     struct registry *registry = lookup->dns->registry;
-    const struct directory_query query = {.account = name->account,
-                                          .name = name->service,
-                                          .tags = bytes_of_str(name->tag),
-                                          .is_remote = lookup->is_remote,
-                                          .zone = name->zone,
-                                          .near = bytes_of_str(lookup->zone),
-                                          .statuses = DIRECTORY_HEALTHY,
-                                          .ignores_case = true,
-                                          .rotation = (uint32_t)random_next(&registry->random)};
+    const struct directory *directory = directory_of(registry);
+    struct directory_query query = {.account = name->account,
+                                    .name = name->service,
+                                    .tags = bytes_of_str(name->tag),
+                                    .is_remote = lookup->is_remote,
+                                    .zone = name->zone,
+                                    .near = bytes_of_str(lookup->zone),
+                                    .statuses = DIRECTORY_HEALTHY,
+                                    .ignores_case = true,
+                                    .rotation = (uint32_t)random_next(&registry->random)};
 
-    if (!directory_can_answer(directory_of(registry), &query))
+    if (!directory_can_answer(directory, &query))
         return ns_r_servfail;
-    directory_instances(directory_of(registry), &query, add_instance, lookup);
-    if (lookup->count > 0 || directory_has_service(directory_of(registry), &query))
+    directory_instances(directory, &query, add_instance, lookup);
+    /* After an empty answer for _NAME._TAG, HAProxy would keep its last server. */
+    if (name->is_srv_form ? directory_instances(directory, &query, NULL, NULL)
+                          : directory_has_service(directory, &query))
         return ns_r_noerror;
+    query.wants_empty = true;
+    if ((directory->is_partial || directory->is_in_doubt) &&
+        !directory_has_service(directory, &query))
+        return ns_r_servfail; /* another daemon may know the name */
     /* "_tcp.service" has names below it. */
     return name->service.data[0] == '_' && name->tag[0] == '\0' ? ns_r_noerror : ns_r_nxdomain;
 }
@@ -323,11 +330,15 @@ static bool may_get_large_answer(struct dns *dns, const char *ip)
 }
 
 /* CoreDNS passes SERVFAIL on, but asks again after a timeout. It then avoids the daemon while its health check,
- * a query for the root, gets no answer either. A daemon without nodes has no reason to think that others know more. */
+ * a query for the root, gets no answer either. A daemon in doubt answers that check, since it may be the last one. */
 static bool leaves_to_others(const struct dns *dns, const struct dns_query *query, int code)
 {
+    const struct directory *directory = directory_of(dns->registry);
+
+    if (directory->is_in_doubt)
+        return code == ns_r_servfail;
     return (code == ns_r_servfail || (code == ns_r_refused && query->name_len == 1)) &&
-           directory_of(dns->registry)->is_partial && dns->registry->members != NULL;
+           directory->is_partial && dns->registry->members != NULL;
 }
 
 size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_transport transport,

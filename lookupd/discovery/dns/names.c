@@ -98,6 +98,7 @@ static enum dns_name_kind read_service(struct labels *labels, struct dns_name *n
         return DNS_NAME_BRANCH;
     name->service = last;
     if (bytes_skip(&last, "_") && bytes_skip(&first, "_")) {
+        name->is_srv_form = true;
         name->service = first;
         labels->items[0] = bytes_equal_nocase(last, "tcp") ? bytes_of("", 0) : last;
     }

@@ -32,6 +32,7 @@ struct dns_name {
     struct bytes service;
     char tag[256]; /* these two are empty for any */
     struct bytes zone;
+    bool is_srv_form; /* _NAME._TAG */
     char ip[16];
     size_t ip_len; /* 4 or 16 */
 };

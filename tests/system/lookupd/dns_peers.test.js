@@ -39,7 +39,6 @@ function reaches(port, hosts) {
 
 test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died', withCluster(async (cluster, t) => {
     const daemons = [await dnsDaemon(cluster), await dnsDaemon(cluster)];
-    const idle = net.connect(daemons[1].dnsPort, '127.0.0.1').on('error', () => {}).resume();
     const node = await cluster.node();
     const webPort = await freePort();
     const addInstance = async (address) => {
@@ -49,7 +48,7 @@ test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died'
         return register(t, node, 'billing', { address, port: String(webPort) });
     };
     const first = await addInstance('127.0.0.2');
-    await addInstance('127.0.0.3');
+    const second = await addInstance('127.0.0.3');
 
     const haproxy = await portOfPeer(t, 'haproxy', ['-db', '-f'], (port) => `
         global\n maxconn 100\n nbthread 1
@@ -69,12 +68,15 @@ test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died'
         until(async () => String(await records(coredns, 'billing.service.natter')) === String(hosts), 'CoreDNS finds them')]);
 
     await allFind('127.0.0.2', '127.0.0.3');
+    const idle = net.connect(daemons[1].dnsPort, '127.0.0.1').on('error', () => {}).resume();
     await until(async () => /status: NXDOMAIN/.test(await dig(coredns, 'other.service.natter')));
     await register(t, node, 'named', { address: 'localhost' });
     await until(async () => (await records(coredns, 'named.service.natter')).includes('127.0.0.1'), 'a host name has an address');
     await daemons[0].kill();
     await first.close();
-    await addInstance('127.0.0.4');
+    const third = await addInstance('127.0.0.4');
     await allFind('127.0.0.3', '127.0.0.4');
+    await Promise.all([second.close(), third.close()]);
+    await until(async () => (await fetch(`http://127.0.0.1:${haproxy}/`, { method: 'HEAD' })).status === 503, 'HAProxy drops its last server');
     await until(() => idle.destroyed, 'the daemon closes an idle connection');
 }));

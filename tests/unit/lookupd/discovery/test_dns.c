@@ -257,8 +257,25 @@ Test(dns, silent_instances_are_left_out)
 {
     service_starts(east, "$G", "web", "10.1.0.1", 80, "");
     services_answer();
+    expect("_web._tcp.service.natter", ns_t_aaaa, "NODATA");
+    expect("_web._primary.service.natter", ns_t_srv, "NXDOMAIN");
     pass(30);
     expect("web.service.natter", ns_t_a, "NODATA");
+    expect("web.service.natter", ns_t_srv, "NODATA");
+    expect("_web._tcp.service.natter", ns_t_srv, "NXDOMAIN");
+}
+
+Test(dns, daemon_in_doubt_denies_no_service_and_stays_healthy_for_coredns)
+{
+    service_starts(east, "$G", "web", "10.1.0.1", 80, "");
+    services_answer();
+    server_leaves(east);
+    pass(30);
+    cr_expect_eq(code_of("web.service.natter", ns_t_a), -1);
+    cr_expect_eq(code_of("new.service.natter", ns_t_a), -1);
+    cr_expect_eq(code_of("", ns_t_ns), ns_r_refused);
+    last.transport = DNS_TCP;
+    expect("_web._tcp.service.natter", ns_t_srv, "SERVFAIL");
 }
 
 Test(dns, daemon_without_nodes_does_not_know)

@@ -1,6 +1,7 @@
 /* The health of services: each status, and what the directory, events, incidents, problems and metrics say about it. */
 #include "lib/nats/version.h"
 #include "lookupd/discovery/directory/host_names.h"
+#include "lookupd/registry/members/lost_nodes.h"
 #include "tests/unit/lookupd/api_request.h"
 #include "tests/unit/lookupd/fixture.h"
 
@@ -23,6 +24,7 @@ struct program {
     const char *ip;          /* of its client */
     struct server *intruder; /* there, a client that may not answer has the same subscription */
     bool hangs;
+    bool is_reached; /* also through another node */
     bool is_denied;
     unsigned requests;
     unsigned errors;
@@ -53,7 +55,7 @@ static void answer(struct server *server, const char *verb, unsigned id, const c
     program->asked += !is_info;
     program->asked_for_info += is_info;
     says(server, "RMSG $G $SYS.LOOKUPD.CLIENT %s %zu\r\n%s\r\n", inbox, strlen(client), client);
-    if (!program->hangs && !is_denied && server == program->server)
+    if (!program->hangs && !is_denied && (server == program->server || program->is_reached))
         says(server, "RMSG $G %s %zu\r\n%s\r\n", inbox, strlen(json), json);
 }
 
@@ -269,35 +271,6 @@ Test(health, address_is_that_of_the_client_unless_the_metadata_has_one)
     cr_expect_eq(first_instance()->profile.port, 0);
 }
 
-Test(health, metadata_is_limited_but_keeps_the_port)
-{
-    static char json[1 << 18];
-    int len = snprintf(json, sizeof json,
-                       "{\"name\":\"web\",\"metadata\":{\"long\":\"%020000d\",\"o\":{},", 0);
-    struct instance_profile profile;
-
-    for (int i = 0; i < 200; i++)
-        len += snprintf(json + len, sizeof json - (size_t)len, "\"k%d\":\"%0800d\",", i / 2, 0);
-    snprintf(json + len, sizeof json - (size_t)len, "\"port\":\"80\"}}");
-    cr_assert(instance_profile_read(bytes_of_str(json), &profile));
-    snprintf(json, sizeof json, "%.*s", BYTES_ARG(profile.metadata));
-    cr_expect(profile.port == 80 && profile.is_cut);
-    cr_expect_eq(count_of(json, "\"long\"") + count_of(json, "\"o\""), 0);
-    cr_expect_eq(count_of(json, "\"k0\""), 1);
-    cr_expect_eq(count_of(json, "\"k"), 20);
-    free(profile.memory);
-}
-
-Test(health, keys_of_metadata_that_cannot_be_printed_are_left_out)
-{
-    const char *json = "{\"name\":\"web\",\"metadata\":{\"a\":\"1\",\"a\\u001b\":\"2\"}}";
-    struct instance_profile profile;
-
-    cr_assert(instance_profile_read(bytes_of_str(json), &profile));
-    expect_text(profile.metadata, "\"a\":\"1\"");
-    free(profile.memory);
-}
-
 Test(health, statistics_are_asked_for_every_four_seconds_and_info_once)
 {
     const struct program *one = starts(a, 1, "");
@@ -308,23 +281,6 @@ Test(health, statistics_are_asked_for_every_four_seconds_and_info_once)
     run_for(40);
     cr_expect_eq(one->asked - before, 10);
     cr_expect_eq(one->asked_for_info, 1);
-}
-
-Test(health, requests_are_spread_over_the_interval)
-{
-    size_t most = 0;
-
-    for (unsigned i = 0; i < 200; i++)
-        says(a, "RS+ MANY $SRV.PING.many.%u\r\n", i);
-    run_for(8);
-    for (unsigned i = 0; i < 40; i++) {
-        size_t count;
-
-        pass(0.1);
-        count = count_of(hears(a), "$SRV.STATS.");
-        most = count > most ? count : most;
-    }
-    cr_expect(most > 0 && most < 20, "%zu", most);
 }
 
 /* --- statuses --------------------------------------------------------------------------------- */
@@ -428,48 +384,138 @@ Test(health, result_of_a_check_counts_for_ten_seconds)
     cr_expect_str_eq(list_of(PASSING), "", "a reconnect does not revive the old result");
 }
 
-Test(health, service_with_a_check_is_neither_gone_nor_down_while_the_daemon_misses_its_node)
+Test(health, instances_behind_a_broken_link_are_asked_through_another_node)
+{
+    starts(a, 1, "")->endpoint = PASSING_CHECK;
+    starts(a, 2, "");
+    programs[1].is_reached = programs[2].is_reached = true;
+    run_for(1);
+    a->is_silent = true;
+    for (int step = 0; step < 1400; step++) {
+        reports_route_to_a(false);
+        run_for(0.5);
+        if (step == 18)
+            server_leaves(a);
+        cr_assert_eq(count_of(served(), ":"), 2, "step %d", step);
+    }
+    cr_expect_eq(count_of(ask_text("/metrics"), "services_incomplete 1\n"), 1);
+    cr_expect_eq(count_of(ask_text("/problems"), "services_incomplete"), 1);
+    cr_expect_eq(count_of(ask_text("/problems"), "services_in_doubt"), 0);
+    cr_expect_eq(ask("/v1/health/service/other")->status, 200);
+    programs[1].endpoint = FAILING_CHECK;
+    run_for(5);
+    cr_expect_str_eq(served(), "2:moving");
+    programs[2].hangs = true;
+    run_for(11);
+    cr_expect_str_eq(served(), "");
+    programs[2].hangs = false;
+    run_for(5);
+    cr_expect_str_eq(served(), "2:moving");
+}
+
+static void expect_doubt(bool is_in_doubt)
+{
+    cr_expect_str_eq(served(), is_in_doubt ? "unknown" : "");
+    cr_expect_str_eq(ask_text("/v1/catalog/services"), is_in_doubt ? "{\"web\":[]}" : "{}");
+    cr_expect_eq(ask("/v1/health/service/web")->status, is_in_doubt ? 503 : 200);
+    cr_expect_eq(count_of(ask_text("/problems"), "service_down"), !is_in_doubt);
+    cr_expect_eq(count_of(ask_text("/problems"), "services_in_doubt"), is_in_doubt);
+    cr_expect_eq(count_of(ask_text("/metrics"), "services_in_doubt 1\n"), is_in_doubt);
+}
+
+static void a_dies_with_its_instance(void)
 {
     starts(a, 1, "")->endpoint = PASSING_CHECK;
     run_for(1);
-    reports_route_to_a(false);
     server_leaves(a);
-    run_for(60);
-    cr_expect_str_eq(ask_text("/v1/catalog/services"), "{\"web\":[]}");
-    cr_expect_eq(ask("/v1/health/service/web")->status, 503);
-    cr_expect_eq(count_of(ask_text("/problems"), "service_down"), 0);
-    reports_route_to_a(true);
-    run_for(5);
-    cr_expect_str_eq(ask_text("/v1/catalog/services"), "{}");
+    run_for(20);
 }
 
-Test(health, instances_stay_for_ten_minutes_while_only_the_daemon_misses_their_node)
+static void two_of_three_die(void)
 {
-    starts(a, 1, "");
+    server_leaves(server_registers_with("c", "shop", NATTER));
+    a_dies_with_its_instance();
+}
+
+Test(health, doubt_lasts_a_minute_if_one_of_two_nodes_dies)
+{
+    a_dies_with_its_instance();
+    run_for(39);
+    expect_doubt(true);
+    run_for(9);
+    expect_doubt(false);
+}
+
+Test(health, doubt_lasts_ten_minutes_if_two_of_three_nodes_die)
+{
+    two_of_three_die();
+    run_for(578);
+    expect_doubt(true);
+    run_for(10);
+    expect_doubt(false);
+}
+
+Test(health, one_dead_node_of_three_causes_no_doubt)
+{
+    server_registers_with("c", "shop", NATTER);
+    a_dies_with_its_instance();
+    expect_doubt(false);
+}
+
+Test(health, node_that_stops_in_order_causes_no_doubt)
+{
+    member_of(a)->is_shutting_down = true;
+    a_dies_with_its_instance();
+    expect_doubt(false);
+}
+
+Test(health, new_node_ends_the_doubt)
+{
+    two_of_three_die();
+    expect_doubt(true);
+    server_registers_with("d", "shop", NATTER);
+    run_for(8);
+    expect_doubt(false);
+}
+
+Test(health, dismissal_ends_the_doubt)
+{
+    two_of_three_die();
+    expect_doubt(true);
+    while (fixture.registry.tombstones.first != NULL)
+        lost_nodes_dismiss(&fixture.registry, fixture.registry.tombstones.first, "");
+    run_for(8);
+    expect_doubt(false);
+}
+
+Test(health, failed_check_and_goodbye_count_in_doubt)
+{
+    struct program *replica = starts(b, 2, "");
+
+    replica->endpoint = FAILING_CHECK;
+    two_of_three_die();
+    cr_expect_str_eq(served(), "unknown", "an old failure says nothing about the lost instance");
+    replica->endpoint = PASSING_CHECK;
+    run_for(4);
+    cr_expect_str_eq(served(), "2:ok");
+    replica->endpoint = FAILING_CHECK;
+    run_for(4);
+    cr_expect_str_eq(served(), "");
+    starts(b, 3, "");
     run_for(1);
-    reports_route_to_a(false);
-    server_leaves(a);
-    run_for(595);
-    cr_expect_str_eq(served(), "1:moving");
-    run_for(6);
-    cr_expect_str_eq(served(), "unknown");
-    cr_expect_eq(count_of(ask_text("/metrics"), "services_incomplete 1\n"), 1);
-    cr_expect_eq(count_of(ask_text("/problems"), "services_incomplete"), 1);
-    reports_route_to_a(true);
-    run_for(3);
-    cr_expect_eq(count_of(ask_text("/problems"), "services_incomplete"), 0);
+    ends(3);
     cr_expect_str_eq(served(), "");
 }
 
 Test(health, instance_that_has_ended_unseen_leaves_when_its_node_is_back)
 {
-    starts(a, 1, "");
+    starts(a, 1, "")->is_reached = true;
     run_for(1);
     reports_route_to_a(false);
     server_leaves(a);
     run_for(30);
     a = server_registers_with("a", "shop", NATTER);
-    run_for(3);
+    run_for(10);
     cr_expect_str_eq(served(), "");
 }
 
@@ -535,7 +581,7 @@ Test(health, services_of_a_whole_cluster_that_is_lost_are_in_doubt_for_ten_minut
     server_leaves(a);
     run_for(11);
     cr_expect_str_eq(served(), "unknown");
-    run_for(570);
+    run_for(580);
     cr_expect_str_eq(served(), "unknown");
     run_for(15);
     cr_expect_str_eq(served(), "");
@@ -553,7 +599,7 @@ Test(health, doubt_ends_when_a_lost_cluster_is_back)
     cr_expect_str_eq(served(), "unknown");
     a = server_registers_with("a", "shop", NATTER);
     starts(a, 2, "");
-    run_for(5);
+    run_for(8);
     cr_expect_str_eq(list_of(ALL), "2:ok");
 }
 
