@@ -24,14 +24,4 @@ module.exports = [{
     measures: ['responses refused after a reconnect'],
     measured: { update: 6, scale: 4, kill: 3 },
     cause: 'A pod may respond only on the connection that got the request. The job is done, but its caller times out.',
-}, {
-    rows: ['instances'],
-    measures: ['services denied', 'lookups of a database failed'],
-    measured: { partition: 36 },
-    cause: 'A daemon that is cut off takes the other nodes for dead. For their services it gives SERVFAIL, and NXDOMAIN after 20 s.',
-}, {
-    rows: ['instances'],
-    measures: ['instances missing', 'services denied', 'lookups of a database failed'],
-    measured: { link: 142 },
-    cause: 'A daemon asks an instance only through the node of that instance. Without this link, its check is too old after 10 s. If a route is broken too, the daemon takes the node for dead.',
 }];

@@ -15,7 +15,11 @@ const { Process, tcpResponse } = require('../harness');
 const HOST = '10.0.0.1'; // of all clients, and of the API server
 const PODS_MAX = 6; // of each kind, including those that have stopped
 const DNS_TIMEOUT_MS = 10_000;
-const [GATE, DNS] = ['127.0.0.3', '127.0.0.4'];
+const GATE = '127.0.0.3';
+// The guide names two daemons. Each of these addresses leads to every second one, and so outlasts an update.
+const SEATS = ['127.0.0.4', '127.0.0.5'];
+const BALANCED = ['web', 'web_db0', 'web_db1', 'web_db2', 'web_primary'];
+const BALANCERS = { HAProxy: 8001, Traefik: 8002 };
 
 const NODE = { program: 'natter-node', deployment: 'natter', service: 'natter-nodes', network: '10.0.1', httpPort: 8222 };
 const DAEMON = { program: 'natter-lookupd', deployment: 'natter-lookupd', service: 'natter-lookupd', network: '10.0.2', httpPort: 4161 };
@@ -27,12 +31,13 @@ const PROXIES = [
     { adminPort: 9001, kind: NODE, mode: 'http', binds: { 8080: '127.0.0.2:8080' } },
     { adminPort: 9002, kind: NODE, mode: 'http', binds: { 8080: '127.0.0.1:8080' } },
     { adminPort: 9003, kind: NODE, mode: 'tcp', binds: { 4222: '127.0.0.1:4222', 6379: '127.0.0.1:6379', 1883: '127.0.0.1:1883' } },
-    { adminPort: 9004, kind: DAEMON, mode: 'tcp', binds: { 4161: '127.0.0.1:4161', 4162: `${GATE}:4222`, 4163: `${DNS}:53` } },
+    { adminPort: 9004, kind: DAEMON, mode: 'tcp', binds: { 4161: '127.0.0.1:4161', 4162: `${GATE}:4222` } },
+    ...SEATS.map((seat, i) => ({ adminPort: 9005 + i, kind: DAEMON, seat, mode: 'tcp', binds: { 4161: `${seat}:4161`, 4163: `${seat}:4163` } })),
 ];
 
 const ADDRESSES = {
     nats: '127.0.0.1:4222', web: 'http://127.0.0.1:8080', webForCrowd: 'http://127.0.0.2:8080', redis: '127.0.0.1:6379',
-    mqtt: '127.0.0.1:1883', dns: '127.0.0.1:53', api: 'http://127.0.0.1:4161', proxyAdminPort: 9003,
+    mqtt: '127.0.0.1:1883', dns: '127.0.0.1:53', api: 'http://127.0.0.1:4161', proxyAdminPort: 9003, balancers: BALANCERS,
 };
 
 // Without the first line, a closed page stays until the node writes to it. The second names the node for the rows.
@@ -42,7 +47,8 @@ const HTTP_OPTIONS = `option abortonclose
         retry-on conn-failure empty-response
         http-request disable-l7-retry unless METH_GET`;
 
-const podsOf = (kind) => Array.from({ length: PODS_MAX }, (_, i) => ({ kind, name: `${kind.program}-${i + 1}`, ip: `${kind.network}.${i + 1}` }));
+const podsOf = (kind) => Array.from({ length: PODS_MAX }, (_, i) => (
+    { kind, seat: SEATS[i % 2], name: `${kind.program}-${i + 1}`, ip: `${kind.network}.${i + 1}` }));
 
 const proxySection = (kind, mode, [port, address]) => `
     listen ${port}
@@ -68,6 +74,30 @@ const proxyConfig = ({ adminPort, kind, mode, binds }) => `
         timeout server 1h
     ${Object.entries(binds).map((bind) => proxySection(kind, mode, bind)).join('')}\n`;
 
+// Returns the example of the guide that begins with <start>, with our addresses.
+const linesOfGuide = (start) => fs.readFileSync(path.join(__dirname, '../../docs/guides/service-discovery.md'), 'utf8')
+    .match(new RegExp(`^${start}.*?(?=^\`\`\`)`, 'ms'))[0]
+    .replace(/10\.0\.0\.([12])/g, (_, number) => SEATS[number - 1]).replace('lookupd:', `${SEATS[0]}:`);
+
+// In both load balancers, the path names the service.
+const haproxyConfig = () => `
+    global
+        maxconn 500
+        nbthread 1
+    defaults
+        mode http
+        timeout connect 5s
+        timeout client 1h
+        timeout server 1h
+    frontend services
+        bind 127.0.0.1:${BALANCERS.HAProxy}
+        use_backend %[path,word(1,/)]
+    ${linesOfGuide('resolvers natter').replace(/backend.*/s, (lines) => BALANCED.map((name) => lines.replaceAll('billing', name)).join(''))}`;
+
+const traefikConfig = () => `${linesOfGuide('providers:')}
+global: { checkNewVersion: false }
+entryPoints: { web: { address: "127.0.0.1:${BALANCERS.Traefik}" } }\n`;
+
 const shell = (script) => execFileSync('sh', ['-ec', script]);
 
 // The arguments of nsenter that run a command in the network of a pod.
@@ -88,6 +118,7 @@ class Platform {
     static hasNetwork = false;
 
     tools = [];
+    dnsServices = [];
     endpoints = new Set(); // the pods that Services lead to
     filtered = new Set(); // the pods that drop packets
     keys = crypto.generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -98,41 +129,47 @@ class Platform {
         const jwks = JSON.stringify({ keys: [{ ...this.keys.publicKey.export({ format: 'jwk' }), kid: 'day', alg: 'RS256' }] });
         this.apiServer = https.createServer({ cert: certificate['tls.crt'], key: certificate['tls.key'] },
             (_, response) => response.end(jwks)).listen(443, HOST);
-        this.startDnsService();
+        this.dnsServices = SEATS.map((seat) => this.startDnsService(seat));
         await Promise.all([...PROXIES.map((proxy) => this.addTool('haproxy', proxy.adminPort, '-f', proxyConfig(proxy))),
-            this.addTool('coredns', 53, '-conf', `natter:53 {\n bind 127.0.0.1\n forward . ${DNS}\n}\n`)]);
+            this.addTool('coredns', 53, '-conf', linesOfGuide('natter:53').replace('{', '{\n bind 127.0.0.1'))]);
+    }
+
+    // Call it when the daemons are ready. After errors, Traefik waits longer and longer.
+    startBalancers() {
+        return Promise.all([this.addTool('haproxy', BALANCERS.HAProxy, '-f', haproxyConfig()),
+            this.addTool('traefik', BALANCERS.Traefik, '--configfile', traefikConfig(), 'config.yaml')]);
     }
 
     // The caller ends the <tools>.
     async end() {
         await this.heal();
         this.apiServer?.close();
-        this.dnsService?.close();
-        this.dnsService = undefined;
+        for (const service of this.dnsServices.splice(0)) service.close();
     }
 
-    async addTool(program, port, flag, config) {
+    async addTool(program, port, flag, config, file = 'config') {
         const tool = Object.assign(new Process(program, { ports: [port] }), { name: `${program}-${port}` });
         this.tools.push(tool);
-        fs.writeFileSync(path.join(tool.folder, 'config'), config);
-        await tool.start([flag, path.join(tool.folder, 'config')]).isUp();
+        fs.writeFileSync(path.join(tool.folder, file), config);
+        await tool.start([flag, path.join(tool.folder, file)]).isUp();
     }
 
-    // HAProxy passes on no UDP. This sends each query to any daemon.
-    startDnsService() {
-        this.dnsService = dgram.createSocket('udp4', (query, { port, address }) => {
-            const daemons = [...this.endpoints].filter(({ kind }) => kind === DAEMON);
+    // HAProxy passes on no UDP. This sends each query to any daemon of the seat.
+    startDnsService(seat) {
+        const service = dgram.createSocket('udp4', (query, { port, address }) => {
+            const daemons = [...this.endpoints].filter((pod) => pod.kind === DAEMON && pod.seat === seat);
             if (daemons.length === 0) return;
-            const socket = dgram.createSocket('udp4', (answer) => this.dnsService?.send(answer, port, address)).unref();
+            const socket = dgram.createSocket('udp4', (answer) => this.dnsServices.includes(service) && service.send(answer, port, address)).unref();
             socket.send(query, 4163, daemons[crypto.randomInt(daemons.length)].ip);
             setTimeout(() => socket.close(), DNS_TIMEOUT_MS).unref();
-        }).bind(53, DNS);
+        }).bind(4163, seat);
+        return service;
     }
 
     setEndpoint(pod, isReady) {
         const command = (port) => `set server ${port}/${pod.name} state ${isReady ? 'ready' : 'maint'}`;
         this.endpoints[isReady ? 'add' : 'delete'](pod);
-        return Promise.all(PROXIES.filter(({ kind }) => kind === pod.kind)
+        return Promise.all(PROXIES.filter(({ kind, seat = pod.seat }) => kind === pod.kind && seat === pod.seat)
             .map(({ adminPort, binds }) => tcpResponse(adminPort, `${Object.keys(binds).map(command).join(';')}\n`)));
     }
 

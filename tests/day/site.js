@@ -56,7 +56,7 @@ class Site {
         this.writeTokens(PODS, Date.now() + HOUR_MS);
         await Promise.all([DAEMON, NODE].flatMap((kind) => Array.from({ length: this.spec(kind).replicas }, () => this.add(kind))));
         await until(async () => Object.values(await this.askDaemons('nodes')).every((nodes) => nodes.length === 3));
-        await this.fillStore();
+        await Promise.all([this.fillStore(), this.platform.startBalancers()]);
         this.isInstalled = true;
     }
 

@@ -51,7 +51,7 @@ const makeValues = () => ({
 });
 
 // The ServiceAccounts of the rows, as NAMESPACE.NAME. A site writes their tokens into files with these names.
-const PODS = ['shop.caller', 'shop.worker', 'web.front', 'web.db0', 'web.db1', 'web.db2'];
+const PODS = ['shop.caller', 'shop.worker', 'web.front', 'web.db0', 'web.db1', 'web.db2', 'web.primary'];
 
 // Returns the files of a Secret with a new certificate. <names> are written as openssl wants them: "DNS:a,IP:1.2.3.4".
 function makeCertificate(names) {
