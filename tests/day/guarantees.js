@@ -25,7 +25,7 @@ function harm(row, { harms, blindDaemon }) {
 }
 
 function bound(row, column) {
-    if (row === 'problems') return column.problem ? `\`${column.problem}\` within ${seconds(column.namedMs)}` : column.leaves ? 'only slow consumers and their losses' : 'empty afterwards';
+    if (row === 'problems') return column.problem ? `\`${column.problem}\` within ${seconds(column.namedMs)}${column.remains ? `, then \`${column.remains}\`` : ''}` : column.leaves ? 'only slow consumers and their losses' : 'empty afterwards';
     const { delayMs, isKept, slackMs = SLACK_MS, wayMs = WAY_MS } = ROWS[row];
     const away = `away ${seconds(delayMs + slackMs)}`;
     if (column.harms) return column.endsConnections ? `${away}; ${harm(row, column)}` : harm(row, column);

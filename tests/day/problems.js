@@ -36,7 +36,12 @@ class Problems {
         await pause(2 * POLL_MS); // watch() sees the same lists
     }
 
-    expectNone() { return this.expect('problems left', PROBLEMS_MS, (list) => list.every((problem) => this.column.leaves?.includes(kindOf(problem))), null); }
+    expectNone() {
+        const { leaves = [], remains, harms } = this.column;
+        const mustStay = ({ kind, node }) => kind === remains && harms.includes(node);
+        return this.expect('problems left', PROBLEMS_MS, (list) => (remains === undefined || list.some(mustStay))
+            && list.every((problem) => mustStay(problem) || leaves.includes(kindOf(problem))), null);
+    }
 
     // --- private
 

@@ -23,6 +23,7 @@ const ANY_NODE = 'any'; // a queue group or the proxy has chosen a node, and the
 //   endsConnections, delaysConnections   what the failure does to the clients of its node
 //   problem         what /problems must show within <namedMs>, except at the <blindDaemon>
 //   leaves          the kinds of problems that may stay. Losses stay in the list for a while, on purpose
+//   remains         the kind of problem that must stay for the harmed node
 const LOSSES = ['slow_consumers', 'lost_messages', 'jobs_lost'];
 const FAILURE = { reconnects: 0, lastsAMinute: true, harms: [FIRST], problem: 'node_lost', namedMs: 20_000, leaves: LOSSES };
 const CUT = { ...FAILURE, avoidedAfterMs: SILENCE_MS, blindDaemon: 'natter-lookupd-1' };
@@ -32,7 +33,7 @@ const COLUMNS = {
     update: { title: 'a rolling update', reconnects: 3, lastsAMinute: true, expiresTokens: true },
     scale: { title: 'two nodes more, two fewer', reconnects: 1, lastsAMinute: true },
     memory: { title: 'memory is short at one node', reconnects: 0, leaves: ['slow_consumers', 'lost_messages'] },
-    kill: { ...FAILURE, title: 'a node is killed', avoidedAfterMs: 0, endsConnections: true },
+    kill: { ...FAILURE, title: 'a node is killed', avoidedAfterMs: 0, endsConnections: true, remains: 'node_crashed' },
     hang: { ...FAILURE, title: `a node hangs for ${HANG_MS / 1000} s`, avoidedAfterMs: HANG_MS, delaysConnections: true },
     partition: { ...CUT, title: 'a node and a daemon are cut off' },
     link: { ...CUT, title: 'a link is broken', harms: [FIRST, SECOND], problem: 'no_route', namedMs: 50_000 },

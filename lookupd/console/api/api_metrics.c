@@ -3,6 +3,7 @@
 #include "lib/nats/version.h"
 #include "lookupd/console/api/endpoints.h"
 #include "lookupd/http/call.h"
+#include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 
 #include <stddef.h>
@@ -151,9 +152,19 @@ static void put_lost_nodes(struct buffer *out, const struct registry *registry)
         metrics_put_label(out, ",id=", t->id);
         metrics_put_label(out, ",cluster=", t->cluster);
         metrics_put_label(out, ",reason=", t->reason);
-        buffer_put_str(out, "} ");
-        buffer_put_u64(out, t->since_wall_ns / 1000000000);
-        buffer_put_str(out, "\n");
+        buffer_printf(out, "} %llu\n", (unsigned long long)(t->since_wall_ns / CLOCK_NS_A_SECOND));
+    }
+    metrics_put_head(out, DAEMON "crashed_node", "gauge",
+                     "1 for ten minutes if a lost node was restarted or replaced.");
+    for (size_t i = 0; i < registry->incidents.count; i++) {
+        const char *const *texts = registry->incidents.entries[i].incident->texts;
+
+        if (!lost_nodes_is_crash(registry, i))
+            continue;
+        metrics_put_label(out, DAEMON "crashed_node{node=", texts[INCIDENT_NODE]);
+        metrics_put_label(out, ",id=", texts[INCIDENT_NODE_ID]);
+        metrics_put_label(out, ",cluster=", texts[INCIDENT_CLUSTER]);
+        buffer_put_str(out, "} 1\n");
     }
 }
 

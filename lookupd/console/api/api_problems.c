@@ -4,6 +4,7 @@
 #include "lookupd/console/api/endpoints.h"
 #include "lookupd/http/call.h"
 #include "lookupd/http/problems.h"
+#include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/split.h"
 
@@ -58,14 +59,9 @@ static void find_lost_nodes(struct problems *problems, bool wants_leafs)
 }
 
 /* <depths>: as in struct member. */
-static void report_lost_jobs(struct problems *problems, const struct incident *loss, json_t *depths)
+static void report_lost_jobs(struct problems *problems, struct problem problem, json_t *depths)
 {
-    const struct problem problem = {.severity = WARNING,
-                                    .kind = "jobs_lost",
-                                    .node = loss->texts[INCIDENT_NODE],
-                                    .node_id = loss->texts[INCIDENT_NODE_ID],
-                                    .since_wall_ns = loss->at_ns};
-
+    problem.kind = "jobs_lost";
     for (void *at = json_object_iter(depths); at != NULL; at = json_object_iter_next(depths, at)) {
         uint64_t depth = json_read_number(depths, json_object_iter_key(at));
         struct bytes rest = bytes_of_str(json_object_iter_key(at));
@@ -83,21 +79,30 @@ static void report_lost_jobs(struct problems *problems, const struct incident *l
     }
 }
 
-/* They stay a problem after their node has been replaced, which takes Kubernetes only seconds. */
-static void find_lost_jobs(struct problems *problems)
+/* A crash and its lost jobs stay problems after the node has been replaced, which takes Kubernetes only seconds. */
+static void find_recent_losses(struct problems *problems)
 {
     const struct incidents *incidents = &problems->registry->incidents;
     size_t first = incidents_find_time(incidents, problems->registry->wall_ns - RECENT_NS);
     json_t *left = json_copy(problems->registry->lost_depths); /* a node can be lost twice */
 
-    for (size_t i = incidents->count; json_object_size(left) > 0 && i-- > first;) {
+    for (size_t i = incidents->count; i-- > first;) {
         const struct incident *incident = incidents->entries[i].incident;
+        const struct problem problem = {.severity = WARNING,
+                                        .kind = "node_crashed",
+                                        .node = incident->texts[INCIDENT_NODE],
+                                        .node_id = incident->texts[INCIDENT_NODE_ID],
+                                        .since_wall_ns = incident->at_ns};
 
         if (incident->kind != INCIDENT_LOST)
             continue;
-        report_lost_jobs(problems, incident,
-                         json_object_get(left, incident->texts[INCIDENT_NODE_ID]));
-        json_object_del(left, incident->texts[INCIDENT_NODE_ID]);
+        if (lost_nodes_is_crash(problems->registry, i)) {
+            problems_add(problems, problem,
+                         "The node ended without notice, and was restarted or replaced. Messages "
+                         "that only this node held are lost. Check its previous log.");
+        }
+        report_lost_jobs(problems, problem, json_object_get(left, problem.node_id));
+        json_object_del(left, problem.node_id);
     }
     json_decref(left);
 }
@@ -438,7 +443,7 @@ void api_problems(struct api_call *call)
         if ((*m)->find_problems != NULL)
             (*m)->find_problems(&problems);
     }
-    find_lost_jobs(&problems);
+    find_recent_losses(&problems);
     find_lost_nodes(&problems, true); /* last, because the list has a limit */
     json_put_open(out, NULL, '{');
     json_put_open(out, "problems", '[');

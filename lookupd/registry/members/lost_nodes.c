@@ -237,6 +237,37 @@ void lost_nodes_leaf_seen(struct registry *registry, const char *id)
     tombstones_remove(&registry->tombstones, own);
 }
 
+/* A loss from before this daemon started has the node's name as its ID, so only the time of the start tells. */
+static bool has_survived(const struct registry *registry, const struct incident *loss)
+{
+    const char *id = loss->texts[INCIDENT_NODE_ID];
+    const struct member *m = registry->members;
+
+    while (m != NULL && strcmp(m->info.server_id, id) != 0 &&
+           (strcmp(member_name(m), id) != 0 || json_parse_time_ns(m->load.started) > loss->at_ns))
+        m = m->next;
+    return m != NULL;
+}
+
+bool lost_nodes_is_crash(const struct registry *registry, size_t index)
+{
+    const struct incident_entry *entries = registry->incidents.entries;
+    const struct incident *loss = entries[index].incident;
+    const struct tombstone *own;
+
+    if (loss->kind != INCIDENT_LOST || incident_is_of_leaf(loss) ||
+        loss->at_ns + LOST_NODES_CRASH_NS <= registry->wall_ns)
+        return false;
+    for (const struct incident_entry *e = entries + index + 1;
+         e < entries + registry->incidents.count; e++) {
+        if (e->node_hash == entries[index].node_hash && !e->is_of_client &&
+            e->incident->kind != INCIDENT_REPLACED)
+            return false;
+    }
+    own = tombstones_find(&registry->tombstones, loss->texts[INCIDENT_NODE_ID]);
+    return own != NULL ? !tombstone_is_missing(own) : !has_survived(registry, loss);
+}
+
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user)
 {
     record_step(registry, tombstone, INCIDENT_DISMISSED, user);

@@ -17,6 +17,7 @@
 #include "lookupd/registry/members/registry.h"
 
 #define LOST_NODES_SHOWN_NS (CLOCK_NS_A_SECOND * 3600 * 24)
+#define LOST_NODES_CRASH_NS (CLOCK_NS_A_SECOND * 600)
 #define LOST_NODES_RECALLED_MAX 64 /* from one answer */
 #define LOST_NODES_DEPTHS_MAX 64   /* the latest nodes whose depths are kept */
 
@@ -29,6 +30,10 @@ void lost_nodes_leaf_lost(struct registry *registry, const struct incident *inci
 
 /* The leaf node with this ID is connected. Does nothing unless it is missing. */
 void lost_nodes_leaf_seen(struct registry *registry, const char *id);
+
+/* Whether the incident at <index> is the loss of a node within LOST_NODES_CRASH_NS, whose place another process has
+ * taken. It no longer is if the lost process returns or is dismissed. */
+bool lost_nodes_is_crash(const struct registry *registry, size_t index);
 
 /* Frees <tombstone>. <user> may be "". */
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user);

@@ -162,6 +162,11 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await prometheus.fires('NatterNodeLost killed');
     });
 
+    it('NatterNodeCrashed: the killed node starts again', async () => {
+        await cluster.node({ name: 'killed', daemons: [daemon] });
+        await prometheus.fires('NatterNodeCrashed killed');
+    });
+
     it('NatterServiceDown: the only instance does not answer', async () => {
         const instance = await client(nodes.a.port, 'SUB $SRV.*.billing.1 2\r\nSUB $SRV.PING.billing.1 1\r\n');
         await until(async () => (await prometheus.query('ALERTS{alertname="NatterServiceDown",alertstate="firing",service="billing"}')).length > 0,

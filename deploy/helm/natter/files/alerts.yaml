@@ -35,6 +35,16 @@ groups:
           description: The lookup daemons of cluster {{ $labels.cluster }} lost node {{ $labels.node }} at {{ $value | toTime }}. It has crashed, was killed, or its network has failed.
           runbook: docs/guides/alerts.md#natternodelost
 
+      - alert: NatterNodeCrashed
+        # The process has not ended if another daemon still has it.
+        expr: max by (namespace, cluster, node) (natter_lookupd_crashed_node unless on (id) natter_node_subjects)
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.node }} has crashed or was killed
+          description: Node {{ $labels.node }} of cluster {{ $labels.cluster }} ended without notice in the last 10 minutes, and was restarted or replaced. Messages that only this node held are lost.
+          runbook: docs/guides/alerts.md#natternodecrashed
+
       - alert: NatterServiceDown
         # A service works if any daemon says so. Daemons forget a service ten minutes after its last instance has ended.
         expr: max by (namespace, cluster, account, service) (natter_lookupd_service_healthy_instances) == 0

@@ -95,7 +95,9 @@ Test(api_problems, lost_node_until_it_is_back)
         "\"text\":\"The node disconnected without notice. Check its machine and its log.\","
         "\"since\":\"2026-11-30T22:55:26.123Z\"}]}");
     server_registers_with("c", "shop", ",\"server_name\":\"name-b\"");
-    expect_answer("/problems", 200, "{\"problems\":[]}");
+    expect_part("/problems", "problems.0.kind", "\"node_crashed\"");
+    expect_part("/problems", "problems.0.severity", "\"warning\"");
+    cr_expect_eq(count_of(ask_text("/problems"), "severity"), 1);
 }
 
 Test(api_problems, node_that_no_longer_answers)

@@ -220,6 +220,34 @@ Test(lost_nodes, from_before_the_start_are_replaced_by_a_younger_node)
     cr_expect_eq(count_lost_problems(), 0);
 }
 
+static size_t count_crashes(void)
+{
+    size_t count = count_of(ask_text("/problems"), "node_crashed");
+
+    cr_expect_eq(count_of(ask_text("/metrics"), "crashed_node{"), count);
+    return count;
+}
+
+Test(lost_nodes, that_were_restarted_or_replaced_are_a_warning_for_ten_minutes)
+{
+    server_leaves(server_registers("a"));
+    cr_expect_eq(count_crashes(), 0, "it is missing, which is critical");
+    server_leaves(server_registers_with("b", "shop", ",\"server_name\":\"name-a\""));
+    server_registers("c");
+    pass(599);
+    cr_expect_eq(count_crashes(), 2);
+    pass(2);
+    cr_expect_eq(count_crashes(), 0);
+}
+
+Test(lost_nodes, have_not_crashed_if_they_return_or_stop_in_order)
+{
+    server_leaves(server_registers("a"));
+    server_registers("b");
+    server_leaves(server_registers_with("a", "shop", ",\"ldm\":true"));
+    cr_expect_eq(count_crashes(), 0);
+}
+
 Test(lost_nodes, are_not_pushed_out_by_nodes_that_leave_in_order)
 {
     struct tombstone left = {.id = "x", .name = "x", .cluster = "", .reason = "left"};
