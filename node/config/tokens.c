@@ -26,6 +26,7 @@ struct token_user {
     struct person *person;  /* NULL: it has not entered yet */
     uint32_t subscriptions; /* its part of the person's */
     enum connection_type type;
+    json_t *pod;                       /* see tokens_pod_of() */
     const char *claims;                /* JSON: those that the templates have used */
     struct permission_entry entries[]; /* followed by their texts, the name and the claims */
 };
@@ -143,6 +144,7 @@ static void free_user(struct user_owner *owner)
     if (t->person != NULL)
         atomic_fetch_sub(&t->person->usage.connections, 1);
     user_unref(&t->issuer->user);
+    json_decref(t->pod);
     free(t);
 }
 
@@ -273,6 +275,11 @@ const struct token_issuer *tokens_issuer_of(const struct user *user)
     return token_user_of(user)->issuer;
 }
 
+const char *tokens_pod_of(const struct user *user)
+{
+    return token_user_of(user) == NULL ? NULL : json_string_value(token_user_of(user)->pod);
+}
+
 bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b)
 {
     const struct required_claim *x = a->required;
@@ -329,6 +336,7 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
     if (t == NULL)
         return NULL;
     t->user.expires_wall_ns = user->expires_wall_ns;
+    t->pod = json_copy(before->pod);
     return &t->user;
 }
 
@@ -414,6 +422,8 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
     char room[INTEGER_TEXT_SIZE];
     const char *name =
         text_of_claim(templates_find_claim(jwt.claims, bytes_of_str(issuer->name_claim)), room);
+    const json_t *kubernetes = json_object_get(jwt.claims, "kubernetes.io");
+    const char *pod = json_read_text(json_object_get(kubernetes, "pod"), "name");
 
     if (result == JWT_OK) {
         result = jwt_check_claims(&jwt, issuer->issuer, issuer->audience,
@@ -434,6 +444,8 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
         t = issue_user(login, jwt.claims, name, reason);
     if (t != NULL)
         t->user.expires_wall_ns = (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_A_SECOND;
+    if (t != NULL && pod[0] != '\0')
+        t->pod = json_sprintf("%.63s/%.253s", json_read_text(kubernetes, "namespace"), pod);
     jwt_fini(&jwt);
     return t == NULL ? NULL : &t->user;
 }

@@ -105,6 +105,9 @@ uint32_t tokens_other_subscriptions(const struct user *user);
 /* <user> must be of AUTH_JWT. The result lives as long as the user. */
 const struct token_issuer *tokens_issuer_of(const struct user *user);
 
+/* "NAMESPACE/POD" if <user> comes from the token of a Kubernetes pod, or NULL. It lives as long as the user. */
+const char *tokens_pod_of(const struct user *user);
+
 /* Whether both have the same <issuer>, <audience> and <required>. */
 bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b);
 

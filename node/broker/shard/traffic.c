@@ -268,7 +268,7 @@ add_to_list(const struct list *list, uint32_t hash, const struct addition *a)
 /* Each request has a reply subject of its own, so these count together. */
 static struct bytes listed_subject(struct bytes subject)
 {
-    static const char *const patterns[] = {"_INBOX.>", "_R_.>", "$JS.ACK.>", "$JOB.>"};
+    static const char *const patterns[] = {"_INBOX.>", "_REPLY.>", "_R_.>", "$JS.ACK.>", "$JOB.>"};
 
     if (subject.data[0] == '_' || subject.data[0] == '$') {
         for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {

@@ -44,12 +44,15 @@ function libraryOf(c) {
     return [h('bdi', { class: 'main' }, first), second && sub(second)];
 }
 
+// The names of all ServiceAccounts of Kubernetes begin alike, and that part would fill the column.
+const shortUser = (user) => user?.replace(/^system:serviceaccount:([^:]+):/, '$1/');
+
 const columns = [
     { key: 'name', title: 'Client', show: (c) => [h('span', { class: 'main' }, linkToClient(c.node_id, c.cid, client.nameOf(c))), sub(`${c.ip}:${c.port}`)] },
     { key: 'state', title: 'State', show: client.stateOf },
     { key: 'unsupported', title: 'Not supported', show: (c) => (c.unsupported ? h('bdi', { class: 'main', title: c.unsupported }, c.unsupported.replaceAll(' ', ', ')) : null) },
     { key: 'reason', title: 'Closed', show: (c) => (c.closed ? [h('span', { class: 'main' }, c.reason), sub(ago(c.closed))] : null) },
-    { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main', title: c.user }, c.user || '–'), c.account !== GLOBAL_ACCOUNT && sub(accountText(c.account))] },
+    { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main', title: c.user }, shortUser(c.user) || '–'), c.account !== GLOBAL_ACCOUNT && sub(accountText(c.account))] },
     { key: 'node', title: 'Node', show: (c) => linkToNode(c.node_id, client.nodeOf(c)) },
     { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.closed ? null : client.waitingOf(c)) },
     { key: 'rule', title: 'Slow rule', show: (c) => (c.slow_rule ? [h('bdi', { class: 'main', title: c.slow_rule }, c.slow_rule), sub(`${short(c.dropped_msgs)} dropped`)] : null) },

@@ -25,8 +25,18 @@ const accountOf = (row) => row.account !== GLOBAL_ACCOUNT && accountText(row.acc
 const cell = (link, ...details) => h('span', { class: 'talker' }, h('span', { class: 'main' }, link),
     h('span', { class: 'sub' }, details.filter(Boolean).map((text, i) => [i > 0 && ' · ', h('bdi', {}, text)])));
 
+// Nodes count replies by their prefix. This makes one row of them for each account.
+function withRepliesJoined(rows) {
+    const isReply = (row) => ['_INBOX.>', '_REPLY.>', '_R_.>'].includes(row.subject);
+    const sums = (parts) => Object.fromEntries(['msgs', 'no_subscribers', 'msgs_rate', 'bytes_rate']
+        .map((key) => [key, parts.reduce((sum, part) => sum + (part[key] ?? 0), 0)]));
+    return [...Map.groupBy(rows, (row) => (isReply(row) ? row.account : row)).values()]
+        .map((parts) => ({ ...parts[0], ...sums(parts), isReply: isReply(parts[0]) }))
+        .sort((a, b) => b[`${sort}_rate`] - a[`${sort}_rate`]);
+}
+
 // Nodes cut long subjects.
-const subject = (row) => cell(row.subject.endsWith('...') ? h('bdi', {}, row.subject) : linkTo('subjects', row.subject, { account: row.account }),
+const subject = (row) => cell(row.isReply ? 'Replies' : row.subject.endsWith('...') ? h('bdi', {}, row.subject) : linkTo('subjects', row.subject, { account: row.account }),
     accountOf(row), row.no_subscribers > row.msgs / 2 && 'no subscribers');
 
 const sender = (row) => (row.kind === 'Client' ? cell(linkToClient(row.node_id, row.cid, row.name), accountOf(row), `on ${nodeOf(row)}`)
@@ -48,6 +58,6 @@ export function talkersCard() {
         warning,
         answer === null ? note(problem ?? 'Asking the nodes…')
             : answer.subjects.length === 0 ? note(missing < cluster.nodes.length ? 'Nobody has published in the last seconds.' : 'No node reports its traffic.')
-                : h('div', { class: 'sides' }, list('Top subjects', 'Subject', subject, answer.subjects), list('Top clients', 'Client', sender, answer.clients)),
+                : h('div', { class: 'sides' }, list('Top subjects', 'Subject', subject, withRepliesJoined(answer.subjects)), list('Top clients', 'Client', sender, answer.clients)),
         missing > 0 && h('p', { class: 'legend' }, `This leaves out ${plural(missing, 'node')}. A node is left out if it is a nats-server, has no_traffic_stats, or does not answer.`));
 }
