@@ -15,9 +15,10 @@ static const char *const sums[] = {"depth",    "bytes",       "in_flight", "work
 struct queues {
     char subject[CALL_NAME_SIZE]; /* these two are filters */
     char group[CALL_NAME_SIZE];
-    json_t *rows;   /* by "cluster account subject group" */
-    bool is_of_all; /* accounts */
-    bool has_nodes; /* also nats-servers */
+    json_t *rows;     /* by "cluster account subject group" */
+    uint64_t history; /* 1: it is wanted */
+    bool is_of_all;   /* accounts */
+    bool has_nodes;   /* also nats-servers */
     bool lacks_memory;
 };
 
@@ -89,12 +90,15 @@ static bool take_parts(struct api_later *later, uint32_t index, struct member *m
         }
         if (json_object_get(queues->rows, key) == NULL) {
             set(queues, queues->rows, key,
-                json_pack("{s:s*, s:s, s:s, s:s, s:I, s:{s:o*}}", "account",
+                json_pack("{s:s*, s:s, s:s, s:s, s:I, s:o*, s:{s:o*}}", "account",
                           queues->is_of_all ? account : NULL, "subject", subject, "group", group,
-                          "cluster", cluster, "lost", (json_int_t)lost, "lost_by_reason",
-                          "node_lost", lost > 0 ? json_integer((json_int_t)lost) : NULL));
+                          "cluster", cluster, "lost", (json_int_t)lost, "history",
+                          queues->history ? json_array() : NULL, "lost_by_reason", "node_lost",
+                          lost > 0 ? json_integer((json_int_t)lost) : NULL));
         }
         add_part(queues, json_object_get(queues->rows, key), part, later->nodes[index].name);
+        json_array_append(json_object_get(json_object_get(queues->rows, key), "history"),
+                          json_object_get(member->queue_samples, key));
         free(key);
     }
     json_decref(answer);
@@ -110,6 +114,7 @@ static void ask_nodes(struct api_call *call, const struct subjects_scope *scope)
     uint64_t all;
 
     if (!call_number(call, "all", (struct number_range){0, 0, 1}, &all) ||
+        !call_number(call, "history", (struct number_range){0, 0, 1}, &queues.history) ||
         !call_text(call, "subject", queues.subject, sizeof queues.subject) ||
         !call_text(call, "group", queues.group, sizeof queues.group))
         return;

@@ -6,6 +6,10 @@
 
 #include <stdio.h>
 
+#define KEY_SIZE 2048
+#define QUEUE_SAMPLES 26       /* four minutes, at one in ten seconds */
+#define SAMPLED_QUEUES_MAX 256 /* of all nodes together; each takes about 10 KiB */
+
 /* If the timer cannot be set, the tombstone expires together with the next one. */
 static void rearm_tombstones(struct registry *registry)
 {
@@ -144,18 +148,47 @@ static uint32_t count_nodes_before(const struct registry *registry, const struct
 
 /* --- jobs that waited at a lost node ---------------------------------------------------------- */
 
+static const char *queue_key(const struct member *member, const json_t *queue, char key[KEY_SIZE])
+{
+    snprintf(key, KEY_SIZE, "%s %s %s %s", member_cluster(member), json_read_text(queue, "account"),
+             json_read_text(queue, "subject"), json_read_text(queue, "group"));
+    return key;
+}
+
+static void sample_queues(const struct registry *registry, struct member *member,
+                          const json_t *queues)
+{
+    json_t *before = member->queue_samples;
+    char key[KEY_SIZE];
+
+    member->queue_samples = json_object();
+    for (size_t i = 0;
+         i < json_array_size(queues) && i * registry->member_count < SAMPLED_QUEUES_MAX; i++) {
+        const json_t *q = json_array_get(queues, i);
+        json_t *old = json_object_get(before, queue_key(member, q, key));
+        json_t *samples = old != NULL ? json_incref(old) : json_array();
+
+        if (json_array_size(samples) == QUEUE_SAMPLES)
+            json_array_remove(samples, 0);
+        json_array_append_new(
+            samples, json_pack("[IIIIII]", (json_int_t)(registry->wall_ns / CLOCK_NS_A_MS),
+                               json_read_signed(q, "depth"), json_read_signed(q, "in_flight"),
+                               json_read_signed(q, "workers"), json_read_signed(q, "received"),
+                               json_read_signed(q, "finished")));
+        json_object_set_new(member->queue_samples, key, samples);
+    }
+    json_decref(before);
+}
+
 uint64_t lost_nodes_note_depth(struct member *member, const json_t *queue)
 {
     json_t *lost = member->session->registry->lost_depths;
     uint64_t sum = 0;
-    char key[2048];
+    char key[KEY_SIZE];
 
-    snprintf(key, sizeof key, "%s %s %s %s", member_cluster(member),
-             json_read_text(queue, "account"), json_read_text(queue, "subject"),
-             json_read_text(queue, "group"));
     if (member->depths == NULL)
         member->depths = json_object();
-    json_object_set(member->depths, key, json_object_get(queue, "depth"));
+    json_object_set(member->depths, queue_key(member, queue, key), json_object_get(queue, "depth"));
     for (void *at = json_object_iter(lost); at != NULL; at = json_object_iter_next(lost, at))
         sum += json_read_number(json_object_iter_value(at), key);
     return sum;
@@ -326,8 +359,10 @@ void lost_nodes_read(struct registry *registry, struct member *witness, const js
     const json_t *outages = json_object_get(own, "outages");
     const json_t *queues = json_object_get(own, "queues");
 
-    if (queues != NULL)
+    if (queues != NULL) {
         json_object_clear(witness->depths);
+        sample_queues(registry, witness, queues);
+    }
     for (size_t i = 0; i < json_array_size(queues); i++)
         lost_nodes_note_depth(witness, json_array_get(queues, i));
     /* The replacement may be among the nodes that have not registered yet. */

@@ -40,7 +40,7 @@ void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, 
 
 /* <own> is "natter" in the answer of <witness> to VARZ, or any JSON, or NULL. Notes the depths of its work queues. Adds
  * the nodes that it had lost before it registered, unless another node has started since. The answer has no IDs of
- * these nodes, so their names serve as IDs. */
+ * these nodes, so their names serve as IDs. Also adds a sample to each queue's "history" in /queues. */
 void lost_nodes_read(struct registry *registry, struct member *witness, const json_t *own);
 
 /* Remembers the depth in <queue>, an entry of the member's /queuez, unless memory runs out. Returns the sum of the last

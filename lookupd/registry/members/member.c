@@ -110,6 +110,7 @@ void member_free(struct member *member)
     server_info_fini(&member->info);
     free(member->routes.names);
     json_decref(member->depths);
+    json_decref(member->queue_samples);
     free(member);
 }
 

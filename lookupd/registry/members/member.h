@@ -52,9 +52,10 @@ struct member {
     uint64_t mark;                /* see member_mark() */
     struct condition condition;
     json_t *depths; /* by "cluster account subject group": see lost_nodes.h; may be NULL */
-    uint64_t condition_due_ns;   /* when it is asked for its condition again */
-    uint32_t sent_clients;       /* clients sent there since the last load report */
-    uint32_t connecting_clients; /* clients sent earlier that are still connecting */
+    struct json_t *queue_samples; /* by the same keys: see lost_nodes_read(); may be NULL */
+    uint64_t condition_due_ns;    /* when it is asked for its condition again */
+    uint32_t sent_clients;        /* clients sent there since the last load report */
+    uint32_t connecting_clients;  /* clients sent earlier that are still connecting */
     struct balance_trial balance;
     uint64_t cluster_changed_ns; /* when balance_tick() last saw a new or stopping node */
     struct incident_watch watch;

@@ -30,8 +30,8 @@ static const struct page_field fields[] = {
 
 struct queuez {
     struct page *page;
-    const char *account; /* "": all; NULL: those with waiting jobs, for /varz */
-    unsigned count;
+    const char *account; /* "": all; NULL: the first ones, for /varz */
+    unsigned counts[2];  /* without and with waiting jobs; each has VARZ_QUEUES_MAX */
 };
 
 static void put_queue(const struct work_queue_stats *stats, void *arg)
@@ -39,7 +39,7 @@ static void put_queue(const struct work_queue_stats *stats, void *arg)
     struct queuez *z = arg;
     struct page *page = z->page;
 
-    if (z->account == NULL ? stats->depth == 0 || z->count++ >= VARZ_QUEUES_MAX
+    if (z->account == NULL ? z->counts[stats->depth > 0]++ >= VARZ_QUEUES_MAX
                            : z->account[0] != '\0' && strcmp(z->account, stats->account) != 0)
         return;
     page_open(page, NULL, '{');
@@ -59,7 +59,7 @@ static void put_queue(const struct work_queue_stats *stats, void *arg)
 void queuez_put_page(const struct shard *home, const char *account, struct page *page)
 {
     page_open(page, "queues", '[');
-    work_queues_list(home, put_queue, &(struct queuez){page, account, 0});
+    work_queues_list(home, put_queue, &(struct queuez){page, account, {0}});
     page_close(page, ']');
 }
 

@@ -2,7 +2,9 @@
 // Clients, subjects, services and requests on the web page, in a small cluster with several accounts.
 
 const assert = require('node:assert/strict');
-const { after, before, test } = require('node:test');
+const { createHmac } = require('node:crypto');
+const { writeFileSync } = require('node:fs');
+const { after, before, describe, test } = require('node:test');
 const { connect } = require('nats');
 const { Cluster, until } = require('../../harness');
 const { startTenants } = require('./tenants');
@@ -208,6 +210,52 @@ test('the answers of a full daemon are called incomplete, and not empty', async 
         await page.sees(/This is incomplete/, part);
         await until(() => page.evaluate(() => !/Nobody subscribes|No service is running|is not running/.test(document.body.innerText)));
     }
+});
+
+describe('a pod', () => {
+    const small = new Cluster();
+    let daemon;
+    let pod;
+    let timer;
+
+    before(async () => {
+        daemon = await small.daemon();
+        const secret = 's'.repeat(32);
+        writeFileSync(`${daemon.folder}/token-secret`, secret);
+        const node = await small.node({ config: `work_queues: [ { subject: jobs, group: workers, max_wait: 10m } ]
+            authorization { tokens: [ { issuer: kubernetes, audience: natter, secret_file: "${daemon.folder}/token-secret", backends: true
+                permissions { publish: [jobs, "_REPLY.>", "_INBOX.>"], subscribe: jobs } } ] }` });
+        const claims = { iss: 'kubernetes', aud: 'natter', exp: 4e9, sub: 'system:serviceaccount:billing:api',
+            'kubernetes.io': { namespace: 'billing', pod: { name: 'api-7d9c5b6f48-x2x9k' } } };
+        const text = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+        pod = await connect({ servers: node.url, token: `${text}.${createHmac('sha256', secret).update(text).digest('base64url')}`, reconnect: false });
+        timer = setInterval(() => ['jobs', `_REPLY.web.${Math.random()}`, '_INBOX.a.1'].forEach((subject) => pod.publish(subject)), 100);
+    });
+
+    after(async () => {
+        clearInterval(timer);
+        await page.page.goto('about:blank'); // or it would report that the daemon is gone
+        await small.end();
+    });
+
+    test('is listed with its namespace and its name', async () => {
+        page = await browser.look(daemon, 'clients');
+        await page.sees(/billing\/api-7d9c5b6f48-x2x9k[^]*billing\/api\s/, 'main');
+    });
+
+    test('has its replies in one row of the top talkers', async () => {
+        page = await browser.look(daemon);
+        await page.sees('Replies', '.talkers');
+        assert.doesNotMatch(await page.text('.talkers'), /_REPLY|_INBOX|Replies[^]*Replies/);
+    });
+
+    test('has filled the chart of its queue before the view is opened', async () => {
+        await until(async () => (await daemon.json('/queues?history=1')).queues?.[0]?.history[0]?.length >= 2, 'two samples', 90_000);
+        page = await browser.look(daemon, 'queues/jobs');
+        await page.sees('waiting', '.chart');
+        const line = await page.evaluate(() => document.querySelector('.chart .line').getAttribute('d'));
+        assert.ok(line.split('L').length >= 4, line);
+    });
 });
 
 test('a user who is limited to an account gets its services, work queues, subjects and clients', async () => {

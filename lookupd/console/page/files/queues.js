@@ -26,19 +26,37 @@ const keyOf = (q) => `${q.cluster} ${q.account} ${q.subject} ${q.group}`;
 
 // --- samples
 
+// The figures of a queue at the time <ms> of the daemon, as one part for each node.
+const partsAt = (queue, ms) => (queue.history ?? []).flatMap((samples) => {
+    const i = samples.findLastIndex(([at]) => at <= ms);
+    if (i < 0) return [];
+    const [at, depth, inFlight, workers, received, finished] = samples[i];
+    const [atBefore, , , , receivedBefore, finishedBefore] = samples[i - 1] ?? [];
+    const rate = (growth) => Math.max(0, growth) / (at - atBefore) * 1000;
+    return { ...queue, depth, in_flight: inFlight, workers, receivedRate: rate(received - receivedBefore), finishedRate: rate(finished - finishedBefore) };
+});
+
+// The samples from before the view was opened. The daemon's clock may differ, so its latest sample counts as <now>.
+function earlierSamples(queues, now) {
+    const end = Math.max(...queues.flatMap((q) => q.history ?? []).map((samples) => samples.at(-1)?.[0] ?? 0));
+    return Array.from({ length: SAMPLES }, (_, i) => (SAMPLES - 1 - i) * SPAN.stepMs)
+        .map((ago) => ({ at: now - ago - SPAN.stepMs, queues: queues.flatMap((q) => partsAt(q, end - ago)) }));
+}
+
 // Without an <account>, it reads all. Each sample has all queues, so the charts of one queue need no new ones.
 async function read(account, round, last) {
-    const answer = await get(`queues?${new URLSearchParams({ ...account ? { account } : { all: 1 }, limit: LIMIT })}`);
+    const answer = await get(`queues?${new URLSearchParams({ ...account ? { account } : { all: 1 }, limit: LIMIT, history: last ? 0 : 1 })}`);
     const at = Date.now();
     const before = new Map(last?.queues.map((q) => [keyOf(q), q]));
     // The counters are sums over the nodes, so they jump when a node comes or goes.
     const isSteady = answer.missing_nodes.length === 0 && last?.missing_nodes.length === 0;
     const queues = answer.queues.map((q) => ({ account, ...q })).map((q) => {
         const old = before.get(keyOf(q)) ?? q;
-        const rate = (name) => (isSteady && q[name] >= old[name] ? (q[name] - old[name]) / (at - last.at) * 1000 : NaN);
+        const rate = (name) => (isSteady && q[name] >= old[name] ? (q[name] - old[name]) / (at - last.at) * 1000
+            : sumsOf(partsAt(q, Infinity))[`${name}Rate`] ?? NaN);
         return { ...q, receivedRate: rate('received'), finishedRate: rate('finished') };
     });
-    return { ...answer, at, queues, samples: [...last?.samples ?? [], { at, queues }].slice(-SAMPLES) };
+    return { ...answer, at, queues, samples: [...last?.samples ?? earlierSamples(queues, at), { at, queues }].slice(-SAMPLES) };
 }
 
 const watch = watched(read, { pauseMs: () => Math.max(SPAN.stepMs, cluster.nodes.length * MS_A_NODE) });
@@ -47,10 +65,10 @@ const CHARTS = [
     { title: 'Jobs', names: { depth: 'waiting', in_flight: 'in flight' } },
     { title: 'Throughput', unit: '/s', names: { receivedRate: 'received', finishedRate: 'finished' } },
     { title: 'Workers', names: { workers: 'connected' } },
-];
+].map((chart) => ({ ...chart, note: `last ${SPAN.name}` }));
 
 const sumsOf = (queues) => Object.fromEntries(CHARTS.flatMap(({ names }) => Object.keys(names))
-    .map((key) => [key, queues.reduce((sum, q) => sum + q[key], 0)]).filter(([, sum]) => !Number.isNaN(sum)));
+    .map((key) => [key, queues.reduce((sum, q) => sum + q[key], 0)]).filter(([, sum]) => queues.length > 0 && !Number.isNaN(sum)));
 
 // --- the table
 

@@ -85,9 +85,10 @@ Test(queuez, jobs_that_will_soon_expire_are_a_problem)
     cr_expect_not_null(strstr(get_text("/varz"), "account SHOP) has jobs that will soon expire"));
 }
 
-Test(queuez, varz_has_only_the_queues_with_waiting_jobs)
+Test(queuez, varz_has_the_queues_with_and_without_waiting_jobs)
 {
-    expect_number(item(json_object_get(get_json("/varz"), "natter"), "queues", 0, 1), "depth", 2);
+    item(json_object_get(get_json("/varz"), "natter"), "queues", 0, 2);
+    cr_expect_not_null(strstr(get_text("/varz"), "\"depth\": 2"));
 }
 
 #define IMPORTING(to)                                                                              \
