@@ -147,10 +147,8 @@ static enum status accept_client(struct peer *p, const struct user *user)
 
     /* In other protocols the name has a meaning, such as the client ID of MQTT. */
     if (st == STATUS_OK && tokens_pod_of(user) != NULL && p->kind->name_of(p)[0] == '\0' &&
-        !client_protocol_is_module(client_of(p)->port_kind)) {
-        free(client_of(p)->connect.name);
-        client_of(p)->connect.name = strdup(tokens_pod_of(user));
-    }
+        !client_protocol_is_module(client_of(p)->port_kind))
+        (void)client_set_label(client_of(p), CLIENT_NAME, bytes_of_str(tokens_pod_of(user)));
     connect_forget_secrets(&client_of(p)->connect);
     client_options_changed(p); /* the user may have its own max_payload */
     if (st == STATUS_OK)
