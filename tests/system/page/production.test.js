@@ -155,7 +155,7 @@ async function streamLongAnswer(t) {
         const share = words.length / events.length;
         for (const [i, event] of events.entries()) {
             const ended = event();
-            for (const word of words.slice(i * share, (i + 1) * share)) yield Promise.race([ended, pause(15)]).then(() => word);
+            for (const word of words.slice(i * share, (i + 1) * share)) yield Promise.all([Promise.race([ended, pause(15)]), pause(2)]).then(() => word);
             await ended;
         }
         await addTab();
