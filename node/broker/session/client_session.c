@@ -80,7 +80,7 @@ static void refuse_reader(struct client *c, struct bytes sid, struct bytes patte
     if (why == STATUS_DENIED)
         BUFFER_FORMAT(&text, "refused Permissions Violation for Subscription to \"%\"", pattern);
     else
-        buffer_printf(&text, "refused %s", status_reason(why));
+        buffer_printf(&text, "refused %s", status_text(why));
     if (text.has_failed)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
     stored_send_notice(c, sid, bytes_of("", 0), buffer_bytes(&text));

@@ -239,6 +239,24 @@ describe('natter.js', { concurrency: 3 }, () => {
         assert.deepEqual([revoked.got, tokens, site.upgrades], [['refused'], 2, 1]);
     });
 
+    it('names the limit that refuses a subscription, and leaves a node that has no room for its old ones', async (t) => {
+        const site = await Site.start(t);
+        const [first, second] = [await site.connect(), await site.connect()];
+        const old = await subscribe(first, 'room.a');
+        const [{ to }] = site.streams;
+        await subscribeAll(second, ...numbers(999).map((i) => `plain.${i}`));
+        const refusal = await new Promise((onrefused) => second.subscribe('room.b', { onrefused }, () => {}));
+        assert.match(refusal.message, /maximum subscriptions/i);
+        site.answerWith502();
+        to.destroy();
+        await until(async () => (await subscribe(second, 'room.b')).got.length === 0);
+        const { upgrades } = Object.assign(site, { intercept: undefined });
+        await until(() => site.upgrades > upgrades + 1);
+        second.close();
+        await site.publish('room.a', 'still');
+        await receives(old, ['still']);
+    });
+
     it('reconnects for a new cookie', async (t) => {
         const site = await Site.start(t);
         let cookie;

@@ -245,6 +245,7 @@ class Connection {
 
 class Subscription {
     isClosed = false;
+    wasLive = false;
     sid; // on the current connection; undefined: it has yet to be sent
     confirmed; // the flush behind its SUB
     begin; // resolves <begun>
@@ -312,6 +313,7 @@ class Subscription {
     }
 
     #goLive() {
+        this.wasLive = true;
         if (this.#values) this.#timer = setTimeout(() => this.#reportMissing(), MISSING_MS);
         this.confirmed.then((error) => {
             if (error) return;
@@ -525,7 +527,9 @@ class Client {
         else sub.takeNotice(message);
     }
 
+    // Limits count at each node, so another one may have room for a subscription that has worked before.
     #refuse(sub, reason, sentNumber = sub.sentNumber) {
+        if (sub.wasLive && !reason.startsWith("Permissions")) return this.#connection.close(errorWith(reason, 429));
         this.#connection.subs.delete(sub.sid);
         sub.detach();
         if (reason.startsWith("Permissions") && this.#awaitLogin(sub, sentNumber)) return;
