@@ -6,7 +6,6 @@
  *               lame duck mode */
 #include "lib/base/log.h"
 #include "lib/base/service_notify.h"
-#include "lib/nats/reply_mask.h"
 #include "lib/process/files.h"
 #include "lib/process/signal_watch.h"
 #include "lib/settings/settings_main.h"
@@ -130,7 +129,6 @@ static int run(struct settings *settings)
         settings_free(settings);
         return EXIT_FAILURE;
     }
-    reply_mask_init();
     status = run_node(&process, settings);
     node_fini(&process.node);
     settings_free(process.node.settings); /* a reload may have replaced <settings> */

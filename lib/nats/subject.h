@@ -78,6 +78,16 @@ int subject_read_escape(struct bytes text);
 /* Returns the part of a pattern before its first wildcard, with the dot. */
 struct bytes subject_literal_prefix(struct bytes pattern);
 
+/* Inboxes that permissions keep private, such as "_REPLY.<namespace>.<random>" of a pod. */
+#define PRIVATE_INBOX_PREFIX "_REPLY."
+
+/* Whether a client library has made this reply subject, perhaps with a prefix such as "_INBOX_ann". */
+static inline bool subject_is_generated_reply(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str("_INBOX")) ||
+           bytes_start_with(subject, bytes_of_str(PRIVATE_INBOX_PREFIX));
+}
+
 /* nats-servers with gateways put "_GR_.<cluster>.<server>." before a new reply subject, so that the response finds its
  * way before the interest is known. Returns the subject without such a prefix. */
 #define GATEWAY_REPLY_PREFIX "_GR_."

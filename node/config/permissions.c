@@ -159,6 +159,19 @@ bool permissions_list_inboxes(const struct permissions *p)
     return false;
 }
 
+struct bytes permissions_reply_prefix(const struct permissions *p)
+{
+    for (size_t i = 0; p != NULL && p->is_personal && i < p->subscribe_allow.count; i++) {
+        struct bytes pattern = p->subscribe_allow.entries[i].subject;
+        struct bytes prefix = subject_literal_prefix(pattern);
+
+        if (bytes_start_with(prefix, bytes_of_str(PRIVATE_INBOX_PREFIX)) &&
+            bytes_equal_str(bytes_after(pattern, prefix.len), ">"))
+            return bytes_of(prefix.data, prefix.len - 1);
+    }
+    return bytes_of("", 0);
+}
+
 enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, struct bytes pattern,
                                                  struct bytes queue)
 {
@@ -222,7 +235,7 @@ bool permissions_have_same_lists(const struct permissions *a, const struct permi
     a = a == NULL ? &none : a;
     b = b == NULL ? &none : b;
     return a->answers_only == b->answers_only && a->is_personal == b->is_personal &&
-           a->has_any_inbox == b->has_any_inbox && a->masks_replies == b->masks_replies &&
+           a->has_any_inbox == b->has_any_inbox &&
            permissions_hide_replies(a) == permissions_hide_replies(b) &&
            is_same_list(&a->publish_allow, &b->publish_allow) &&
            is_same_list(&a->publish_deny, &b->publish_deny) &&

@@ -14,7 +14,7 @@
  *   - Subjects that begin with '$' or '_' need an entry that begins so, too. A wildcard does not stand for their start.
  *   - A queue group needs an entry that names it. Otherwise a person could take the messages of a service.
  *   - An inbox needs a subscription with a literal second token, which clients choose at random. That token is a
- *     secret, so only a person with allow_responses sees reply subjects. With mask_replies it sees only masks.
+ *     secret, so only a person with allow_responses sees reply subjects.
  *
  * Ownership  Owns its lists. Strings belong to struct auth.
  * Threads    Constant once read. Any thread may read.
@@ -50,7 +50,6 @@ struct permissions {
     bool answers_only;  /* may only publish responses: <publish_allow> is ignored */
     bool is_personal;   /* the stricter rules apply */
     bool has_any_inbox; /* inboxes need no entry of "allow" */
-    bool masks_replies; /* it receives masks in place of inboxes: see lib/nats/reply_mask.h */
 
     /* allow_responses: the user may publish to the reply subject of a message it has received, unless
      * permissions_deny_by_name() is true for it. */
@@ -102,6 +101,10 @@ bool permissions_name_inbox(struct bytes pattern);
 
 /* Whether an entry allows subscriptions below "_INBOX." by name. <p> may be NULL. */
 bool permissions_list_inboxes(const struct permissions *p);
+
+/* Returns "_REPLY.web" for a user with a token that may subscribe to "_REPLY.web.>". Empty if there is no such entry.
+ * <p> may be NULL. */
+struct bytes permissions_reply_prefix(const struct permissions *p);
 
 /* Return the entry of "deny" that forbids publishing or receiving the message, or NULL. */
 const struct permission_entry *permissions_find_publish_denial(const struct permissions *p,

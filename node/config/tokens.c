@@ -175,11 +175,7 @@ static void restrict_permissions(struct token_user *t)
 
     p->answers_only = p->publish_allow.count == 0;
     p->is_personal = (t->type & (CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET)) == 0;
-    p->masks_replies = p->is_personal && t->issuer->masks_replies;
-    if (p->masks_replies && (t->type & (CONNECTION_STANDARD | CONNECTION_WEBSOCKET)) == 0)
-        p->has_responses = false; /* only NATS has masks, so the others get no replies */
-    p->has_any_inbox = p->is_personal && (!p->has_responses || p->masks_replies) &&
-                       !permissions_list_inboxes(p) &&
+    p->has_any_inbox = p->is_personal && !p->has_responses && !permissions_list_inboxes(p) &&
                        !permissions_list_inboxes(t->issuer->user.permissions);
     if (!p->is_personal && p->subscribe_allow.count == 0)
         p->subscribe_deny = (struct permission_list){.entries = &everything, .count = 1};

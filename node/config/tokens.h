@@ -57,7 +57,6 @@ struct token_issuer {
     struct user user;
     const char *permissions_claim; /* NULL: tokens cannot bring permissions */
     struct token_limits limits;
-    bool masks_replies;
     bool has_open_inboxes; /* some people in its account may choose any inbox */
     struct people people;
 };

@@ -70,8 +70,6 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
         issuer->user.is_person = !auth_read_flag(r, value);
     else if (auth_is_key(value, "sender_header"))
         issuer->user.names_sender = auth_read_flag(r, value);
-    else if (auth_is_key(value, "mask_replies"))
-        issuer->masks_replies = auth_read_flag(r, value);
     else if (auth_is_key(value, "limits"))
         read_person_limits(r, value, issuer);
     else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
@@ -153,8 +151,7 @@ static bool offers_any_inbox(const struct token_issuer *issuer)
     const struct permissions *p = issuer->user.permissions;
 
     return (issuer->user.connection_types & ~LEAF_TYPES) != 0 &&
-           (p == NULL ||
-            ((!p->has_responses || issuer->masks_replies) && !permissions_list_inboxes(p)));
+           (p == NULL || (!p->has_responses && !permissions_list_inboxes(p)));
 }
 
 /* An inbox with a known name is not private in an account whose people may choose any inbox. */

@@ -30,6 +30,7 @@ struct monitor_facts {
     /* A text for /problems, which lives as long as the node; NULL: none. */
     const char *login_problem;
     const char *gateway_problem; /* the same, if a server of the cluster has gateways */
+    const char *inbox_problem;   /* the same, if a client lacks its inbox prefix */
     const char *keys_problem;    /* the same, if an issuer of tokens has no keys at all */
     const struct broker *broker;
     const struct shard *home;

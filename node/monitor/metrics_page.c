@@ -242,6 +242,7 @@ static void put_problems(const struct monitor_facts *facts, struct buffer *out)
     buffer_printf(out, "natter_problem{kind=\"logins\"} %d\n", facts->login_problem != NULL);
     buffer_printf(out, "natter_problem{kind=\"no_keys\"} %d\n", facts->keys_problem != NULL);
     buffer_printf(out, "natter_problem{kind=\"gateways\"} %d\n", facts->gateway_problem != NULL);
+    buffer_printf(out, "natter_problem{kind=\"inbox_prefix\"} %d\n", facts->inbox_problem != NULL);
     MODULES_WITH (entry, problem)
         buffer_printf(out, "natter_problem{kind=\"%s\"} %d\n", entry->name,
                       entry->module->problem(facts->home) != NULL);

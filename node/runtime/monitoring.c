@@ -53,6 +53,18 @@ static const char *find_login_problem(struct node *node)
     return NULL;
 }
 
+#define WRONG_INBOX_NS (600 * CLOCK_NS_A_SECOND) /* a client subscribes to its inbox only once */
+
+static const char *find_inbox_problem(const struct broker *broker)
+{
+    uint64_t wrong_ns = atomic_load(&broker->wrong_inbox_ns);
+
+    if (wrong_ns == 0 || clock_now_ns() >= wrong_ns + WRONG_INBOX_NS)
+        return NULL;
+    return "A client gets no replies. Set its inbox prefix, which for a pod is _REPLY.NAMESPACE. "
+           "Search the node's log for \"client.wrong_inbox\".";
+}
+
 /* A full node accepts a client whenever another one has left. It still counts as full for this long. */
 #define FULL_NS (5 * CLOCK_NS_A_SECOND)
 
@@ -101,6 +113,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .logins_not_judged = atomic_load(&broker->unjudged_logins),
         .keys_problem = key_sources_find_problem(&node->key_sources, false),
         .login_problem = find_login_problem(node),
+        .inbox_problem = find_inbox_problem(broker),
         .is_full = is_full(broker),
         .refused_for_memory = atomic_load(&broker->refused_for_memory),
         .reloads_refused = node->reloads_refused,

@@ -71,7 +71,7 @@ static const char configuration[] =
     "  { issuer: app, audience: natter, secret_file: $key, account: " ACCOUNT "\n"
     "    require { scope: backend }, backends: true, permissions: $rights }\n"
     "  { issuer: app, audience: natter, secret_file: $key, account: " ACCOUNT "\n"
-    "    sender_header: true, mask_replies: true, permissions_claim: nats\n"
+    "    sender_header: true, permissions_claim: nats\n"
     "    limits { max_connections: 3, max_subscriptions: 8 }\n"
     "    permissions { allow_responses: true\n"
     "      publish: { allow: [\"chat.{{teams}}\", \"here.{{sub}}\", \"price.*\", \"ask.*\"]\n"

@@ -67,7 +67,6 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
     login_set_user(&c->peer, user);
     tokens_count_subscriptions(user, client_subscription_count(c));
     c->peer.allows_responses = c->login.permissions != NULL && c->login.permissions->has_responses;
-    c->peer.masks_replies = c->peer.allows_responses && c->login.permissions->masks_replies;
     c->peer.hides_replies = !format_gets_all_parts(c->peer.kind->format) ||
                             permissions_hide_replies(c->login.permissions);
     c->may_wait = c->waiting != NULL || slow_rules_exist(client_slow_rules(c));

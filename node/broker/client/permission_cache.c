@@ -2,7 +2,6 @@
 
 #include "lib/base/list.h"
 #include "lib/base/table.h"
-#include "lib/nats/reply_mask.h"
 #include "node/config/permissions.h"
 
 #include <assert.h>
@@ -73,48 +72,19 @@ static void remove_reply(struct permission_cache *cache, struct allowed_reply *a
     free(allowed);
 }
 
-static uint32_t hash_reply(const struct permission_cache *cache, struct bytes reply)
-{
-    return cache->permissions->masks_replies ? (uint32_t)reply_mask_id(reply) : bytes_hash(reply);
-}
-
-static bool has_mask(const void *item, const void *id)
-{
-    const struct allowed_reply *allowed = item;
-
-    return reply_mask_id(bytes_of(allowed->subject, allowed->len)) == *(const uint64_t *)id;
-}
-
-bool permission_cache_unmask(const struct permission_cache *cache, struct bytes *subject,
-                             char *room)
-{
-    uint64_t id;
-    const struct allowed_reply *allowed =
-        reply_mask_read(*subject, &id) ? table_find(&cache->replies, (uint32_t)id, has_mask, &id)
-                                       : NULL;
-
-    if (allowed == NULL || allowed->len != subject->len)
-        return false;
-    subject->data = memcpy(room, allowed->subject, allowed->len);
-    return true;
-}
-
 static struct allowed_reply *find_reply(struct permission_cache *cache, struct bytes subject)
 {
-    return table_find(&cache->replies, hash_reply(cache, subject), is_reply_to, &subject);
+    return table_find(&cache->replies, bytes_hash(subject), is_reply_to, &subject);
 }
 
 /* Removes expired replies, and the oldest ones until there is room for one of <len> bytes. All expire after the same
  * time, so the oldest one expires first. */
 static void evict_replies(struct permission_cache *cache, size_t len, uint64_t now_ns)
 {
-    size_t factor = cache->permissions->masks_replies ? PERMISSION_CACHE_MASKED_FACTOR : 1;
-
     while (cache->oldest != NULL && cache->oldest->due_ns <= now_ns)
         remove_reply(cache, cache->oldest);
-    while (cache->oldest != NULL &&
-           (table_count(&cache->replies) == factor * PERMISSION_CACHE_REPLIES_MAX ||
-            cache->reply_bytes + len > factor * PERMISSION_CACHE_REPLY_BYTES_MAX))
+    while (cache->oldest != NULL && (table_count(&cache->replies) == PERMISSION_CACHE_REPLIES_MAX ||
+                                     cache->reply_bytes + len > PERMISSION_CACHE_REPLY_BYTES_MAX))
         remove_reply(cache, cache->oldest);
 }
 
@@ -124,7 +94,7 @@ static struct allowed_reply *add_reply(struct permission_cache *cache, struct by
 
     if (allowed == NULL)
         return NULL;
-    *allowed = (struct allowed_reply){.hash = hash_reply(cache, reply), .len = reply.len};
+    *allowed = (struct allowed_reply){.hash = bytes_hash(reply), .len = reply.len};
     memcpy(allowed->subject, reply.data, reply.len);
     if (!table_add(&cache->replies, allowed->hash, allowed)) {
         free(allowed);
@@ -141,7 +111,8 @@ void permission_cache_allow_response(struct permission_cache *cache, struct byte
     const struct permissions *p = cache->permissions;
     struct allowed_reply *allowed;
 
-    if (!p->has_responses || reply.len == 0)
+    if (!p->has_responses || reply.len == 0 ||
+        (p->is_personal && permissions_may_publish(p, reply)))
         return;
     evict_replies(cache, reply.len, now_ns);
     allowed = find_reply(cache, reply);
@@ -166,7 +137,7 @@ void permission_cache_take_replies(struct permission_cache *cache, struct permis
         p->responses_expires_ns < 0 ? UINT64_MAX : now_ns + (uint64_t)p->responses_expires_ns;
 
     assert(cache->oldest == NULL);
-    if (!p->has_responses || p->masks_replies != before->permissions->masks_replies)
+    if (!p->has_responses)
         return;
     cache->replies = before->replies;
     cache->oldest = before->oldest;
@@ -306,6 +277,5 @@ void permission_cache_check(const struct permission_cache *cache)
         count++;
     }
     assert(bytes == cache->reply_bytes);
-    assert(count == table_count(&cache->replies) &&
-           count <= PERMISSION_CACHE_MASKED_FACTOR * PERMISSION_CACHE_REPLIES_MAX);
+    assert(count == table_count(&cache->replies) && count <= PERMISSION_CACHE_REPLIES_MAX);
 }

@@ -28,8 +28,6 @@ struct permission_cache;
 /* Reply subjects that one client may use at the same time: their number, and their bytes. */
 #define PERMISSION_CACHE_REPLIES_MAX 4096
 #define PERMISSION_CACHE_REPLY_BYTES_MAX ((size_t)256 << 10)
-/* A client with mask_replies gets more of both: it cannot be allowed "_INBOX.>" instead. */
-#define PERMISSION_CACHE_MASKED_FACTOR 8
 
 struct permission_cache *permission_cache_new(const struct permissions *permissions);
 void permission_cache_free(struct permission_cache *cache);
@@ -49,14 +47,9 @@ bool permission_cache_would_allow(struct permission_cache *cache, struct bytes s
 bool permission_cache_is_steady(const struct permission_cache *cache);
 
 /* Call this after delivering a message with a reply subject to the client. It may then respond, if
- * it has allow_responses. */
+ * it has allow_responses. For a user with a token, a reply that its lists allow takes no room. */
 void permission_cache_allow_response(struct permission_cache *cache, struct bytes reply,
                                      uint64_t now_ns);
-
-/* If *subject is the mask of an allowed reply, copies that reply to <room>, points *subject there, and returns true.
- * Both have the same length. */
-bool permission_cache_unmask(const struct permission_cache *cache, struct bytes *subject,
-                             char *room);
 
 /* After a reload: moves the allowed replies from <before>, and applies the new limits to them.
  * <cache> must not have any yet. */

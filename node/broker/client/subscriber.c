@@ -18,8 +18,6 @@ bool subscriber_set_any_form(const struct subscription *sub, struct form *form)
     if (format == NULL) {
         form->prefix = batch_write_prefix(subject, sid, r->prefix);
         form->sid_len = sid.len;
-        if (sub->peer->masks_replies && form->reply_cut == 0)
-            form->reply_cut = BATCH_MASKED_REPLY;
     } else if (format->write == NULL && format->write_head == NULL) {
         r->prefix[0] = 'H'; /* messages without headers skip it */
         form->prefix = bytes_of(r->prefix, 1 + format->write_prefix(sub, subject, r->prefix + 1));

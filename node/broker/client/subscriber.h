@@ -35,7 +35,7 @@ static inline bool subscriber_set_form(struct renderer *r, const struct subscrip
 {
     struct bytes sid = subscription_sid(sub);
 
-    if (sub->peer->kind->format != NULL || sub->peer->masks_replies ||
+    if (sub->peer->kind->format != NULL ||
         batch_prefix_len(r->message.subject, sid) > r->prefix_cap)
         return subscriber_set_any_form(sub, form);
     form->prefix = batch_write_prefix(r->message.subject, sid, r->prefix);

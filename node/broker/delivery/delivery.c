@@ -62,7 +62,6 @@ void delivery_fini(struct shard *shard)
     batch_fini(&d->batch);
     free(d->scratch.prefix);
     free(d->scratch.named);
-    free(d->scratch.unmasked);
     free(d->scratch.chosen);
     free(d->scratch.next);
     free(d->scratch.first);

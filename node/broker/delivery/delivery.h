@@ -81,8 +81,6 @@ struct delivery_results {
 struct delivery_scratch {
     char *prefix; /* the beginning of each message for one receiver */
     uint32_t prefix_cap;
-    char *unmasked; /* see person_unmask() */
-    uint32_t unmasked_cap;
     char *named; /* the payload that person_add_sender() has written last */
     uint32_t named_cap;
 

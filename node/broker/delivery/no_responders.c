@@ -52,9 +52,6 @@ struct subscription *no_responders_find_inbox(struct client *c, struct bytes rep
             search.found = sub;
     }
     step_count(c->peer.shard, visited + (uint64_t)search.looked_at);
-    /* The client may know only the mask of <reply>. */
-    if (search.found != NULL && c->peer.masks_replies && !client_may_receive(search.found, reply))
-        return NULL;
     return search.found;
 }
 

@@ -96,7 +96,6 @@ static struct plan_match *add_match(struct builder *builder, struct subscription
     match->headers = match->shard == cache->own_shard && sub->peer->headers;
     if (match->shard == cache->own_shard && sub->peer->type == PEER_CLIENT) {
         match->hides_replies = sub->peer->hides_replies;
-        match->masks_replies = sub->peer->masks_replies;
         if (sub->peer->kind->format != NULL) {
             match->protocol = client_of(sub->peer)->port_kind;
             match->variant = subscriber_variant(sub);
@@ -376,9 +375,8 @@ static uint64_t rule_id(const struct plan_match *match)
 /* Returns 0 if two plain subscriptions get the same bytes, under the same rule. */
 static inline int compare_groups(const struct plan_match *a, const struct plan_match *b)
 {
-    int order = compare_numbers(
-        8U * a->protocol + 4U * a->masks_replies + 2U * a->hides_replies + a->headers,
-        8U * b->protocol + 4U * b->masks_replies + 2U * b->hides_replies + b->headers);
+    int order = compare_numbers(4U * a->protocol + 2U * a->hides_replies + a->headers,
+                                4U * b->protocol + 2U * b->hides_replies + b->headers);
 
     if (order == 0 && a->protocol != 0)
         order = compare_numbers(a->variant, b->variant);

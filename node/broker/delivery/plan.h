@@ -206,7 +206,6 @@ struct plan_match {
     bool headers;                 /* a client on this shard that accepts headers */
     bool is_silent;               /* a member of a queue group: see silent_member.h */
     bool hides_replies;           /* of a client on this shard */
-    bool masks_replies;           /* the same */
     uint8_t protocol;             /* the port_kind of such a client if it has a format, or 0 */
     uint64_t variant;             /* of that format */
     const struct slow_rule *rule; /* of such a client */

@@ -35,15 +35,14 @@ static size_t reply_cut(const struct delivery *d, bool hides_replies)
 }
 
 /* Allows a client to publish to the reply subjects of the messages that it receives. Messages of
- * its own do not count: with them it could get permission for any subject. A client with masks can name only replies
- * that it may use anyway. */
+ * its own do not count: with them it could get permission for any subject. */
 static void allow_responses(struct shard *shard, struct client *to, const struct selection *what)
 {
     const struct batch *batch = &shard->delivery->batch;
     size_t cut = reply_cut(shard->delivery, false);
     uint32_t at = what->next == NULL ? 0 : what->at;
 
-    if (&to->peer == shard->delivery->source.peer && !to->peer.masks_replies)
+    if (&to->peer == shard->delivery->source.peer)
         return;
     for (uint32_t i = 0; i < what->count; i++) {
         const struct message *m = &batch->messages[at];

@@ -24,8 +24,6 @@
 
 #include <stdlib.h>
 
-#define INBOX_PREFIX "_INBOX" /* reply subjects that client libraries generate */
-
 static const struct import_list *services_of(const struct account *account)
 {
     const struct imports *imports = atomic_load(&account->imports);
@@ -340,8 +338,7 @@ static bool is_denied_to_client(const struct source *from, const struct service_
 
 bool service_import_may_respond(const struct client *c, struct bytes reply)
 {
-    return reply.len == 0 || c->login.permissions == NULL ||
-           bytes_start_with(reply, bytes_of_str(INBOX_PREFIX)) ||
+    return reply.len == 0 || c->login.permissions == NULL || subject_is_generated_reply(reply) ||
            !permissions_deny_by_name(c->login.permissions, reply);
 }
 
@@ -352,7 +349,7 @@ static bool reject_reply(const struct source *from, struct bytes reply)
     const struct leaf *leaf = from->hops > 0 || from->peer == NULL ? NULL : leaf_of(from->peer);
 
     if (leaf != NULL)
-        return reply.len > 0 && !bytes_start_with(reply, bytes_of_str(INBOX_PREFIX)) &&
+        return reply.len > 0 && !subject_is_generated_reply(reply) &&
                leaf_rules_deny(&leaf->rules, reply);
     if (c == NULL || service_import_may_respond(c, reply))
         return false;

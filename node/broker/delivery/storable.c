@@ -2,6 +2,7 @@
 
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
+#include "lib/nats/subject.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_reply.h"
@@ -22,6 +23,7 @@
 bool storable_is_inbox(struct bytes subject)
 {
     return bytes_start_with(subject, bytes_of_str("_INBOX.")) || authority_uses(subject) ||
+           bytes_start_with(subject, bytes_of_str(PRIVATE_INBOX_PREFIX)) ||
            bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX));
 }
 
@@ -63,7 +65,8 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
     char out[TRANSFORM_RESULT_MAX];
 
     if (p->is_personal && storable_is_inbox(reply))
-        return permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED;
+        return permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED ||
+               (p->has_responses && permissions_may_publish(p, reply)); /* it passes a request on */
     if (is_harmless_reply(reply) ||
         (p->publish_allow.count == 0 && p->publish_deny.count == 0 && !p->answers_only))
         return true;

@@ -3,7 +3,7 @@
  * Only somebody who may publish to a subject changes its value. So these messages are delivered, but never stored:
  *
  *   - requests, which are all messages with a reply subject,
- *   - messages to inboxes: subjects that begin with "_INBOX." or SERVICE_REPLY_PREFIX,
+ *   - messages to inboxes: subjects that begin with "_INBOX.", "_REPLY." or SERVICE_REPLY_PREFIX,
  *   - answers. An answer is a message that a node publishes to a subject that a client has chosen, without checking
  *     the client's permission: a response of the node or of an imported service, a trace event, an unrouted copy.
  *

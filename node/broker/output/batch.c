@@ -1,6 +1,5 @@
 #include "node/broker/output/batch.h"
 
-#include "lib/nats/reply_mask.h"
 #include "node/broker/api/history.h"
 
 #include <assert.h>
@@ -225,12 +224,7 @@ __attribute__((noinline)) static char *put_stored_prefix(char *at, const struct 
     at = put_prefix(at, form, m, has_headers);
     if (form->reply_cut == BATCH_WHOLE_REPLY || m->reply_len == 0)
         return at;
-    if (form->reply_cut == BATCH_MASKED_REPLY) {
-        reply_mask_write(bytes_of(m->tail, m->reply_len), at);
-        at += m->reply_len;
-    } else {
-        at = put_bytes(at, m->tail, m->reply_len - form->reply_cut);
-    }
+    at = put_bytes(at, m->tail, m->reply_len - form->reply_cut);
     *at++ = ' ';
     return at;
 }

@@ -27,8 +27,7 @@
 #define BATCH_MAX 1024
 #define BATCH_SHARE_BYTES 4096
 #define BATCH_WHOLE_REPLY SIZE_MAX /* see <reply_cut> */
-#define BATCH_MASKED_REPLY (SIZE_MAX - 1)
-#define BATCH_END UINT16_MAX /* marks the end of a chain of messages */
+#define BATCH_END UINT16_MAX       /* marks the end of a chain of messages */
 
 struct message {
     const char *tail;
@@ -98,8 +97,7 @@ struct form {
         struct renderer *renderer; /* unless FORM_PREFIXED; FORM_FRAMED has only one subject */
     };
     /* Bytes at the end of each reply that clients do not receive: "@" and the stored subject (jetstream.h). Then
-     * <prefix> has that subject. 0: none. BATCH_WHOLE_REPLY: they receive no reply. BATCH_MASKED_REPLY, only for NATS:
-     * they receive its mask (lib/nats/reply_mask.h). */
+     * <prefix> has that subject. 0: none. BATCH_WHOLE_REPLY: they receive no reply. */
     size_t reply_cut;
     /* Queue groups that the other node must serve, each followed by a space. Empty: none. */
     struct bytes queues;

@@ -39,9 +39,11 @@
 
 static void deny_subscription(struct client *c, const struct event *e, const char *more)
 {
-    client_deny(
-        c, &(struct denial){
-               .what = "Subscription to", .name = e->subject, .queue = e->queue, .more = more});
+    struct denial denial = {
+        .what = "Subscription to", .name = e->subject, .queue = e->queue, .more = more};
+
+    person_advise_prefix(c, e->subject, &denial);
+    client_deny(c, &denial);
 }
 
 /* Other nodes would take the name for an origin (service_import.h), and the group would lose
@@ -218,8 +220,6 @@ static void deny_publish(struct client *c, const char *what, struct bytes name, 
 {
     delivery_flush(c->peer.shard);
     lost_count_one(&c->peer, LOSS_PUBLISH_DENIED, c->account, name);
-    if (c->peer.masks_replies && memmem(name.data, name.len, "_INBOX.", 7) != NULL)
-        name = bytes_of_str("_INBOX.*"); /* the client may know only its mask */
     tracing_note_denial(c, what, name);
     client_deny(c, &(struct denial){.what = what, .name = name, .more = more});
 }
@@ -320,8 +320,6 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     const struct mappings *mappings = atomic_load(&c->account->mappings);
     bool is_response;
 
-    if (c->peer.masks_replies)
-        person_unmask(c, e);
     if (c->account->has_had_intake && !tracing_is_only(c->peer.shard) && is_taken_by_module(c, e))
         return false;
     if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {

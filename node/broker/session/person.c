@@ -1,13 +1,14 @@
 #include "node/broker/session/person.h"
 
 #include "lib/base/array.h"
+#include "lib/base/log.h"
 #include "lib/base/utf8.h"
 #include "lib/nats/headers.h"
-#include "lib/nats/reply_mask.h"
 #include "lib/nats/subject.h"
-#include "node/broker/client/permission_cache.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/unrouted.h"
+#include "node/broker/shard/broker.h"
+#include "node/config/permissions.h"
 
 bool person_may_use(const struct user *user, struct bytes name)
 {
@@ -80,17 +81,16 @@ enum status person_add_sender(struct client *c, struct event *e)
     return STATUS_OK;
 }
 
-void person_unmask(struct client *c, struct event *e)
+void person_advise_prefix(struct client *c, struct bytes pattern, struct denial *denial)
 {
-    struct delivery_scratch *scratch = &c->peer.shard->delivery->scratch;
-    uint64_t id;
+    struct bytes prefix = permissions_reply_prefix(c->login.permissions);
 
-    if (!reply_mask_read(e->subject, &id) && !reply_mask_read(e->reply, &id))
+    if (prefix.len == 0 || !permissions_name_inbox(pattern))
         return;
-    delivery_flush(c->peer.shard); /* the batch would continue with the subject as published */
-    if (!array_grow(&scratch->unmasked, &scratch->unmasked_cap, e->subject.len + e->reply.len, 1))
-        return;
-    permission_cache_unmask(c->permission_cache, &e->subject, scratch->unmasked);
-    if (permission_cache_unmask(c->permission_cache, &e->reply, scratch->unmasked + e->subject.len))
-        e->tail = bytes_of("", 0);
+    denial->more = "; set the inbox prefix of this client to ";
+    denial->of = prefix;
+    denial->end = "";
+    atomic_store(&c->peer.shard->broker->wrong_inbox_ns, c->peer.shard->now_ns);
+    log_ratelimited(LOG_WARN, "client.wrong_inbox", "cid=%llu ip=%s needed_prefix=%.*s",
+                    (unsigned long long)c->peer.cid, c->peer.ip, BYTES_ARG(prefix));
 }

@@ -25,8 +25,8 @@ const char *person_check_message(const struct user *user, const struct event *e)
  *   STATUS_PAYLOAD_TOO_LARGE, STATUS_OUT_OF_MEMORY  *e is unchanged */
 enum status person_add_sender(struct client *c, struct event *e);
 
-/* For a client with mask_replies: replaces the masks in the subject and the reply by their inboxes, which are valid
- * until the next call. A mask stays if it is unknown, or when out of memory. Permissions then refuse it. */
-void person_unmask(struct client *c, struct event *e);
+/* Call it for a refused subscription. If the client has used a default inbox instead of its
+ * permissions_reply_prefix(), this adds the remedy to <denial>, and reports a problem. */
+void person_advise_prefix(struct client *c, struct bytes pattern, struct denial *denial);
 
 #endif

@@ -85,6 +85,7 @@ struct broker {
     _Atomic uint64_t event_seq;             /* number of the last event in the system account */
     _Atomic uint64_t unjudged_logins;       /* that have ended with STATUS_NOT_JUDGED */
     _Atomic uint64_t unjudged_ns;           /* the last of them; 0: none */
+    _Atomic uint64_t wrong_inbox_ns;        /* see person_advise_prefix(); 0: never */
     _Atomic unsigned base_memory_percent;   /* see login_has_memory(); set by the runtime */
     _Atomic uint64_t refused_for_memory;    /* clients since the start */
     _Atomic uint64_t refused_for_memory_ns; /* the last of them; 0: none */

@@ -156,7 +156,6 @@ struct peer {
     bool is_paused;            /* see peer_pause() */
     bool echo;                 /* its own messages are delivered to its own subscriptions */
     bool allows_responses : 1; /* client with allow_responses: see permission_cache.h */
-    bool masks_replies : 1;    /* as its permissions */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
     uint8_t final_reads;       /* since a deadline has passed; its socket is read once more */

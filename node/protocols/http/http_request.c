@@ -3,6 +3,7 @@
 #include "lib/nats/subject.h"
 #include "lib/net/http/login.h"
 #include "node/broker/api/history.h"
+#include "node/config/permissions.h"
 #include "node/protocols/http/http_client.h"
 
 #include <sodium.h>
@@ -59,21 +60,31 @@ static bool read_publish(struct http_client *h, const struct http_request *reque
     return true;
 }
 
-/* Each request has an inbox that nobody can guess, and that no late reply to another request reaches. */
 static bool read_request(struct http_client *h, const struct http_request *request)
 {
     struct http_exchange *x = h->exchange;
-    unsigned long long random[2];
-    char text[64];
 
     x->timeout_ms = TIMEOUT_MS;
-    if (!http_check_spelling(h, request->query, (const char *const[]){"timeout_ms", NULL}) ||
-        !http_read_number(h, request->query, "timeout_ms", 1, TIMEOUT_MS_MAX, &x->timeout_ms))
-        return false;
+    return http_check_spelling(h, request->query, (const char *const[]){"timeout_ms", NULL}) &&
+           http_read_number(h, request->query, "timeout_ms", 1, TIMEOUT_MS_MAX, &x->timeout_ms);
+}
+
+/* Each request has an inbox that nobody can guess, and that no late reply to another request reaches. */
+static bool open_inbox(struct http_client *h)
+{
+    struct bytes prefix = permissions_reply_prefix(client_view(h->client).permissions);
+    struct buffer *reply = &h->exchange->reply;
+    unsigned long long random[2];
+
     if (!random_secure(random, sizeof random))
         return http_refuse(h, 503, "the node has no random numbers");
-    snprintf(text, sizeof text, "_INBOX.%016llx%016llx.1", random[0], random[1]);
-    return http_set_subject(&x->reply, bytes_of_str(text));
+    buffer_put(reply, prefix.len > 0 ? prefix : bytes_of_str("_INBOX"));
+    buffer_printf(reply, ".%016llx%016llx.1", random[0], random[1]);
+    if (reply->has_failed)
+        return http_refuse(h, 503, "out of memory");
+    http_subscribe(h, 1,
+                   (struct subscribing){.pattern = buffer_bytes(reply), .skips_stored = true});
+    return true;
 }
 
 /* It needs no login, so the connection ends with it. */
@@ -299,9 +310,8 @@ static bool begin_action(struct http_client *h)
         return false;
     }
     x->phase = HTTP_IN_BODY;
-    if (x->action == HTTP_REQUESTS)
-        http_subscribe(
-            h, 1, (struct subscribing){.pattern = buffer_bytes(&x->reply), .skips_stored = true});
+    if (x->action == HTTP_REQUESTS && !open_inbox(h))
+        return false;
     if (x->status != 0)
         return http_refuse(h, x->status, NULL);
     if (http_parse_expects_continue(x->parse))

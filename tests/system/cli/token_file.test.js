@@ -9,7 +9,7 @@ const { tokenEntry, tokenOf } = require('../js/tokens.js')
 
 let broker
 before(async () => {
-    const entry = tokenEntry('backends: true, mask_replies: true, permissions { subscribe: "$SRV.>", allow_responses: true }')
+    const entry = tokenEntry('backends: true, permissions { subscribe: "$SRV.>", allow_responses: true }')
     fs.writeFileSync(file('tokens.conf'), `authorization { timeout: 45, tokens: [ ${entry} ] }`)
     broker = await Broker.start(undefined, ['-c', file('tokens.conf')])
 })

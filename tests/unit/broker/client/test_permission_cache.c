@@ -214,15 +214,13 @@ Test(cache, expired_replies_are_freed_by_the_next_request)
     cr_expect(may_publish("inbox.3"));
 }
 
-Test(cache, pod_may_answer_a_burst_of_thirty_thousand_requests)
+Test(cache, reply_that_a_pod_may_publish_to_anyway_takes_no_room)
 {
-    char reply[64];
+    size_t before = permission_cache_bytes(cache);
+    struct permissions pod = {.is_personal = true, .has_responses = true, .responses_max = -1};
+    struct permission_cache *own = permission_cache_new(&pod);
 
-    permissions.masks_replies = true;
-    for (int i = 30000; i >= 0; i--) {
-        snprintf(reply, sizeof reply, "_INBOX.%045d", i);
-        permission_cache_allow_response(cache, bytes_of_str(reply), now_ns);
-    }
-    snprintf(reply, sizeof reply, "_INBOX.%045d", 30000);
-    cr_expect(may_publish(reply));
+    permission_cache_allow_response(own, bytes_of_str("_REPLY.web.1"), now_ns);
+    cr_expect_eq(permission_cache_bytes(own), before);
+    permission_cache_free(own);
 }

@@ -466,79 +466,53 @@ Test(tokens, request_for_last_values_keeps_to_the_permissions)
 /* --- pods ------------------------------------------------------------------------------------ */
 
 #define POD                                                                                        \
-    "backends: true, mask_replies: true\npermissions { subscribe: [\">\", \"> >\"], publish: "     \
-    "[ask, next, jobs], allow_responses: true }"
+    "backends: true\npermissions { subscribe: [\">\", \"> >\", \"_REPLY.{{sub}}.>\"], publish: "   \
+    "[ask, next, jobs, \"_REPLY.>\", \"_INBOX.>\"], allow_responses: true }"
 
-static const char *heard_mask(struct client *c)
+Test(tokens, pod_responds_on_any_connection_and_reads_no_replies_of_others)
 {
-    const char *text = heard(c);
-    const char *mask = strstr(text, " _M.");
-
-    cr_assert(mask != NULL && strstr(text, "secret") == NULL, "%s", text);
-    return text_of("%.*s", (int)strcspn(mask + 1, " "), mask + 1);
-}
-
-Test(tokens, responder_answers_a_mask_once_and_others_on_its_shard_see_the_inbox)
-{
-    struct client *ann, *bob, *backend;
-    const char *mask;
+    struct client *ann, *bob;
 
     trust(POD);
     ann = person("ann", "");
     bob = person("bob", "");
-    backend = join_as(bob->peer.shard->index, "backend");
-    say(bob, "SUB ask 1\r\n");
-    say(backend, "SUB ask 1\r\n");
-    say(ann, "SUB _INBOX.secret.* 1\r\nPUB ask _INBOX.secret.1 0\r\n\r\n");
-    cr_expect_str_eq(heard(backend), "MSG ask 1 _INBOX.secret.1 0\r\n\r\n");
-    mask = heard_mask(bob);
+    say(bob, "SUB > 1\r\n");
+    say(ann, "SUB _REPLY.ann.* 1\r\nPUB ask _REPLY.ann.1 0\r\n\r\n");
+    say(person("bob", ""),
+        "PUB _REPLY.ann.1 0\r\n\r\nPUB _REPLY.ann.1 0\r\n\r\nPUB _INBOX.a 0\r\n\r\n");
+    cr_expect_str_eq(heard(ann), "MSG _REPLY.ann.1 1 0\r\n\r\nMSG _REPLY.ann.1 1 0\r\n\r\n");
+    cr_expect_str_eq(heard(bob), "MSG ask 1 _REPLY.ann.1 0\r\n\r\n");
+    cr_expect_not(may_subscribe(bob, "_REPLY.ann.1") || may_subscribe(bob, "_REPLY.*.1") ||
+                  may_subscribe(bob, "_INBOX.a"));
+}
+
+Test(tokens, pod_passes_a_request_on_with_its_reply)
+{
     trust(POD);
-    cr_expect_not(may_subscribe(bob, mask) || may_publish(person("eve", ""), mask));
-    cr_expect(may_publish(bob, mask));
-    cr_expect_not(may_publish(bob, mask));
-    cr_expect_str_eq(heard(ann), "MSG _INBOX.secret.1 1 0\r\n\r\n");
-    say(ann, "PUB ask 0\r\n\r\nPUB ask next 0\r\n\r\n");
-    cr_expect_str_eq(heard(bob), "MSG ask 1 0\r\n\r\nMSG ask 1 next 0\r\n\r\n");
+    cr_expect(may_publish(person("bob", ""), "next _REPLY.ann.1"));
+    cr_expect(may_publish(person("bob", ""), "next _INBOX.a.1"));
 }
 
-Test(tokens, inbox_is_masked_in_groups_with_headers_large_payloads_and_waiting_messages)
+Test(tokens, replies_to_pods_are_never_stored)
 {
-    struct client *bob, *backend;
+    struct client *backend;
 
-    trust(POD ", slow_subscribers: [ {subject: slow, keep: latest, every: 1s} ]");
-    bob = person("bob", "");
+    trust(POD);
     backend = join_as(0, "backend");
-    say(bob, "SUB ask q 1\r\nSUB slow 2\r\n");
-    say(backend, "HPUB ask _INBOX.secret 12 13\r\nNATS/1.0\r\n\r\n?\r\n");
-    cr_expect(may_publish(bob, heard_mask(bob)));
-    say_large(backend, "ask _INBOX.secret.of.more.than.16.bytes", 'x', 5000);
-    cr_expect(may_publish(bob, heard_mask(bob)));
-    say(backend, "PUB slow 0\r\n\r\n");
-    say(backend, "PUB slow _INBOX.secret 0\r\n\r\n");
-    pass(1.5);
-    cr_expect(may_publish(bob, heard_mask(bob)));
-    say(bob, "PUB ask _INBOX.secret.own 0\r\n\r\n");
-    cr_expect(may_publish(bob, heard_mask(bob)));
+    say(backend, "PUB _REPLY.kept 1\r\n!\r\n");
+    say(backend, "SUB *.kept 1\r\n");
+    cr_expect_str_eq(heard(backend), "");
 }
 
-Test(tokens, mask_can_be_passed_on_and_no_error_reveals_its_inbox)
+Test(tokens, pod_with_a_default_inbox_learns_its_prefix)
 {
-    struct client *bob, *backend;
-    const char *mask;
+    struct client *bob;
 
     trust(POD);
     bob = person("bob", "");
-    bob->no_responders = true;
-    backend = join_as(0, "backend");
-    say(bob, "SUB ask 1\r\nSUB *.*.* 2\r\n");
-    say(backend, "SUB next 1\r\nPUB ask _INBOX.secret.1 0\r\n\r\n");
-    mask = heard_mask(bob);
-    sayf(bob, "PUB next %s 1\r\n?\r\nPUB jobs %s 0\r\n\r\n", mask, mask);
-    cr_expect_str_eq(heard(backend), "MSG next 1 _INBOX.secret.1 1\r\n?\r\n");
-    cr_expect_str_eq(heard(bob), "");
-    pass(121);
-    sayf(bob, "PUB %s 0\r\n\r\n", mask);
-    cr_expect_not_null(strstr(heard(bob), "Publish to \"_INBOX.*\""));
+    say(bob, "SUB _INBOX.a.* 1\r\n");
+    cr_expect_str_eq(heard(bob), "-ERR 'Permissions Violation for Subscription to \"_INBOX.a.*\"; "
+                                 "set the inbox prefix of this client to _REPLY.bob'\r\n");
 }
 
 /* Returns a worker that has one of two jobs, and whose token has expired. */
@@ -552,7 +526,7 @@ static struct client *expired_worker(struct client **requester)
     worker = show(token_until(fixture.now_ns / 1000000000 + 10));
     *requester = person("bob", "");
     say(worker, "SUB jobs q 1\r\n");
-    say(*requester, "SUB _INBOX.secret 1\r\nPUB jobs _INBOX.secret 0\r\n\r\nPUB jobs 0\r\n\r\n");
+    say(*requester, "SUB _REPLY.bob.1 1\r\nPUB jobs _REPLY.bob.1 0\r\n\r\nPUB jobs 0\r\n\r\n");
     pass(15);
     fixture_carry();
     cr_assert_not(worker->peer.is_closing);
@@ -564,8 +538,9 @@ Test(tokens, backend_finishes_its_job_after_the_expiry_and_the_next_job_waits)
     struct client *bob;
     struct client *worker = expired_worker(&bob);
 
-    sayf(worker, "PUB %s 0\r\n\r\n", heard_mask(worker));
-    cr_expect_not_null(strstr(heard(bob), "MSG _INBOX.secret 1 0"));
+    cr_expect_not_null(strstr(heard(worker), "MSG jobs"));
+    say(worker, "PUB _REPLY.bob.1 0\r\n\r\n");
+    cr_expect_not_null(strstr(heard(bob), "MSG _REPLY.bob.1 1 0"));
     pass(1);
     fixture_carry();
     cr_expect_str_eq(heard(worker), "-ERR 'User Authentication Expired'\r\n");
