@@ -26,6 +26,7 @@ struct token_user {
     struct person *person;  /* NULL: it has not entered yet */
     uint32_t subscriptions; /* its part of the person's */
     enum connection_type type;
+    uint64_t expires_wall_ns;          /* of the token */
     json_t *pod;                       /* see tokens_pod_of() */
     const char *claims;                /* JSON: those that the templates have used */
     struct permission_entry entries[]; /* followed by their texts, the name and the claims */
@@ -129,7 +130,7 @@ uint32_t tokens_other_subscriptions(const struct user *user)
 {
     const struct token_user *t = token_user_of(user);
 
-    return t == NULL || user->usage == NULL
+    return t == NULL || user->usage == NULL || !t->issuer->user.is_person
                ? 0
                : atomic_load(&user->usage->subscriptions) - t->subscriptions;
 }
@@ -308,7 +309,26 @@ static bool is_ruled_out(const struct token_issuer *other, const struct user *us
            !text_equal(other->issuer, chosen->issuer);
 }
 
-/* A user never moves to another entry, because the keys of that entry have not checked its token. */
+/* Whether a pod may move to <other>, which is not ruled out, because it has got or lost a grant. It has perhaps no
+ * library that would log in again. The same keys must apply, and no claim but its name is known. */
+static bool may_move(const struct token_issuer *chosen, const struct token_issuer *other)
+{
+    const struct required_claim *claim = other->required;
+
+    return other->checks_only_at_login && other->keys->format == chosen->keys->format &&
+           text_equal(other->keys->file, chosen->keys->file) &&
+           text_equal(other->keys->url, chosen->keys->url) &&
+           text_equal(other->issuer, chosen->issuer) &&
+           text_equal(other->audience, chosen->audience) &&
+           (claim == NULL || (claim->next == NULL && text_equal(claim->name, chosen->name_claim)));
+}
+
+static void set_token_expiry(struct token_user *t, uint64_t wall_ns)
+{
+    t->expires_wall_ns = wall_ns;
+    t->user.expires_wall_ns = t->issuer->checks_only_at_login ? 0 : wall_ns;
+}
+
 const struct user *tokens_renew(const struct auth *auth, const struct user *user)
 {
     const struct token_user *before = token_user_of(user);
@@ -321,7 +341,9 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
         login.issuer = login.issuer->next;
     if (login.issuer == before->issuer)
         return user_ref(user);
-    if (login.issuer == NULL || !tokens_is_same_issuer(login.issuer, before->issuer) ||
+    if (login.issuer == NULL ||
+        !(tokens_is_same_issuer(login.issuer, before->issuer) ||
+          may_move(before->issuer, login.issuer)) ||
         !text_equal(login.issuer->name_claim, before->issuer->name_claim))
         return NULL;
     claims = json_read(bytes_of_str(before->claims));
@@ -331,7 +353,7 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
     json_decref(claims);
     if (t == NULL)
         return NULL;
-    t->user.expires_wall_ns = user->expires_wall_ns;
+    set_token_expiry(t, before->expires_wall_ns);
     t->pod = json_copy(before->pod);
     return &t->user;
 }
@@ -439,7 +461,7 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
     else
         t = issue_user(login, jwt.claims, name, reason);
     if (t != NULL)
-        t->user.expires_wall_ns = (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_A_SECOND;
+        set_token_expiry(t, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_A_SECOND);
     if (t != NULL && pod[0] != '\0')
         t->pod = json_sprintf("%.63s/%.253s", json_read_text(kubernetes, "namespace"), pod);
     jwt_fini(&jwt);

@@ -57,7 +57,8 @@ struct token_issuer {
     struct user user;
     const char *permissions_claim; /* NULL: tokens cannot bring permissions */
     struct token_limits limits;
-    bool has_open_inboxes; /* some people in its account may choose any inbox */
+    bool checks_only_at_login; /* connections outlast their tokens */
+    bool has_open_inboxes;     /* some people in its account may choose any inbox */
     struct people people;
 };
 
@@ -84,7 +85,8 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
 
 /* Returns <user>, who is of AUTH_JWT, with the settings that <auth> has for its issuer, and with a reference for the
  * caller. NULL if it has to show its token again: the issuer is gone, needs a claim that was not kept, or now follows
- * another one that the token may fit. */
+ * another one that the token may fit. With <checks_only_at_login>, it can move between entries that differ only in the
+ * name that they require. */
 const struct user *tokens_renew(const struct auth *auth, const struct user *user);
 
 /* Lets a user of AUTH_JWT share the limits of its person, until it is freed. Call it before the connection takes the
@@ -98,7 +100,8 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
  * and users without <usage>. */
 void tokens_count_subscriptions(const struct user *user, uint32_t count);
 
-/* Returns the subscriptions of its person's other connections; 0 for a user without <usage>. */
+/* Returns the subscriptions of its person's other connections; 0 for a user without <usage>, and for
+ * backends, whose replicas share a name. */
 uint32_t tokens_other_subscriptions(const struct user *user);
 
 /* <user> must be of AUTH_JWT. The result lives as long as the user. */

@@ -70,6 +70,8 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
         issuer->user.is_person = !auth_read_flag(r, value);
     else if (auth_is_key(value, "sender_header"))
         issuer->user.names_sender = auth_read_flag(r, value);
+    else if (auth_is_key(value, "check_only_at_login"))
+        issuer->checks_only_at_login = auth_read_flag(r, value);
     else if (auth_is_key(value, "limits"))
         read_person_limits(r, value, issuer);
     else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
@@ -97,6 +99,8 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
     if (issuer->user.names_sender && (issuer->user.connection_types & LEAF_TYPES) != 0)
         auth_report(r, place,
                     "tokens: sender_header does not work for leaf nodes; give them another entry");
+    if (issuer->checks_only_at_login && issuer->user.is_person)
+        auth_report(r, place, "tokens: check_only_at_login needs backends: true");
     /* A provider signs tokens for other applications with the same keys. */
     if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
         (issuer->issuer == NULL || issuer->audience == NULL))
@@ -167,7 +171,7 @@ static void check_inboxes(struct auth_reading *r, struct token_issuer *issuer)
         if (permissions_name_inbox(p->subscribe_allow.entries[i].subject)) {
             auth_report(r, issuer->user.place,
                         "tokens: people of another entry may subscribe to any inbox in this "
-                        "account. Use a prefix such as _INBOX_{{sub}}, or another account");
+                        "account. Use a prefix such as _REPLY.{{sub}}, or another account");
         }
     }
 }

@@ -561,6 +561,57 @@ Test(tokens, job_keeps_an_expired_backend_for_ten_minutes_at_most)
     cr_expect_eq(worker->peer.status, STATUS_AUTH_EXPIRED);
 }
 
+#define LASTING "backends: true, check_only_at_login: true, "
+
+Test(tokens, backend_outlasts_its_token_until_a_reload_forbids_that)
+{
+    const char *token = token_until(fixture.now_ns / 1000000000 + 10);
+    struct client *pod;
+
+    trust(LASTING OWN);
+    pod = show(token);
+    pass(15);
+    trust(LASTING "permissions { publish: more }");
+    pass(1);
+    cr_expect(may_publish(pod, "more") && !may_publish(pod, "chat"));
+    cr_expect(show(token)->peer.is_closing);
+    trust("backends: true, " OWN);
+    pass(1);
+    cr_expect_eq(pod->peer.status, STATUS_AUTH_EXPIRED);
+}
+
+Test(tokens, pod_gets_and_loses_a_grant_without_a_reconnect)
+{
+    const char *form = LASTING "permissions { publish: more }, require";
+    const char *all = issuer_with(LASTING OWN);
+    struct client *ann, *bob;
+
+    configure(text_of("authorization { tokens: [ %s ] }", all));
+    ann = person("ann", "");
+    bob = person("bob", "");
+    configure(text_of("authorization { tokens: [ %s, %s ] }",
+                      issuer_with(text_of("%s { sub: ann }", form)), all));
+    cr_expect(may_publish(ann, "more") && !may_publish(bob, "more"));
+    configure(text_of("authorization { tokens: [ %s ] }", all));
+    cr_expect_not(may_publish(ann, "more"));
+    configure(text_of("authorization { tokens: [ %s, %s ] }",
+                      issuer_with(text_of("%s { role: admin }", form)), all));
+    cr_expect(ann->peer.is_closing);
+}
+
+Test(tokens, replicas_of_a_backend_do_not_share_their_limit_of_subscriptions)
+{
+    trust("backends: true, limits { max_subscriptions: 1 }, " OWN);
+    for (int i = 0; i < 2; i++) {
+        struct client *replica = person("ann", "");
+
+        say(replica, "SUB chat 1\r\n");
+        cr_expect_str_eq(heard(replica), "");
+        say(replica, "SUB chat 2\r\n");
+        cr_expect_not_null(strstr(heard(replica), "maximum subscriptions"));
+    }
+}
+
 Test(tokens, claims_that_an_underscore_joins_stay_distinct)
 {
     trust("permissions { subscribe: \"{{sub}}_{{x}}\" }");
