@@ -421,6 +421,8 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
     has_flags = r->user != NULL || r->password != NULL || r->auth->token != NULL;
     if (authorization != NULL && authorization->kind == CONF_MAP)
         limits = conf_find(authorization, "limits");
+    if (sources->pod_tokens != NULL)
+        tokens_read(r, sources->pod_tokens);
     if (authorization != NULL)
         auth_read_authorization(r, authorization, has_flags);
     auth_read_global(r, sources, limits);

@@ -112,6 +112,7 @@ struct auth {
 /* The input of auth_build(). Configuration blocks and strings may be NULL. */
 struct auth_sources {
     const struct conf_value *authorization;
+    const struct conf_value *pod_tokens; /* entries before those of authorization.tokens */
     const struct conf_value *accounts;
     const struct conf_value *mappings;                 /* for the global account */
     const struct conf_value *unrouted;                 /* the same */

@@ -169,6 +169,7 @@ struct options {
 
     /* authentication; <auth> is built from these blocks and flags */
     const struct conf_value *authorization;
+    const struct conf_value *pod_tokens;
     const struct conf_value *accounts;
     const struct conf_value *mappings;     /* for the global account */
     const struct conf_value *unrouted;     /* the same */

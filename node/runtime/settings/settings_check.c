@@ -324,6 +324,7 @@ void settings_derive(struct reading *r, struct options *o)
     int64_t timeout_ns =
         tls_is_configured(&o->tls) ? o->tls.timeout_ns + (int64_t)CLOCK_NS_A_SECOND : 0;
     struct auth_sources sources = {.authorization = o->authorization,
+                                   .pod_tokens = o->pod_tokens,
                                    .accounts = o->accounts,
                                    .mappings = o->mappings,
                                    .unrouted = o->unrouted,

@@ -204,6 +204,10 @@ static const struct option options_table[] = {
      .is_secret = true, .default_label = "anyone can connect", .is_reloadable = true,
      .help = "Who can connect (users, tokens, keys), and what they can publish and subscribe to: "
              "see [the security guide](../guides/security.md)"},
+    {"pod_tokens", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(pod_tokens),
+     .default_label = "none", .is_reloadable = true,
+     .help = "Entries that come before those of [authorization.tokens](../guides/tokens.md). The "
+             "Helm chart sets them, so that authorization can be in a file of yours"},
     {"accounts", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(accounts), .is_secret = true,
      .default_label = "everyone is in the account $G", .is_reloadable = true,
      .help = "Accounts, which separate groups of users: each has its own subjects, users and "

@@ -305,6 +305,7 @@ static void refuse_other_logins(struct auth_reading *r, const struct auth_source
             "operators do not allow Accounts to be configured directly; create them with nsc");
     }
     refuse_option(r, s->mappings, in_tokens);
+    refuse_option(r, s->pod_tokens, in_tokens);
     refuse_option(r, s->unrouted, "not available with an operator; remove it");
     for (const struct conf_value *m = s->authorization == NULL ? NULL : s->authorization->first;
          m != NULL; m = m->next) {
