@@ -5,21 +5,13 @@
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
 
-#include <stdio.h>
-
 #define POLL_MS 50 /* longest wait before checking whether the server has refused the request */
 
 void answers_open(struct answers *a, const char *prefix)
 {
-    natsInbox *unique = NULL;
-
-    a->status = natsInbox_Create(&unique);
-    if (a->status != NATS_OK)
-        return;
-    snprintf(a->inbox, sizeof a->inbox, "%s%s", prefix != NULL ? prefix : "_INBOX",
-             strrchr(unique, '.'));
-    natsInbox_Destroy(unique);
-    a->status = natsConnection_SubscribeSync(&a->sub, a->connection->nats, a->inbox);
+    a->status = connection_make_inbox(a->connection, prefix, a->inbox);
+    if (a->status == NATS_OK)
+        a->status = natsConnection_SubscribeSync(&a->sub, a->connection->nats, a->inbox);
     if (a->status == NATS_OK)
         a->status = natsSubscription_SetPendingLimits(
             a->sub, -1, a->pending_bytes_max > 0 ? a->pending_bytes_max : -1);

@@ -20,7 +20,7 @@ struct answers {
     int pending_bytes_max; /* 0: no limit */
 
     natsStatus status;
-    char inbox[256];
+    char inbox[CONNECTION_INBOX_SIZE];
     natsSubscription *sub;
     uint64_t sent_ns; /* of answers_open(), or the last answers_ask() */
     size_t bytes;     /* of all answers so far */
@@ -28,7 +28,7 @@ struct answers {
     double rtt_ms;    /* of <last> */
 };
 
-/* Subscribes to a new subject below <prefix>, which has at most 200 bytes; NULL: "_INBOX". */
+/* Subscribes to a new subject from connection_make_inbox(). */
 void answers_open(struct answers *a, const char *prefix);
 void answers_ask(struct answers *a, const char *subject, const char *payload);
 

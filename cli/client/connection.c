@@ -232,6 +232,8 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
         s = natsOptions_SetNoRandomize(options, true);
     if (s == NATS_OK)
         s = credentials_set(common, options);
+    if (s == NATS_OK && a->connection->is_pod)
+        s = natsOptions_SetCustomInboxPrefix(options, a->connection->inbox_prefix);
     if (s == NATS_OK)
         s = set_tls(options, a->connection);
     if (s == NATS_OK)
@@ -482,6 +484,7 @@ enum command_status connection_open(struct connection *c, const struct command_c
         natsOptions *options = NULL;
         natsStatus s = natsOptions_Create(&options);
 
+        c->is_pod = credentials_write_inbox_prefix(&c->options, c->inbox_prefix);
         c->wants_tls |= c->options.tls_ca != NULL || c->options.tls_cert != NULL;
         if (s == NATS_OK)
             s = set_options(options, &a, limit_ms);
@@ -510,6 +513,19 @@ bool connection_has_ended(void)
 bool connection_is_left_open(void)
 {
     return is_left_open;
+}
+
+natsStatus connection_make_inbox(const struct connection *c, const char *prefix,
+                                 char out[CONNECTION_INBOX_SIZE])
+{
+    natsInbox *unique = NULL;
+    natsStatus s = natsInbox_Create(&unique);
+
+    if (s == NATS_OK)
+        snprintf(out, CONNECTION_INBOX_SIZE, "%s%s", prefix != NULL ? prefix : c->inbox_prefix,
+                 strrchr(unique, '.'));
+    natsInbox_Destroy(unique);
+    return s;
 }
 
 void connection_unsubscribe(struct connection *c, natsSubscription *sub)

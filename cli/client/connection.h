@@ -34,6 +34,8 @@ struct connection {
     size_t kept_count;
     struct command_common options; /* completed from variables */
     bool wants_tls;                /* an option or a URL requires TLS */
+    bool is_pod;                   /* it logs in with the token of a ServiceAccount */
+    char inbox_prefix[CREDENTIALS_PREFIX_SIZE];
 };
 
 /* The URLs that connection_open() uses, separated by commas: common->server, NATS_URL or the default. */
@@ -47,6 +49,11 @@ const char *connection_urls(const struct command_common *common);
  * blocked write. 0 sets no limit. */
 enum command_status connection_open(struct connection *c, const struct command_common *common,
                                     const char *name, enum connection_use use, int64_t limit_ms);
+
+/* Writes a new subject below <prefix>, which has at most 200 bytes; NULL: that of the connection. */
+#define CONNECTION_INBOX_SIZE 256
+natsStatus connection_make_inbox(const struct connection *c, const char *prefix,
+                                 char out[CONNECTION_INBOX_SIZE]);
 
 /* Ends a subscription, which may be NULL. libnats 3.4 can still be adding a message to it on its own thread, so it is
  * freed later: by the next call, when messages have arrived on a newer subscription, or by connection_close(). Do not

@@ -5,6 +5,9 @@
 #include "lib/base/secret.h"
 #include "lib/base/system_file.h"
 #include "lib/json/put.h"
+#include "lib/json/read.h"
+#include "lib/jwt/jwt.h"
+#include "lib/nats/subject.h"
 
 #include <errno.h>
 #include <sodium.h>
@@ -112,6 +115,22 @@ bool credentials_choose(struct command_common *c, bool url_has_user)
     if (c->nkey != NULL)
         return credentials_read_key(&identity.key, "--nkey", c->nkey, false);
     return c->creds == NULL || credentials_read_key(&identity.key, "--creds", c->creds, true);
+}
+
+bool credentials_write_inbox_prefix(const struct command_common *c,
+                                    char out[CREDENTIALS_PREFIX_SIZE])
+{
+    struct jwt jwt;
+    const char *name = "";
+    bool is_pod;
+
+    if (jwt_parse(&jwt, bytes_of_str(c->token != NULL ? c->token : "")) == JWT_OK &&
+        jwt_has_audience(&jwt, "natter"))
+        name = json_read_text(json_object_get(jwt.claims, "kubernetes.io"), "namespace");
+    is_pod = *name != '\0';
+    snprintf(out, CREDENTIALS_PREFIX_SIZE, "%s%s", is_pod ? PRIVATE_INBOX_PREFIX : "_INBOX", name);
+    jwt_fini(&jwt);
+    return is_pod;
 }
 
 /* --- callbacks and options for libnats -------------------------------------------------------- */

@@ -38,6 +38,12 @@ bool credentials_choose(struct command_common *c, bool url_has_user);
  * error, which begins with <option>. */
 bool credentials_read_key(struct user_key *key, const char *option, const char *name, bool has_jwt);
 
+/* Writes "_REPLY.<namespace>" and returns true if <c> has the token of a pod. Otherwise writes "_INBOX". Call it after
+ * credentials_choose(). */
+#define CREDENTIALS_PREFIX_SIZE 72 /* a namespace has at most 63 bytes */
+bool credentials_write_inbox_prefix(const struct command_common *c,
+                                    char out[CREDENTIALS_PREFIX_SIZE]);
+
 natsStatus credentials_set(const struct command_common *c, natsOptions *options);
 
 /* Appends the members of CONNECT that log in, such as ,"user":"ali","pass":"secret". <nonce> is the

@@ -20,7 +20,7 @@
 
 struct tracer {
     struct connection *connection;
-    const char *inbox_prefix; /* NULL: "_INBOX" */
+    const char *inbox_prefix; /* NULL: that of the connection */
     int64_t timeout_ms;       /* for all events of one message */
     bool is_checked;          /* the server traces, and this user may use inboxes */
 };

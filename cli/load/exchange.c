@@ -14,10 +14,10 @@
 #include "cli/load/peer.h"
 #include "lib/base/clock.h"
 
-#define INBOX_LEN 29 /* "_INBOX." and 22 characters, as in client libraries */
+#define INBOX_MAX 95 /* the prefix, a dot and 22 characters, as in client libraries */
 #define TOKEN_LEN 8  /* after a dot: the number of the request */
-#define REPLY_LEN (INBOX_LEN + 1 + TOKEN_LEN)
-#define HEAD_MAX (FRAME_SUBJECT_MAX + REPLY_LEN + 64)
+#define REPLY_MAX (INBOX_MAX + 1 + TOKEN_LEN)
+#define HEAD_MAX (FRAME_SUBJECT_MAX + REPLY_MAX + 64)
 #define EVENTS_A_TURN 256
 #define TURN_MS 50
 #define RATE_TURN_MS 1
@@ -29,7 +29,7 @@ struct end {
     struct exchange *exchange;
     bool is_responder;
     char subject[FRAME_SUBJECT_MAX]; /* of its requests */
-    char inbox[INBOX_LEN + 1];       /* prefix of the reply subjects */
+    char inbox[INBOX_MAX + 1];       /* prefix of the reply subjects */
     uint64_t sent;                   /* requests of this run */
     uint64_t replies;
     uint64_t limit; /* requests of this run; UINT64_MAX: until the deadline */
@@ -102,9 +102,9 @@ static void send_requests(struct end *end)
     while (end->sent < end->limit && end->sent < due && now_ns < x->deadline_ns &&
            end->sent - end->replies < x->options.outstanding &&
            end->sent_ns[end->sent % EXCHANGE_OUTSTANDING_MAX] == 0) {
-        char reply[REPLY_LEN + 1];
+        char reply[REPLY_MAX + 1];
 
-        snprintf(reply, sizeof reply, "%.29s.%08" PRIu64, end->inbox, end->sent % 100000000);
+        snprintf(reply, sizeof reply, "%s.%08" PRIu64, end->inbox, end->sent % 100000000);
         end->sent_ns[end->sent % EXCHANGE_OUTSTANDING_MAX] = now_ns;
         put_publish(end, bytes_of_str(end->subject), reply);
         end->sent++;
@@ -135,8 +135,8 @@ static void record_reply(struct peer *peer, const struct peer_message *message, 
     uint64_t *sent_ns;
 
     (void)peer;
-    if (subject.len != REPLY_LEN ||
-        !bytes_to_u64(bytes_after(subject, REPLY_LEN - TOKEN_LEN), UINT64_MAX, &number))
+    if (subject.len <= TOKEN_LEN ||
+        !bytes_to_u64(bytes_after(subject, subject.len - TOKEN_LEN), UINT64_MAX, &number))
         return; /* a probe of across_settle() */
     sent_ns = &end->sent_ns[number % EXCHANGE_OUTSTANDING_MAX];
     if (*sent_ns == 0)
@@ -168,7 +168,7 @@ static void serve(struct end *end)
 /* Waits until requests and replies cross the route. */
 static void settle_pair(struct end *requester, struct end *responder)
 {
-    char reply[REPLY_LEN + 1];
+    char reply[REPLY_MAX + 1];
 
     snprintf(reply, sizeof reply, "%s.settling", requester->inbox);
     across_settle(&requester->peer, requester->subject, (struct peer *[]){&responder->peer}, 1);
@@ -187,7 +187,8 @@ static void open_responder(struct exchange *x, struct end *end)
 static void open_requester(struct exchange *x, struct end *end, unsigned number)
 {
     /* Other programs may send requests from here, too. */
-    snprintf(end->inbox, sizeof end->inbox, "_INBOX.natterbench%07u%04u",
+    snprintf(end->inbox, sizeof end->inbox, "%.72s.natterbench%07u%04u",
+             x->options.inbox_prefix != NULL ? x->options.inbox_prefix : "_INBOX",
              (unsigned)getpid() % 10000000, number % 10000);
     peer_open(&end->peer, "requester", &x->options.broker);
     peer_sendf(&end->peer, "SUB %s.* " FRAME_SID "\r\n", end->inbox);

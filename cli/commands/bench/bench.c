@@ -249,6 +249,7 @@ static enum command_status measure_request(struct bench *b)
     struct exchange *exchange = exchange_open(&(struct exchange_options){
         .broker = b->target.broker,
         .far = b->target.broker,
+        .inbox_prefix = b->target.inbox_prefix,
         .requesters = o->clients,
         .responders = o->responders,
         .outstanding = o->outstanding,

@@ -18,6 +18,7 @@
 struct load_target {
     struct load_broker broker;
     struct tls_trust trust;
+    char inbox_prefix[CREDENTIALS_PREFIX_SIZE];
     struct command_common options; /* with the credentials */
     char url[8192];                /* with user and password */
     struct server_url parts;       /* of <url> */

@@ -40,7 +40,7 @@ struct request {
     const struct req_options *options;
     struct connection *connection;
     struct outgoing out;
-    natsInbox *inbox;
+    char inbox[CONNECTION_INBOX_SIZE];
     natsSubscription *sub;
     uint64_t sent_ns;
     uint32_t reply_count;
@@ -52,7 +52,7 @@ struct request {
 static natsStatus send_request(struct request *r)
 {
     natsConnection *nats = r->connection->nats;
-    natsStatus s = natsInbox_Create(&r->inbox);
+    natsStatus s = connection_make_inbox(r->connection, NULL, r->inbox);
 
     if (s == NATS_OK)
         s = inbox_subscribe_briefly(r->connection, r->inbox, &r->sub);
@@ -201,7 +201,6 @@ static enum command_status request_once(const struct req_options *o, struct conn
     if (inbox_dropped_count() > 0)
         status = listen_report_lost(inbox_dropped_count());
     connection_unsubscribe(connection, r.sub);
-    natsInbox_Destroy(r.inbox);
     return status;
 }
 

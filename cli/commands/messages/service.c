@@ -132,6 +132,9 @@ static enum command_status ask_services(const struct service_options *o, const c
     if (status != COMMAND_DONE)
         return status;
     status = answers_collect(&connection, &request, &answers);
+    if (status == COMMAND_FAILED && connection.is_pod)
+        report_error("a pod may ask only its own services, by NAME; 'natter service list --health' "
+                     "gets all from a lookup daemon");
     connection_close(&connection);
     if (status == COMMAND_NO_RESPONDERS || status == COMMAND_TIMED_OUT)
         status = report_nobody(o, status);
