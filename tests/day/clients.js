@@ -1,5 +1,5 @@
 'use strict';
-// clients: the NATS clients and pages that several rows use. They get an address and a login, and no other option.
+// clients: the NATS clients and pages that several rows use. They get only an address, a login and a pod's prefix.
 
 const crypto = require('node:crypto');
 const { once } = require('node:events');
@@ -21,7 +21,8 @@ async function several(count, make) {
 
 // Returns a client of nats.js, with the member <connection>. It logs in as one of the PODS, or else as the backend.
 async function connectNats(row, site, pod) {
-    const login = pod ? { authenticator: nats.tokenAuthenticator(() => fs.readFileSync(`${site.tokens}/${pod}`, 'utf8')) } : BACKEND;
+    const readToken = () => fs.readFileSync(`${site.tokens}/${pod}`, 'utf8');
+    const login = pod ? { authenticator: nats.tokenAuthenticator(readToken), inboxPrefix: `_REPLY.${pod.split('.')[0]}` } : BACKEND;
     const client = await nats.connect({ servers: site.nats, ...login });
     const connection = row.connection();
     connection.arrive(client.info.server_name);

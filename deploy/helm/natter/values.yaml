@@ -47,9 +47,14 @@ autoscaling:
 
 serviceAccounts:
   # Pods log in with a token of their ServiceAccount, for the audience `natter`, and get the subjects `NAMESPACE.>`.
-  # With `accessSecret`, write the entry of `tokens` into that Secret yourself.
+  # Their clients need the inbox prefix `_REPLY.NAMESPACE`.
   enabled: false
-  # Account of the pods, from `config.accounts`. Empty: the global one.
+  # A connection outlasts its token, even a stolen one. `false` closes each pod once an hour, which nats-py does not
+  # survive.
+  checkOnlyAtLogin: true
+  # Subscriptions that one connection of a pod may have. -1: no limit.
+  maxSubscriptions: 50000
+  # Account of the pods, from `config.accounts` or `accessSecret`. Empty: the global one.
   account: ""
   # Further subjects and names of services for a ServiceAccount, such as
   # `{web/front: {publish: [billing.ask], subscribe: [news.>], services: [www]}}`.

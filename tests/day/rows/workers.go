@@ -43,7 +43,7 @@ func start(worker int) {
 		return string(text)
 	}
 	connect := func() (*nats.Conn, error) {
-		return nats.Connect(os.Args[1], nats.TokenHandler(token),
+		return nats.Connect(os.Args[1], nats.TokenHandler(token), nats.CustomInboxPrefix("_REPLY.shop"),
 			nats.ReconnectHandler(up), nats.DisconnectErrHandler(down), nats.ErrorHandler(failed))
 	}
 	client, err := connect()

@@ -20,9 +20,9 @@ after(() => rmSync(work, { recursive: true }));
 const rendered = Object.fromEntries(sets.map((set) => [set, render(set)]));
 rendered.kubernetes = parse(readFileSync(manifests, "utf8"));
 
-/** The objects of each example in the guide. */
+/** The objects of each example in the guide, on top of its first installation. */
 const examples = [...readFileSync(join(here, "../../../docs/guides/kubernetes.md"), "utf8").matchAll(/^```yaml\n(.*?)^```/gms)]
-  .map(([, values]) => render("default", ...withValues(values)));
+  .map(([, values]) => render("service-accounts", ...withValues(values)));
 
 /** Options of helm for more values, written as YAML. */
 function withValues(text) {
@@ -680,16 +680,39 @@ describe("configuration", () => {
 });
 
 describe("a pod", () => {
+  const token = tokenOf("system:serviceaccount:web:front", { "kubernetes.io": { namespace: "web", serviceaccount: { name: "front" } } });
+
+  /** Starts a node with the chart's entries for pods, which trust tokenOf(), and with the users of an accessSecret. */
+  function startNode(cluster) {
+    const values = "{accessSecret: users, serviceAccounts: {enabled: true, grants: {web/front: {subscribe: [billing.>, billing.news readers]}}}}";
+    const conf = find(render("default", ...withValues(values)), "ConfigMap", "shop-natter-node").data["node.conf"];
+    const entries = conf.match(/^pod_tokens:[^]*(?=^include)/m)[0].replace(/kubernetes: .*/g, tokenEntry("").match(/secret_file: .*/)[0]);
+    return cluster.node({ daemons: [], config: `${entries}\nauthorization { timeout: 45, users: [ {user: shop, password: x} ] }
+      websocket { port: -1, no_tls: true, http: true }` });
+  }
+
+  it("sends requests and asks its own services without options, and learns what to do otherwise", (test) => withCluster(async (cluster) => {
+    const node = await startNode(cluster);
+    const env = { NATS_URL: `127.0.0.1:${node.port}`, NATS_TOKEN: token };
+    const natter = (...args) => spawnSync(process.env.NATTER_CLI, args, { env, encoding: "utf8" });
+    startProcess(test, process.env.NATTER_CLI, ["reply", "web.greet", "hello", "--service", "web"], { env });
+    await until(() => /^web /m.test(natter("service", "list", "web").stdout));
+    await until(() => /hello/.test(natter("req", "web.greet", "?").stdout));
+    await until(() => /hello/.test(natter("req", "web.greet", "?", "--user", "shop", "--password", "x").stdout));
+    const url = `http://127.0.0.1:${node.log.match(/for=websocket .*port=(\d+)/i)[1]}/request/web.greet?timeout_ms=30000`;
+    assert.equal(await (await fetch(url, { method: "POST", headers: { authorization: `Bearer ${token}` } })).text(), "hello");
+    for (const name of [[], ["billing"]]) assert.match(natter("service", "list", ...name, "--timeout=30s").stderr, /only its own services.*--health/);
+    assert.match(natter("trace", "web.greet", "--timeout=30s").stderr, /a pod may not trace; 'natter req'/);
+    assert.equal((await node.json("/varz")).problems.inbox_prefix, undefined);
+    assert.match(natter("sub", "_INBOX.random.*").stderr, /inbox prefix of this client to _REPLY\.web/);
+    assert.match((await node.json("/varz")).problems.inbox_prefix, /_REPLY\.NAMESPACE/);
+  })(test));
+
   it("joins only the granted queue groups of others, and has only its own names", withCluster(async (cluster) => {
-    const values = "serviceAccounts: {enabled: true, grants: {web/front: {subscribe: [billing.>, billing.news readers]}}}";
-    const access = render("default", ...withValues(values)).map(({ stringData }) => stringData?.["access.conf"]).find(Boolean);
-    const subscribe = access.match(/subscribe"?: *(\[[^\]]*\])/)[1];
-    const entry = tokenEntry(`backends: true, mask_replies: true, permissions { subscribe: ${subscribe}, allow_responses: true }`);
-    const node = await cluster.node({ daemons: [], config: `authorization { timeout: 45, tokens: [ ${entry} ] }` });
-    const token = tokenOf("front", { "kubernetes.io": { namespace: "web", serviceaccount: { name: "front" } } });
+    const node = await startNode(cluster);
     const allowed = ["web.jobs workers", "billing.jobs", "billing.news readers", "$SRV.PING", "$SRV.PING.web_front.1"];
     const denied = ["billing.jobs workers", "billing.news workers", "$SRV.>", "$SRV.PING q", "$SRV.INFO.billing",
-      "$SRV.PING.billing.1", "$SRV.CHECK.billing.1", "$SRV.STATS.*.1"];
+      "$SRV.PING.billing.1", "$SRV.CHECK.billing.1", "$SRV.STATS.*.1", "_REPLY.billing.1", "_REPLY.*.1", "_INBOX.a.1", "_R_.>"];
     let text = "";
     const socket = connect(node.port, "127.0.0.1").on("data", (data) => { text += data; }).on("error", () => {});
     socket.write([`CONNECT ${JSON.stringify({ verbose: false, auth_token: token })}`,

@@ -65,25 +65,25 @@ async function separateNamespaces(test, image) {
 
   await until(() => /^done/.test(inBilling("req", "billing.jobs", "7", "--raw", "--timeout", "30s")));
   assert.match(inWeb("pub", "billing.jobs", "7"), /Permissions Violation/i);
-  for (const pattern of ["billing.>", "*.jobs", ">", "_INBOX.>"]) assert.match(inWeb("sub", pattern), /Permissions Violation/i);
+  for (const pattern of ["billing.>", "*.jobs", ">", "_INBOX.>", "_REPLY.billing.>"]) assert.match(inWeb("sub", pattern), /Permissions Violation/i);
   for (const name of ["billing", "billing_api"]) assert.match(inWeb("register", name), /may not register/);
   assert.match(inBilling("register", "www"), /may not register/);
 
-  // billing answers a request of web at another node, and does not learn its inbox.
+  // billing answers a request of web at another node, and cannot read its inbox.
   const hosts = run("kubectl", ["-n", "pods", "get", "pods", "-l", "app.kubernetes.io/component=node", "-o", "jsonpath={..podIP}"]).split(" ");
   assert.match(await logIn(test, hosts[0], "web", "front", "other")(), /Authorization Violation/);
   const web = logIn(test, hosts[0], "web", "front");
-  await web("SUB _INBOX.secret.* 1");
+  await web("SUB _REPLY.web.a.* 1");
   const billing = logIn(test, hosts[1], "billing", "api");
   await billing("SUB billing.ask 1");
   const [, reply] = await until(async () => {
-    await web("PUB billing.ask _INBOX.secret.1 0", "");
+    await web("PUB billing.ask _REPLY.web.a.1 0", "");
     return (await billing()).match(/MSG billing.ask 1 (\S+) 0/);
   });
-  const seen = await billing(`SUB ${reply} 2`, "SUB _INBOX.*.* 3", `PUB ${reply} 4`, "paid");
-  await until(async () => (await web()).includes("MSG _INBOX.secret.1 1 4\r\npaid"));
+  const seen = await billing(`SUB ${reply} 2`, "SUB _REPLY.*.*.* 3", `PUB ${reply} 4`, "paid");
+  await until(async () => (await web()).includes("MSG _REPLY.web.a.1 1 4\r\npaid"));
   assert.equal(seen.match(/Violation for Subscription/g).length, 2);
-  assert.doesNotMatch(seen, /secret|paid/);
+  assert.doesNotMatch(seen, /paid/);
 }
 
 module.exports = { separateNamespaces };

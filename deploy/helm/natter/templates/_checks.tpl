@@ -74,8 +74,8 @@ name: it is the name of the pod
 {{- if and .Values.accessSecret (or .Values.config.authorization .Values.config.accounts) -}}
 {{- fail "accessSecret: config.authorization and config.accounts would be ignored; put them into the Secret" -}}
 {{- end -}}
-{{- if and .Values.operatorSecret .Values.config.accounts -}}
-{{- fail "operatorSecret: the operator signs all accounts; remove config.accounts" -}}
+{{- if and .Values.operatorSecret (or .Values.config.accounts .Values.serviceAccounts.enabled) -}}
+{{- fail "operatorSecret: the operator signs all accounts; remove config.accounts and serviceAccounts" -}}
 {{- end -}}
 {{- range $for := list "clients" "cluster" "leafnodes" -}}
 {{- $tls := index $.Values.tls $for -}}

@@ -159,12 +159,13 @@ operatorSecret has no operator in operator.conf
 {{- $text := regexReplaceAll "(?m)^\\s*(#|//).*" (get . "access.conf" | b64dec) "" -}}
 {{- if regexMatch "(?i)\\bno_auth_user\\b" $text -}}
 no_auth_user in accessSecret admits everybody
-{{- else if not (regexMatch "(?i)\\b(password|pass|tokens?|nkey|include)\\b|\\$" $text) -}}
+{{- else if not (or (regexMatch "(?i)\\b(password|pass|tokens?|nkey|include)\\b|\\$" $text) (and $.Values.serviceAccounts.enabled (not (contains "user" (lower $text))))) -}}
 accessSecret has no users with a password
 {{- end -}}
 {{- end -}}
 {{- else -}}
-{{- $users := include "natter.usersOf" (include "natter.users" . | fromJson).authorization | fromYamlArray -}}
+{{- $users := include "natter.usersOf" $config.authorization | fromYamlArray -}}
+{{- if .Values.serviceAccounts.enabled }}{{ $users = append $users (dict "token" true) }}{{ end -}}
 {{- $operators := list -}}
 {{- $system := $config.system_account | default $config.system | default "$SYS" -}}
 {{- range $name, $account := kindIs "map" $config.accounts | ternary $config.accounts dict -}}

@@ -13,43 +13,34 @@ type: Opaque
 stringData:
   access.conf: |
     # authorization and accounts of the nodes
-    {{- include "natter.users" . | fromJson | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
+    {{- pick .Values.config "authorization" "accounts" | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
 {{- end }}
 {{- end }}
 {{- include "natter.objects" (list . "natter.access") }}
 
-{{/* `authorization` and `accounts` with the entries for serviceAccounts, as JSON. The first entry that fits a token
-     applies, so grants come before that for all pods. */}}
-{{- define "natter.users" -}}
-{{- $users := pick .Values.config "authorization" "accounts" | deepCopy -}}
-{{- if .Values.serviceAccounts.enabled -}}
-{{- $tokens := list -}}
-{{- range append (keys .Values.serviceAccounts.grants | sortAlpha) "" -}}
-{{- $tokens = append $tokens (include "natter.podTokens" (list $.Values.serviceAccounts .) | fromYaml) -}}
-{{- end -}}
-{{- $block := $users.authorization | default dict -}}
-{{- $_ := set $users "authorization" (set $block "tokens" (concat $tokens ($block.tokens | default list))) -}}
-{{- end -}}
-{{- toJson $users -}}
-{{- end }}
-
-{{/* An entry of authorization.tokens. Takes (list .Values.serviceAccounts "web/front"), or "" for all pods. */}}
+{{/* The option pod_tokens, as YAML. The first entry that fits a token applies, so grants come before that for all pods.
+     Micro-services need the broadcasts $SRV.*. Lookup daemons send none, so these register nothing. */}}
 {{- define "natter.podTokens" -}}
-{{- $grant := get (first .).grants (last .) | default dict -}}
-{{- $namespace := "{{kubernetes.io.namespace}}" -}}
-{{- $publish := concat (list (print $namespace ".>") "$SYS.REQ.LAST_VALUE") ($grant.publish | default list) -}}
-{{- /* Micro-services need the broadcasts $SRV.*. Lookup daemons send none, so these register nothing. */ -}}
-{{- $subscribe := concat (list "$SRV.*" (print $namespace ".>") (print $namespace ".> >")) ($grant.subscribe | default list) -}}
-{{- range concat (list $namespace (print $namespace "_{{kubernetes.io.serviceaccount.name}}")) ($grant.services | default list) -}}
-{{- $subscribe = concat $subscribe (list (print "$SRV.*." .) (print "$SRV.*." . ".*")) -}}
-{{- end -}}
-kubernetes: /etc/natter/kubernetes
-audience: natter
-{{- with last . }}
-require: {sub: "system:serviceaccount:{{ replace "/" ":" . }}"}
+pod_tokens:
+{{- $namespace := "{{kubernetes.io.namespace}}" }}
+{{- range append (keys .grants | sortAlpha) "" }}
+{{- $grant := get $.grants . | default dict }}
+{{- $own := list (print $namespace ".>") }}
+{{- range concat (list $namespace (print $namespace "_{{kubernetes.io.serviceaccount.name}}")) ($grant.services | default list) }}
+{{- $own = concat $own (list (print "$SRV.*." .) (print "$SRV.*." . ".*")) }}
 {{- end }}
-account: {{ (first .).account | default nil | toJson }}
-backends: true
-mask_replies: true
-permissions: {publish: {{ toJson $publish }}, subscribe: {{ toJson $subscribe }}, allow_responses: {max: 1, expires: 24h}}
+- kubernetes: /etc/natter/kubernetes
+  audience: natter
+  {{- with . }}
+  require: {sub: "system:serviceaccount:{{ replace "/" ":" . }}"}
+  {{- end }}
+  account: {{ $.account | default nil | toJson }}
+  backends: true
+  check_only_at_login: {{ $.checkOnlyAtLogin }}
+  limits: {max_subscriptions: {{ int $.maxSubscriptions }}}
+  permissions:
+    publish: {{ concat (list "_REPLY.>" "_INBOX.>" "_R_.>" "$SYS.REQ.LAST_VALUE") $own ($grant.publish | default list) | toJson }}
+    subscribe: {{ concat (list (print "_REPLY." $namespace ".>") "$SRV.*" (print $namespace ".> >")) $own ($grant.subscribe | default list) | toJson }}
+    allow_responses: {max: -1, expires: 24h}
+{{- end }}
 {{- end }}

@@ -14,6 +14,9 @@ data:
   {{ $component }}.conf: |
     {{- include "natter.options" $args | fromYaml | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
     {{- if eq $component "node" }}
+    {{- if $.Values.serviceAccounts.enabled }}
+    {{- include "natter.podTokens" $.Values.serviceAccounts | fromYaml | include "natter.conf" | trim | nindent 4 }}
+    {{- end }}
     include "../access/access.conf"
     {{- if $.Values.operatorSecret }}
     include "../operator/operator.conf"
