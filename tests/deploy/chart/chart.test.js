@@ -210,10 +210,10 @@ describe("manifests", () => {
     assert.deepEqual([spec.clusterIP, spec.publishNotReadyAddresses], ["None", true], "also those that are not ready: a new cluster has no others");
   });
 
-  it("name clients the gate only when Kubernetes sends clients there", () => {
+  it("name clients no gate, and one in the values only when Kubernetes sends clients there", () => {
     for (const objects of Object.values(rendered)) {
       const conf = objects.find(({ kind, metadata }) => kind === "ConfigMap" && metadata.name.includes("-lookupd-")).data["lookupd.conf"];
-      if (!/-gate\./.test(conf)) continue;
+      assert.doesNotMatch(conf, /advertise:/);
       const [{ spec }] = pods(objects).filter(({ name }) => name.endsWith("-lookupd"));
       const { initialDelaySeconds: delay, periodSeconds: period } = spec.containers[0].readinessProbe;
       assert.ok(Number(/advertise_after: "(\d+)s"/.exec(conf)?.[1]) > delay + period);
@@ -370,7 +370,7 @@ describe("published ports", () => {
     const text = (values) => JSON.stringify(render("default", ...withValues(stringify({ accessSecret: "users", ...values }))));
     const hub = text({ leafnodes: { port: 7422 }, external: { ...external("leafnodes"), host: "hub.example.org" } });
     assert.doesNotMatch(hub, /hub\.example\.org/);
-    assert.match(hub, /shop-natter-gate\.trade:4222/);
+    assert.doesNotMatch(hub, /no_advertise: false/);
     const websocket = { enabled: true };
     assert.match(text({ websocket, external: { ...external("websocket"), host: "ws.example.org" } }), /advertise: ..ws\.example\.org:8080/);
     assert.match(text({ websocket, external: { type: "NodePort", publish: ["websocket"], nodePorts: { websocket: 30808 } } }),
@@ -674,8 +674,7 @@ describe("configuration", () => {
     assert.deepEqual(await advertised("node-port"), ["192.0.2.7:30422", "peer:4222"]);
     downwardApi["status.hostIP"] = "2001:db8::1";
     assert.deepEqual(await advertised("node-port"), ["[2001:db8::1]:30422", "peer:4222"]);
-    const urls = await advertised("default"); // within the cluster, clients reach all pods
-    assert.ok(urls.length > 1 && urls.at(-1) === "peer:4222", urls);
+    assert.deepEqual(await advertised("default"), [], "within the cluster, clients reconnect to the Service");
   });
 });
 

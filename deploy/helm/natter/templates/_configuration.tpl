@@ -95,13 +95,12 @@ client_advertise: {{ . }}
   advertise: << $POD_IP >>
   # Nodes find each other even without lookup daemons.
   routes: ["nats-route://{{ include "natter.name" . }}-nodes:6222"]
-  {{- $isAddressUnknown := false }}
+  {{- $known := list }}
   {{- range include "natter.ports" . | fromYamlArray }}
-  {{- $isAddressUnknown = or $isAddressUnknown (and .isExternal .advertise (not .address)) }}
+  {{- if and .isExternal .advertise }}{{ $known = append $known (hasKey . "address") }}{{ end }}
   {{- end }}
-  {{- if $isAddressUnknown }}
-  no_advertise: true
-  {{- end }}
+  # Clients reconnect to the address that they have, unless all outside addresses are known.
+  no_advertise: {{ or (empty $known) (has false $known) }}
 {{- include "natter.clientTls" . }}
 {{- with .Values.leafnodes }}
 {{- if or .port .remotes }}
@@ -156,10 +155,6 @@ gate:
   port: 4162
   # Kubernetes sends no clients to a daemon before it is ready: see readinessProbe.
   advertise_after: 20s
-  {{- if not (include "natter.port" (list . "nats") | fromYaml).isPublished }}
-  # Clients that lose their node come back to the gate. Clients outside the cluster cannot reach it.
-  advertise: {{ include "natter.name" . }}-gate.{{ include "natter.namespace" . }}:4222
-  {{- end }}
 http:
   port: 4161
   no_tls: true
@@ -189,9 +184,6 @@ system_account: {{ . | quote }}
 websocket:
   port: 8080
   no_tls: {{ not .Values.tls.clients.enabled }}
-  {{- if not (include "natter.port" (list . "websocket") | fromYaml).isPublished }}
-  advertise: {{ include "natter.name" . }}-gate.{{ include "natter.namespace" . }}:8080
-  {{- end }}
 {{- end }}
 {{- end }}
 
