@@ -181,6 +181,7 @@ data:
         user: "natter"
       }
       name: "natter"
+      no_advertise: true
       port: 6222
       routes: ["nats-route://natter-nodes:6222"]
     }
@@ -196,7 +197,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-5c67a6c9ba
+  name: natter-lookupd-977fa07d79
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -215,7 +216,6 @@ data:
     }
     drain_timeout: "5s"
     gate: {
-      advertise: "natter-gate.natter:4222"
       advertise_after: "20s"
       port: 4162
     }
@@ -376,7 +376,7 @@ spec:
         app.kubernetes.io/instance: natter
         app.kubernetes.io/component: lookupd
       annotations:
-        natter/restart-options: "519330cbc967b599"
+        natter/restart-options: "e1ce57d3b0925660"
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -410,7 +410,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-5c67a6c9ba}
+          configMap: {name: natter-lookupd-977fa07d79}
         - name: passwords
           secret:
             secretName: natter-passwords

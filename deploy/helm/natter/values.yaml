@@ -305,8 +305,13 @@ tolerations: []
 affinity: {}
 # Priority class of the pods.
 priorityClassName: ""
-# Service account of the pods, which `extraObjects` can create. They get its token only with `serviceAccounts`.
-serviceAccountName: ""
+serviceAccount:
+  # Create a ServiceAccount for the pods of natter. They get its token only with `serviceAccounts`.
+  create: false
+  # Its name, or that of an existing one. Empty: the name of the nodes with `create`, and otherwise `default`.
+  name: ""
+  # Its annotations.
+  annotations: {}
 # More labels of the pods.
 podLabels: {}
 # More annotations of the pods, except that of `helm test`.
@@ -340,6 +345,8 @@ labels: {}
 extraObjects: []
 # Replaces the namespace of the release.
 namespaceOverride: ""
+# Replaces `natter`, or the alias of the chart, in names and labels. Set it only at the installation.
+nameOverride: ""
 # Replaces the first part of the names of all objects.
 fullnameOverride: ""
 # Domain of the Kubernetes cluster, for certificates.

@@ -190,6 +190,23 @@ describe("manifests", () => {
     }
   });
 
+  it("have the usual nameOverride and serviceAccount", () => {
+    const objects = render("default", "--set", "nameOverride=bus,serviceAccount.create=true");
+    find(objects, "ServiceAccount", "shop-bus");
+    for (const { metadata, spec } of pods(objects))
+      assert.deepEqual([metadata.labels["app.kubernetes.io/name"], spec.serviceAccountName], ["bus", "shop-bus"]);
+  });
+
+  it("of two aliases select only their own pods", () => {
+    const parent = join(work, "aliases");
+    cpSync(chart, join(parent, "charts/natter"), { recursive: true, dereference: true });
+    const dependencies = ["east", "west"].map((alias) => ({ name: "natter", version: "*", alias }));
+    writeFileSync(join(parent, "Chart.yaml"), stringify({ apiVersion: "v2", name: "both", version: "1.0.0", dependencies }));
+    const objects = parse(execFileSync("helm", ["template", "shop", parent, "--set", "east.existingSecret=a,west.existingSecret=b"], { encoding: "utf8" }));
+    for (const name of ["shop-east", "shop-west"])
+      assert.deepEqual(selected(objects, find(objects, "Deployment", name).spec.selector).map((pod) => pod.name), [name]);
+  });
+
   it("have an Ingress for each host name", () => {
     const { rules, tls } = find(rendered.websocket, "Ingress", "shop-natter-websocket").spec;
     assert.deepEqual(rules.map(({ host }) => host), ["ws.example.org", "ws.example.com"]);

@@ -1,12 +1,13 @@
 {{/* Names, labels and images. */}}
 
+{{/* An alias of the chart changes .Chart.Name, so two of them select different pods. */}}
+{{- define "natter.app" }}{{ .Values.nameOverride | default .Chart.Name | lower }}{{ end }}
+
 {{/* 45 characters leave room for "-lookupd" and the hashes in the names of pods. */}}
 {{- define "natter.name" -}}
-{{- $name := .Values.fullnameOverride -}}
-{{- if not $name -}}
-{{- $name = ternary .Release.Name (printf "%s-natter" .Release.Name) (contains "natter" .Release.Name) -}}
-{{- end -}}
-{{- $name | trunc 45 | trimSuffix "-" -}}
+{{- $app := include "natter.app" . -}}
+{{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name $app) (contains $app .Release.Name) -}}
+{{- .Values.fullnameOverride | default $name | trunc 45 | trimSuffix "-" -}}
 {{- end }}
 
 {{- define "natter.namespace" -}}
@@ -49,9 +50,11 @@
 
 {{/* Labels that select the pods of a component. Takes (dict "root" $ "component" "node"), or "lookupd". */}}
 {{- define "natter.selector" -}}
-app.kubernetes.io/name: natter
+app.kubernetes.io/name: {{ include "natter.app" .root }}
 app.kubernetes.io/instance: {{ .root.Release.Name }}
-app.kubernetes.io/component: {{ .component }}
+{{- with .component }}
+app.kubernetes.io/component: {{ . }}
+{{- end }}
 {{- end }}
 
 {{/* Labels of an object. Takes the same, or no component. */}}
@@ -59,11 +62,7 @@ app.kubernetes.io/component: {{ .component }}
 {{- with .root.Values.labels }}
 {{- toYaml . }}
 {{ end -}}
-app.kubernetes.io/name: natter
-app.kubernetes.io/instance: {{ .root.Release.Name }}
-{{- with .component }}
-app.kubernetes.io/component: {{ . }}
-{{- end }}
+{{ include "natter.selector" . }}
 app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .root.Release.Service }}
 helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version | replace "+" "_" }}

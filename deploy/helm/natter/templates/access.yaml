@@ -18,6 +18,16 @@ stringData:
 {{- end }}
 {{- include "natter.objects" (list . "natter.access") }}
 
+{{- define "natter.serviceAccount" }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ .Values.serviceAccount.name | default (include "natter.name" .) }}
+  labels: {{ include "natter.labels" (dict "root" .) | nindent 4 }}
+  annotations: {{ toJson .Values.serviceAccount.annotations }}
+{{- end }}
+{{- if .Values.serviceAccount.create }}{{ include "natter.objects" (list . "natter.serviceAccount") }}{{ end }}
+
 {{/* The option pod_tokens, as YAML. The first entry that fits a token applies, so grants come before that for all pods.
      Micro-services need the broadcasts $SRV.*. Lookup daemons send none, so these register nothing. */}}
 {{- define "natter.podTokens" -}}

@@ -159,7 +159,7 @@ spec:
     {{- include "natter.sources" . | nindent 4 }}
     # Lookup daemons publish and listen for users of the web page. The others are the toolbox and `helm test`.
     - podSelector:
-        matchLabels: {app.kubernetes.io/name: natter, app.kubernetes.io/instance: {{ $.root.Release.Name }}}
+        matchLabels: {app.kubernetes.io/name: {{ include "natter.app" $.root }}, app.kubernetes.io/instance: {{ $.root.Release.Name }}}
     {{- else }}
     - podSelector: {} # this namespace
     {{- if and .root.Values.serviceAccounts.enabled (eq .row.name "nats") (not (include "natter.openToClients" .root)) }}

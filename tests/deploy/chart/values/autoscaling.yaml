@@ -13,7 +13,7 @@ affinity:
         labelSelector: {matchLabels: {app.kubernetes.io/name: natter}}
 topologySpreadConstraints:
   - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}
-serviceAccountName: natter
+serviceAccount: {create: true, name: natter}
 podLabels: {team: shop}
 podAnnotations: {example.org/owner: shop}
 labels: {example.org/cost-centre: "42"}
