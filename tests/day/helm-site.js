@@ -2,13 +2,14 @@
 // helm-site: the servers of tests/day as a release of the chart, in tests/deploy/chart/kubernetes.
 //
 // The release has a namespace of its own, and the chart's default timings. Clients use its Services directly.
-// Its stores begin empty, and no token expires: Kubernetes issues none for less than ten minutes.
+// Its stores begin empty.
 
 const assert = require('node:assert/strict');
 const { execFile } = require('node:child_process');
 const crypto = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
+const { setTimeout: pause } = require('node:timers/promises');
 const { promisify } = require('node:util');
 const { Process, TIMEOUT_MS, until } = require('../harness');
 const { CHART, PODS, makeCertificate, makeValues } = require('./values.js');
@@ -17,6 +18,7 @@ const RESOLVER = process.env.NATTER_RESOLVER; // the address in /etc/resolv.conf
 const [repository, tag] = process.env.NATTER_IMAGE.split(':');
 const SMALL = { requests: { cpu: '20m', memory: '64Mi' } }; // for machines with two cores
 const LOGIN_SECONDS = 30; // on a busy machine, the process of a row can stall between its connect and its request
+const SHORT_TOKEN_MS = 40_000;
 const SLACK_MS = 15_000; // Kubernetes and two releases keep the machine busy
 
 const VALUES = { ...makeValues(), image: { repository, tag }, resources: SMALL, lookupd: { resources: SMALL } };
@@ -62,6 +64,22 @@ class Site {
         const crashed = (await this.pods()).find(({ status }) => status.containerStatuses?.[0].restartCount > 0);
         await this.run('kubectl', 'delete', 'namespace', this.namespace, '--wait=false');
         if (crashed) throw new Error(`${crashed.metadata.name} has restarted: ${JSON.stringify(crashed.status.containerStatuses)}`);
+    }
+
+    // As in site.js. Kubernetes issues no token for less than ten minutes, so this signs shorter ones with its key.
+    async expireTokens() {
+        const key = fs.readFileSync(process.env.SERVICE_ACCOUNT_KEY);
+        const files = PODS.filter((pod) => pod !== 'shop.caller').map((pod) => path.join(process.env.TMPDIR, pod));
+        for (const file of files) {
+            const [header, claims] = fs.readFileSync(file, 'utf8').split('.');
+            const short = { ...JSON.parse(Buffer.from(claims, 'base64url')), exp: Math.floor((Date.now() + SHORT_TOKEN_MS) / 1000) };
+            const text = `${header}.${Buffer.from(JSON.stringify(short)).toString('base64url')}`;
+            fs.renameSync(file, `${file}.next`);
+            fs.writeFileSync(file, `${text}.${crypto.sign('sha256', Buffer.from(text), { key, dsaEncoding: 'ieee-p1363' }).toString('base64url')}`);
+        }
+        await pause(SHORT_TOKEN_MS / 2);
+        for (const file of files) fs.renameSync(`${file}.next`, file);
+        await pause(SHORT_TOKEN_MS / 2);
     }
 
     // --- events
