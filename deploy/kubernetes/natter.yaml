@@ -148,7 +148,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-6efb1aacc4
+  name: natter-access-84831c9a80
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -164,7 +164,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-6efb1aacc4
+  name: natter-node-84831c9a80
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -197,7 +197,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-977fa07d79
+  name: natter-lookupd-4c8c73a8f6
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -376,6 +376,7 @@ spec:
         app.kubernetes.io/instance: natter
         app.kubernetes.io/component: lookupd
       annotations:
+        natter/chart: natter
         natter/restart-options: "e1ce57d3b0925660"
     spec:
       terminationGracePeriodSeconds: 20
@@ -410,7 +411,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-977fa07d79}
+          configMap: {name: natter-lookupd-4c8c73a8f6}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -511,6 +512,7 @@ spec:
         app.kubernetes.io/instance: natter
         app.kubernetes.io/component: node
       annotations:
+        natter/chart: natter
         natter/restart-options: "97788ee9a2fa02dd"
     spec:
       # After drain_timeout, the node may need nine seconds to send what is pending.
@@ -546,13 +548,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-6efb1aacc4}
+          configMap: {name: natter-node-84831c9a80}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-6efb1aacc4}
+          secret: {secretName: natter-access-84831c9a80}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]

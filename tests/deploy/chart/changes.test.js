@@ -312,6 +312,8 @@ describe("the table of the guide", () => {
     "checkConfig": "never",
     "serviceAccounts.account": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { account: "SHOP" } }],
     "serviceAccounts.grants": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { grants: { "web/front": { publish: ["a"] } } } }],
+    "serviceAccounts.checkOnlyAtLogin": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { checkOnlyAtLogin: false } }],
+    "serviceAccounts.maxSubscriptions": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { maxSubscriptions: 9 } }],
     "accessSecret": () => [{ config: { authorization: null }, external: { allowAnonymous: ["nats", "websocket"] } }, { accessSecret: "users" }],
     "existingSecret": "other-password",
     "resources": { limits: { memory: "1Gi" } },

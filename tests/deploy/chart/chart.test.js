@@ -184,7 +184,7 @@ describe("manifests", () => {
     assert.equal(all.length, 7);
     for (const { name, metadata, spec } of all) {
       assert.deepEqual([spec.nodeSelector, spec.tolerations?.[0].key, spec.affinity?.nodeAffinity, spec.serviceAccountName, metadata.labels.team],
-        [{ pool: "messaging" }, "pool", nodeAffinity, "natter", "shop"], name);
+        [{ pool: "messaging" }, "pool", nodeAffinity, "shop-natter", "shop"], name);
       assert.deepEqual(spec.imagePullSecrets, [{ name: "own" }, { name: "common" }], name);
       assert.equal("podAntiAffinity" in spec.affinity, ["shop-natter", "shop-natter-lookupd"].includes(name), name);
     }

@@ -168,6 +168,7 @@ labels:
   {{- end }}
   {{- include "natter.selector" . | nindent 2 }}
 annotations:
+  natter/chart: {{ .root.Chart.Name }}
   natter/restart-options: {{ include "natter.restartHash" . | quote }}
   {{- if and (ne .component "lookupd") .root.Values.operatorSecret }}
   cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: accounts

@@ -10,11 +10,10 @@
 {{- $pods := get $ "natter.pods" | default list -}}
 {{- range $pod := .items -}}
 {{- $labels := $pod.metadata.labels | default dict -}}
-{{- range $component := list "node" "lookupd" -}}
-{{- $selector := include "natter.selector" (dict "root" $ "component" $component) | fromYaml -}}
-{{- $isSelected := true -}}
-{{- range $label, $value := $selector }}{{ $isSelected = and $isSelected (eq (get $labels $label) (toString $value)) }}{{ end -}}
-{{- if $isSelected }}{{ $pods = append $pods (set $pod "component" $component) }}{{ end -}}
+{{- $component := get $labels "app.kubernetes.io/component" -}}
+{{- $chart := dig "annotations" "natter/chart" (get $labels "app.kubernetes.io/name") $pod.metadata -}}
+{{- if and (eq $chart $.Chart.Name) (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (has $component (list "node" "lookupd")) -}}
+{{- $pods = append $pods (set $pod "component" $component) -}}
 {{- end -}}
 {{- end -}}
 {{- $_ := set $ "natter.pods" $pods -}}
@@ -162,7 +161,7 @@ tls.cluster: the {{ .new_ca_file.source }} does not have the same CA certificate
 {{- $new := dict "component" $component "metadata" (dict "namespace" $namespace) "spec" .spec "login" (include "natter.newLogin" $args | fromJson) -}}
 {{- $isRenamed := ne (include "natter.withoutDigest" $configMap) (include "natter.configMapOfPod" $new | include "natter.withoutDigest") -}}
 {{- if or (ne $old.metadata.namespace $namespace) (and (eq $component $old.component) $isRenamed) -}}
-{{- include "natter.refuse" (printf "fullnameOverride, namespaceOverride: Helm would delete the Services and all pods at once, such as %s in the namespace %s. Keep the names, or stop all servers first" $old.metadata.name $old.metadata.namespace) -}}
+{{- include "natter.refuse" (printf "nameOverride, fullnameOverride, namespaceOverride: Helm would delete the Services and all pods at once, such as %s in the namespace %s. Keep the names, or stop all servers first" $old.metadata.name $old.metadata.namespace) -}}
 {{- else if and $old.login.name (has "node" (list $component $old.component)) -}}
 {{- include "natter.obstacle" (dict "old" $old "new" $new) | include "natter.refuse" -}}
 {{- end -}}

@@ -13,7 +13,7 @@ affinity:
         labelSelector: {matchLabels: {app.kubernetes.io/name: natter}}
 topologySpreadConstraints:
   - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}
-serviceAccount: {create: true, name: natter}
+serviceAccount: {create: true}
 podLabels: {team: shop}
 podAnnotations: {example.org/owner: shop}
 labels: {example.org/cost-centre: "42"}
