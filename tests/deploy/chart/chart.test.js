@@ -704,7 +704,7 @@ describe("a pod", () => {
     const conf = find(render("default", ...withValues(values)), "ConfigMap", "shop-natter-node").data["node.conf"];
     const entries = conf.match(/^pod_tokens:[^]*(?=^include)/m)[0].replace(/kubernetes: .*/g, tokenEntry("").match(/secret_file: .*/)[0]);
     return cluster.node({ daemons: [], config: `${entries}\nauthorization { timeout: 45, users: [ {user: shop, password: x} ] }
-      websocket { port: -1, no_tls: true, http: true }` });
+      http: "127.0.0.1:-1", websocket { host: 127.0.0.1, port: -1, no_tls: true, http: true }` });
   }
 
   it("sends requests and asks its own services without options, and learns what to do otherwise", (test) => withCluster(async (cluster) => {
@@ -715,13 +715,15 @@ describe("a pod", () => {
     await until(() => /^web /m.test(natter("service", "list", "web").stdout));
     await until(() => /hello/.test(natter("req", "web.greet", "?").stdout));
     await until(() => /hello/.test(natter("req", "web.greet", "?", "--user", "shop", "--password", "x").stdout));
-    const url = `http://127.0.0.1:${node.log.match(/for=websocket .*port=(\d+)/i)[1]}/request/web.greet?timeout_ms=30000`;
+    const address = (name) => `http://127.0.0.1:${node.log.match(`for=${name} .*port=(\\d+)`)[1]}`;
+    const problem = async () => (await (await fetch(`${address("monitoring")}/varz`)).json()).natter.problems.inbox_prefix;
+    const url = `${address("websocket")}/request/web.greet?timeout_ms=30000`;
     assert.equal(await (await fetch(url, { method: "POST", headers: { authorization: `Bearer ${token}` } })).text(), "hello");
     for (const name of [[], ["billing"]]) assert.match(natter("service", "list", ...name, "--timeout=30s").stderr, /only its own services.*--health/);
     assert.match(natter("trace", "web.greet", "--timeout=30s").stderr, /a pod may not trace; 'natter req'/);
-    assert.equal((await node.json("/varz")).problems.inbox_prefix, undefined);
+    assert.equal(await problem(), undefined);
     assert.match(natter("sub", "_INBOX.random.*").stderr, /inbox prefix of this client to _REPLY\.web/);
-    assert.match((await node.json("/varz")).problems.inbox_prefix, /_REPLY\.NAMESPACE/);
+    assert.match(await problem(), /_REPLY\.NAMESPACE/);
   })(test));
 
   it("joins only the granted queue groups of others, and has only its own names", withCluster(async (cluster) => {
