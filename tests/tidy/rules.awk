@@ -153,7 +153,7 @@ BEGIN {
     load = layer("cli/load", base)
     cli = layer("cli/base", nats)
     cli = layer("cli/print", cli)
-    cli = layer("cli/client", cli)
+    cli = layer("cli/client", cli " lib/jwt")
     cli = layer("cli/query", cli)
     layer("cli/commands/messages", cli)
     layer("cli/commands/bench", cli " cli/load")

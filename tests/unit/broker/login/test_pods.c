@@ -1,0 +1,170 @@
+/* Backends with tokens, as the chart configures pods. */
+#include "tests/unit/broker/login/token_users.h"
+
+TestSuite(pods, .init = begin, .fini = fixture_close);
+
+#define POD                                                                                        \
+    "backends: true\npermissions { subscribe: [\">\", \"> >\", \"_REPLY.{{sub}}.>\"], publish: "   \
+    "[ask, next, jobs, \"_REPLY.>\", \"_INBOX.>\"], allow_responses: true }"
+
+Test(pods, pod_responds_on_any_connection_and_reads_no_replies_of_others)
+{
+    struct client *ann, *bob;
+
+    trust(POD);
+    ann = person("ann", "");
+    bob = person("bob", "");
+    say(bob, "SUB > 1\r\n");
+    say(ann, "SUB _REPLY.ann.* 1\r\nPUB ask _REPLY.ann.1 0\r\n\r\n");
+    say(person("bob", ""),
+        "PUB _REPLY.ann.1 0\r\n\r\nPUB _REPLY.ann.1 0\r\n\r\nPUB _INBOX.a 0\r\n\r\n");
+    cr_expect_str_eq(heard(ann), "MSG _REPLY.ann.1 1 0\r\n\r\nMSG _REPLY.ann.1 1 0\r\n\r\n");
+    cr_expect_str_eq(heard(bob), "MSG ask 1 _REPLY.ann.1 0\r\n\r\n");
+    cr_expect_not(may_subscribe(bob, "_REPLY.ann.1") || may_subscribe(bob, "_REPLY.*.1") ||
+                  may_subscribe(bob, "_INBOX.a"));
+}
+
+Test(pods, pod_passes_a_request_on_with_its_reply)
+{
+    trust(POD);
+    cr_expect(may_publish(person("bob", ""), "next _REPLY.ann.1"));
+    cr_expect(may_publish(person("bob", ""), "next _INBOX.a.1"));
+}
+
+Test(pods, replies_to_pods_are_never_stored)
+{
+    struct client *backend;
+
+    trust(POD);
+    backend = join_as(0, "backend");
+    say(backend, "PUB _REPLY.kept 1\r\n!\r\n");
+    say(backend, "SUB *.kept 1\r\n");
+    cr_expect_str_eq(heard(backend), "");
+}
+
+Test(pods, pod_with_a_default_inbox_learns_its_prefix)
+{
+    struct client *bob;
+
+    trust(POD);
+    bob = person("bob", "");
+    say(bob, "SUB _INBOX.a.* 1\r\n");
+    cr_expect_str_eq(heard(bob), "-ERR 'Permissions Violation for Subscription to \"_INBOX.a.*\"; "
+                                 "set the inbox prefix of this client to _REPLY.bob'\r\n");
+}
+
+/* Returns a worker that has one of two jobs, and whose token has expired. */
+static struct client *expired_worker(struct client **requester)
+{
+    struct client *worker;
+
+    configure(text_of("work_queues: [ {subject: jobs, group: q, max_work: 1h} ]\nauthorization { "
+                      "tokens: [ %s ] }",
+                      issuer_with(POD)));
+    worker = show(token_until(fixture.now_ns / 1000000000 + 10));
+    *requester = person("bob", "");
+    say(worker, "SUB jobs q 1\r\n");
+    say(*requester, "SUB _REPLY.bob.1 1\r\nPUB jobs _REPLY.bob.1 0\r\n\r\nPUB jobs 0\r\n\r\n");
+    pass(15);
+    fixture_carry();
+    cr_assert_not(worker->peer.is_closing);
+    return worker;
+}
+
+Test(pods, backend_finishes_its_job_after_the_expiry_and_the_next_job_waits)
+{
+    struct client *bob;
+    struct client *worker = expired_worker(&bob);
+
+    cr_expect_not_null(strstr(heard(worker), "MSG jobs"));
+    say(worker, "PUB _REPLY.bob.1 0\r\n\r\n");
+    cr_expect_not_null(strstr(heard(bob), "MSG _REPLY.bob.1 1 0"));
+    pass(1);
+    fixture_carry();
+    cr_expect_str_eq(heard(worker), "-ERR 'User Authentication Expired'\r\n");
+    say(bob, "SUB jobs q 2\r\n");
+    cr_expect_not_null(strstr(heard(bob), "MSG jobs 2"));
+}
+
+Test(pods, job_keeps_an_expired_backend_for_ten_minutes_at_most)
+{
+    struct client *bob;
+    struct client *worker = expired_worker(&bob);
+
+    for (int i = 0; i < 10; i++) {
+        cr_assert_not(worker->peer.is_closing);
+        say(worker, "PONG\r\n");
+        pass(60);
+    }
+    cr_expect_eq(worker->peer.status, STATUS_AUTH_EXPIRED);
+}
+
+#define LASTING "backends: true, check_only_at_login: true, "
+
+Test(pods, backend_outlasts_its_token_until_a_reload_forbids_that)
+{
+    const char *token = token_until(fixture.now_ns / 1000000000 + 10);
+    struct client *pod;
+
+    trust(LASTING OWN);
+    pod = show(token);
+    pass(15);
+    trust(LASTING "permissions { publish: more }");
+    pass(1);
+    cr_expect(may_publish(pod, "more") && !may_publish(pod, "chat"));
+    cr_expect(show(token)->peer.is_closing);
+    trust("backends: true, " OWN);
+    pass(1);
+    cr_expect_eq(pod->peer.status, STATUS_AUTH_EXPIRED);
+}
+
+Test(pods, pod_gets_and_loses_a_grant_without_a_reconnect)
+{
+    const char *form = LASTING "permissions { publish: more }, require";
+    const char *all = issuer_with(LASTING OWN);
+    struct client *ann, *bob;
+
+    configure(text_of("authorization { tokens: [ %s ] }", all));
+    ann = person("ann", "");
+    bob = person("bob", "");
+    configure(text_of("authorization { tokens: [ %s, %s ] }",
+                      issuer_with(text_of("%s { sub: ann }", form)), all));
+    cr_expect(may_publish(ann, "more") && !may_publish(bob, "more"));
+    configure(text_of("authorization { tokens: [ %s ] }", all));
+    cr_expect_not(may_publish(ann, "more"));
+    configure(text_of("authorization { tokens: [ %s, %s ] }",
+                      issuer_with(text_of("%s { role: admin }", form)), all));
+    cr_expect(ann->peer.is_closing);
+}
+
+Test(pods, replicas_of_a_backend_do_not_share_their_limit_of_subscriptions)
+{
+    trust("backends: true, limits { max_subscriptions: 1 }, " OWN);
+    for (int i = 0; i < 2; i++) {
+        struct client *replica = person("ann", "");
+
+        say(replica, "SUB chat 1\r\n");
+        cr_expect_str_eq(heard(replica), "");
+        say(replica, "SUB chat 2\r\n");
+        cr_expect_not_null(strstr(heard(replica), "maximum subscriptions"));
+    }
+}
+
+Test(pods, claims_that_an_underscore_joins_stay_distinct)
+{
+    trust("permissions { subscribe: \"{{sub}}_{{x}}\" }");
+    cr_expect(may_subscribe(person("a", ",\"x\":\"b_c\""), "a_b_c"));
+    cr_expect_not(may_subscribe(person("a_b", ",\"x\":\"c\""), "a_b_c"));
+}
+
+Test(pods, new_entry_for_one_name_disconnects_nobody_else)
+{
+    struct client *ann, *bob;
+
+    configure(text_of("authorization { tokens: [ %s ] }", issuer_with(OWN)));
+    ann = person("ann", "");
+    bob = person("bob", "");
+    configure(text_of("authorization { tokens: [ %s, %s ] }",
+                      issuer_with(OWN ", require { sub: ann }"), issuer_with(OWN)));
+    cr_expect(ann->peer.is_closing && !bob->peer.is_closing);
+}
