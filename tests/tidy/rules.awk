@@ -159,7 +159,7 @@ BEGIN {
     layer("cli/commands/bench", cli " cli/load")
     layer("cli/commands/cluster", cli)
     layer("cli/commands/servers", cli)
-    cli = layer("cli/commands/local", cli " lib/jwt lib/login")
+    cli = layer("cli/commands/local", cli " lib/login")
     layer("cli", cli)
 }
 

@@ -485,6 +485,14 @@ Test(work_queue, request_ends_when_its_inbox_has_had_no_subscriber_for_five_seco
     expect_part(heard(publisher), "requester_gone\r\n\r\n2\r\n");
 }
 
+Test(work_queue, request_of_a_pod_that_has_gone_ends_too)
+{
+    begin_with(RULE("dead_letter: in"));
+    say(publisher, "PUB jobs.a _REPLY.web.gone 1\r\n1\r\n");
+    wait_for(6.1);
+    expect_part(heard(publisher), "requester_gone");
+}
+
 Test(work_queue, full_queue_pauses_no_worker_and_other_publishers_only_while_it_advances)
 {
     struct client *c = worker_on(2, "jobs.>");
