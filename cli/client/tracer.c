@@ -76,10 +76,11 @@ static enum command_status report_no_trace(const struct tracer *t, natsStatus s,
 {
     switch (s) {
     case NATS_NOT_PERMITTED:
-        if (t->connection->is_pod)
+        if (t->connection->is_pod) {
             return report_failure(
                 COMMAND_FAILED, "the message was not sent: a pod may not trace; 'natter req' tells "
                                 "whether anybody subscribes, and a user with a password can trace");
+        }
         report_error("the message was not sent: this user may not %s to its inbox, which a trace "
                      "needs",
                      verb);
