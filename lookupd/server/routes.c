@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lookupd/discovery/directory/instances.h"
 #include "lookupd/registry/members/server_session.h"
 
 #include <strings.h>
@@ -11,6 +12,7 @@
 #define INPUT_MAX (SERVER_SESSION_ANSWER_MAX + SERVER_SESSION_LINE_MAX)
 
 #define PIECE_BYTES ((size_t)128) /* of input, between two looks at the clock */
+#define NS_AN_INSTANCE UINT64_C(1000)
 
 /* --- trace ------------------------------------------------------------------------------------ */
 
@@ -58,10 +60,12 @@ static void send_output(struct server_session *session)
         channel_close(channel);
 }
 
-/* Passes on the input in pieces, until the time of this turn is used up. Then other connections have theirs. */
+/* Passes on the input in pieces, until the time of this turn is used up. Then other connections have theirs.
+ * Blocking queries may walk all instances after each turn, so the turn grows with their number. */
 static size_t pass_input(struct server_session *session, struct channel *channel, struct bytes in)
 {
-    uint64_t end_ns = clock_now_ns() + ROUTES_NS_A_TURN;
+    uint64_t end_ns = clock_now_ns() + ROUTES_NS_A_TURN +
+                      NS_AN_INSTANCE * directory_of(session->registry)->instance_count;
     size_t piece = PIECE_BYTES;
     size_t taken = 0;
 

@@ -756,7 +756,8 @@ static void ask_instance(struct registry *registry, struct instance *instance)
         send_request(registry, instance, via, "STATS", relay != NULL ? on_relayed_stats : on_stats);
 }
 
-/* A node gets a PING in each sweep while an answer is due. If it stalls at any time, the instance is not to blame. */
+/* A node gets a PING in each sweep while an answer is due. If it stalls at any time, the instance is not to blame.
+ * Only the PONG counts, because other input may be old if the daemon is behind with reading. */
 static void ping_node(struct instance *instance, uint64_t now_ns)
 {
     struct instance_node *node = instance->node;
@@ -764,8 +765,10 @@ static void ping_node(struct instance *instance, uint64_t now_ns)
     if (instance->request == NULL || instance->member == NULL || !may_move(instance) ||
         node->pinged_ns == now_ns)
         return;
-    if (instance->member->session->heard_ns < node->pinged_ns)
+    if (instance->member->session->ponged_ns < node->pinged_ns) {
         node->lagged_ns = now_ns;
+        return;
+    }
     node->pinged_ns = now_ns;
     server_session_send(instance->member->session, bytes_of_str("PING\r\n"));
 }

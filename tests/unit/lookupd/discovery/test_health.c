@@ -773,6 +773,20 @@ Test(health, node_that_stalls_after_it_has_got_the_request_costs_no_instance)
     cr_expect_str_eq(list_of(PASSING), "1:moving");
 }
 
+Test(health, daemon_that_is_behind_with_reading_does_not_blame_instances)
+{
+    starts(a, 1, "")->endpoint = PASSING_CHECK;
+    programs[1].is_reached = true;
+    run_for(1);
+    a->is_silent = true; /* its answers wait behind the subscriptions */
+    for (int step = 0; step < 120; step++) {
+        says(a, "RS+ $G orders.%d\r\n", step);
+        reports_route_to_a(false);
+        run_for(0.1);
+        cr_assert_eq(count_of(served(), "1:"), 1, "step %d", step);
+    }
+}
+
 Test(health, suspended_daemon_does_not_blame_instances)
 {
     starts(a, 1, "");
