@@ -13,6 +13,7 @@
  * The daemon is *in doubt* about a cluster while it hears, directly or through others, at most half of the nodes. The
  * others are those that went missing (lost_nodes.h) within UNSEEN_NS_MAX. It may then be on the small side of a
  * partition. So instances that would end stay listed as silent, and directory_can_answer() does not deny them.
+ * The same holds while it hears no node at all, even if they have stopped in order.
  *
  * Threads   The registry's thread.
  * Limits    UNSEEN_PROBES_MAX connections are opened at a time. */

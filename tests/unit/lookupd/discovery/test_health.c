@@ -469,6 +469,23 @@ Test(health, node_that_stops_in_order_causes_no_doubt)
     expect_doubt(false);
 }
 
+Test(health, daemon_whose_nodes_have_all_stopped_denies_no_expired_instance)
+{
+    starts(a, 1, "")->endpoint = PASSING_CHECK;
+    run_for(3);
+    member_of(a)->is_shutting_down = member_of(b)->is_shutting_down = true;
+    server_leaves(a);
+    server_leaves(b);
+    for (int step = 0; step < 60; step++) {
+        run_for(0.5);
+        cr_assert_eq(ask("/v1/health/service/web")->status, *list_of(PASSING) != '\0' ? 200 : 503);
+    }
+    cr_expect_str_eq(list_of(ALL), "1:silent");
+    register_nodes();
+    run_for(8);
+    expect_doubt(false);
+}
+
 Test(health, new_node_ends_the_doubt)
 {
     two_of_three_die();
