@@ -42,6 +42,7 @@ struct service {
     struct bytes cluster;
     uint32_t counts[INSTANCE_STATUSES]; /* of its instances */
     uint64_t down_since_wall_ns;        /* when it lost its last healthy instance; 0: it has not */
+    uint64_t last_loss_ns;              /* when an instance last failed or ended; 0: never */
 
     /* The rest is for the directory and for instances.c. */
     struct directory_list instances;

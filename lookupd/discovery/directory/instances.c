@@ -108,6 +108,9 @@ static void review_instance(struct registry *registry, struct instance *instance
     if ((DIRECTORY_STATUS(before) & DIRECTORY_HEALTHY) != 0 &&
         has_status(instance, DIRECTORY_BROKEN))
         instance->service->is_out_of_sight = instance->is_expired;
+    if (before != INSTANCE_NEW && before != instance->status &&
+        has_status(instance, DIRECTORY_BROKEN))
+        instance->service->last_loss_ns = registry->now_ns;
     if (instance->status != INSTANCE_MOVING)
         unseen_forget(instance);
     directory_update(directory_of(registry), instance);
@@ -274,6 +277,7 @@ static void remove_instance(struct registry *registry, struct instance *instance
         report_instance(registry, instance, "service.removed");
     if (has_status(instance, DIRECTORY_HEALTHY))
         service->is_out_of_sight = false;
+    service->last_loss_ns = registry->now_ns;
     free_instance(registry, instance);
     review_service(registry, service);
 }

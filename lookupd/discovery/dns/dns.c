@@ -11,7 +11,8 @@
 
 #include <assert.h>
 
-#define SRV_TARGET_AT 6 /* in its data, after priority, weight and port */
+#define SRV_TARGET_AT 6                       /* in its data, after priority, weight and port */
+#define LOSS_TOLD_NS (10 * CLOCK_NS_A_SECOND) /* HAProxy needs four seconds to drop a server */
 #define URLS_A_NODE (DNS_INSTANCES_MAX / CHOICE_MAX)
 
 /* An instance, or an address of a node. */
@@ -89,6 +90,23 @@ static bool add_instance(void *arg, const struct instance *instance)
     return add_target(arg, &instance->address, instance->profile.port, instance->node->zone);
 }
 
+static bool until_recent_loss(void *arg, const struct service *service)
+{
+    const struct registry *registry = arg;
+
+    return service->last_loss_ns == 0 || registry->now_ns >= service->last_loss_ns + LOSS_TOLD_NS;
+}
+
+/* A daemon that misses a node says "none" only until load balancers have dropped what it has seen fail or end. */
+static bool may_miss_instances(struct registry *registry, struct directory_query query)
+{
+    const struct directory *directory = directory_of(registry);
+
+    query.wants_empty = true;
+    return directory->is_partial && !directory_instances(directory, &query, NULL, NULL) &&
+           !directory_services(directory, &query, until_recent_loss, registry);
+}
+
 static int find_instances(struct lookup *lookup, const struct dns_name *name)
 {
     struct registry *registry = lookup->dns->registry;
@@ -103,7 +121,7 @@ static int find_instances(struct lookup *lookup, const struct dns_name *name)
                                     .ignores_case = true,
                                     .rotation = (uint32_t)random_next(&registry->random)};
 
-    if (!directory_can_answer(directory, &query))
+    if (!directory_can_answer(directory, &query) || may_miss_instances(registry, query))
         return ns_r_servfail;
     directory_instances(directory, &query, add_instance, lookup);
     /* After an empty answer for _NAME._TAG, HAProxy would keep its last server. */
@@ -111,8 +129,7 @@ static int find_instances(struct lookup *lookup, const struct dns_name *name)
                           : directory_has_service(directory, &query))
         return ns_r_noerror;
     query.wants_empty = true;
-    if ((directory->is_partial || directory->is_in_doubt) &&
-        !directory_has_service(directory, &query))
+    if (directory->is_in_doubt && !directory_has_service(directory, &query))
         return ns_r_servfail; /* another daemon may know the name */
     /* "_tcp.service" has names below it. */
     return name->service.data[0] == '_' && name->tag[0] == '\0' ? ns_r_noerror : ns_r_nxdomain;

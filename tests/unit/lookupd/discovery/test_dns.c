@@ -304,8 +304,13 @@ Test(dns, daemon_that_misses_a_node_leaves_the_answer_to_another_daemon)
     cr_expect_eq(fixture.registry.counts.dns_failed, 1);
     cr_expect_eq(code_of("", ns_t_ns), -1, "the health check of CoreDNS");
     cr_expect_eq(code_of("web.service.natter", ns_t_a), ns_r_noerror);
+    cr_expect_eq(code_of("primary.web.service.natter", ns_t_a), -1);
     last.transport = DNS_TCP;
     expect("db.service.natter", ns_t_a, "SERVFAIL");
+    pass(7); /* the instance does not answer, and load balancers must learn that */
+    expect("_web._tcp.service.natter", ns_t_srv, "NXDOMAIN");
+    pass(10);
+    expect("_web._tcp.service.natter", ns_t_srv, "SERVFAIL");
 }
 
 Test(dns, order_is_random_with_near_instances_first)
