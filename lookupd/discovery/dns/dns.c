@@ -355,7 +355,7 @@ static bool leaves_to_others(const struct dns *dns, const struct dns_query *quer
     if (directory->is_in_doubt)
         return code == ns_r_servfail;
     return (code == ns_r_servfail || (code == ns_r_refused && query->name_len == 1)) &&
-           directory->is_partial && dns->registry->members != NULL;
+           (directory->is_partial || dns->registry->members == NULL);
 }
 
 size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_transport transport,

@@ -43,9 +43,10 @@ describe('DNS', { concurrency: true }, () => {
         const begin = Date.now();
         const { dnsPort } = await dnsDaemon(cluster);
         await Promise.all(['+notcp', '+tcp'].map(async (transport) => {
-            await until(async () => /status: SERVFAIL/.test(await dig(dnsPort, transport, 'billing.service.natter')) || pause(500));
+            await until(async () => /status: NOERROR/.test(await dig(dnsPort, transport, 'natter', 'SOA')) || pause(500));
             assert.ok(Date.now() - begin >= 12_000, transport);
         }));
+        assert.match(await dig(dnsPort, '+tcp', 'billing.service.natter'), /status: SERVFAIL/);
     }));
 
     test('dig finds services and nodes, and a reload changes the domain', withCluster(async (cluster, t) => {

@@ -284,9 +284,12 @@ Test(dns, daemon_without_nodes_does_not_know)
     server_leaves(east);
     server_leaves(west);
     pass(60);
+    cr_expect_eq(code_of("web.service.natter", ns_t_a), -1);
+    cr_expect_eq(code_of("", ns_t_ns), -1, "the health check of CoreDNS");
+    last.transport = DNS_TCP;
     expect("web.service.natter", ns_t_a, "SERVFAIL");
     expect("nodes.natter", ns_t_a, "SERVFAIL");
-    cr_expect_eq(fixture.registry.counts.dns_failed, 2);
+    cr_expect_eq(fixture.registry.counts.dns_failed, 3);
 }
 
 Test(dns, daemon_that_misses_a_node_leaves_the_answer_to_another_daemon)
