@@ -162,3 +162,29 @@ Test(crowds, statistics_are_dropped_before_an_instance_is_refused)
     cr_expect_eq(count_ok("web") + count_ok("stats"), 3001);
     expect_refused(0);
 }
+
+Test(crowds, subjects_of_services_cannot_take_unlimited_memory)
+{
+    fixture.options.max_subject_bytes = 20000;
+    for (unsigned i = 0; i < 500; i++)
+        says(node, "RS+ $G $SRV.PING.x.%u\r\nRS+ $G $SRV.CHECK.x.%u\r\nRS- $G $SRV.PING.x.%u\r\n",
+             i, i, i);
+    cr_expect_leq(fixture.registry.subjects.bytes, 25000);
+}
+
+Test(crowds, greedy_account_does_not_hide_the_problems_and_metrics_of_others)
+{
+    for (unsigned i = 0; i < 3000; i++) {
+        const char *line = text_of("RS+ #GREEDY $SRV.PING.s%u.1\r\n", i);
+
+        server_session_input(node->session, bytes_of_str(line));
+    }
+    announce('+', "mute.", 1, "");
+    run_for(3);
+    cr_expect_eq(count_of(ask_text("/problems"), "\"service_down\""), 21);
+    cr_expect_eq(
+        count_of(ask_text("/metrics"),
+                 "healthy_instances{service=\"mute\",account=\"$G\",cluster=\"shop\"} 0\n"),
+        1);
+    cr_expect_eq(count_of(ask_text("/metrics"), "healthy_instances{"), 1002);
+}

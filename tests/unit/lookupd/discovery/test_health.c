@@ -578,15 +578,6 @@ Test(health, other_subscriptions_of_the_account_keep_no_service_out)
     cr_expect_str_eq(served(), "");
 }
 
-Test(health, subjects_of_services_cannot_take_unlimited_memory)
-{
-    fixture.options.max_subject_bytes = 20000;
-    for (unsigned i = 0; i < 500; i++)
-        says(a, "RS+ $G $SRV.PING.x.%u\r\nRS+ $G $SRV.CHECK.x.%u\r\nRS- $G $SRV.PING.x.%u\r\n", i,
-             i, i);
-    cr_expect_leq(fixture.registry.subjects.bytes, 25000);
-}
-
 Test(health, services_of_a_whole_cluster_that_is_lost_are_in_doubt_for_ten_minutes)
 {
     server_leaves(b);
@@ -792,8 +783,7 @@ Test(health, node_that_stalls_after_it_has_got_the_request_costs_no_instance)
 
 Test(health, daemon_that_is_behind_with_reading_does_not_blame_instances)
 {
-    starts(a, 1, "")->endpoint = PASSING_CHECK;
-    programs[1].is_reached = true;
+    starts(a, 1, "")->is_reached = true;
     run_for(1);
     a->is_silent = true; /* its answers wait behind the subscriptions */
     for (int step = 0; step < 120; step++) {
@@ -1007,18 +997,4 @@ Test(health, daemon_without_nodes_reports_no_service_as_down)
     cr_expect_eq(count_down(), 0);
     cr_expect_eq(count_of(ask_text("/metrics"), HEALTHY_METRIC), 0);
     expect_part("/incidents?kind=service", "total", "0");
-}
-
-Test(health, greedy_account_does_not_hide_the_problems_and_metrics_of_others)
-{
-    for (unsigned i = 0; i < 3000; i++) {
-        const char *line = text_of("RS+ #GREEDY $SRV.PING.s%u.1\r\n", i);
-
-        server_session_input(b->session, bytes_of_str(line));
-    }
-    starts(a, 1, "")->hangs = true;
-    run_for(2.5);
-    cr_expect_eq(count_down(), 21);
-    cr_expect_eq(count_of(ask_text("/metrics"), HEALTHY_METRIC "0\n"), 1);
-    cr_expect_eq(count_of(ask_text("/metrics"), "healthy_instances{"), 1001);
 }
