@@ -843,7 +843,9 @@ static void on_instance_timer(struct registry *registry, struct instance *instan
                     registry->now_ns + wait_ns)) {
         remove_instance(registry, instance);
     } else if (instance->member != NULL) {
-        set_due(instances_of(registry), instance, true);
+        /* Questions for a crowd that never answers would keep the daemon behind with its node. */
+        if (may_move(instance) || instance->member->session->ponged_ns >= instance->node->lagged_ns)
+            set_due(instances_of(registry), instance, true);
     } else {
         instance->end_ns = registry->now_ns + wait_ns;
         instance->is_expired = true;

@@ -167,7 +167,8 @@ struct member *unseen_find_relay(struct registry *registry, const struct instanc
     const struct instance_node *node = instance->node;
 
     if (!is_node_unseen(registry, instance) ||
-        (instance->member != NULL ? instance->member->session->ponged_ns >= node->lagged_ns
+        (instance->member != NULL ? instance->member->session->ponged_ns >= node->lagged_ns &&
+                                        registry->now_ns >= node->lagged_ns + REQUESTS_WAIT_NS
                                   : registry_find(registry, bytes_of_str(node->name)) != NULL))
         return NULL;
     return find_witness(registry, instance->service->cluster, node->name, 0);
