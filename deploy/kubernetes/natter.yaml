@@ -197,7 +197,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-4c8c73a8f6
+  name: natter-lookupd-defd1b6c11
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -216,7 +216,7 @@ data:
     }
     drain_timeout: "5s"
     gate: {
-      advertise_after: "20s"
+      advertise: "natter.natter:4222"
       port: 4162
     }
     http: {
@@ -377,7 +377,7 @@ spec:
         app.kubernetes.io/component: lookupd
       annotations:
         natter/chart: natter
-        natter/restart-options: "e1ce57d3b0925660"
+        natter/restart-options: "5983471559f76f29"
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -411,7 +411,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-4c8c73a8f6}
+          configMap: {name: natter-lookupd-defd1b6c11}
         - name: passwords
           secret:
             secretName: natter-passwords

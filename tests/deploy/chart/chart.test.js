@@ -227,14 +227,10 @@ describe("manifests", () => {
     assert.deepEqual([spec.clusterIP, spec.publishNotReadyAddresses], ["None", true], "also those that are not ready: a new cluster has no others");
   });
 
-  it("name clients no gate, and one in the values only when Kubernetes sends clients there", () => {
-    for (const objects of Object.values(rendered)) {
-      const conf = objects.find(({ kind, metadata }) => kind === "ConfigMap" && metadata.name.includes("-lookupd-")).data["lookupd.conf"];
-      assert.doesNotMatch(conf, /advertise:/);
-      const [{ spec }] = pods(objects).filter(({ name }) => name.endsWith("-lookupd"));
-      const { initialDelaySeconds: delay, periodSeconds: period } = spec.containers[0].readinessProbe;
-      assert.ok(Number(/advertise_after: "(\d+)s"/.exec(conf)?.[1]) > delay + period);
-    }
+  it("name clients the Service of the nodes, and never the gate", () => {
+    const conf = (objects) => objects.find(({ kind, metadata }) => kind === "ConfigMap" && metadata.name.includes("-lookupd-")).data["lookupd.conf"];
+    for (const objects of Object.values(rendered)) assert.doesNotMatch(conf(objects), /-gate\./);
+    assert.match(conf(rendered.default), /advertise: "shop-natter\.trade:4222"/);
   });
 
   it("have pods that satisfy the restricted Pod Security Standard", () => {

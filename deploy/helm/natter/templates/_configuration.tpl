@@ -153,8 +153,8 @@ server_name: << $POD_NAME >>
 port: 4160
 gate:
   port: 4162
-  # Kubernetes sends no clients to a daemon before it is ready: see readinessProbe.
-  advertise_after: 20s
+  # Nodes name their own Service, not the gate. Clients of the gate then forget the addresses of pods, which can vanish.
+  {{ if not (include "natter.port" (list . "nats") | fromYaml).isPublished }}advertise: {{ include "natter.name" . }}.{{ include "natter.namespace" . }}:4222{{ end }}
 http:
   port: 4161
   no_tls: true
@@ -184,6 +184,7 @@ system_account: {{ . | quote }}
 websocket:
   port: 8080
   no_tls: {{ not .Values.tls.clients.enabled }}
+  {{ if not (include "natter.port" (list . "websocket") | fromYaml).isPublished }}advertise: {{ include "natter.name" . }}.{{ include "natter.namespace" . }}:8080{{ end }}
 {{- end }}
 {{- end }}
 
