@@ -58,7 +58,7 @@ static void mask_control_signals(int how)
     pthread_sigmask(how, &set, NULL);
 }
 
-void signal_watch_hold(void)
+void signal_watch_block(void)
 {
     mask_control_signals(SIG_BLOCK);
 }

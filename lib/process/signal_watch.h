@@ -1,6 +1,6 @@
 /* signal_watch: handles the signals of a server in its event loop.
  *
- *     signal_watch_hold();                                      SIGHUP, SIGUSR1 and SIGUSR2 wait
+ *     signal_watch_block();                                      SIGHUP, SIGUSR1 and SIGUSR2 wait
  *     read_configuration();
  *     signal_watch_exit_on_stop();                              SIGINT and SIGTERM end the process at once
  *     signal_watch_begin(&signals, loop, on_signal, server);    the loop gets SIGHUP, SIGUSR1 and SIGUSR2
@@ -30,7 +30,7 @@ struct signal_watch {
 
 /* Blocks SIGHUP, SIGUSR1 and SIGUSR2, which would end the process. Call it first, before any thread starts. A signal
  * that arrives meanwhile is reported after signal_watch_begin(). */
-void signal_watch_hold(void);
+void signal_watch_block(void);
 
 /* From now on SIGINT and SIGTERM end the process at once, with status 0. Opening a server can take half a minute if it
  * resolves a host name. In a container, the kernel does not end process 1 by a signal without a handler. */

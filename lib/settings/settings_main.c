@@ -56,7 +56,7 @@ int settings_main(const struct settings_program *program, int argc, char **argv,
     struct settings *settings;
     unsigned char secret[BYTES_HASH_SECRET_BYTES];
 
-    signal_watch_hold();
+    signal_watch_block();
     if (!system_file_open_standard()) {
         fprintf(stderr, "%s: cannot open /dev/null: %s\n", program->name, strerror(errno));
         return EXIT_FAILURE;

@@ -95,7 +95,7 @@ static bool leave_if_empty(struct lame_duck *duck)
 {
     if (node_connection_count(duck->node) > 0)
         return false;
-    if (atomic_load(&duck->node->broker.held_clients) > 0)
+    if (atomic_load(&duck->node->broker.lingering_clients) > 0)
         schedule_next_step(duck, MODULES_STEP_SECONDS);
     else
         leave_node(duck);

@@ -337,8 +337,8 @@ static void close_routes(struct node *node)
 
 static bool is_all_written(struct node *node)
 {
-    if (!node->has_left_cluster &&
-        (atomic_load(&node->broker.connections) > 0 || atomic_load(&node->broker.held_clients) > 0))
+    if (!node->has_left_cluster && (atomic_load(&node->broker.connections) > 0 ||
+                                    atomic_load(&node->broker.lingering_clients) > 0))
         return false;
     for (unsigned i = 0; i < node->worker_count; i++) {
         if (atomic_load(&node->workers[i].ending_count) > 0)

@@ -16,8 +16,8 @@
  * No link may close or get stuck. The other servers may deliver, store and list only subjects that the node knows, too.
  * No client may publish to FORBIDDEN, or receive SECRET_TEXT. */
 #include "lib/base/conf.h"
+#include "node/broker/api_impl/protocol.h"
 #include "node/broker/client/client.h"
-#include "node/broker/host/protocol.h"
 #include "node/config/auth.h"
 #include "node/protocols/http/http_client.h"
 #include "tests/fuzz/mqtt_script.h"

@@ -126,7 +126,7 @@ BEGIN {
     broker = layer("node/broker/leafnode", broker)
     broker = layer("node/broker/delivery", broker)
     broker = layer("node/broker/session", broker)
-    broker = layer("node/broker/host", broker)
+    broker = layer("node/broker/api_impl", broker)
     node = layer("node/monitor", broker " " settings)
     node = layer("node/monitor/system_account", node)
     node = layer("node/runtime/settings", node)

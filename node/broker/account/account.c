@@ -509,13 +509,13 @@ const char *account_name_tag(const struct account *account)
     return len > 0 && len <= AUTH_ACCOUNT_NAME_MAX ? label : account->name;
 }
 
-void account_hold(struct account *account)
+void account_ref(struct account *account)
 {
-    atomic_fetch_add(&account->holds, 1);
+    atomic_fetch_add(&account->refs, 1);
     account_note_use(account);
 }
 
-void account_release(struct account *account)
+void account_unref(struct account *account)
 {
-    atomic_fetch_sub(&account->holds, 1);
+    atomic_fetch_sub(&account->refs, 1);
 }

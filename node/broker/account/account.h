@@ -128,11 +128,12 @@ struct account {
     /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept while memory
      * is short */
     _Atomic uint64_t client_bytes;
-    _Atomic(struct warnings *) warnings; /* those that were logged, or NULL: see host/protocol.c */
-    _Atomic uint64_t module_bytes;       /* see account_charge() */
-    _Atomic uint32_t connections;        /* current clients */
-    _Atomic uint32_t logged_in;          /* those of them that have sent CONNECT */
-    _Atomic uint32_t module_clients;     /* those of <logged_in> that do not speak NATS */
+    _Atomic(struct warnings *)
+        warnings;                    /* those that were logged, or NULL: see api_impl/protocol.c */
+    _Atomic uint64_t module_bytes;   /* see account_charge() */
+    _Atomic uint32_t connections;    /* current clients */
+    _Atomic uint32_t logged_in;      /* those of them that have sent CONNECT */
+    _Atomic uint32_t module_clients; /* those of <logged_in> that do not speak NATS */
     _Atomic uint32_t remote_connections; /* clients on other nodes, as far as known */
     _Atomic uint32_t leafnodes;          /* current connections to leaf nodes and hubs */
     _Atomic uint32_t leaf_logins;        /* those of them that the other side has opened */
@@ -169,7 +170,7 @@ struct account {
     const struct auth_account *configured; /* for the home shard; NULL until account_configure() */
     struct table unannounced;              /* subscriptions: see account_set_announced() */
 
-    _Atomic uint32_t holds;       /* see account_hold() */
+    _Atomic uint32_t refs;        /* see account_ref() */
     _Atomic bool is_idle;         /* it has not been used since the last look of idle_accounts.h */
     _Atomic uint8_t sets;         /* one bit for each enum account_set */
     _Atomic uint32_t local_index; /* see <local_count> in accounts.h; it stays with the struct */

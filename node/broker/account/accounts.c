@@ -468,6 +468,6 @@ void accounts_check(const struct accounts *accounts)
     assert(listed == 0);
     assert(count == atomic_load(&accounts->sizes[ACCOUNTS_ALL]));
     for (struct account *a = accounts->vacant; a != NULL; a = a->next_in_bucket, count++)
-        assert(a->sets == 0 && a->holds == 0 && a->name == NULL);
+        assert(a->sets == 0 && a->refs == 0 && a->name == NULL);
     assert(count == atomic_load(&accounts->count));
 }

@@ -96,8 +96,8 @@ struct account_view account_view(const struct account *account);
  * happens only between two turns of all shards. So a pointer from accounts_find() or accounts_take() is valid until
  * the caller's turn ends, or as long as a connection of the account exists. To keep it longer, hold the account, and
  * release it later. Holds are counted. Hold on a shard; release on any thread. */
-void account_hold(struct account *account);
-void account_release(struct account *account);
+void account_ref(struct account *account);
+void account_unref(struct account *account);
 
 /* Returns NULL if the node has no such account. */
 struct account *shard_find_account(const struct shard *shard, struct bytes name);

@@ -60,7 +60,7 @@ struct protocol {
     bool (*is_served)(const struct options *options);
     bool (*claims)(const struct http_request *request);
     /* That request is its first input, and not an upgrade. It needs <logs_in_first>. */
-    bool takes_requests;
+    bool is_http;
 
     bool allows_non_tls;         /* the option allow_non_tls applies to its port */
     bool follows_verify_and_map; /* so does tls.verify_and_map, if the port verifies certificates */
@@ -162,10 +162,10 @@ void client_set_format_flag(struct client *client, bool *flag, bool value);
 
 /* Only in end(), for a client that has closed. It leaves as usual, and counts towards no limit of connections. But its
  * state, account and user stay on its shard, and a node that stops in order waits for it. */
-void client_hold(struct client *client);
+void client_linger(struct client *client);
 
 /* Calls <last>, which may publish like end(), and frees a held client. Not within a delivery. */
-void client_release(struct client *client, void (*last)(struct client *client));
+void client_end_lingering(struct client *client, void (*last)(struct client *client));
 
 /* --- its input -------------------------------------------------------------------------------- */
 
@@ -182,7 +182,7 @@ void client_sleep(struct client *client, uint64_t wait_ns);
 /* Ends that wait in the next turn, if the client has one. */
 void client_wake(struct client *client);
 
-/* With <takes_requests>: closes the client. A new one gets the connection, and the input that input() leaves now. No
+/* With <is_http>: closes the client. A new one gets the connection, and the input that input() leaves now. No
  * output may be pending. */
 void client_hand_over(struct client *client);
 
@@ -192,7 +192,7 @@ void client_hand_over(struct client *client);
 struct login_request {
     struct bytes user;
     struct bytes password;
-    struct bytes token; /* this and the next only with <takes_requests> */
+    struct bytes token; /* this and the next only with <is_http> */
     struct bytes jwt;
     bool may_be_token; /* the password may also be a token */
     /* It fails at a node that has no users; otherwise such a node ignores credentials. */
@@ -209,7 +209,7 @@ struct login_request {
 enum status client_login(struct client *client, const struct login_request *request);
 
 /* False if the node has no memory for one more lasting connection: the broker has then closed the client with
- * STATUS_NODE_FULL. client_login() asks this itself, except with <takes_requests>. A full node still answers requests,
+ * STATUS_NODE_FULL. client_login() asks this itself, except with <is_http>. A full node still answers requests,
  * so such a protocol asks before it opens a stream. */
 bool client_may_stay(struct client *client);
 
@@ -279,7 +279,7 @@ char *client_reserve_subject(struct client *client, const struct event *message,
 /* Only in input(). Delivers its messages. Its output waits until no later message at this node can overtake them. */
 void client_confirm_messages(struct client *client);
 
-/* With <takes_requests>, client_state() begins with this. Only the broker uses it. */
+/* With <is_http>, client_state() begins with this. Only the broker uses it. */
 struct intake_results {
     int32_t open_count;
     enum loss loss;
@@ -288,7 +288,7 @@ struct intake_results {
 #define INTAKE_CONFIRM_NS (10 * CLOCK_NS_A_SECOND)
 #define LOSS_UNCONFIRMED LOSS_ROUTE_CLOSED /* the message may have arrived nevertheless */
 
-/* After that, with <takes_requests>. False: the client sleeps until the owners of work queues have its messages, or
+/* After that, with <is_http>. False: the client sleeps until the owners of work queues have its messages, or
  * until <due_ns>; call it again then. Otherwise *loss says why one of them was lost since the last result, or is
  * LOSS_NONE. After LOSS_UNCONFIRMED, end the connection, since late results would count for its next messages. A client
  * with a subscription never waits, because it expects a reply. */

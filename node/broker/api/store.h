@@ -233,8 +233,8 @@ struct bytes feed_subject(const struct feed *feed, struct bytes subject,
 
 /* Lets the live messages of <sub> wait until as many releases. It never gets those of the changes up to <number>, which
  * may be on their way from another shard. False when out of memory. */
-bool subscription_hold(struct subscription *sub, uint64_t number);
-void subscription_release(struct subscription *sub);
+bool subscription_pause(struct subscription *sub, uint64_t number);
+void subscription_resume(struct subscription *sub);
 
 /* These two only within refill(). <added> are further headers, or NULL. Safe. */
 bool client_has_room(const struct client *client);

@@ -661,7 +661,7 @@ void client_free(struct peer *p)
     login_leave_node(p);
     login_rate_limit_end(p);
     peer_fini(p);
-    if (!c->is_held)
+    if (!c->is_lingering)
         client_free_rest(c);
 }
 

@@ -41,7 +41,7 @@ struct client {
     bool hands_over : 1;         /* see client_hand_over() */
     bool is_recorded : 1;        /* among the closed clients, for monitoring */
     bool is_new_reader : 1;      /* see stored_begin_reader(); it has not started yet */
-    bool has_subscribed : 1;     /* since its last PING: see session/held_pongs.h */
+    bool has_subscribed : 1;     /* since its last PING: see session/delayed_pongs.h */
     bool has_service : 1;        /* it may have registered one: see session/service_checks.h */
     bool is_logging_in : 1;      /* client_login() has begun a check */
     bool had_credentials : 1;    /* login.has_credentials before that */
@@ -49,7 +49,7 @@ struct client {
     bool has_expired : 1;        /* see client_expired() */
     bool is_finishing : 1;       /* see finish_client() in api/module.h */
     bool is_drained : 1;         /* its last move began on a drained node */
-    bool is_held : 1;            /* see client_hold() */
+    bool is_lingering : 1;       /* see client_linger() */
     bool has_ended : 1;          /* so its message is a will */
     bool awaits_intakes : 1;     /* it sleeps in client_await_intakes() */
     bool has_open_results : 1;   /* see intake_confirm() */

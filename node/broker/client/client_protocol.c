@@ -58,7 +58,7 @@ static struct port_options guest_options(enum port_kind kind, const struct optio
 {
     struct port_options port = websocket_options(o);
 
-    if (client_protocols[kind].takes_requests && port.ping_interval_ns > RESPONSE_PING_NS_MAX)
+    if (client_protocols[kind].is_http && port.ping_interval_ns > RESPONSE_PING_NS_MAX)
         port.ping_interval_ns = RESPONSE_PING_NS_MAX;
     port.port = 0;
     port.tls = &without_tls;
@@ -99,10 +99,10 @@ const struct auth *client_protocol_auth(enum port_kind kind, const struct option
     return own != NULL ? own : options->auth;
 }
 
-bool client_protocol_takes_requests(const struct options *options)
+bool client_protocol_serves_http(const struct options *options)
 {
     for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
-        if (client_protocols[kind].takes_requests && client_protocols[kind].is_served(options))
+        if (client_protocols[kind].is_http && client_protocols[kind].is_served(options))
             return true;
     }
     return false;

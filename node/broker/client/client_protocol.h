@@ -54,8 +54,8 @@ struct port_options client_protocol_options(enum port_kind kind, const struct op
 /* Returns the users of the port. NULL: anybody may connect. */
 const struct auth *client_protocol_auth(enum port_kind kind, const struct options *options);
 
-/* Whether the WebSocket port serves a protocol with <takes_requests>. */
-bool client_protocol_takes_requests(const struct options *options);
+/* Whether the WebSocket port serves a protocol with <is_http>. */
+bool client_protocol_serves_http(const struct options *options);
 
 /* Whether the WebSocket port demands the same certificates as a port with <tls>, if that demands any. Otherwise it
  * would be a way around them, for MQTT clients and leaf nodes. */

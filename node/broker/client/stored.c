@@ -45,15 +45,15 @@ void stored_forget(struct client *c, const struct subscription *sub)
         timers_cancel(&c->waiting->shard->timers, &c->waiting->portion.deadline.timer);
 }
 
-bool subscription_hold(struct subscription *sub, uint64_t number)
+bool subscription_pause(struct subscription *sub, uint64_t number)
 {
-    return waiting_hold(client_of(sub->peer), sub,
-                        sub->peer->shard->shard_messages.count > 1 ? number : 0);
+    return waiting_pause(client_of(sub->peer), sub,
+                         sub->peer->shard->shard_messages.count > 1 ? number : 0);
 }
 
-void subscription_release(struct subscription *sub)
+void subscription_resume(struct subscription *sub)
 {
-    waiting_release(client_of(sub->peer), sub);
+    waiting_resume(client_of(sub->peer), sub);
 }
 
 /* --- feeds ------------------------------------------------------------------------------------ */

@@ -65,7 +65,7 @@ struct sub_state {
     struct subscription *sub;
     struct waiting_queue *queues;
     uint64_t number; /* see waiting_came_before() */
-    uint32_t holds;
+    uint32_t pauses;
 };
 
 static struct client *client_of_queue(const struct waiting_queue *q)
@@ -138,7 +138,7 @@ static struct sub_state *get_state(struct client *c, struct subscription *sub)
 
 static void free_state_if_idle(struct client *c, struct sub_state *state)
 {
-    if (state->queues != NULL || state->holds > 0 || state->number != 0)
+    if (state->queues != NULL || state->pauses > 0 || state->number != 0)
         return;
     table_remove(&c->waiting->subs, hash_of(state->sub), state);
     free(state);
@@ -182,7 +182,7 @@ static struct waiting_queue *get_queue(struct client *c, const struct waiting_me
 /* Lets the queue take turns if it has something to send. */
 static void update_turn(struct waiting *w, struct waiting_queue *q)
 {
-    bool needs_turn = q->ready.oldest != NULL && q->state->holds == 0;
+    bool needs_turn = q->ready.oldest != NULL && q->state->pauses == 0;
 
     if (needs_turn && !q->has_turn)
         QUEUE_ADD(w, q);
@@ -212,7 +212,7 @@ static void settle_queue(struct client *c, struct waiting_queue *q)
 
     if (q->ready.oldest == NULL && q->delayed.oldest == NULL) {
         if (q->rule_id == 0)
-            client_touch_subscription(c, state->sub); /* see waiting_is_held() */
+            client_touch_subscription(c, state->sub); /* see waiting_is_paused() */
         free_queue(w, q);
         free_state_if_idle(c, state);
         return;
@@ -540,7 +540,7 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
     const struct sub_state *state = find_state(c, what->sub);
     const struct waiting_queue *q = find_queue(state, what->rule);
     const struct slow_rule *rule = what->rule;
-    bool is_behind = state != NULL && (state->holds > 0 || (q != NULL && q->ready.oldest != NULL));
+    bool is_behind = state != NULL && (state->pauses > 0 || (q != NULL && q->ready.oldest != NULL));
 
     if (is_unsubscribed(c, what->sub))
         return false;
@@ -652,7 +652,8 @@ static void send_last(struct client *c)
     struct sub_state *state;
 
     for (uint32_t at = 0; left > 0 && (state = table_next(&c->waiting->subs, &at)) != NULL;) {
-        for (struct waiting_queue *q = state->queues; q != NULL && state->holds == 0; q = q->next) {
+        for (struct waiting_queue *q = state->queues; q != NULL && state->pauses == 0;
+             q = q->next) {
             while (left > 0 && oldest_entry(q) != NULL && send_at_once(c, q, room))
                 left--;
             update_turn(c->waiting, q);
@@ -713,13 +714,13 @@ static void on_due(struct deadline *deadline, uint64_t now_ns)
 
 /* --- holds ------------------------------------------------------------------------------------ */
 
-bool waiting_hold(struct client *c, struct subscription *sub, uint64_t number)
+bool waiting_pause(struct client *c, struct subscription *sub, uint64_t number)
 {
     struct sub_state *state = get_state(c, sub);
 
     if (state == NULL)
         return false;
-    state->holds++;
+    state->pauses++;
     if (number != 0)
         state->number = number;
     if (number > c->peer.shard->replayed_number)
@@ -727,16 +728,16 @@ bool waiting_hold(struct client *c, struct subscription *sub, uint64_t number)
     return true;
 }
 
-void waiting_release(struct client *c, struct subscription *sub)
+void waiting_resume(struct client *c, struct subscription *sub)
 {
     struct sub_state *state = find_state(c, sub);
 
-    if (--state->holds > 0)
+    if (--state->pauses > 0)
         return;
     for (struct waiting_queue *q = state->queues; q != NULL; q = q->next)
         update_turn(c->waiting, q);
     if (find_queue(state, NULL) == NULL)
-        client_touch_subscription(c, sub); /* see waiting_is_held() */
+        client_touch_subscription(c, sub); /* see waiting_is_paused() */
     free_state_if_idle(c, state);
 }
 
@@ -747,12 +748,12 @@ bool waiting_came_before(const struct client *c, const struct subscription *sub,
     return state != NULL && number <= state->number;
 }
 
-bool waiting_is_held(const struct client *c, const struct subscription *sub)
+bool waiting_is_paused(const struct client *c, const struct subscription *sub)
 {
     const struct sub_state *state = find_state(c, sub);
 
     return is_unsubscribed(c, sub) ||
-           (state != NULL && (state->holds > 0 || find_queue(state, NULL) != NULL));
+           (state != NULL && (state->pauses > 0 || find_queue(state, NULL) != NULL));
 }
 
 /* --- changes of the client -------------------------------------------------------------------- */
@@ -938,7 +939,7 @@ static size_t check_queue(const struct client *c, const struct waiting_queue *q)
     }
     assert(bytes == q->bytes && q->message_count == count - without_message);
     assert(table_count(&q->by_subject) == (q->keeps_latest ? count : 0));
-    assert(q->has_turn == (q->ready.oldest != NULL && q->state->holds == 0));
+    assert(q->has_turn == (q->ready.oldest != NULL && q->state->pauses == 0));
     assert(c->peer.is_closing ||
            (count > 0 && (q->delayed.oldest == NULL || timer_is_set(&q->deadline.timer))));
     return sizeof *q + bytes;

@@ -113,17 +113,17 @@ uint64_t waiting_mark_outbox(const struct client *c);
  * become empty, if other messages come as fast as the client reads. */
 bool waiting_portion_is_due(const struct client *c, uint64_t mark);
 
-/* Lets all messages for <sub> wait until waiting_release() has been called as often. <number> is for
+/* Lets all messages for <sub> wait until waiting_resume() has been called as often. <number> is for
  * waiting_came_before(); 0 if no older message can arrive any more. False when out of memory. */
-bool waiting_hold(struct client *c, struct subscription *sub, uint64_t number);
-void waiting_release(struct client *c, struct subscription *sub);
+bool waiting_pause(struct client *c, struct subscription *sub, uint64_t number);
+void waiting_resume(struct client *c, struct subscription *sub);
 
 /* Whether a message with this number (struct arrival) was stored before <sub> began. It may have been on its way
  * from another shard. */
 bool waiting_came_before(const struct client *c, const struct subscription *sub, uint64_t number);
 
 /* Whether messages for <sub> that have no rule must wait. Its plans are invalidated when that ends. */
-bool waiting_is_held(const struct client *c, const struct subscription *sub);
+bool waiting_is_paused(const struct client *c, const struct subscription *sub);
 
 /* Moves all messages for <sub> to the outbox, as far as max_pending allows, since the client unsubscribes.
  * Returns false if the step is over first. Then <sub> is the client's <unsubscribed> and gets no newer messages, and

@@ -77,7 +77,7 @@ static struct account_queue *begin_waiting(struct route_queue *queue, const stru
         return NULL;
     }
     waiting->account = (struct account *)(uintptr_t)account;
-    account_hold(waiting->account);
+    account_ref(waiting->account);
     QUEUE_ADD(queue, waiting);
     add_by_length(queue, waiting);
     return waiting;
@@ -226,7 +226,7 @@ static void end_waiting(struct route_queue *queue, struct account_queue *waiting
 {
     remove_by_length(queue, waiting);
     table_remove(&queue->accounts, waiting->account->index, waiting);
-    account_release(waiting->account);
+    account_unref(waiting->account);
     free(waiting);
 }
 

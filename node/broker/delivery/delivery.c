@@ -266,7 +266,8 @@ bool delivery_comes_from_twin(const struct delivery *d, uint64_t cid)
  * clients with many subjects begin one for each message. */
 __attribute__((always_inline)) static inline bool open_batch(struct shard *shard, uint32_t copy,
                                                              struct bytes subject,
-                                                             struct block *holder, bool has_links)
+                                                             struct block *input_block,
+                                                             bool has_links)
 {
     struct delivery *d = shard->delivery;
     const struct source *from = &d->source;
@@ -276,7 +277,7 @@ __attribute__((always_inline)) static inline bool open_batch(struct shard *shard
             (struct client_ref){.cid = from->peer->cid, .shard = shard->index, .copy = copy};
     d->current.rule = *source_rule_of(from);
     d->current.origin_id = origin_id_of(from);
-    d->batch.holder = holder;
+    d->batch.input_block = input_block;
     d->current.plan =
         has_links ? plan_for_links(shard, from->account, subject) : plan_find(shard, from, subject);
     if (d->current.plan == NULL) {
@@ -295,7 +296,7 @@ __attribute__((always_inline)) static inline bool open_batch(struct shard *shard
 __attribute__((always_inline)) static inline bool begin_batch(struct shard *shard,
                                                               const struct source *from,
                                                               struct bytes subject,
-                                                              struct block *holder)
+                                                              struct block *input_block)
 {
     struct delivery *d = shard->delivery;
     uint32_t copy;
@@ -303,7 +304,7 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     delivery_flush(shard);
     copy = d->source.client_ref.copy;
     d->source = *from;
-    return open_batch(shard, copy, subject, holder, from->kind == SOURCE_SHARD_LINKS);
+    return open_batch(shard, copy, subject, input_block, from->kind == SOURCE_SHARD_LINKS);
 }
 
 void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject)
@@ -312,9 +313,9 @@ void delivery_begin_work(struct shard *shard, const struct source *from, struct 
 }
 
 bool delivery_begin_batch(struct shard *shard, const struct source *from, struct bytes subject,
-                          struct block *holder)
+                          struct block *input_block)
 {
-    return begin_batch(shard, from, subject, holder);
+    return begin_batch(shard, from, subject, input_block);
 }
 
 /* To compare the receivers of two subjects takes a third of the time of a message. If that was in vain so often, do it
@@ -352,7 +353,7 @@ static inline bool continue_batch(struct delivery *d, const struct event *e)
     return true;
 }
 
-bool delivery_begin(struct client *c, const struct event *event, struct block *holder)
+bool delivery_begin(struct client *c, const struct event *event, struct block *input_block)
 {
     /* For an initializer, gcc clears the whole struct by a slow instruction. */
     static const struct source of_client = {.kind = SOURCE_CLIENT};
@@ -368,7 +369,7 @@ bool delivery_begin(struct client *c, const struct event *event, struct block *h
     d->source = of_client;
     d->source.peer = &c->peer;
     d->source.account = c->account;
-    has_plan = open_batch(shard, copy, event->subject, holder, false);
+    has_plan = open_batch(shard, copy, event->subject, input_block, false);
 
     if (c->verbose) /* its own subscriptions receive a message before the +OK of the next one */
         d->current.limit = 1;
@@ -419,7 +420,7 @@ static struct node_subscription *choose_node_subscription(struct delivery *d)
 }
 
 static uint32_t publish_at_once(struct shard *shard, const struct source *from,
-                                const struct event *event, struct block *holder)
+                                const struct event *event, struct block *input_block)
 {
     struct delivery *d = shard->delivery;
     struct bytes tail = event->tail;
@@ -431,7 +432,7 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
     bool is_forwarded = may_ask_twice(shard, from->account, event->subject);
     uint32_t reached_there = is_forwarded ? service_import_forward(shard, from, event) : 0;
 
-    if (!begin_batch(shard, from, event->subject, holder))
+    if (!begin_batch(shard, from, event->subject, input_block))
         return reached_there; /* out of memory: the message is lost */
     of_node = choose_node_subscription(d);
     crosses_accounts = d->current.plan->crosses_accounts && !is_forwarded;
@@ -441,7 +442,7 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
     if ((!d->current.plan->is_empty || d->source.queues.len > 0) &&
         (tail.len > 0 || normalize_tail(shard, event, &tail, &held))) {
         if (held != NULL)
-            d->batch.holder = held;
+            d->batch.input_block = held;
         add_message(d, event, tail);
         reached = deliver_batch(shard);
         end_batch(d);
@@ -459,22 +460,22 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
 }
 
 uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from,
-                                  const struct event *event, struct block *holder)
+                                  const struct event *event, struct block *input_block)
 {
     struct message_trace *trace = shard->trace;
     enum loss last_loss = shard->last_loss;
     uint32_t reached;
 
     if (trace == NULL)
-        return publish_at_once(shard, from, event, holder);
+        return publish_at_once(shard, from, event, input_block);
     if (event->kind == EVENT_TRACED) {
-        reached = publish_at_once(shard, from, event, holder);
+        reached = publish_at_once(shard, from, event, input_block);
         if (from->peer != NULL) /* otherwise the first shard has done it */
             tracing_note_others(shard, from, event->subject);
         return reached;
     }
     shard->trace = NULL; /* the traced message has caused another one */
-    reached = publish_at_once(shard, from, event, holder);
+    reached = publish_at_once(shard, from, event, input_block);
     shard->trace = trace;
     shard->last_loss = last_loss;
     return reached;
@@ -482,7 +483,7 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from
 
 /* Not inlined, to keep delivery_publish() small. */
 __attribute__((noinline)) bool delivery_publish_alone(struct client *c, const struct event *event,
-                                                      struct block *holder, uint8_t flags)
+                                                      struct block *input_block, uint8_t flags)
 {
     struct source from = {
         .peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT, .flags = flags};
@@ -491,7 +492,7 @@ __attribute__((noinline)) bool delivery_publish_alone(struct client *c, const st
     uint32_t reached;
 
     d->results.reached = d->results.asked_shards = 0;
-    reached = delivery_publish_at_once(c->peer.shard, &from, event, holder);
+    reached = delivery_publish_at_once(c->peer.shard, &from, event, input_block);
     d->results.had_no_subscribers = reached == 0;
     if (c->no_responders && event->reply.len > 0) {
         if (reached == 0)
@@ -540,12 +541,12 @@ __attribute__((noinline)) static bool flush_full_batch(struct delivery *d)
     return !d->shard->step.is_over;
 }
 
-bool delivery_publish(struct client *c, const struct event *event, struct block *holder)
+bool delivery_publish(struct client *c, const struct event *event, struct block *input_block)
 {
     struct delivery *d = c->peer.shard->delivery;
 
     if (d->current.plan->bypasses_batch) {
-        return d->current.plan->crosses_accounts ? delivery_publish_alone(c, event, holder, 0)
+        return d->current.plan->crosses_accounts ? delivery_publish_alone(c, event, input_block, 0)
                                                  : publish_to_nobody(c, event);
     }
     if (event->tail.len == 0)
@@ -585,16 +586,16 @@ static void ask_to_throttle(struct route *route)
 /* Begins a batch with a message from another node. False if there is nothing left to do for the message. Not inlined,
  * to keep delivery_publish_routed() small. */
 __attribute__((noinline)) static bool
-begin_routed_batch(const struct source *from, const struct event *m, struct block *holder)
+begin_routed_batch(const struct source *from, const struct event *m, struct block *input_block)
 {
     struct shard *shard = from->peer->shard;
 
     if (from->peer->type == PEER_ROUTE)
         ask_to_throttle(route_of(from->peer));
-    if (!begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : holder))
+    if (!begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : input_block))
         return false;
     if (shard->delivery->current.plan->crosses_accounts && source_rule_of(from)->plain != 0) {
-        delivery_publish_at_once(shard, from, m, holder);
+        delivery_publish_at_once(shard, from, m, input_block);
         return false;
     }
     if (queue_reroute_is_needed(shard->delivery->current.plan, from->queues))
@@ -614,7 +615,8 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
  * a leaf node needs permission for the subject that it has sent, not for the result. */
 __attribute__((noinline)) static bool publish_mapped(const struct source *from,
                                                      const struct mappings *mappings,
-                                                     const struct event *m, struct block *holder)
+                                                     const struct event *m,
+                                                     struct block *input_block)
 {
     struct shard *shard = from->peer->shard;
     const struct mapped *mapped = subject_mapping_apply(shard, mappings, m->subject);
@@ -636,7 +638,7 @@ __attribute__((noinline)) static bool publish_mapped(const struct source *from,
     sender.stamp.version_ns = 0;
     if (from->queues.len == 0)
         sender.kind = from->kind == SOURCE_HUB ? SOURCE_HUB_RENAMED : SOURCE_LEAF_RENAMED;
-    delivery_publish_at_once(shard, &sender, &event, holder);
+    delivery_publish_at_once(shard, &sender, &event, input_block);
     return true;
 }
 
@@ -719,7 +721,7 @@ static bool continues_mixed(struct delivery *d, const struct account *account,
 __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct account *account,
                                                    enum source_kind kind,
                                                    const struct route_event *event,
-                                                   struct block *holder)
+                                                   struct block *input_block)
 {
     const struct event *m = &event->message;
     struct delivery *d = peer->shard->delivery;
@@ -754,19 +756,19 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
         publish_traced(&from, mappings, m);
         return false;
     }
-    return (mappings == NULL || !publish_mapped(&from, mappings, m, holder)) &&
-           begin_routed_batch(&from, m, holder);
+    return (mappings == NULL || !publish_mapped(&from, mappings, m, input_block)) &&
+           begin_routed_batch(&from, m, input_block);
 }
 
 void delivery_publish_routed(struct peer *peer, struct account *account, enum source_kind kind,
-                             const struct route_event *event, struct block *holder)
+                             const struct route_event *event, struct block *input_block)
 {
     const struct event *m = &event->message;
     struct delivery *d = peer->shard->delivery;
 
     if (!(delivery_has_batch_for(d, m->subject) && d->current.subject_len == 0 &&
           has_same_source(&d->source, account, kind, event)) &&
-        !begin_routed(peer, account, kind, event, holder))
+        !begin_routed(peer, account, kind, event, input_block))
         return;
     if (d->current.plan->is_empty && d->source.queues.len == 0) {
         if (d->current.plan->is_held_back)

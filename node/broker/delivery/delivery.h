@@ -105,9 +105,9 @@ struct delivery_scratch {
 
 /* Where the messages of a module's client are, while its input is handled: see client_publish(). */
 struct protocol_input {
-    struct block *holder; /* the block with the input, or NULL */
-    struct block *copies; /* messages that were converted to the text of NATS; or NULL */
-    char *room;           /* the unused rest of <copies> */
+    struct block *input_block; /* the block with the input, or NULL */
+    struct block *copies;      /* messages that were converted to the text of NATS; or NULL */
+    char *room;                /* the unused rest of <copies> */
     size_t room_bytes;
 };
 
@@ -266,19 +266,19 @@ static inline bool delivery_has_batch_for(const struct delivery *d, struct bytes
 }
 
 /* Prepares for a client's messages to another subject: delivers the current batch and starts another one, unless both
- * subjects have the same receivers. <event> is the first message, and <holder> the block that contains the messages, or
- * NULL. False when out of memory. */
-bool delivery_begin(struct client *from, const struct event *event, struct block *holder);
+ * subjects have the same receivers. <event> is the first message, and <input_block> the block that contains the
+ * messages, or NULL. False when out of memory. */
+bool delivery_begin(struct client *from, const struct event *event, struct block *input_block);
 
 /* Adds a client's message to the current batch. Views in <event> must stay valid until the batch is
  * delivered, at the latest when turn_input() returns. False if the step may be over (step.h), or
  * when out of memory. */
-bool delivery_publish(struct client *from, const struct event *event, struct block *holder);
+bool delivery_publish(struct client *from, const struct event *event, struct block *input_block);
 
 /* The same for a message from another server; starts a new batch if needed. <kind> is SOURCE_ROUTE, SOURCE_LEAF or
  * SOURCE_HUB, or SOURCE_REFUSED for a queue message from another node that must not be delivered here. */
 void delivery_publish_routed(struct peer *from, struct account *account, enum source_kind kind,
-                             const struct route_event *event, struct block *holder);
+                             const struct route_event *event, struct block *input_block);
 
 /* Counts a message from another server as lost, instead of publishing it. If it asks for a trace, that gives the
  * reason. */
@@ -287,13 +287,13 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
 
 /* Delivers a client's message at once, after the current batch, and answers "no responders" if nobody receives it.
  * <flags>: 0 or MESSAGE_RETAINED. False if the step may be over. */
-bool delivery_publish_alone(struct client *from, const struct event *event, struct block *holder,
-                            uint8_t flags);
+bool delivery_publish_alone(struct client *from, const struct event *event,
+                            struct block *input_block, uint8_t flags);
 
 /* Delivers a message at once, after the current batch, in this account and in those that it reaches by
  * service imports. Returns the number of receivers. Does not send the "no responders" answer. */
 uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from,
-                                  const struct event *event, struct block *holder);
+                                  const struct event *event, struct block *input_block);
 
 /* Delivers the current batch, if there is one. Call it before you change an outbox, a subscription or a
  * client. */
@@ -313,6 +313,6 @@ void delivery_call_store(struct delivery *d, struct account *account, struct byt
  * delivers the current batch, and starts the next one. False when out of memory: the first message is lost. */
 void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject);
 bool delivery_begin_batch(struct shard *shard, const struct source *from, struct bytes subject,
-                          struct block *holder);
+                          struct block *input_block);
 
 #endif

@@ -170,7 +170,7 @@ static void find_rule(struct builder *builder, struct plan_match *match)
         builder->rules = rules;
         match->rule = builder->rule;
     }
-    builder->plan->may_wait |= match->rule != NULL || waiting_is_held(c, match->sub);
+    builder->plan->may_wait |= match->rule != NULL || waiting_is_paused(c, match->sub);
     builder->depends_on_subject = builder->depends_on_subject || builder->plan->may_wait ||
                                   slow_rules_overlap(rules, subscription_pattern(match->sub));
 }

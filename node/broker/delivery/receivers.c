@@ -501,7 +501,7 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
         d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
-    if (c != NULL && client_protocols[c->port_kind].takes_requests && !tracing_is_only(shard)) {
+    if (c != NULL && client_protocols[c->port_kind].is_http && !tracing_is_only(shard)) {
         confirm_intake(c, q, &batch);
         return batch.count;
     }
@@ -721,7 +721,7 @@ __attribute__((noinline)) static uint32_t deliver_in_parts(struct shard *shard)
 
         batch_clear(&d->batch);
         d->batch.messages = whole.messages + at;
-        d->batch.holder = whole.holder;
+        d->batch.input_block = whole.input_block;
         d->source.stamp = stamp_of_message(from.stamp, at);
         d->source.flags = from.flags;
         while (at < end)

@@ -127,7 +127,7 @@ static void free_request(struct requester *requester, struct pending_request *re
                  request);
     requester->reply_bytes -= request->return_path.reply.len;
     if (--requester->count == 0)
-        account_release(requester->account);
+        account_unref(requester->account);
     free(request);
 }
 
@@ -339,7 +339,7 @@ bool service_reply_add(struct shard *shard, const struct service_reply *return_p
         goto untime;
     QUEUE_ADD(requester, request);
     if (requester->count++ == 0)
-        account_hold(requester->account);
+        account_ref(requester->account);
     requester->reply_bytes += return_path->reply.len;
     memcpy(subject, request->subject, sizeof request->subject);
     return true;

@@ -191,14 +191,14 @@ static void clean_batch(struct shard *shard)
         return;
     writer_commit(&d->scratch.cleaned, room);
     batch_clear(&d->batch);
-    d->batch.holder = d->scratch.cleaned.block;
+    d->batch.input_block = d->scratch.cleaned.block;
     for (uint32_t i = 0; i < count; i++) {
         struct message m = d->batch.messages[i];
 
         if (cleaning_room(d, &m) > 0 && clean_message(shard, &m, at))
             at += m.tail_len;
         else
-            d->batch.holder = NULL; /* this tail is in another block */
+            d->batch.input_block = NULL; /* this tail is in another block */
         batch_add(&d->batch, &m);
     }
 }
@@ -215,7 +215,7 @@ struct event delivery_message(const struct shard *shard, uint32_t index)
 /* Whether the publisher will ask what has become of the batch: see api/history.h. */
 static bool is_awaited(const struct client *c, const struct source *from)
 {
-    return client_protocols[c->port_kind].takes_requests ||
+    return client_protocols[c->port_kind].is_http ||
            ((from->flags & MESSAGE_RETAINED) != 0 && !c->has_ended);
 }
 
@@ -285,7 +285,7 @@ static uint32_t publish_stored_batch(struct shard *shard, const struct event *me
         batch_add(&d->batch, &m);
         len += m.tail_len;
     }
-    d->batch.holder = held = shard->writer.block;
+    d->batch.input_block = held = shard->writer.block;
     block_ref(held);
     writer_commit(&shard->writer, len);
     delivery_flush(shard);

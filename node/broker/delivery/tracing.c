@@ -463,11 +463,11 @@ static struct event event_of(const struct message *m)
 }
 
 /* Replaces the only message of the batch. */
-static void set_message(struct batch *batch, const struct message *m, struct block *holder)
+static void set_message(struct batch *batch, const struct message *m, struct block *input_block)
 {
     batch_clear(batch);
     batch_add(batch, m);
-    batch->holder = holder;
+    batch->input_block = input_block;
 }
 
 /* Gives the message in the batch another destination and hop, unless it would exceed <size_max>. Returns memory to free
@@ -516,7 +516,7 @@ void tracing_send_to_importer(struct shard *shard, struct peer *to, struct bytes
 {
     struct batch *batch = &shard->delivery->batch;
     struct message original = batch->messages[0];
-    struct block *holder = batch->holder;
+    struct block *input_block = batch->input_block;
     char *tail;
 
     note_stream_import(shard, link_of(to)->account, subject, true);
@@ -527,7 +527,7 @@ void tracing_send_to_importer(struct shard *shard, struct peer *to, struct bytes
         send(shard, arg);
     else
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, to);
-    set_message(batch, &original, holder);
+    set_message(batch, &original, input_block);
     shard->last_loss = LOSS_NONE;
     free(tail);
 }
@@ -544,7 +544,7 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
 {
     struct batch *batch = &shard->delivery->batch;
     struct message original = batch->messages[0];
-    struct block *holder = batch->holder;
+    struct block *input_block = batch->input_block;
     struct trace_entry entry = entry_for(TRACE_EGRESS, to);
     char number[2 * MESSAGE_TRACE_HOP_MAX];
     struct bytes hop = next_hop(shard->trace, number);
@@ -564,7 +564,7 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
         return;
     }
     send(shard, arg);
-    set_message(batch, &original, holder);
+    set_message(batch, &original, input_block);
     if (to->out_msgs == sent_before) {
         take_loss(shard, &entry);
     } else if (tail == NULL) {
@@ -599,7 +599,7 @@ static struct bytes add_way_back(struct shard *shard, struct account *there,
 
 uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing *crossing,
                                 const struct source *there, const struct event *e,
-                                struct block *holder)
+                                struct block *input_block)
 {
     struct trace_headers headers = {0};
     struct event event = *e;
@@ -611,7 +611,7 @@ uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing
     if (trace_headers_are_in(headers_of(e)))
         headers = trace_headers_read(headers_of(e));
     if (headers.dest.len == 0)
-        return delivery_publish_at_once(shard, there, e, holder);
+        return delivery_publish_at_once(shard, there, e, input_block);
     if (shard->trace != NULL && crossing->allows_trace)
         dest = add_way_back(shard, there->account, way_back);
     if (shard->trace != NULL) {

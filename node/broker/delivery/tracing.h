@@ -96,6 +96,6 @@ struct trace_crossing {
  * would otherwise send events to the sender's destination, but in this account. */
 uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing *crossing,
                                 const struct source *there, const struct event *e,
-                                struct block *holder);
+                                struct block *input_block);
 
 #endif

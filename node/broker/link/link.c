@@ -35,7 +35,7 @@ void link_fini(struct link *link)
     leave_list(link);
     peer_fini(&link->peer);
     if (link->account != NULL)
-        account_release(link->account);
+        account_unref(link->account);
 }
 
 void link_limit_unauthenticated(struct link *link, struct link **others)
@@ -64,7 +64,7 @@ void link_register(struct link *link, struct account *account, const struct inte
     link->source = *source;
     if (account != NULL) {
         account_make_local(account);
-        account_hold(account);
+        account_ref(account);
     }
 }
 

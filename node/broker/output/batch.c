@@ -354,7 +354,7 @@ static size_t head_bytes_max(const struct batch *batch, const struct form *form)
 
 static bool shares_tail(const struct batch *batch, const struct form *form, const struct message *m)
 {
-    return m->tail_len >= BATCH_SHARE_BYTES && batch->holder != NULL &&
+    return m->tail_len >= BATCH_SHARE_BYTES && batch->input_block != NULL &&
            (form->headers || m->tail_len - m->header_len >= BATCH_SHARE_BYTES);
 }
 
@@ -432,7 +432,7 @@ render_stretch(struct batch *batch, struct writer *writer, const struct form *fo
     if (shared != NULL) {
         size_t len = shared->size - (form->headers ? 0 : shared->header_len);
 
-        add_piece(batch, batch->holder, shared->tail + shared->tail_len - 2 - len,
+        add_piece(batch, batch->input_block, shared->tail + shared->tail_len - 2 - len,
                   is_framed ? len : len + 2);
     }
     return true;

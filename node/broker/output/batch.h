@@ -57,10 +57,10 @@ struct batch {
     struct message *messages; /* room for BATCH_MAX */
     uint32_t count;
     uint32_t piece_count;
-    size_t tail_bytes;      /* total length of all tails */
-    struct block *holder;   /* the block that contains the tails; NULL: they must be copied */
-    uint64_t payload_bytes; /* headers included */
-    struct piece *pieces;   /* result of batch_render() */
+    size_t tail_bytes;         /* total length of all tails */
+    struct block *input_block; /* the block that contains the tails; NULL: they must be copied */
+    uint64_t payload_bytes;    /* headers included */
+    struct piece *pieces;      /* result of batch_render() */
     uint64_t header_bytes;
     uint32_t subject_max; /* at least every <subject_len>; set it before batch_add() */
 };

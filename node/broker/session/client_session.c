@@ -19,7 +19,7 @@
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/login/login_rate_limit.h"
-#include "node/broker/session/held_pongs.h"
+#include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/person.h"
 #include "node/broker/session/service_checks.h"
 #include "node/broker/shard/broker.h"
@@ -374,13 +374,14 @@ static bool may_publish(struct client *c, struct bytes subject)
 
 /* A message with a trace or with flags is a batch of its own. False if it is refused. */
 __attribute__((noinline)) static bool publish_alone(struct client *c, struct event *e,
-                                                    struct block *holder, unsigned flags)
+                                                    struct block *input_block, unsigned flags)
 {
     delivery_flush(c->peer.shard);
     if (!check_publish(c, e) || !may_publish(c, e->subject))
         return false;
     client_send_ok(c);
-    delivery_publish_alone(c, e, holder, (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
+    delivery_publish_alone(c, e, input_block,
+                           (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
     return true;
 }
 
@@ -434,8 +435,8 @@ __attribute__((noinline)) static bool take_hold_request(struct client *c, struct
 /* Checks a message, and prepares the batch for it. Most take the short way: no checks, and the current batch. False if
  * it is refused or lost. */
 static inline __attribute__((always_inline)) bool
-admit_message(struct client *c, const struct delivery *d, struct event *e, struct block *holder,
-              bool *is_new_subject)
+admit_message(struct client *c, const struct delivery *d, struct event *e,
+              struct block *input_block, bool *is_new_subject)
 {
     if ((c->is_checked || may_be_reserved(e->subject) || may_be_reserved(e->reply)) &&
         ((e->subject.data[0] == '$' && take_hold_request(c, *e)) || !check_publish(c, e)))
@@ -445,20 +446,20 @@ admit_message(struct client *c, const struct delivery *d, struct event *e, struc
         return false;
     if (c->verbose)
         client_send_ok(c);
-    return !*is_new_subject || delivery_begin(c, e, holder);
+    return !*is_new_subject || delivery_begin(c, e, input_block);
 }
 
 /* The part of client_session_publish() that a plain PUB or HPUB needs. False if the step may be over, or the message is
  * refused or lost. */
 static inline __attribute__((always_inline)) bool
-on_publish(struct client *c, const struct delivery *d, struct event *e, struct block *holder)
+on_publish(struct client *c, const struct delivery *d, struct event *e, struct block *input_block)
 {
     bool is_new_subject;
 
     c->peer.in_msgs++;
     c->peer.in_bytes += e->payload.len;
-    return admit_message(c, d, e, holder, &is_new_subject) && delivery_publish(c, e, holder) &&
-           (!is_new_subject || !d->shard->step.is_over);
+    return admit_message(c, d, e, input_block, &is_new_subject) &&
+           delivery_publish(c, e, input_block) && (!is_new_subject || !d->shard->step.is_over);
 }
 
 /* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server
@@ -495,12 +496,12 @@ __attribute__((noinline)) static bool publish_traced(struct client *c, struct ev
 
 /* Returns the receivers of an admitted message: see struct published. */
 static inline uint32_t add_to_batch(struct client *c, struct delivery *d, const struct event *e,
-                                    struct block *holder)
+                                    struct block *input_block)
 {
     uint32_t receivers = plan_receiver_count(d->current.plan);
 
     d->results.reached = d->results.asked_shards = 0;
-    delivery_publish(c, e, holder);
+    delivery_publish(c, e, input_block);
     /* It may have gone to another subject: see unrouted.h. */
     return receivers > 0 ? receivers : d->results.reached + d->results.asked_shards > 0;
 }
@@ -518,8 +519,8 @@ __attribute__((noinline)) static void count_sample(struct client *c, struct byte
                       .has_no_subscribers = c->peer.shard->delivery->results.had_no_subscribers});
 }
 
-struct published client_session_publish(struct client *c, struct event *e, struct block *holder,
-                                        unsigned flags)
+struct published client_session_publish(struct client *c, struct event *e,
+                                        struct block *input_block, unsigned flags)
 {
     struct peer *p = &c->peer;
     struct delivery *d = p->shard->delivery;
@@ -541,9 +542,9 @@ struct published client_session_publish(struct client *c, struct event *e, struc
     if (is_traced)
         is_admitted = publish_traced(c, e, flags);
     else if ((flags & PUBLISH_RETAINED) != 0)
-        is_admitted = publish_alone(c, e, holder, flags);
-    else if ((is_admitted = admit_message(c, d, e, holder, &is_new_subject)))
-        result.receivers = add_to_batch(c, d, e, holder);
+        is_admitted = publish_alone(c, e, input_block, flags);
+    else if ((is_admitted = admit_message(c, d, e, input_block, &is_new_subject)))
+        result.receivers = add_to_batch(c, d, e, input_block);
     if (!is_admitted)
         result.loss = d->shard->last_loss;
     if (!(is_traced && tracing_is_only(d->shard)) && traffic_is_sample(p))
@@ -627,7 +628,7 @@ __attribute__((noinline)) static enum status on_operation(struct client *c, cons
         return on_unsubscribe(c, e);
     if (e->kind == EVENT_PING) {
         c->peer.shard->confirms = true;
-        held_pongs_answer(c);
+        delayed_pongs_answer(c);
     } else if (e->kind == EVENT_PONG) {
         keepalive_pong(&c->peer, c->peer.shard->now_ns);
         if (c->peer.is_worker)
@@ -724,7 +725,7 @@ void client_session_end_input(struct client *c)
  * rate limit. <is_plain> is a constant: there is neither such a limit nor a protocol log, so these cost nothing. It
  * returns early if a login changes that. */
 static inline __attribute__((always_inline)) struct bytes
-process_operations(struct client *c, struct bytes in, struct block *holder, bool is_plain)
+process_operations(struct client *c, struct bytes in, struct block *input_block, bool is_plain)
 {
     struct peer *p = &c->peer;
     struct delivery *d = p->shard->delivery;
@@ -736,10 +737,11 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
         bool publishes = st == STATUS_OK && event.kind == EVENT_PUBLISH;
 
         if (publishes && is_plain && traffic_skip(p)) {
-            if (on_publish(c, d, &event, holder))
+            if (on_publish(c, d, &event, input_block))
                 continue;
         } else if (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) {
-            if (client_session_publish(c, &event, holder, 0).status == STATUS_MORE && !is_plain)
+            if (client_session_publish(c, &event, input_block, 0).status == STATUS_MORE &&
+                !is_plain)
                 return left;
         } else {
             if (st == STATUS_OK && protocol_log_is_on())
@@ -760,7 +762,7 @@ process_operations(struct client *c, struct bytes in, struct block *holder, bool
 }
 
 /* Returns the rest of the input. */
-static struct bytes process_input(struct client *c, struct bytes in, struct block *holder)
+static struct bytes process_input(struct client *c, struct bytes in, struct block *input_block)
 {
     struct peer *p = &c->peer;
 
@@ -769,17 +771,17 @@ static struct bytes process_input(struct client *c, struct bytes in, struct bloc
     if (!client_session_begin_input(c))
         return in;
     if (!p->has_delaying_limit && !protocol_log_is_on()) {
-        in = process_operations(c, in, holder, true);
+        in = process_operations(c, in, input_block, true);
         if (!p->has_delaying_limit || peer_is_waiting(p) || peer_is_ending(p))
             return in;
     }
-    return process_operations(c, in, holder, false);
+    return process_operations(c, in, input_block, false);
 }
 
-static size_t client_session_input(struct peer *p, struct bytes in, struct block *holder)
+static size_t client_session_input(struct peer *p, struct bytes in, struct block *input_block)
 {
     struct client *c = client_of(p);
-    size_t taken_len = in.len - process_input(c, in, holder).len;
+    size_t taken_len = in.len - process_input(c, in, input_block).len;
 
     p->shard->confirms |= c->verbose;
     client_session_end_input(c);
@@ -804,7 +806,7 @@ static bool client_session_shed(struct peer *p)
 static void client_session_free(struct peer *p)
 {
     service_checks_closed(client_of(p));
-    held_pongs_drop(client_of(p));
+    delayed_pongs_drop(client_of(p));
     MODULES_CALL(peer_left, p);
     client_free(p);
 }
@@ -892,7 +894,7 @@ const struct peer_kind client_kind = {
     .options_changed = client_session_options_changed,
     .info_changed = client_update_info,
     .ping_rules = client_session_ping_rules,
-    .moved = held_pongs_moved,
+    .moved = delayed_pongs_moved,
     .resumed = client_resumed,
     .free = client_session_free,
 };
@@ -939,7 +941,7 @@ void client_session_turn_away(struct client *c, enum status why)
 
     if (c->login.is_turned_away)
         return;
-    if (c->port_kind == PORT_WEBSOCKET ? !client_protocol_takes_requests(shard->options)
+    if (c->port_kind == PORT_WEBSOCKET ? !client_protocol_serves_http(shard->options)
                                        : !client_protocols[c->port_kind].logs_in_first) {
         peer_close(&c->peer, why);
         return;

@@ -36,10 +36,10 @@ void client_session_end_input(struct client *c);
  * had their turn. Does nothing if it is closing or waiting. */
 void client_session_yield(struct client *c);
 
-/* Applies all rules to a message whose size is allowed, and publishes it: see client_publish(). <holder> is the block
- * that contains its tail, or NULL. */
-struct published client_session_publish(struct client *c, struct event *e, struct block *holder,
-                                        unsigned flags);
+/* Applies all rules to a message whose size is allowed, and publishes it: see client_publish(). <input_block> is the
+ * block that contains its tail, or NULL. */
+struct published client_session_publish(struct client *c, struct event *e,
+                                        struct block *input_block, unsigned flags);
 
 /* Whether a client with <count> subscriptions may add this one. <queue> may be empty. The first error counts:
  *   STATUS_DENIED, STATUS_LINE_TOO_LONG (above max_sub_tokens), STATUS_TOO_MANY_SUBSCRIPTIONS */

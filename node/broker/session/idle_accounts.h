@@ -7,7 +7,7 @@
  *     last values, also remembered deletions, and jobs
  *     a connection here, or one that another node has reported
  *     interest, except that of lookup daemons; changes of interest that other nodes have yet to learn
- *     account_hold(): requests that wait for responses, output that waits for a route or a closed connection,
+ *     account_ref(): requests that wait for responses, output that waits for a route or a closed connection,
  *     readers of its kept messages and last values
  *
  * Rules of last_value and of modules are interest, so the nodes of a cluster would keep each other's accounts. An

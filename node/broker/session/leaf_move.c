@@ -212,7 +212,7 @@ static void begin_switch(struct leaf_move *move)
     struct leaf *from = move->from;
 
     link_replace_interest(&from->link, &move->to->link);
-    move->to->peer.is_held = true;
+    move->to->peer.is_output_paused = true;
     peer_wait(&move->to->peer, WAIT_LEAF_MOVE);
     continue_after(move, MOVE_SWITCHING, SWITCH_NS_MAX);
     if (from->move != NULL)
@@ -364,7 +364,7 @@ void leaf_move_closed(struct leaf *leaf)
     from = move->from;
     to = move->to;
     was_switching = move->stage == MOVE_SWITCHING;
-    to->peer.is_held = false;
+    to->peer.is_output_paused = false;
     if (leaf == to) {
         end_move(move);
         if (was_switching)

@@ -572,7 +572,8 @@ static bool has_interest_in(struct leaf *leaf, struct bytes subject)
     return !has_none;
 }
 
-static enum status on_message(struct link *link, const struct route_event *e, struct block *holder)
+static enum status on_message(struct link *link, const struct route_event *e,
+                              struct block *input_block)
 {
     struct leaf *leaf = (struct leaf *)link;
     enum leaf_crossing crossing = leaf_rules_check(leaf, LEAF_INWARD, e->message.subject);
@@ -616,7 +617,7 @@ static enum status on_message(struct link *link, const struct route_event *e, st
             link_tell_store(link, LINK_WAS_LIMITED);
     } else if (e->message.reply.len == 0 || !leaf->is_hub ||
                !service_checks_refuse(leaf, &e->message)) {
-        delivery_publish_routed(&leaf->peer, leaf->account, kind, e, holder);
+        delivery_publish_routed(&leaf->peer, leaf->account, kind, e, input_block);
     }
     return STATUS_OK;
 }

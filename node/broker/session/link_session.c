@@ -104,7 +104,7 @@ static enum status handle_control(struct link *link, const struct route_event *e
 }
 
 static enum status handle_event(struct link *link, const struct route_event *e,
-                                struct block *holder)
+                                struct block *input_block)
 {
     enum status st = link->is_registered ? STATUS_OK : check_order(link, e->kind);
 
@@ -123,7 +123,7 @@ static enum status handle_event(struct link *link, const struct route_event *e,
         return handle_control(link, e);
     link->peer.in_msgs++;
     link->peer.in_bytes += e->message.payload.len;
-    return kind_of(link)->on_message(link, e, holder);
+    return kind_of(link)->on_message(link, e, input_block);
 }
 
 /* Handles input that the parser refuses. A message or a line of interest that exceeds the limits is only skipped: it
@@ -179,7 +179,7 @@ static bool begin_event(struct peer *p, const struct route_event *e)
     return true;
 }
 
-size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
+size_t link_session_input(struct peer *p, struct bytes in, struct block *input_block)
 {
     struct link *link = (struct link *)p;
     const struct link_kind *kind = kind_of(link);
@@ -197,7 +197,8 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *holder)
     while (!p->is_closing && (st = kind->parse(&p->limits, &in, &event)) != STATUS_MORE) {
         if (is_watched && st == STATUS_OK && !begin_event(p, &event))
             return given_len - waiting_len;
-        st = st == STATUS_OK ? handle_event(link, &event, holder) : handle_error(link, st, &in);
+        st =
+            st == STATUS_OK ? handle_event(link, &event, input_block) : handle_error(link, st, &in);
         if (st == STATUS_OK && event.kind == ROUTE_MESSAGE && link->account == NULL &&
             !p->shard->step.is_over)
             continue;

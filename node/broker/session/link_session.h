@@ -17,7 +17,8 @@ struct link_kind {
     bool needs_connect_first; /* an accepted connection may send nothing else before, except INFO */
     enum status (*parse)(const struct parser_limits *limits, struct bytes *in,
                          struct route_event *event);
-    enum status (*on_message)(struct link *link, const struct route_event *e, struct block *holder);
+    enum status (*on_message)(struct link *link, const struct route_event *e,
+                              struct block *input_block);
     /* RS+, RS-, LS+ and LS-. <weight> 0: no interest any more. */
     enum status (*on_interest)(struct link *link, const struct route_event *e, uint32_t weight);
     /* All other operations. For PING and PONG, this follows the answer and keepalive_pong(). */
@@ -26,7 +27,7 @@ struct link_kind {
     bool (*delay_pong)(struct link *link);
 };
 
-size_t link_session_input(struct peer *p, struct bytes in, struct block *holder);
+size_t link_session_input(struct peer *p, struct bytes in, struct block *input_block);
 
 /* The members of struct peer_kind that are the same for all links. */
 #define LINK_PEER_KIND                                                                             \

@@ -157,7 +157,7 @@ static enum status on_route_interest(struct link *link, const struct route_event
 }
 
 static enum status on_route_message(struct link *link, const struct route_event *e,
-                                    struct block *holder)
+                                    struct block *input_block)
 {
     struct route *route = (struct route *)link;
     struct account *account = find_account(route, e);
@@ -178,7 +178,7 @@ static enum status on_route_message(struct link *link, const struct route_event 
         kind = SOURCE_REFUSED; /* members on other nodes may receive it */
     }
     if (!route->is_lookupd || !service_checks_relay(route, account, &e->message))
-        delivery_publish_routed(&route->peer, account, kind, e, holder);
+        delivery_publish_routed(&route->peer, account, kind, e, input_block);
     return STATUS_OK;
 }
 
@@ -289,7 +289,7 @@ static enum status on_route_other(struct link *link, const struct route_event *e
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
 
-static size_t route_session_input(struct peer *p, struct bytes in, struct block *holder)
+static size_t route_session_input(struct peer *p, struct bytes in, struct block *input_block)
 {
     struct route *route = (struct route *)p;
 
@@ -297,7 +297,7 @@ static size_t route_session_input(struct peer *p, struct bytes in, struct block 
         route->freed_accounts = p->shard->broker->accounts.freed;
         route->last_account = NULL;
     }
-    return link_session_input(p, in, holder);
+    return link_session_input(p, in, input_block);
 }
 
 static size_t route_session_need(const struct peer *p, struct bytes rest)
@@ -427,12 +427,13 @@ static const struct link_kind route_kind = {
 /* --- lanes ------------------------------------------------------------------------------------ */
 
 static enum status on_lane_message(struct link *link, const struct route_event *e,
-                                   struct block *holder)
+                                   struct block *input_block)
 {
     const struct lane *lane = ((struct route *)link)->lane;
 
-    return lane->way == LANE_IN && lane->stage == LANE_ACTIVE ? on_route_message(link, e, holder)
-                                                              : STATUS_PROTOCOL_ORDER;
+    return lane->way == LANE_IN && lane->stage == LANE_ACTIVE
+               ? on_route_message(link, e, input_block)
+               : STATUS_PROTOCOL_ORDER;
 }
 
 static enum status on_lane_interest(struct link *link, const struct route_event *e, uint32_t weight)
@@ -461,11 +462,11 @@ static enum status on_lane_other(struct link *link, const struct route_event *e)
     return STATUS_OK;
 }
 
-static size_t lane_session_input(struct peer *p, struct bytes in, struct block *holder)
+static size_t lane_session_input(struct peer *p, struct bytes in, struct block *input_block)
 {
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
-    size_t taken = route_session_input(p, in, holder);
+    size_t taken = route_session_input(p, in, input_block);
 
     p->shard->stats.lane_in_msgs += p->in_msgs - msgs_before;
     p->shard->stats.lane_in_bytes += p->in_bytes - bytes_before;

@@ -15,7 +15,7 @@
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
 
-size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_t now_ns)
+size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, uint64_t now_ns)
 {
     struct shard *shard = p->shard;
     uint64_t msgs_before = p->in_msgs;
@@ -30,7 +30,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_
     shard->is_bulk = in.len >= TURN_BULK_BYTES || p->is_in_burst;
     traffic_begin_input(p, now_ns);
     shard->confirms = false;
-    taken = p->kind->input(p, in, holder);
+    taken = p->kind->input(p, in, input_block);
     delivery_flush(shard);
     /* If each message takes a whole step, its receivers would otherwise be written before the next one. */
     p->is_in_burst = shard->step.is_over && peer_is_waiting(p) && taken < in.len;

@@ -29,9 +29,9 @@ struct shard;
 #define TURN_BULK_BYTES ((size_t)16 << 10)
 
 /* Processes all complete operations in <in> and returns their length. The caller presents the rest again,
- * together with the bytes that follow. <holder> is the block that contains <in>, or NULL. Its bytes must not
+ * together with the bytes that follow. <input_block> is the block that contains <in>, or NULL. Its bytes must not
  * change while it is referred to. Consumes nothing once the peer is closing. */
-size_t turn_input(struct peer *p, struct bytes in, struct block *holder, uint64_t now_ns);
+size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, uint64_t now_ns);
 
 /* The part of the runtime in turn_serve(). */
 struct turn_callbacks {

@@ -89,9 +89,9 @@ struct broker {
     _Atomic unsigned base_memory_percent;   /* see login_has_memory(); set by the runtime */
     _Atomic uint64_t refused_for_memory;    /* clients since the start */
     _Atomic uint64_t refused_for_memory_ns; /* the last of them; 0: none */
-    _Atomic bool lacks_jetstream;   /* it was logged that no server in the cluster has JetStream */
-    _Atomic uint32_t held_clients;  /* see client_hold() */
-    _Atomic uint64_t release_by_ns; /* see struct shard_view */
+    _Atomic bool lacks_jetstream; /* it was logged that no server in the cluster has JetStream */
+    _Atomic uint32_t lingering_clients;     /* see client_linger() */
+    _Atomic uint64_t release_by_ns;         /* see struct shard_view */
     _Atomic uint64_t misses_nodes_until_ns; /* see cluster_note_missing_nodes() */
     _Atomic bool has_routes; /* to other nodes; for shards that may not read <cluster> */
     _Atomic bool is_joining; /* it is not ready yet (cluster/admission.h); set by the runtime */
@@ -113,7 +113,7 @@ void broker_fini(struct broker *broker);
 /* Calls open() of all modules, until one fails. */
 bool broker_open_modules(struct shard *home);
 
-/* Returns the account, and creates it if needed. See account_hold() for how long it lives. Returns NULL if
+/* Returns the account, and creates it if needed. See account_ref() for how long it lives. Returns NULL if
  * there is no room or the name is invalid: see accounts_take(). Any thread. */
 struct account *broker_account(struct broker *broker, struct bytes name);
 

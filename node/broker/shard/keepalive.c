@@ -413,7 +413,7 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
     uint8_t second = now_ns / CLOCK_NS_A_SECOND & 7u;
 
     outbox_consume(&p->outbox, &p->shard->slices, n);
-    if (p->is_held && p->kind->writable != NULL)
+    if (p->is_output_paused && p->kind->writable != NULL)
         p->kind->writable(p, n);
     if (!p->is_closing)
         peer_refill(p, REFILL_SOME);

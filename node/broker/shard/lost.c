@@ -126,7 +126,7 @@ void lost_take_unsent(struct peer *p, struct unsent *out)
                            .out_msgs = p->out_msgs,
                            .unconfirmed = p->out_msgs - p->confirmed_msgs};
     if (out->account != NULL)
-        account_hold(out->account);
+        account_ref(out->account);
     p->outbox = (struct outbox){0};
     p->confirmed_msgs = p->pinged_msgs = p->out_msgs; /* so that nothing is counted twice */
 }
@@ -149,7 +149,7 @@ static void drop_unsent(struct shard *shard, struct unsent *unsent, const struct
     shard_discard(shard, &unsent->outbox);
     unsent->unconfirmed = 0;
     if (unsent->account != NULL)
-        account_release(unsent->account);
+        account_unref(unsent->account);
     unsent->account = NULL;
 }
 

@@ -77,9 +77,9 @@ struct peer_kind {
     const struct login_rules *login; /* see login/login.h; NULL: it has no user */
     const struct message_format *format; /* see client/client.h; NULL: that of NATS */
     /* Handles all complete operations in <in>, and returns how many bytes they had. The caller
-     * passes the rest again, together with the bytes that follow. <holder> is the block that
+     * passes the rest again, together with the bytes that follow. <input_block> is the block that
      * contains <in>, or NULL. Its bytes must not change while it has other references. */
-    size_t (*input)(struct peer *p, struct bytes in, struct block *holder);
+    size_t (*input)(struct peer *p, struct bytes in, struct block *input_block);
     /* The length of the operation that begins with <rest>, which input() has left; rest.len + 1 if it is unknown. */
     size_t (*need)(const struct peer *p, struct bytes rest);
     void (*options_changed)(struct peer *p);
@@ -108,7 +108,7 @@ struct peer_kind {
     void (*moved)(struct peer *p, struct shard *from);
     /* For peer_refill(). NULL: nothing waits elsewhere. */
     void (*refill)(struct peer *p, enum refill how);
-    /* While it <is_held>: notes <written> bytes, and returns how many more may be written. NULL: none may. */
+    /* While it <is_output_paused>: notes <written> bytes, and returns how many more may be written. NULL: none may. */
     size_t (*writable)(struct peer *p, size_t written);
     /* Whether messages wait elsewhere, so that a PING would overtake them. NULL: never. */
     bool (*has_waiting)(const struct peer *p);
@@ -181,7 +181,7 @@ struct peer {
     bool needs_rtt : 1;          /* the next PING is sent even if there is traffic */
     bool is_timing_rtt : 1;      /* the PING of <ping_sent_ns> is unanswered */
     bool hides_replies : 1;      /* by permissions_hide_replies() or its format */
-    bool is_held : 1;            /* some of its output waits: see peer_writable() */
+    bool is_output_paused : 1;   /* some of its output waits: see peer_writable() */
     bool owes_watch_pong : 1;    /* its next PONG answers the PING of keepalive_watch() */
     bool is_worker : 1;          /* has got a message from an intake: see api/intake.h */
     bool is_person : 1;          /* as its user: see node/config/user.h */
@@ -292,13 +292,13 @@ static inline void peer_refill(struct peer *p, enum refill how)
         p->kind->refill(p, how);
 }
 
-/* Returns how many bytes of its outbox the runtime may write now. leaf_move.h, held_pongs.h and
+/* Returns how many bytes of its outbox the runtime may write now. leaf_move.h, delayed_pongs.h and
  * peer_await_deliveries() hold back the rest. */
 static inline size_t peer_writable(struct peer *p)
 {
     if (p->awaited_shards > 0 && !p->is_closing)
         return 0;
-    if (!p->is_held)
+    if (!p->is_output_paused)
         return p->outbox.pending;
     return p->kind->writable == NULL ? 0 : p->kind->writable(p, 0);
 }

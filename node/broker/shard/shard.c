@@ -33,7 +33,7 @@ void shard_fini(struct shard *shard)
     shard_messages_fini(&shard->shard_messages);
     flows_fini(&shard->ready);
     table_fini(&shard->by_cid);
-    table_fini(&shard->held_by_cid);
+    table_fini(&shard->delayed_pongs_by_cid);
     timers_fini(&shard->timers);
     free(shard->renderer.prefix);
     buffer_fini(&shard->renderer.text);

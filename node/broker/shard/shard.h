@@ -117,7 +117,7 @@ struct shard {
     enum loss last_loss;  /* why this shard last lost a message: a message trace reports it */
     size_t waiting_bytes; /* memory for messages that wait (waiting.h), besides blocks */
     struct waiting_entry *discarded_entries; /* see waiting_free_discarded() */
-    uint64_t replayed_number;                /* the highest number of waiting_hold() so far */
+    uint64_t replayed_number;                /* the highest number of waiting_pause() so far */
     struct shard_stats stats;
     struct shard_stats_shown shown; /* <stats> at the end of the last turn, for other threads */
     struct traffic *traffic;        /* see traffic.h; NULL until the first message */
@@ -129,8 +129,8 @@ struct shard {
     struct table lanes;          /* that it sends on, by the cid of their route */
     struct route *waiting_lanes; /* that wait for interest */
 
-    /* see session/held_pongs.h */
-    struct table held_by_cid; /* see session/held_pongs.h */
+    /* see session/delayed_pongs.h */
+    struct table delayed_pongs_by_cid; /* see session/delayed_pongs.h */
     struct fence_waiters fence_waiters[FENCE_SCOPES];
 };
 

@@ -85,7 +85,7 @@ bool shard_messages_send_fence(struct shard *shard, unsigned to,
 void shard_messages_answer_fence(struct shard *shard, const struct client_ref *client_ref);
 
 /* Tells shard <to>, which has the routes, that the interest of local clients has changed. The record only makes that
- * shard end a turn, so session/held_pongs.h also uses it in the other direction. */
+ * shard end a turn, so session/delayed_pongs.h also uses it in the other direction. */
 void shard_messages_send_interest_changed(struct shard *shard, unsigned to);
 
 enum shard_messages_kind {

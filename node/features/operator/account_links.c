@@ -74,23 +74,23 @@ static void release_exporter(struct loaded_account *entry, struct loaded_account
     if (exporter->links != NULL)
         table_remove(&exporter->links->importers, hash_of(entry), entry);
     drop_links_if_empty(exporter);
-    loaded_accounts_release(exporter);
+    loaded_accounts_unref(exporter);
 }
 
 /* Adds the account <key> to <exporters>, and fetches it. If that fails, its imports stay inactive. Importers take turns
  * at the resolver like networks, so one with many unknown exporters delays the others little. */
-static void hold_exporter(struct loaded_account *entry, const char *key, struct table *exporters)
+static void ref_exporter(struct loaded_account *entry, const char *key, struct table *exporters)
 {
     struct loaded_account *exporter =
-        strcmp(key, entry->key) == 0 ? NULL : loaded_accounts_hold(entry->all, key, hash_of(entry));
+        strcmp(key, entry->key) == 0 ? NULL : loaded_accounts_ref(entry->all, key, hash_of(entry));
     uint32_t hash = exporter == NULL ? 0 : hash_of(exporter);
 
     if (exporter == NULL)
         return;
     if (table_find(exporters, hash, is_entry, exporter) != NULL) {
-        loaded_accounts_release(exporter);
+        loaded_accounts_unref(exporter);
     } else if (table_remove(&entry->links->exporters, hash, exporter)) {
-        loaded_accounts_release(exporter); /* the earlier hold */
+        loaded_accounts_unref(exporter); /* the earlier hold */
         if (!table_add(exporters, hash, exporter))
             release_exporter(entry, exporter);
     } else if (take_links(exporter) == NULL ||
@@ -101,7 +101,7 @@ static void hold_exporter(struct loaded_account *entry, const char *key, struct 
 }
 
 /* Holds the exporters that entry->claims names, and releases the others. */
-static void hold_exporters(struct loaded_account *entry)
+static void ref_exporters(struct loaded_account *entry)
 {
     size_t count = entry->claims == NULL ? 0 : entry->claims->import_count;
     struct table exporters = {0};
@@ -110,7 +110,7 @@ static void hold_exporters(struct loaded_account *entry)
     if ((count == 0 ? entry->links : take_links(entry)) == NULL)
         return;
     for (size_t i = 0; i < count; i++)
-        hold_exporter(entry, entry->claims->imports[i].wanted.account, &exporters);
+        ref_exporter(entry, entry->claims->imports[i].wanted.account, &exporters);
     for (uint32_t at = 0; (exporter = table_next(&entry->links->exporters, &at)) != NULL;)
         release_exporter(entry, exporter);
     table_fini(&entry->links->exporters);
@@ -205,7 +205,7 @@ static void on_links_due(struct deadline *deadline, uint64_t now_ns)
         links->pause_ns = CLOCK_NS_A_SECOND;
     set_links_deadline(links);
     if (pause_ns >= CLOCK_NS_A_SECOND && lacks_exporter(links))
-        hold_exporters(entry);
+        ref_exporters(entry);
 }
 
 /* --- changes ---------------------------------------------------------------------------------- */
@@ -214,7 +214,7 @@ void account_links_note_claims(struct loaded_account *entry, const struct accoun
 {
     struct loaded_account *importer;
 
-    hold_exporters(entry);
+    ref_exporters(entry);
     entry->awaited = 0;
     if (has_imports(entry) && entry->links != NULL) {
         entry->links->pause_ns = PAUSE_FIRST_NS;
@@ -332,6 +332,6 @@ void account_links_sweep(struct shard *home)
         loaded_accounts_publish(unused, NULL);
         account_claims_unref(unused->claims);
         unused->claims = NULL;
-        hold_exporters(unused);
+        ref_exporters(unused);
     }
 }

@@ -64,7 +64,7 @@ static void remove_if_needless(struct loaded_account *entry)
 {
     struct loaded_accounts *all = entry->all;
 
-    if (entry->holds > 0 || entry->uses > 0 || entry->account != NULL)
+    if (entry->refs > 0 || entry->uses > 0 || entry->account != NULL)
         return;
     timers_cancel(shard_view(all->home).timers, &entry->deadline.timer);
     table_remove(&all->by_key, bytes_hash(bytes_of_str(entry->key)), entry);
@@ -81,22 +81,22 @@ static void free_removed(struct loaded_accounts *all)
     }
 }
 
-void loaded_accounts_release(struct loaded_account *entry)
+void loaded_accounts_unref(struct loaded_account *entry)
 {
-    entry->holds--;
+    entry->refs--;
     remove_if_needless(entry);
 }
 
 static void begin_use(struct loaded_account *entry)
 {
     if (entry->uses++ == 0 && entry->account != NULL)
-        account_hold(entry->account);
+        account_ref(entry->account);
 }
 
 static void end_use(struct loaded_account *entry)
 {
     if (--entry->uses == 0 && entry->account != NULL)
-        account_release(entry->account);
+        account_unref(entry->account);
     remove_if_needless(entry);
 }
 
@@ -321,7 +321,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
             reason = NO_ROOM;
         } else {
             account_view(entry->account).states[operator_slot] = entry;
-            account_hold(entry->account);
+            account_ref(entry->account);
         }
     }
     claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
@@ -456,13 +456,13 @@ void loaded_accounts_load(struct shard *home, const char *key)
         end_use(entry);
 }
 
-struct loaded_account *loaded_accounts_hold(struct loaded_accounts *all, const char *key,
-                                            uint64_t network)
+struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const char *key,
+                                           uint64_t network)
 {
     struct loaded_account *entry = use_and_fetch(all, key, network);
 
     if (entry != NULL) {
-        entry->holds++;
+        entry->refs++;
         end_use(entry);
     }
     return entry;

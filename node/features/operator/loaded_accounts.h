@@ -51,7 +51,7 @@ struct loaded_account {
     struct account_claims *claims; /* trusted and not expired; NULL: there are none */
     struct account *account;       /* NULL until it has had claims */
     struct account_links *links;   /* its imports and importers; NULL: none */
-    uint32_t holds;                /* see loaded_accounts_hold() */
+    uint32_t refs;                 /* see loaded_accounts_ref() */
     uint32_t awaited;              /* the waiters go on only while this is 0 */
     bool is_fetching;
     struct account_load load;
@@ -98,11 +98,11 @@ struct loaded_account *loaded_accounts_find(const struct loaded_accounts *all, c
 bool loaded_accounts_is_loading(const struct shard *home, const char *key);
 
 /* Returns the entry, and fetches the token unless it has claims or a fetch is running. The entry stays until
- * loaded_accounts_release(), and gets each later token, also if the account is unknown now. Its account may still be
+ * loaded_accounts_unref(), and gets each later token, also if the account is unknown now. Its account may still be
  * freed; the entry then has no claims. NULL if <key> is no key of an account, or memory runs out. */
-struct loaded_account *loaded_accounts_hold(struct loaded_accounts *all, const char *key,
-                                            uint64_t network);
-void loaded_accounts_release(struct loaded_account *entry);
+struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const char *key,
+                                           uint64_t network);
+void loaded_accounts_unref(struct loaded_account *entry);
 
 /* Does the same, but keeps the entry and its account until it has called the <waiter>, which may be at once. <network>
  * is that of the peer. False in place of NULL. */

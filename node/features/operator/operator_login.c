@@ -32,7 +32,7 @@ static void free_login(struct task *task)
     struct operator_login *l = (struct operator_login *)task;
 
     if (l->held != NULL)
-        account_release(l->held);
+        account_unref(l->held);
     user_claims_fini(&l->claims);
     secret_free(l->token);
     secret_free(l->signature);
@@ -137,7 +137,7 @@ static void on_account_loaded(struct account_waiter *waiter, struct loaded_accou
 
     l->is_unjudged = entry->claims == NULL && loaded_accounts_is_outage(reason);
     if (entry->claims != NULL)
-        account_hold(l->held = entry->account);
+        account_ref(l->held = entry->account);
     else
         snprintf(l->refusal, sizeof l->refusal, "account %s: %s", entry->key, reason);
     task_send(entry->all->home, &l->slow.task, l->shard);

@@ -30,7 +30,7 @@ struct member *guest_join(struct client *client, struct store *store)
     if (m != NULL) {
         *m = (struct member){.other = guest->members, .store = store, .guest = guest};
         guest->members = m;
-        account_hold(store->account);
+        account_ref(store->account);
     }
     return m;
 }
@@ -46,7 +46,7 @@ void guest_free(struct client *client)
         store_write(m->store, shard);
         presence_leave(m->store, &m->holder, VALUE_CLIENT_GONE);
         store_write_end(m->store, shard);
-        account_release(m->store->account);
+        account_unref(m->store->account);
         free(m);
     }
     if (guest->back != NULL)

@@ -69,7 +69,7 @@ static void leave_stores(struct reader *reader)
         position_clear(&c->position);
         search_drop(c->store, &c->search);
         LIST_REMOVE(c);
-        account_release(c->store->account);
+        account_unref(c->store->account);
         free(c);
     }
     reader->cursor_count = 0;
@@ -264,7 +264,7 @@ static bool join_store(const struct feed *feed, void *arg)
         .index = reader->cursor_count,
         .refresh_turn = (uint8_t)(client_view(reader->guest->client).cid % NEWS_REFRESH_TURNS)};
     reader->cursors = c;
-    account_hold(store->account);
+    account_ref(store->account);
     LIST_ADD(&store->readers[client_shard_index(reader->guest->client)], c);
     store_write(store, shard_of(reader));
     begin_run(store);

@@ -80,7 +80,7 @@ static bool add_replay(const struct replay *model)
         return false;
     }
     *r = *model;
-    account_hold(r->store->account);
+    account_ref(r->store->account);
     QUEUE_ADD(guest, r);
     if (r->request != NULL)
         guest->request_count++;
@@ -113,7 +113,7 @@ static void remove_replay(struct guest *guest, struct replay *r)
         guest->request_count--;
     guest->replay_bytes -= (uint32_t)bytes_of_replay(r);
     search_drop(r->store, &r->search);
-    account_release(r->store->account);
+    account_unref(r->store->account);
     free(r->request);
     free(r);
 }
@@ -162,7 +162,7 @@ static bool begin_feed(const struct feed *feed, void *arg)
     if (b->number == 0)
         b->number = ++store->node->number;
     model.number_max = b->number;
-    return !subscription_hold(feed->sub, b->is_repeated ? 0 : b->number) || !add_replay(&model);
+    return !subscription_pause(feed->sub, b->is_repeated ? 0 : b->number) || !add_replay(&model);
 }
 
 bool replay_begin(struct subscription *sub, bool is_repeated)
@@ -172,7 +172,7 @@ bool replay_begin(struct subscription *sub, bool is_repeated)
 
     for (struct replay *r; guest != NULL && (r = find_replay(guest, sub)) != NULL;) {
         remove_replay(guest, r);
-        subscription_release(sub);
+        subscription_resume(sub);
     }
     return !client_find_feed(client, sub, begin_feed,
                              &(struct beginning){.is_repeated = is_repeated});
@@ -360,7 +360,7 @@ void replay_refill(struct guest *guest)
         is_done = is_done || (r->request == NULL ? send_by_time(&turn) : send_by_subject(&turn));
         account_lock_read_end(&r->store->lock);
         if (is_done && r->request == NULL)
-            subscription_release(r->sub);
+            subscription_resume(r->sub);
         if (is_done) {
             remove_replay(guest, r);
         } else {

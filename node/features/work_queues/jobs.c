@@ -252,7 +252,7 @@ static void add_to_trace(const struct work_queue *q, struct message_trace *trace
     message_trace_add(trace, &entry);
 }
 
-void job_hold_trace(struct work_queue *q, struct job *job, struct message_trace *trace)
+void job_attach_trace(struct work_queue *q, struct job *job, struct message_trace *trace)
 {
     if (trace == NULL)
         return;
@@ -315,7 +315,7 @@ bool jobs_take(struct intake *intake, const struct event *e, struct message_trac
     if (trace != NULL && trace->is_only)
         add_to_trace(q, trace, LOSS_NONE, "would keep the job ", describe_wait(q));
     else if ((job = job_add(q, e, is_rerouted ? JOB_REROUTED : 0)) != NULL)
-        job_hold_trace(q, job, trace);
+        job_attach_trace(q, job, trace);
     return q->slows_publishers;
 }
 

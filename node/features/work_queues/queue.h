@@ -319,7 +319,7 @@ enum loss job_release(struct shard *home, struct account *account, struct bytes 
                       const struct event *e);
 
 /* Lets the job keep <trace>, which may be NULL. */
-void job_hold_trace(struct work_queue *q, struct job *job, struct message_trace *trace);
+void job_attach_trace(struct work_queue *q, struct job *job, struct message_trace *trace);
 
 /* Ends the job's trace, if it has one, with a loss or else with the words <outcome> and <name>. */
 void job_end_trace(struct work_queue *q, struct job *job, enum loss loss, const char *outcome,

@@ -662,7 +662,7 @@ static void add_job(struct shard *home, const struct note *note, enum loss loss)
     }
     job->sender = sender;
     q->awaited_count += sender.id != 0;
-    job_hold_trace(q, job, note->trace);
+    job_attach_trace(q, job, note->trace);
     if (loss != LOSS_NONE) {
         job_unlink(q, job);
         job->loss = (uint8_t)loss;
@@ -683,7 +683,7 @@ static void take_back(struct job *job, const struct note *note)
     q->stats.handed_over--;
     worker_end_flight(job);
     if (whole != NULL) {
-        job_hold_trace(q, whole, note->trace);
+        job_attach_trace(q, whole, note->trace);
         job_insert(q, whole);
     }
 }

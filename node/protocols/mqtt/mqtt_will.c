@@ -241,7 +241,7 @@ static void end_wait(struct mqtt_will *will, bool publishes)
     client_charge(c, (int64_t)will_bytes(will)); /* the end of the connection has taken it back */
     if (!publishes)
         mqtt_drop_will(client_state(c));
-    client_release(c, settle_will);
+    client_end_lingering(c, settle_will);
 }
 
 static void on_will_timer(struct deadline *deadline, uint64_t now_ns)
@@ -276,7 +276,7 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
     account_lock_write_end(&node->ids.lock);
     *share_of(m) += will_bytes(will) + HELD_CLIENT_BYTES;
     node->held_bytes += will_bytes(will) + HELD_CLIENT_BYTES;
-    client_hold(m->client);
+    client_linger(m->client);
     return true;
 }
 

@@ -66,7 +66,7 @@ static bool awaits_reply(const struct connection *conn)
 {
     const struct client *c = client_of(conn->peer);
 
-    return c != NULL && client_protocols[c->port_kind].takes_requests &&
+    return c != NULL && client_protocols[c->port_kind].is_http &&
            conn->peer->waits == WAIT_OPERATION && client_subscription_count(c) > 0;
 }
 

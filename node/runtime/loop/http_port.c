@@ -3,10 +3,10 @@
 #include "lib/net/http/login.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/account/address_limits.h"
+#include "node/broker/api_impl/protocol.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
-#include "node/broker/host/protocol.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/auth.h"
@@ -48,7 +48,7 @@ static bool begin_websocket(struct connection *conn, struct bytes received,
     enum status st;
 
     rules.origins.is_encrypted = conn->peer->tls_version != NULL;
-    rules.ignores_header = !client_protocol_takes_requests(options) &&
+    rules.ignores_header = !client_protocol_serves_http(options) &&
                            (options->auth == NULL ||
                             (options->auth->issuers == NULL && !auth_is_external(options->auth)));
     if (request != NULL)
@@ -119,7 +119,7 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
     if (result == HTTP_PARSE_WHOLE && login_of(conn->peer)->is_from_proxy)
         take_forwarded_address(conn->peer, &request);
     has_begun = !received->has_failed;
-    if (has_begun && client_protocols[client_of(conn->peer)->port_kind].takes_requests) {
+    if (has_begun && client_protocols[client_of(conn->peer)->port_kind].is_http) {
         tcp_socket_limit_unacknowledged(conn->stream.fd, UNACKNOWLEDGED_MS);
         input_put_back(conn, buffer_bytes(received));
     } else if (has_begun) {

@@ -73,8 +73,8 @@ static size_t gather_size(const struct peer *p, struct bytes rest)
     return need >= GATHER_BYTES && need > rest.len + 1 ? need : 0;
 }
 
-/* Keeps the rest of the input, an incomplete operation, for the next read. It lies in <holder>. */
-static void keep_incomplete(struct connection *conn, struct bytes rest, struct block *holder)
+/* Keeps the rest of the input, an incomplete operation, for the next read. It lies in <input_block>. */
+static void keep_incomplete(struct connection *conn, struct bytes rest, struct block *input_block)
 {
     struct peer *p = conn->peer;
     size_t need;
@@ -82,9 +82,10 @@ static void keep_incomplete(struct connection *conn, struct bytes rest, struct b
     if (rest.len == 0 || (peer_is_ending(p) && (client_of(p) == NULL || !client_of(p)->hands_over)))
         return;
     need = gather_size(p, rest);
-    if (holder != conn->worker->input && rest.data == holder->data && need <= holder->capacity) {
-        block_ref(holder); /* the connection's own block, of which nothing was used */
-        conn->cut = holder;
+    if (input_block != conn->worker->input && rest.data == input_block->data &&
+        need <= input_block->capacity) {
+        block_ref(input_block); /* the connection's own block, of which nothing was used */
+        conn->cut = input_block;
     } else {
         conn->cut = block_take_sized(&conn->worker->shard.blocks, need > 0 ? need : rest.len);
         if (conn->cut == NULL) {
@@ -98,12 +99,12 @@ static void keep_incomplete(struct connection *conn, struct bytes rest, struct b
     conn->worker->shard.blocks.bytes_unfilled += missing_bytes(conn);
 }
 
-static void process_input(struct connection *conn, struct bytes in, struct block *holder)
+static void process_input(struct connection *conn, struct bytes in, struct block *input_block)
 {
     uint64_t now_ns = conn->worker->shard.now_ns;
-    size_t used = turn_input(conn->peer, in, holder, now_ns);
+    size_t used = turn_input(conn->peer, in, input_block, now_ns);
 
-    keep_incomplete(conn, bytes_after(in, used), holder);
+    keep_incomplete(conn, bytes_after(in, used), input_block);
     conn->was_waiting = peer_is_waiting(conn->peer);
 }
 

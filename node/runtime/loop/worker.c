@@ -522,8 +522,8 @@ static void write_rest(struct peer *p)
 
     while (exists && !peer_is_closing(p) && p->outbox.pending > 0 && p->blocked_ns == 0) {
         p->shard->now_ns = clock_now_ns();
-        p->is_held = false;    /* no timer will end that any more */
-        p->awaited_shards = 0; /* nor will the answers of other shards arrive */
+        p->is_output_paused = false; /* no timer will end that any more */
+        p->awaited_shards = 0;       /* nor will the answers of other shards arrive */
         exists = connection_flush(p->owner);
     }
     if (exists && peer_is_closing(p))

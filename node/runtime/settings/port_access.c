@@ -31,10 +31,9 @@ unsigned port_access_unmapped_types(const struct options *o)
     if (port_of(o, PORT_WEBSOCKET).tls == &o->tls)
         mapped |= CONNECTION_WEBSOCKET;
     for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
-        if (client_protocols[kind].takes_requests
-                ? (mapped & CONNECTION_WEBSOCKET) != 0
-                : client_protocols[kind].follows_verify_and_map &&
-                      client_protocol_settings(kind, o)->tls.verify)
+        if (client_protocols[kind].is_http ? (mapped & CONNECTION_WEBSOCKET) != 0
+                                           : client_protocols[kind].follows_verify_and_map &&
+                                                 client_protocol_settings(kind, o)->tls.verify)
             mapped |= client_protocols[kind].connection_type;
     }
     return ~mapped;

@@ -354,7 +354,7 @@ Test(leaf_handover, hub_that_never_closes_the_old_connection_does_not_hold_up_th
     switch_hubs();
     pass(3.5);
     cr_expect_eq(leafnodes_count(fixture.broker.leafnodes), 1);
-    cr_expect_not(new_hub->peer.is_held || peer_is_waiting(&new_hub->peer));
+    cr_expect_not(new_hub->peer.is_output_paused || peer_is_waiting(&new_hub->peer));
 }
 
 Test(leaf_handover, too_many_messages_on_one_connection_end_the_move)
@@ -462,7 +462,7 @@ Test(leaf_handover, either_connection_may_close_at_any_time_of_a_move)
                 fake_leaf_say(new_hub, "PONG\r\n" LEAF_FENCE);
         }
         peer_close(steps % 2 == 0 ? &old_hub->peer : &new_hub->peer, STATUS_READ_ERROR);
-        cr_expect_not(new_hub->peer.is_held);
+        cr_expect_not(new_hub->peer.is_output_paused);
         peer_close(steps % 2 == 0 ? &new_hub->peer : &old_hub->peer, STATUS_READ_ERROR);
         cr_expect_eq(lost_hubs.count, 2);
         pass(2);

@@ -137,7 +137,7 @@ Test(batch, long_tails_are_not_copied)
 
     memset(tail + head, 'x', BATCH_SHARE_BYTES);
     memcpy(tail + head + BATCH_SHARE_BYTES, "\r\n", 3);
-    batch.holder = holder;
+    batch.input_block = holder;
     add_message(tail, BATCH_SHARE_BYTES, 0, 0);
     all = batch_select_all(&batch, &with_headers);
     cr_assert(batch_render(&batch, &writer, &with_headers, &all));

@@ -85,9 +85,9 @@ Test(idle_accounts, clients_interest_holds_and_the_configuration_keep_an_account
     configure("accounts { shop {} }");
     cr_expect(survives("shop"));
     configure("");
-    account_hold(find("shop"));
+    account_ref(find("shop"));
     cr_expect(survives("shop"));
-    account_release(find("shop"));
+    account_unref(find("shop"));
     fake_route_say(b, "RS+ shop foo\r\n");
     cr_expect(survives("shop"));
     fake_route_say(b, "RS- shop foo\r\n");

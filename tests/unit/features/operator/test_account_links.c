@@ -430,9 +430,9 @@ Test(account_links, an_importer_that_outlives_its_exporter_loads_it_again)
     leave(web);
     account->is_idle = true;
     account_links_sweep(fixture.shards[SHARD_HOME]);
-    account_hold(account);
+    account_ref(account);
     free_unused();
-    account_release(account);
+    account_unref(account);
     cr_assert(exists("Aweb") && !exists("Ashop"));
     web = log_in(1, "Aweb", "SUB a 1\r\n");
     cr_expect_eq(arrivals(log_in(2, "Ashop", ""), "a", web), 1);

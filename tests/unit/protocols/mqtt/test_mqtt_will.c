@@ -79,7 +79,7 @@ Test(mqtt_will, device_that_returns_at_any_shard_or_node_has_no_will)
         cut(open_device(i / 2, DEVICE(.id = "car", .will_delay_s = 3)));
     fake_route_say(b, CAR_IS_BACK);
     cr_assert_eq(wills_within(0.01), 0);
-    cr_assert_eq(fixture.broker.held_clients, 0);
+    cr_assert_eq(fixture.broker.lingering_clients, 0);
     cr_assert_eq(wills_within(4), 0);
 }
 

@@ -1,4 +1,4 @@
-#include "node/broker/host/protocol.h"
+#include "node/broker/api_impl/protocol.h"
 
 #include "lib/base/log.h"
 #include "lib/nats/subject.h"
@@ -11,7 +11,7 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/session/client_session.h"
-#include "node/broker/session/held_pongs.h"
+#include "node/broker/session/delayed_pongs.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/config/tokens.h"
@@ -251,7 +251,7 @@ static void begin_check(struct client *c, const struct login_request *request)
         st = STATUS_NOT_JOINED;
     else if (!login_is_required(&c->peer))
         st = request->needs_user ? login_refuse(&c->peer) : STATUS_OK;
-    else if (protocol_of(c)->takes_requests)
+    else if (protocol_of(c)->is_http)
         st = client_auth_take_request(c, request);
     else if (request->user.data != NULL || request->password.data != NULL)
         st =
@@ -298,7 +298,7 @@ enum status client_login(struct client *c, const struct login_request *request)
     st = c->is_logging_in ? end_check(c) : STATUS_OK;
     if (st != STATUS_OK)
         return st;
-    if (!c->is_logged_in && !protocol_of(c)->takes_requests && !client_may_stay(c))
+    if (!c->is_logged_in && !protocol_of(c)->is_http && !client_may_stay(c))
         return STATUS_PEER_CLOSED;
     c->login.has_failed = false;
     step_set_payer(p->shard, c->account);
@@ -372,8 +372,8 @@ enum status client_subscribe(struct client *c, const struct subscribing *request
     warn_of_all_subjects(c, request->pattern);
     if (request->may_skip_echo)
         c->peer.echo = false;
-    if (protocol_of(c)->confirms_subscriptions || held_pongs_confirms(c))
-        held_pongs_hold_output(c);
+    if (protocol_of(c)->confirms_subscriptions || delayed_pongs_confirms(c))
+        delayed_pongs_pause_output(c);
     return STATUS_OK;
 }
 
@@ -396,7 +396,7 @@ struct subscription *client_next_subscription(const struct client *c, uint32_t *
 
 void client_catch_up(struct client *c)
 {
-    held_pongs_answer(c);
+    delayed_pongs_answer(c);
     protocol_info_changed(&c->peer);
 }
 
@@ -456,7 +456,7 @@ static void end_copies(struct shard *shard)
         return;
     delivery_flush(shard);
     block_unref(input->copies);
-    *input = (struct protocol_input){.holder = input->holder};
+    *input = (struct protocol_input){.input_block = input->input_block};
 }
 
 char *client_reserve_subject(struct client *c, const struct event *message, size_t bytes_max)
@@ -501,7 +501,7 @@ static struct published refuse_message(struct client *c, enum status st, enum lo
 struct published client_publish(struct client *c, struct event *e, unsigned flags)
 {
     struct delivery *d = c->peer.shard->delivery;
-    struct block *holder = d->input.holder;
+    struct block *input_block = d->input.input_block;
 
     if (e->subject.len + e->reply.len > c->peer.limits.control_line_max)
         return refuse_message(c, STATUS_LINE_TOO_LONG, LOSS_TOO_LARGE, bytes_of("", 0));
@@ -516,11 +516,11 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
         e->kind = EVENT_TRACED;
     else if (e->tail.len == 0 && e->subject.data == d->input.room) {
         copy_tail(&d->input, e);
-        holder = d->input.copies;
+        input_block = d->input.copies;
     }
-    if (holder != d->batch.holder) /* a batch has its messages in one block */
+    if (input_block != d->batch.input_block) /* a batch has its messages in one block */
         delivery_flush(d->shard);
-    return client_session_publish(c, e, holder, flags);
+    return client_session_publish(c, e, input_block, flags);
 }
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
@@ -555,7 +555,7 @@ static void renew_silence(struct client *c)
         keepalive_ask_tcp(p);
 }
 
-static size_t protocol_input(struct peer *p, struct bytes in, struct block *holder)
+static size_t protocol_input(struct peer *p, struct bytes in, struct block *input_block)
 {
     struct client *c = client_of(p);
     size_t taken;
@@ -563,9 +563,9 @@ static size_t protocol_input(struct peer *p, struct bytes in, struct block *hold
     renew_silence(c);
     if (c->is_logged_in || !protocol_of(c)->logs_in_first)
         client_session_begin_input(c);
-    p->shard->delivery->input.holder = holder;
+    p->shard->delivery->input.input_block = input_block;
     taken = protocol_of(c)->input(c, in);
-    p->shard->delivery->input.holder = NULL;
+    p->shard->delivery->input.input_block = NULL;
     end_copies(p->shard);
     client_session_end_input(c);
     return taken;
@@ -582,7 +582,7 @@ static void protocol_send_error(struct peer *p, enum status st)
 {
     struct client *c = client_of(p);
 
-    if (st == STATUS_NOT_AUTHORIZED && c->login.has_expired && protocol_of(c)->takes_requests)
+    if (st == STATUS_NOT_AUTHORIZED && c->login.has_expired && protocol_of(c)->is_http)
         st = STATUS_AUTH_EXPIRED;
     if (st == STATUS_DENIED && c->is_logging_in)
         c->is_other_user = true;
@@ -665,22 +665,22 @@ static void protocol_free(struct peer *p)
     client_kind.free(p);
 }
 
-static void count_held(struct client *c, int change)
+static void count_lingering(struct client *c, int change)
 {
-    c->peer.shard->broker->held_clients += (uint32_t)change;
+    c->peer.shard->broker->lingering_clients += (uint32_t)change;
     if (c->login.user != NULL && c->login.user->usage != NULL)
         c->login.user->usage->held += (uint32_t)change;
 }
 
-void client_hold(struct client *c)
+void client_linger(struct client *c)
 {
-    c->is_held = true;
-    account_hold(c->account);
+    c->is_lingering = true;
+    account_ref(c->account);
     tokens_count_subscriptions(c->login.user, 0);
-    count_held(c, 1);
+    count_lingering(c, 1);
 }
 
-void client_release(struct client *c, void (*last)(struct client *c))
+void client_end_lingering(struct client *c, void (*last)(struct client *c))
 {
     struct account *account = c->account;
 
@@ -689,9 +689,9 @@ void client_release(struct client *c, void (*last)(struct client *c))
     run_after_end(c, last);
     timers_cancel(&c->peer.shard->timers, &c->peer.deadline.timer);
     peer_unmark(&c->peer); /* a slow receiver may have paused it */
-    count_held(c, -1);
+    count_lingering(c, -1);
     client_free_rest(c);
-    account_release(account);
+    account_unref(account);
 }
 
 static struct peer_kind kinds[PORT_KINDS];
@@ -713,7 +713,7 @@ __attribute__((constructor)) static void make_kinds(void)
         own->ping_rules = protocol_ping_rules;
         own->resumed = protocol_resumed;
         own->free = protocol_free;
-        own->writable = held_pongs_writable;
+        own->writable = delayed_pongs_writable;
         own->explain = protocol->explain == NULL ? NULL : protocol_explain;
         own->regroup = protocol->moved == NULL ? client_regroup : protocol_regroup;
         own->ping = protocol->notify == NULL ? NULL : protocol_ping;

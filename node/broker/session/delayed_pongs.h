@@ -1,4 +1,4 @@
-/* held_pongs: answers the PING of a client. With confirm_subscriptions, the PONG behind a SUB waits for other nodes.
+/* delayed_pongs: answers the PING of a client. With confirm_subscriptions, the PONG behind a SUB waits for other nodes.
  *
  *     client           this node            each other node
  *     SUB, PING  --->  RS+, PING  ------->
@@ -14,31 +14,31 @@
  * Ownership  The client's shard owns the held PONGs.
  * Threads    The client's shard.
  * Limits     A PONG waits for FENCE_TIMEOUT_NS at most, and not at all if memory runs out. A client with more than
- *            HELD_PONGS_MAX is read slowly. */
-#ifndef NATTER_NODE_BROKER_SESSION_HELD_PONGS_H
-#define NATTER_NODE_BROKER_SESSION_HELD_PONGS_H
+ *            DELAYED_PONGS_MAX is read slowly. */
+#ifndef NATTER_NODE_BROKER_SESSION_DELAYED_PONGS_H
+#define NATTER_NODE_BROKER_SESSION_DELAYED_PONGS_H
 
 #include "node/broker/client/client.h"
 
-#define HELD_PONGS_MAX 4096
+#define DELAYED_PONGS_MAX 4096
 
 /* Whether confirm_subscriptions applies to the client. */
-bool held_pongs_confirms(const struct client *c);
+bool delayed_pongs_confirms(const struct client *c);
 
 /* Sends the PONG for a PING, now or later. */
-void held_pongs_answer(struct client *c);
+void delayed_pongs_answer(struct client *c);
 
 /* Call it after a subscription was added, and before its confirmation is sent. The client's output from here on waits
  * for a fence, whatever confirm_subscriptions says. Earlier output is written meanwhile. Does nothing on a node without
  * routes. 
- * For such a client, held_pongs_answer() sends no PONG, and only starts its reader. */
-void held_pongs_hold_output(struct client *c);
+ * For such a client, delayed_pongs_answer() sends no PONG, and only starts its reader. */
+void delayed_pongs_pause_output(struct client *c);
 
 /* The writable() of the peer_kind of such a client. */
-size_t held_pongs_writable(struct peer *p, size_t written);
+size_t delayed_pongs_writable(struct peer *p, size_t written);
 
 /* Call these when a client has moved to another shard, and before it is freed. */
-void held_pongs_moved(struct peer *p, struct shard *from);
-void held_pongs_drop(struct client *c);
+void delayed_pongs_moved(struct peer *p, struct shard *from);
+void delayed_pongs_drop(struct client *c);
 
 #endif

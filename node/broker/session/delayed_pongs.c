@@ -1,4 +1,4 @@
-#include "node/broker/session/held_pongs.h"
+#include "node/broker/session/delayed_pongs.h"
 
 #include "lib/base/clock.h"
 #include "node/broker/account/stream_import.h"
@@ -11,18 +11,19 @@
 
 #include <stdlib.h>
 
-#define EXCESS_PAUSE_NS (10 * CLOCK_NS_A_MS) /* for each PING beyond HELD_PONGS_MAX */
+#define EXCESS_PAUSE_NS (10 * CLOCK_NS_A_MS) /* for each PING beyond DELAYED_PONGS_MAX */
 
-/* PONGs that wait for the same fence. If the client <is_held>, they stand for its output from <position> on. */
+/* PONGs that wait for the same fence. If the client <is_output_paused>, they stand for its output from <position>
+ * on. */
 struct pongs {
     struct fence_waiter waiter; /* first */
-    struct held_pongs *held;
+    struct delayed_pongs *held;
     size_t position; /* in the outbox */
     uint32_t count;
     bool starts_reader; /* see stored_start_reader() */
 };
 
-struct held_pongs {
+struct delayed_pongs {
     struct client *client;
     struct pongs *first;
     struct pongs *later; /* so that further SUBs do not delay the first ones */
@@ -49,24 +50,24 @@ static void send_pongs(struct client *c, uint32_t count, bool starts_reader)
 
 static bool is_held_for(const void *item, const void *client)
 {
-    return ((const struct held_pongs *)item)->client == client;
+    return ((const struct delayed_pongs *)item)->client == client;
 }
 
-static struct held_pongs *find_held(const struct shard *shard, const struct client *c)
+static struct delayed_pongs *find_held(const struct shard *shard, const struct client *c)
 {
-    return table_find(&shard->held_by_cid, peer_cid_hash(c->peer.cid), is_held_for, c);
+    return table_find(&shard->delayed_pongs_by_cid, peer_cid_hash(c->peer.cid), is_held_for, c);
 }
 
-static void free_held(struct shard *shard, struct held_pongs *held)
+static void free_held(struct shard *shard, struct delayed_pongs *held)
 {
     fence_cancel(shard, &held->first->waiter);
     fence_cancel(shard, &held->later->waiter);
-    table_remove(&shard->held_by_cid, peer_cid_hash(held->client->peer.cid), held);
+    table_remove(&shard->delayed_pongs_by_cid, peer_cid_hash(held->client->peer.cid), held);
     free(held);
 }
 
 /* Sends the first PONGs. The later ones take their place. */
-static void release_first(struct shard *shard, struct held_pongs *held)
+static void release_first(struct shard *shard, struct delayed_pongs *held)
 {
     struct pongs *first = held->first;
 
@@ -78,7 +79,7 @@ static void release_first(struct shard *shard, struct held_pongs *held)
     held->later = first;
     if (held->first->count > 0)
         return;
-    held->client->peer.is_held = false;
+    held->client->peer.is_output_paused = false;
     free_held(shard, held);
 }
 
@@ -100,18 +101,19 @@ static bool subscribes_in(const struct fence_waiter *waiter, uint64_t accounts)
 }
 
 /* Returns NULL when out of memory. */
-static struct held_pongs *ensure_held(struct client *c)
+static struct delayed_pongs *ensure_held(struct client *c)
 {
-    struct held_pongs *held = find_held(c->peer.shard, c);
+    struct delayed_pongs *held = find_held(c->peer.shard, c);
 
     if (held != NULL)
         return held;
     held = malloc(sizeof *held);
-    if (held == NULL || !table_add(&c->peer.shard->held_by_cid, peer_cid_hash(c->peer.cid), held)) {
+    if (held == NULL ||
+        !table_add(&c->peer.shard->delayed_pongs_by_cid, peer_cid_hash(c->peer.cid), held)) {
         free(held);
         return NULL;
     }
-    *held = (struct held_pongs){.client = c, .first = &held->slots[0], .later = &held->slots[1]};
+    *held = (struct delayed_pongs){.client = c, .first = &held->slots[0], .later = &held->slots[1]};
     *held->first = *held->later = (struct pongs){
         .waiter = {.scope = FENCE_INTEREST, .done = on_fenced, .needs_accounts = subscribes_in},
         .held = held};
@@ -119,7 +121,7 @@ static struct held_pongs *ensure_held(struct client *c)
 }
 
 /* Without <needs_fence>, the PONG only waits behind the others. */
-static void hold_pong(struct held_pongs *held, bool needs_fence, bool starts_reader)
+static void hold_pong(struct delayed_pongs *held, bool needs_fence, bool starts_reader)
 {
     struct peer *p = &held->client->peer;
     struct pongs *last = held->first;
@@ -129,25 +131,25 @@ static void hold_pong(struct held_pongs *held, bool needs_fence, bool starts_rea
         last = held->later;
     if (last->count == 0)
         last->position = p->outbox.pending;
-    last->count = p->is_held ? 1 : last->count + 1;
+    last->count = p->is_output_paused ? 1 : last->count + 1;
     last->starts_reader |= starts_reader;
     if (needs_fence)
         fence_wait(p->shard, &last->waiter);
-    if (held->first->count + held->later->count > HELD_PONGS_MAX)
+    if (held->first->count + held->later->count > DELAYED_PONGS_MAX)
         peer_wait_until(p, WAIT_TURN, p->shard->now_ns + EXCESS_PAUSE_NS);
 }
 
-bool held_pongs_confirms(const struct client *c)
+bool delayed_pongs_confirms(const struct client *c)
 {
     return c->login.user != NULL && c->login.user->confirms == CONFIRMS_ON;
 }
 
-void held_pongs_answer(struct client *c)
+void delayed_pongs_answer(struct client *c)
 {
     struct shard *shard = c->peer.shard;
     bool needs_fence =
-        c->has_subscribed && held_pongs_confirms(c) && atomic_load(&shard->broker->has_routes);
-    struct held_pongs *held = needs_fence ? ensure_held(c) : find_held(shard, c);
+        c->has_subscribed && delayed_pongs_confirms(c) && atomic_load(&shard->broker->has_routes);
+    struct delayed_pongs *held = needs_fence ? ensure_held(c) : find_held(shard, c);
     bool starts_reader = c->is_new_reader;
 
     c->has_subscribed = false;
@@ -157,20 +159,20 @@ void held_pongs_answer(struct client *c)
         send_pongs(c, 1, starts_reader);
 }
 
-void held_pongs_hold_output(struct client *c)
+void delayed_pongs_pause_output(struct client *c)
 {
-    struct held_pongs *held;
+    struct delayed_pongs *held;
 
     if (!atomic_load(&c->peer.shard->broker->has_routes) || c->peer.is_closing ||
         (held = ensure_held(c)) == NULL)
         return;
-    c->peer.is_held = true;
+    c->peer.is_output_paused = true;
     hold_pong(held, true, false);
 }
 
-size_t held_pongs_writable(struct peer *p, size_t written)
+size_t delayed_pongs_writable(struct peer *p, size_t written)
 {
-    struct held_pongs *held = find_held(p->shard, client_of(p));
+    struct delayed_pongs *held = find_held(p->shard, client_of(p));
 
     if (p->is_closing)
         return p->outbox.pending;
@@ -179,26 +181,26 @@ size_t held_pongs_writable(struct peer *p, size_t written)
     return held->first->position;
 }
 
-void held_pongs_moved(struct peer *p, struct shard *from)
+void delayed_pongs_moved(struct peer *p, struct shard *from)
 {
-    struct held_pongs *held = find_held(from, client_of(p));
+    struct delayed_pongs *held = find_held(from, client_of(p));
 
     if (held == NULL)
         return;
-    if (!table_add(&p->shard->held_by_cid, peer_cid_hash(p->cid), held)) {
+    if (!table_add(&p->shard->delayed_pongs_by_cid, peer_cid_hash(p->cid), held)) {
         if (held->later->count > 0)
             release_first(from, held);
         release_first(from, held);
         return;
     }
-    table_remove(&from->held_by_cid, peer_cid_hash(p->cid), held);
+    table_remove(&from->delayed_pongs_by_cid, peer_cid_hash(p->cid), held);
     fence_move(from, p->shard, &held->first->waiter);
     fence_move(from, p->shard, &held->later->waiter);
 }
 
-void held_pongs_drop(struct client *c)
+void delayed_pongs_drop(struct client *c)
 {
-    struct held_pongs *held = find_held(c->peer.shard, c);
+    struct delayed_pongs *held = find_held(c->peer.shard, c);
 
     if (held != NULL)
         free_held(c->peer.shard, held);

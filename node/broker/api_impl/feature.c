@@ -110,7 +110,7 @@ bool node_subscribe(struct node_subscription *sub)
 {
     if (!account_add_node_subscription(sub))
         return false;
-    account_hold(sub->account);
+    account_ref(sub->account);
     sub->shard->has_new_interest = true;
     return true;
 }
@@ -120,7 +120,7 @@ void node_unsubscribe(struct node_subscription *sub)
     if (!sub->is_subscribed)
         return;
     account_remove_node_subscription(sub);
-    account_release(sub->account);
+    account_unref(sub->account);
     sub->shard->has_new_interest = true;
 }
 

@@ -42,7 +42,7 @@ struct account *account_load(struct shard *home, const char *name, struct accoun
 
 bool account_is_idle(const struct account_load *load)
 {
-    return load->account->is_idle && load->account->holds == 0 && table_count(&load->peers) == 0;
+    return load->account->is_idle && load->account->refs == 0 && table_count(&load->peers) == 0;
 }
 
 bool account_apply(struct shard *home, struct account_load *load,

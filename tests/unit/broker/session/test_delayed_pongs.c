@@ -1,5 +1,5 @@
 /* confirm_subscriptions: the PONG behind a SUB waits until the other nodes know the subscription. */
-#include "node/broker/session/held_pongs.h"
+#include "node/broker/session/delayed_pongs.h"
 
 #include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
@@ -62,10 +62,10 @@ static void fill_route_to_b(void)
     say_large(ali, "full", 'x', LINK_READY_BYTES);
 }
 
-TestSuite(held_pongs, .init = beside_b_and_c, .fini = fixture_close);
-TestSuite(held_pongs_of_all, .fini = fixture_close);
+TestSuite(delayed_pongs, .init = beside_b_and_c, .fini = fixture_close);
+TestSuite(delayed_pongs_of_all, .fini = fixture_close);
 
-Test(held_pongs, pong_waits_for_each_other_node)
+Test(delayed_pongs, pong_waits_for_each_other_node)
 {
     for (unsigned shard = 0; shard < 2; shard++) {
         struct client *a = join_and_flush(shard, "ali");
@@ -82,7 +82,7 @@ Test(held_pongs, pong_waits_for_each_other_node)
     }
 }
 
-Test(held_pongs, clients_without_the_option_cause_no_ping)
+Test(delayed_pongs, clients_without_the_option_cause_no_ping)
 {
     for (int i = 0; i < 2; i++) {
         struct client *other = join_and_flush(0, i == 0 ? "off" : "ben");
@@ -93,7 +93,7 @@ Test(held_pongs, clients_without_the_option_cause_no_ping)
     cr_expect_eq(count_of(fake_route_heard(b), PING), 0);
 }
 
-Test(held_pongs_of_all, authorization_sets_the_option_for_the_global_account)
+Test(delayed_pongs_of_all, authorization_sets_the_option_for_the_global_account)
 {
     open_with("authorization { confirm_subscriptions: true }");
     ali = join(0);
@@ -103,7 +103,7 @@ Test(held_pongs_of_all, authorization_sets_the_option_for_the_global_account)
     cr_expect_eq(count_of(heard(ali), PONG), 1);
 }
 
-Test(held_pongs, subscriptions_of_a_turn_share_one_ping)
+Test(delayed_pongs, subscriptions_of_a_turn_share_one_ping)
 {
     struct client *clients[3];
 
@@ -119,7 +119,7 @@ Test(held_pongs, subscriptions_of_a_turn_share_one_ping)
         cr_expect_str_eq(heard(clients[i]), PONG PONG);
 }
 
-Test(held_pongs, later_subscription_waits_for_a_later_ping)
+Test(delayed_pongs, later_subscription_waits_for_a_later_ping)
 {
     say(ali, "SUB foo 1\r\n" PING PING);
     say(ali, "SUB bar 2\r\n" PING);
@@ -131,7 +131,7 @@ Test(held_pongs, later_subscription_waits_for_a_later_ping)
     cr_expect_str_eq(heard(ali), PONG PONG);
 }
 
-Test(held_pongs, answer_to_an_earlier_ping_confirms_nothing)
+Test(delayed_pongs, answer_to_an_earlier_ping_confirms_nothing)
 {
     link_ping(&b->route->link);
     say(ali, "SUB foo 1\r\n" PING);
@@ -141,14 +141,14 @@ Test(held_pongs, answer_to_an_earlier_ping_confirms_nothing)
     cr_expect_str_eq(heard(ali), PONG);
 }
 
-Test(held_pongs, client_sends_and_receives_meanwhile)
+Test(delayed_pongs, client_sends_and_receives_meanwhile)
 {
     say(ali, "SUB foo 1\r\n" PING);
     say(ali, "PUB foo 2\r\nhi\r\n");
     cr_expect_str_eq(heard(ali), "MSG foo 1 2\r\nhi\r\n");
 }
 
-Test(held_pongs, silent_node_costs_one_second_once)
+Test(delayed_pongs, silent_node_costs_one_second_once)
 {
     say(ali, "SUB foo 1\r\n" PING);
     fake_route_say(b, PONG);
@@ -167,7 +167,7 @@ Test(held_pongs, silent_node_costs_one_second_once)
     cr_expect_str_eq(heard(ali), "");
 }
 
-Test(held_pongs, closed_routes_and_clients_are_not_awaited)
+Test(delayed_pongs, closed_routes_and_clients_are_not_awaited)
 {
     struct client *gone = join_and_flush(1, "ali");
 
@@ -179,7 +179,7 @@ Test(held_pongs, closed_routes_and_clients_are_not_awaited)
     cr_expect_eq(count_of(heard(ali), PONG), 1);
 }
 
-Test(held_pongs, pong_follows_a_client_to_another_shard)
+Test(delayed_pongs, pong_follows_a_client_to_another_shard)
 {
     say(ali, "SUB foo 1\r\n" PING);
     cr_assert(peer_move(&ali->peer, fixture.shards[0]));
@@ -188,7 +188,7 @@ Test(held_pongs, pong_follows_a_client_to_another_shard)
     cr_expect_str_eq(heard(ali), PONG);
 }
 
-Test(held_pongs, ping_follows_interest_that_waits_for_a_slow_route)
+Test(delayed_pongs, ping_follows_interest_that_waits_for_a_slow_route)
 {
     for (size_t lines_max = 0; lines_max <= 1000; lines_max += 1000) {
         struct client *bea = join_and_flush(0, "bea");
@@ -210,7 +210,7 @@ Test(held_pongs, ping_follows_interest_that_waits_for_a_slow_route)
     }
 }
 
-Test(held_pongs, much_waiting_interest_delays_only_its_account_and_importers)
+Test(delayed_pongs, much_waiting_interest_delays_only_its_account_and_importers)
 {
     struct client *bea = join_and_flush(0, "bea");
     struct client *importer = join_and_flush(0, "bea");
@@ -237,20 +237,20 @@ Test(held_pongs, much_waiting_interest_delays_only_its_account_and_importers)
     cr_expect_str_eq(heard(importer), PONG);
 }
 
-Test(held_pongs, client_with_very_many_pings_is_read_slowly)
+Test(delayed_pongs, client_with_very_many_pings_is_read_slowly)
 {
     say(ali, "SUB foo 1\r\n");
-    for (int i = 0; i <= HELD_PONGS_MAX; i++) {
+    for (int i = 0; i <= DELAYED_PONGS_MAX; i++) {
         cr_assert_not(peer_is_waiting(&ali->peer));
         say(ali, PING);
     }
     cr_expect(peer_is_waiting(&ali->peer));
     cr_expect_eq(count_of(fake_route_heard(b), PING), 1);
     both_answer();
-    cr_expect_eq(count_of(heard(ali), PONG), HELD_PONGS_MAX + 1);
+    cr_expect_eq(count_of(heard(ali), PONG), DELAYED_PONGS_MAX + 1);
 }
 
-Test(held_pongs, reader_is_live_only_when_the_other_nodes_have_answered)
+Test(delayed_pongs, reader_is_live_only_when_the_other_nodes_have_answered)
 {
     say(ali, "SUB $SYS.CATCH_UP 0\r\nSUB foo 1\r\n" PING);
     cr_expect_str_eq(heard(ali), "");
