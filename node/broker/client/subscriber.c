@@ -98,13 +98,13 @@ bool subscriber_send(struct subscription *sub, const struct outgoing *message,
     batch_add(&batch, &m);
     if (tail != small) { /* it is not copied again */
         writer_commit(writer, m.tail_len);
-        batch.holder = writer->block;
-        block_ref(batch.holder);
+        batch.input_block = writer->block;
+        block_ref(batch.input_block);
     }
     is_sent = send_batch_of_one(sub, message, &batch);
     batch_drop_pieces(&batch);
-    if (batch.holder != NULL)
-        block_unref(batch.holder);
+    if (batch.input_block != NULL)
+        block_unref(batch.input_block);
     return is_sent;
 }
 
