@@ -1,4 +1,11 @@
-/* The jobs that wait, and their losses: see queue.h. */
+/* jobs: the waiting jobs of a queue. This file creates jobs, keeps them sorted by age, applies the limits, and reports
+ * lost jobs. New jobs come from the broker through jobs_take(), and workers.c takes them out. queue.h describes the
+ * functions, which run on the home shard.
+ *
+ * Jobs are served oldest first, except for the backlog. Suppose that all workers are down for 20 s, and that requesters
+ * give up after 2 s. When the workers return, nobody waits for most of the queued requests. If those were served first,
+ * the new requests would time out as well. So once a new request has arrived, other jobs may overtake the old requests.
+ * The backlog still gets one of every BACKLOG_SHARE jobs, since some of its requesters may be waiting. */
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/base/list.h"
@@ -19,7 +26,8 @@
 #define REVIEW_NS (500 * CLOCK_NS_A_MS)
 #define REVIEW_NS_A_JOB (10 * CLOCK_NS_A_US)
 
-#define UNWANTED_NS (5 * CLOCK_NS_A_SECOND) /* a requester has so long to reconnect */
+/* A request is dropped once its inbox has had no subscriber for this long. The delay lets a requester reconnect. */
+#define UNWANTED_NS (5 * CLOCK_NS_A_SECOND)
 
 #define OUTAGE_NS (500 * CLOCK_NS_A_MS) /* a shorter time without workers leaves no backlog */
 #define BACKLOG_SHARE 10                /* the backlog gets at least one of so many turns */
@@ -115,7 +123,8 @@ static bool is_backlog(const struct work_queue *q, const struct job *job)
     return job->arrived_ns < q->backlog_until_ns && job->reply_len > 0 && job->ttl_ns == UINT64_MAX;
 }
 
-/* Workers return one by one, so each of them extends a backlog. A new owner does not know its workers at once. */
+/* Workers return one by one after an outage, so each new worker extends an existing backlog. The outage is measured
+ * from <owned_since_ns> at the earliest, because a new owner needs a moment to learn of the workers. */
 void jobs_note_new_worker(struct work_queue *q)
 {
     const struct job *oldest = q->waiting.oldest;
@@ -154,7 +163,8 @@ struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job)
     return job;
 }
 
-/* No request may expire because other jobs have passed it. */
+/* A request should not expire merely because other jobs have overtaken it. So for the backlog, max_wait counts from the
+ * last overtaking, up to a total of <longest_ns>. */
 uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job)
 {
     uint64_t wait_ns = (uint64_t)q->rule.max_wait_ns;
@@ -176,7 +186,9 @@ struct job *jobs_next_to_expire(struct work_queue *q)
 
 /* --- the order -------------------------------------------------------------------------------- */
 
-/* Such jobs come in runs that are in order, so the search begins at the previous one. */
+/* Inserts a job that is older than the newest one, such as a job from a former owner. These tend to come as a sorted
+ * series, so the search begins at the previous insertion. The cursors of the workers are reset, since the job may land
+ * in the part of the list that they skip. */
 static void insert_early(struct work_queue *q, struct job *job)
 {
     struct job *later = q->inserted != NULL && q->inserted->arrived_ns <= job->arrived_ns
@@ -293,6 +305,8 @@ struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags)
     uint64_t now_ns = queue_now_ns(q);
     struct job *job;
 
+    /* The clock stands still within a turn. Give each job a later time than the one before, so that a job that returns
+     * to the queue finds its old place. */
     if (after_ns <= q->last_arrived_ns)
         after_ns = q->last_arrived_ns + 1;
     q->last_arrived_ns = after_ns > now_ns ? after_ns : now_ns;
@@ -404,6 +418,7 @@ void jobs_review(struct work_queue *q)
 
 /* --- losses ----------------------------------------------------------------------------------- */
 
+/* Answers a request with an empty message that has the status 503 ("no responders") and the reason. */
 static void tell_requester(struct shard *home, struct account *account, struct bytes reply,
                            enum loss reason)
 {

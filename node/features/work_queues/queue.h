@@ -1,7 +1,7 @@
-/* queue: the structures that the files of this folder share.
+/* queue: the structures and functions that the files of this folder share. README.md defines the terms.
  *
  * Ownership  An account owns its queues. A queue owns its jobs, workers and nodes.
- * Threads    the home shard's. Fields marked "locked" are changed while the account is locked for writing, and any
+ * Threads    The home shard. Fields marked "locked" are changed while the account is locked for writing, and any
  *            shard reads them under that lock. */
 #ifndef NATTER_NODE_FEATURES_WORK_QUEUES_QUEUE_H
 #define NATTER_NODE_FEATURES_WORK_QUEUES_QUEUE_H
@@ -13,9 +13,10 @@
 
 /* The flags of a job. They cross routes. */
 enum {
-    JOB_CONFIRMED = 1, /* to its publisher, or by a former owner, so it may exceed max_pending */
-    JOB_REROUTED = 2,  /* a member without credit did not take it; only a worker gets it now */
-    JOB_HAS_INBOX = 4  /* the node that has sent it knows a subscriber of its reply subject */
+    /* Its publisher gets a confirmation, or a former owner has accepted it, so the job may exceed max_pending. */
+    JOB_CONFIRMED = 1,
+    JOB_REROUTED = 2, /* a member without credit did not take it; only a worker gets it now */
+    JOB_HAS_INBOX = 4 /* the node that has sent it knows a subscriber of its reply subject */
 };
 
 /* A client of this node, or another node, that waits until the owner has a job. */
@@ -29,27 +30,30 @@ struct job {
     struct job *older;
     struct job *newer;
     struct message_trace *trace; /* until the queue is next served; usually NULL */
-    struct job_worker *worker;   /* while it is in flight */
-    uint64_t arrived_ns;         /* at the first node with the rule; it orders the queue */
-    uint64_t sent_ns;            /* to its worker */
-    uint64_t ttl_ns;             /* from its header; UINT64_MAX: none */
-    uint64_t unwanted_ns;        /* since when its inbox has no subscriber; 0: it has one */
-    uint64_t worker_id;          /* arriving: the worker that the owner has chosen */
-    uint64_t digest;             /* in flight: of its reply subject */
-    struct job *next_alike;      /* in flight: a ring of the jobs with this digest */
+    struct job_worker *worker;   /* NULL unless the job is in flight */
+    /* When the job reached the first node that has the rule. The queue is sorted by this time. */
+    uint64_t arrived_ns;
+    uint64_t sent_ns;       /* when the job was given to its worker */
+    uint64_t ttl_ns;        /* the time to live, from JOB_TTL_HEADER; UINT64_MAX: none */
+    uint64_t unwanted_ns;   /* since when its inbox has no subscriber; 0: it has one */
+    uint64_t worker_id;     /* arriving: the worker that the owner has chosen */
+    uint64_t digest;        /* in flight: the hash of its reply subject */
+    struct job *next_alike; /* in flight: a ring of the jobs with this digest */
     struct job *previous_alike;
     struct job_sender sender;
-    uint64_t refused; /* the <bit> of each worker on another node that may not receive it */
-    uint32_t serial;  /* in flight: tells it from the others in that ring */
+    /* The remote workers that have no permission for this job, as a set of their <bit> numbers. */
+    uint64_t refused;
+    uint32_t serial; /* in flight: tells it from the others in that ring */
     uint32_t subject_len;
     uint32_t reply_len;
     uint32_t header_len;
     uint32_t size;  /* headers and payload; a large job drops them when its flight begins */
     bool is_marked; /* it may be the <cursor> of a worker */
     uint8_t flags;
-    uint8_t loss;       /* failed: enum loss */
-    uint8_t worker_bit; /* arriving: see <refused> */
-    char text[];        /* subject, the requester's reply subject, headers, payload */
+    uint8_t loss; /* in queue->failed: the reason, an enum loss */
+    /* Arriving: the bit to set in <refused> if the chosen worker may not receive the job. */
+    uint8_t worker_bit;
+    char text[]; /* subject, the requester's reply subject, headers, payload */
 };
 
 struct job_list {
@@ -63,13 +67,16 @@ struct worker_client {
     uint64_t cid;
     struct job_worker *workers; /* linked by <next_sibling> */
     uint64_t load;              /* the sum for its workers */
-    uint64_t in_flight;         /* the same */
-    bool is_pinged;             /* it has no room until it answers */
-    uint64_t unread_bytes;      /* of its jobs, at most */
+    uint64_t in_flight;         /* the sum for its workers */
+    bool is_pinged;             /* it gets no job until it has answered our PING */
+    /* An upper bound for the bytes of jobs that the client has not read yet. */
+    uint64_t unread_bytes;
     uint64_t largest_job_bytes;
-    /* It moves once it is idle, and gets no job after this time. 0: it stays. */
+    /* If this is not 0, the client must reconnect ("move"). The node closes it once it has no job in flight, and gives
+     * it no new job after this time. */
     uint64_t last_job_ns;
-    uint64_t close_ns; /* it has no room, and is in the account's <moving>; 0: no */
+    /* When to close the client. Until then it gets no job, and is in the account's list <moving>. 0: not planned. */
+    uint64_t close_ns;
     struct worker_client *older;
     struct worker_client *newer;
 };
@@ -90,13 +97,16 @@ struct job_worker {
     struct job_worker *older;        /* in queue->ready */
     struct job_worker *newer;
     bool is_ready;
-    struct job *cursor; /* it cannot take any job up to this one; NULL: unknown */
-    uint64_t id;        /* between its node and the owner; 0: the owner does not know it */
-    uint64_t taken;     /* jobs that the owner has sent for that id */
+    /* The worker accepts no job up to this one, so its search begins behind it. NULL: search from the start. */
+    struct job *cursor;
+    /* Names the worker in CREDIT, LEFT and jobs on routes. 0: the owner does not know the worker yet. */
+    uint64_t id;
+    uint64_t taken; /* jobs that the owner has sent for that id */
 
     struct queue_node *node; /* NULL: it is on this node */
-    uint64_t total;          /* with <node>: the credit; it has room while <taken> is less */
-    unsigned bit;            /* with <node>: see struct job */
+    /* Of a remote worker: its credit, as a running total. Its room is <total> minus <taken>. */
+    uint64_t total;
+    unsigned bit; /* of a remote worker: its bit in job.refused */
 
     uint64_t cid;
     unsigned shard;
@@ -121,15 +131,20 @@ enum queue_rank { RANK_STOPPING, RANK_DRAINING, RANK_UNREADY, RANK_READY };
 struct queue_node {
     struct queue_node *next; /* locked */
     uint64_t cid;            /* of its route */
+    /* breaks ties between nodes of equal rank: see score_of() */
     uint64_t score;
+    /* enum queue_rank */
     uint64_t rank;
+    /* NODE_ANNOUNCES and the other flags of that node's last NODE line. */
     uint64_t flags;
-    bool announces;           /* locked: the group, for its queue; or it has until a moment ago */
-    uint64_t last_stamp;      /* <arrived_ns> there of the last job from it */
-    uint64_t last_arrived_ns; /* the same here */
-    uint64_t unconfirmed;     /* jobs for it that no GOT has covered */
-    uint64_t got;             /* the same for the jobs from it */
-    uint64_t report_ns;       /* when to send GOT for these */
+    /* Locked: that node's interest in the group comes from its queue. This stays set a little longer than the flag in
+     * its NODE line: see settle_node(). */
+    bool announces;
+    uint64_t last_stamp;      /* <arrived_ns> of the last job from that node, on its clock */
+    uint64_t last_arrived_ns; /* the same time on this node's clock */
+    uint64_t unconfirmed; /* jobs sent to that node, which it has not yet acknowledged with GOT */
+    uint64_t got;         /* jobs received from that node, which we have not yet acknowledged */
+    uint64_t report_ns;   /* when to send GOT for these */
 };
 
 struct work_queue {
@@ -138,27 +153,33 @@ struct work_queue {
     struct work_queue *next;     /* locked */
     struct work_queue_rule rule; /* its strings are in <names> */
     char names[3][WORK_QUEUE_NAME_MAX + 1];
-    bool is_removed;    /* locked: by a reload. It stays until its last job has ended */
-    uint64_t retire_ns; /* a reload has removed its rule, which still holds until then; 0: no */
+    /* Locked: a reload has removed the rule. The queue stays until its last job has ended. */
+    bool is_removed;
+    /* A reload has removed the rule, but it still applies until this time: see must_keep(). Otherwise 0. */
+    uint64_t retire_ns;
     _Atomic bool is_dirty;
     uint64_t due_ns;
     struct work_queue_stats stats;
     uint64_t doubt_until_ns; /* until then, stats.perhaps_lost is a problem */
 
     struct job_list waiting;
-    struct job_list arriving;    /* from other nodes: see queue_owner_hand_over() */
-    struct job_list flying;      /* by <sent_ns> */
-    struct job_list failed;      /* lost while nothing could be published */
-    struct job *inserted;        /* where the last job was inserted out of order, or NULL */
-    uint64_t last_arrived_ns;    /* of the last new job; each has a time of its own */
-    uint64_t unserved_since_ns;  /* jobs wait at their owner without any worker; UINT64_MAX: no */
-    struct job *reviewed;        /* the next job of the current review, or NULL */
-    uint64_t review_ns;          /* the next review begins */
-    uint64_t advancing_until_ns; /* shortly after a job has last left for a worker or the owner */
-    uint64_t usual_work_ns;      /* a moving average of this node's workers */
+    struct job_list arriving; /* from other nodes: see queue_owner_hand_over() */
+    struct job_list flying;   /* the jobs in flight, sorted by <sent_ns> */
+    struct job_list failed;   /* lost jobs whose loss could not be published yet */
+    struct job *inserted;     /* where the last job was inserted out of order, or NULL */
+    uint64_t last_arrived_ns; /* of the last new job; each has a time of its own */
+    /* Since when jobs have waited without any worker; UINT64_MAX if none do. */
+    uint64_t unserved_since_ns;
+    struct job *reviewed; /* the next job of the current review, or NULL */
+    uint64_t review_ns;   /* when the next review begins */
+    /* Until then the queue counts as moving, because a job has recently left it. */
+    uint64_t advancing_until_ns;
+    /* The moving average of the time that this node's workers need for a job. */
+    uint64_t usual_work_ns;
     bool slows_publishers;
-    int pressure; /* at the owner: the flags that tell other nodes this and <refusal> */
-    _Atomic enum loss refusal;       /* for new jobs whose publisher waits for the result */
+    int pressure; /* at the owner: NODE_SLOWS and NODE_IS_FULL, for the other nodes */
+    /* Why new jobs are refused, or LOSS_NONE. Only publishers that wait for a confirmation learn it. */
+    _Atomic enum loss refusal;
     _Atomic bool is_owned_elsewhere; /* so such a publisher needs a receipt */
     uint32_t awaited_count;          /* waiting jobs with a sender */
     uint64_t skipped;                /* jobs that workers could not take, in this step */
@@ -168,14 +189,15 @@ struct work_queue {
 
     /* The backlog: see jobs_note_new_worker(). */
     uint64_t owned_since_ns;
-    uint64_t backlog_until_ns; /* its requests have arrived before this time */
+    uint64_t backlog_until_ns; /* requests that arrived before this time are the backlog */
     uint64_t last_request_ns;  /* when the newest request has arrived */
-    uint64_t passed_ns;        /* when a job has last passed it */
-    unsigned passes;           /* since it has last had its turn */
+    uint64_t passed_ns;        /* when a job has last overtaken the backlog */
+    unsigned passes;           /* jobs that have overtaken since the backlog was last served */
     struct job *past_backlog;  /* all older jobs belong to it; NULL: unknown */
 
-    struct table by_sub;                  /* locked: the workers of this node */
-    _Atomic(struct job_worker *) changed; /* locked: they have come or gone */
+    struct table by_sub; /* locked: the workers of this node */
+    /* Locked: the local workers that workers_take_changes() must enlist, update or dismiss. */
+    _Atomic(struct job_worker *) changed;
     struct table by_id;
     struct job_worker *workers;
     struct worker_list ready; /* they may have room, or credit to tell the owner */
@@ -183,9 +205,11 @@ struct work_queue {
 
     struct queue_node *nodes; /* locked */
     struct queue_node *owner; /* NULL: this node */
-    int told;                 /* the state that the other nodes know; -1: none */
-    bool announces;           /* the group, to other servers */
-    uint64_t settled_ns;  /* until then, the interest of other nodes may be that of their queues */
+    /* The state last sent in NODE lines, as rank * NODE_FLAGS + flags. -1: the queue is not shared. */
+    int told;
+    bool announces; /* this node sends interest in the group to other servers */
+    /* Until then job_offer() does nothing, since the queue of another node might be mistaken for a plain member. */
+    uint64_t settled_ns;
     uint64_t withdraw_ns; /* when to stop announcing the group; 0: not planned */
 };
 
@@ -194,11 +218,12 @@ struct work_node {
     struct work_account *first; /* the accounts that have had a rule */
     _Atomic bool has_work;      /* for the end of the home shard's turn */
     uint64_t due_ns;
-    uint64_t stopping_since_ns;                     /* only with <is_stopping> */
-    unsigned rank;                                  /* of this node, at the end of the last turn */
-    bool moves_workers;                             /* each when it is idle */
-    bool is_finishing;                              /* its workers get no more jobs */
-    bool has_sent_jobs;                             /* or receipts, since the last drain() */
+    uint64_t stopping_since_ns; /* only with <is_stopping> */
+    unsigned rank;              /* of this node, at the end of the last turn */
+    bool moves_workers;         /* the node drains, and closes each worker that is idle */
+    bool is_finishing;          /* its workers get no more jobs */
+    /* Jobs or receipts have been written to a route since the last call of drain_queues(). */
+    bool has_sent_jobs;
     bool is_stopping;                               /* it lets no job wait */
     bool (*_Atomic close_client)(struct client *c); /* see finish_client() in struct module */
     char problem[384];
@@ -206,7 +231,7 @@ struct work_node {
 
 #define REPLY_FILTER_SIZE 512
 
-/* Its state in an account. */
+/* The module's state in an account. Variables of this type are called <all>, for all queues of the account. */
 struct work_account {
     struct work_account *next;
     struct work_account **back;
@@ -228,14 +253,16 @@ struct work_account {
     } receipts;
     struct table receipts_by_id;
     bool has_link_changed; /* since receipts_expire() */
-    /* Jobs in flight by a part of their digest. Any shard sees here that a message is no response. */
+    /* A counting filter: the number of jobs in flight for each digest modulo REPLY_FILTER_SIZE. If the counter for a
+     * subject is 0, any shard knows that a message to it is no response, and need not ask the home shard. */
     _Atomic uint32_t reply_filter[REPLY_FILTER_SIZE];
     uint64_t digest_seed;
     uint32_t last_serial;
-    uint64_t last_id;     /* of a worker or a receipt */
-    struct random random; /* for reply subjects, which would reveal the state of the shard's */
-    uint64_t bytes;       /* of all jobs */
-    uint64_t charged;     /* to the account and the shard; freed jobs count until the turn ends */
+    uint64_t last_id; /* of a worker or a receipt */
+    /* Generates reply subjects. Workers see those, so the shard's own generator would reveal its state. */
+    struct random random;
+    uint64_t bytes;   /* of all jobs */
+    uint64_t charged; /* to the account and the shard; freed jobs count until the turn ends */
 };
 
 /* --- work_queues.c ---------------------------------------------------------------------------- */
@@ -250,7 +277,8 @@ static inline uint64_t queue_now_ns(const struct work_queue *q)
     return shard_view(q->intake.home).now_ns;
 }
 
-/* For tables: a number that is unique at the node behind this route, or with 0 at this node. */
+/* Returns the table hash of an id that is unique within one node. <link_cid> is the route to that node, or 0 for this
+ * node. */
 static inline uint32_t queue_hash(uint64_t number, uint64_t link_cid)
 {
     uint64_t key = number + (link_cid << 32);
@@ -258,13 +286,15 @@ static inline uint32_t queue_hash(uint64_t number, uint64_t link_cid)
     return bytes_hash(bytes_of((const char *)&key, sizeof key));
 }
 
-/* Any shard: the home shard looks at the queue at the end of its turn. */
+/* Makes the home shard serve the queue at the end of its turn. Any shard may call it. */
 void queue_mark_dirty(struct work_queue *q);
 
-/* The same, at the latest at <due_ns>. It holds until the home shard next looks at the queue. */
+/* Makes the home shard serve the queue at <due_ns> or earlier. Serving clears the deadline, so a caller that still
+ * needs it must set it again each time. */
 void queue_look_at(struct work_queue *q, uint64_t due_ns);
 
-/* Counts a little work. False if the step is over; the queue then gets another. */
+/* Counts one unit of work. Returns false if the step's budget is used up. The queue is then marked dirty, so the caller
+ * can stop and continue later. */
 bool queue_has_time(struct work_queue *q);
 
 /* Returns the queue whose pattern <fits> the subject, or NULL. Other shards lock the account first. */
@@ -297,15 +327,15 @@ struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes 
  * become the backlog. Their callers may have given up, so other jobs can pass them. */
 void jobs_note_new_worker(struct work_queue *q);
 
-/* <job> is the oldest that the worker accepts. Returns it, or the job that passes it. */
+/* <job> is the oldest job that the worker accepts. Returns that job, or a newer one that overtakes the backlog. */
 struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job);
 
 /* Returns the waiting job that max_wait ends first, or NULL; and the time of that end. */
 struct job *jobs_next_to_expire(struct work_queue *q);
 uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job);
 
-/* Counts a job without a queue as lost, and tells its requester. No batch may be in progress, for this and the next
- * two. */
+/* Counts a message that is in no queue as lost, and tells its requester. This function, job_lose() and job_release()
+ * publish, so do not call them while a batch is being delivered. */
 void job_refuse(struct shard *home, struct account *account, const struct event *e,
                 enum loss reason);
 
@@ -338,7 +368,8 @@ bool jobs_take(struct intake *intake, const struct event *e, struct message_trac
 /* If the queue has no worker, gives a waiting job to a member without credit, if there is one. */
 void job_offer(struct work_queue *q, struct job *job);
 
-/* About twice a second, and in steps: ends the jobs that nobody waits for, and offers the others. */
+/* Walks the waiting jobs about twice a second, over several steps if necessary. Drops those whose time to live has
+ * ended or whose requester has left, and calls job_offer() for the others. */
 void jobs_review(struct work_queue *q);
 
 /* Applies max_pending. Call it when the workers with room have got their jobs. */
@@ -356,7 +387,8 @@ bool jobs_are_at_limit(const struct work_queue *q);
 void receipts_answer(struct shard *home, struct account *account, struct job_sender sender,
                      enum loss loss);
 
-/* The same, once for each job. The job must not count in <awaited_count>. */
+/* Calls receipts_answer() for the job's sender, at most once. It does not update <awaited_count>, so first unlink a
+ * waiting job, or decrement that counter. */
 void job_confirm(struct work_queue *q, struct job *job, enum loss loss);
 
 /* The job was sent on this route with the number <id>. Its sender gets the answer of that node. */
@@ -366,7 +398,7 @@ void receipts_on_taken(struct work_account *all, uint64_t id, struct bytes words
 /* Gives up the receipts that are late, or whose route has closed. Returns when the next is due, or UINT64_MAX. */
 uint64_t receipts_expire(struct work_account *all, uint64_t now_ns);
 
-/* Answers nobody. */
+/* Frees all receipts without answering their senders. */
 void receipts_free(struct work_account *all);
 
 /* --- workers.c -------------------------------------------------------------------------------- */
@@ -374,7 +406,8 @@ void receipts_free(struct work_account *all);
 /* Returns a worker that is in no list, or NULL when out of memory. Any shard. */
 struct job_worker *worker_new(struct work_queue *q, struct bytes pattern, struct bytes sid);
 
-/* Adds it to q->workers, and removes it. It is then freed when its last job has ended. False when out of memory. */
+/* worker_enlist() adds the worker to q->workers, and returns false when out of memory. worker_dismiss() removes it. A
+ * dismissed worker is freed when its last job has ended, which may be at once. */
 bool worker_enlist(struct job_worker *w);
 void worker_dismiss(struct job_worker *w);
 
@@ -420,8 +453,13 @@ void workers_finish_client(struct client *c, bool (*close)(struct client *c));
 void workers_on_pong(struct client *c);
 enum loss workers_on_confirmed_job(struct shard *shard, struct note *note);
 
-/* A message to the reply subject of a job ends that job. So does a message in which the worker passes that reply
- * subject on. A client with workers ends only its own jobs, and any other with permissions only those of its user. */
+/* Watches a client's messages for responses. A job ends with a message to its reply subject, or when its worker
+ * delegates it by publishing a message with the same reply subject.
+ *
+ * A client that has had jobs can end only its own. Another client may respond for a worker, for example over a second
+ * connection. If that client has permissions, it can end only the jobs of workers with the same user.
+ *
+ * Returns true if the subject begins with JOB_REPLY_PREFIX. The broker then delivers the message to nobody. */
 bool workers_on_publish(struct client *c, const struct event *e);
 
 /* --- queue_owner.c ---------------------------------------------------------------------------- */
@@ -432,7 +470,8 @@ enum queue_rank queue_owner_rank(struct shard *home);
  * owner no credit. The queue is looked at again when that ends. */
 bool queue_owner_is_joining(struct work_queue *q);
 
-/* Whether this node leaves, and has jobs for another node that must first load the account from the operator. */
+/* Whether this node is leaving, and has found no new owner for its jobs yet. In operator mode, other nodes have the
+ * queue only once they have loaded the account. The flag NODE_SEEKS_OWNER asks them to do so. */
 bool queue_owner_is_sought(struct work_queue *q);
 
 /* Chooses the owner, announces or withdraws the group, and tells the other nodes of changes. */

@@ -1,5 +1,18 @@
-/* A queue in a cluster: its owner, the credit of workers, and jobs on routes. docs/internals/cluster-protocol.md
- * describes the lines. */
+/* queue_owner: shares a queue between the nodes of a cluster. queue.h describes the functions, which run on the home
+ * shard.
+ *
+ * There is no election. Each node takes the node with the highest rank as the owner, and among equals the one with the
+ * highest rendezvous hash (score). Only the owner "announces" the group, which means that it sends interest (RS+) for
+ * it. So servers without the rule send their jobs there, too. Besides jobs, nodes send these lines:
+ *
+ *     NODE rank flags   the sender has the rule, and is in this state
+ *     GONE              it no longer has the rule
+ *     CREDIT id total   the owner may send so many jobs in all to this worker
+ *     LEFT id           this worker has left
+ *     GOT count         so many more jobs have arrived; it only serves to count jobs that are perhaps lost
+ *     TAKEN receipt     the owner has a job whose publisher waits: see receipts.c
+ *
+ * docs/internals/cluster-protocol.md has the details. */
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
@@ -14,7 +27,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A former owner announces the group for so long after the new one. Third servers learn of both on different routes. */
+/* A former owner still announces the group for this long after the new owner has begun to. Other servers learn of the
+ * two changes over different routes, and would drop jobs if they saw the withdrawal first. */
 #define OVERLAP_NS (250 * CLOCK_NS_A_MS)
 
 /* A new node waits at most so long for its routes before its workers take jobs. */
@@ -35,9 +49,10 @@
 /* One GOT covers the jobs of so much time. */
 #define REPORT_NS (100 * CLOCK_NS_A_MS)
 
-/* Jobs that are perhaps lost are a problem for so long. */
+/* Monitoring reports a problem for this long after jobs were perhaps lost. */
 #define DOUBT_NS (600 * CLOCK_NS_A_SECOND)
 
+/* The flags of a NODE line. NODE_FLAGS is no flag, but the bound of their sum. */
 enum {
     NODE_ANNOUNCES = 1,
     NODE_HAS_WORKERS = 2,
@@ -167,7 +182,8 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
     return true;
 }
 
-/* A node that stops does not wait, so that the other one counts no job as perhaps lost. */
+/* Acknowledges received jobs with GOT, once in REPORT_NS. A node that stops does so at once, or the sender would count
+ * these jobs as perhaps lost when the route closes. */
 static void report_jobs(struct work_queue *q, struct queue_node *from)
 {
     if (from->got == 0)
@@ -204,7 +220,8 @@ bool queue_owner_is_joining(struct work_queue *q)
     return true;
 }
 
-/* All queues of a group have one owner, which so knows all jobs of a service with several subjects. */
+/* The score leaves out the subject, so all queues of a group have the same owner. That node then knows the whole load
+ * of a client that serves several subjects. */
 static uint64_t score_of(const struct work_queue *q, const char *server_id)
 {
     uint64_t key = bytes_digest(bytes_of_str(q->stats.account), 0);
@@ -220,7 +237,7 @@ static bool is_shared(const struct work_queue *q)
            route_permissions_import(q->intake.home, q->intake.account, q->intake.pattern);
 }
 
-/* The bits mean other workers from now on. */
+/* Clears <refused> in all waiting jobs. Call it when its bits may stand for other workers than before. */
 static void forget_refusals(struct work_queue *q)
 {
     for (struct job *job = q->has_refusals ? q->waiting.oldest : NULL; job != NULL;
@@ -229,8 +246,8 @@ static void forget_refusals(struct work_queue *q)
     q->has_refusals = false;
 }
 
-/* The workers get new ids, so their totals begin at 0. The jobs that this node has accepted as the owner need not
- * fit into max_pending again. */
+/* <owner> is NULL for this node. The local workers get new ids, so their credit at the new owner counts from 0. Jobs
+ * that this node has accepted as the owner become JOB_CONFIRMED, so they may exceed max_pending there. */
 static void set_owner(struct work_queue *q, struct queue_node *owner)
 {
     for (struct job_worker *w = q->workers; w != NULL; w = w->next) {
@@ -246,7 +263,8 @@ static void set_owner(struct work_queue *q, struct queue_node *owner)
     q->owned_since_ns = queue_now_ns(q);
 }
 
-/* Changes something that plans depend on. */
+/* Locks the account for writing, and invalidates the broker's cached lists of receivers (plans). Call it before
+ * changing anything that stands_in_for() reads. The caller unlocks. */
 static void lock_plans(struct work_queue *q)
 {
     account_lock_write(q->owned_by->lock);
@@ -275,7 +293,9 @@ static void drop_node(struct work_queue *q, struct queue_node **at)
     free(node);
 }
 
-/* The node's RS- follows its NODE line. A job that went there in between could arrive after that node has stopped. */
+/* Clears node->announces, but only SETTLING_NS after the node has cleared the flag, because its RS- comes later than
+ * its NODE line. In between, its interest would look like a plain member. A job that we sent to that member could
+ * arrive after the node has stopped. */
 static void settle_node(struct work_queue *q, struct queue_node *node)
 {
     if (!node->announces || (node->flags & NODE_ANNOUNCES) != 0)
@@ -289,7 +309,8 @@ static void settle_node(struct work_queue *q, struct queue_node *node)
     account_lock_write_end(q->owned_by->lock);
 }
 
-/* A job only moves on to a node with a higher rank or score, so it does not circle. */
+/* Drops the nodes that are gone, and chooses the owner. <rank> is this node's. A job only moves on to a node with a
+ * higher rank or score, so it does not circle. A node that stops never chooses another one that stops. */
 static void choose_owner(struct work_queue *q, uint64_t rank)
 {
     uint64_t score =
@@ -319,7 +340,9 @@ static void choose_owner(struct work_queue *q, uint64_t rank)
     q->stats.is_owner = owner == NULL;
 }
 
-/* Other nodes than the owner announce the group as long as the owner does not, and pass the jobs on. */
+/* Whether this node must announce the group; <announces> says whether it does now. Some node must always do so, or
+ * servers without the rule would drop jobs. So the other nodes stand in until OVERLAP_NS after the owner has begun. A
+ * node that stops never begins to announce, and only continues while it has an owner to pass jobs to. */
 static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
 {
     uint64_t now_ns = queue_now_ns(q);
@@ -486,6 +509,8 @@ static enum status on_node(struct work_queue *q, struct link *link, const uint64
     return STATUS_OK;
 }
 
+/* Handles CREDIT, whose <numbers> are the worker's id and total. The first such line creates the worker, with the
+ * lowest free bit of job.refused. Beyond 64 remote workers, bits are shared. */
 static enum status on_credit(struct work_queue *q, struct queue_node *node,
                              const uint64_t numbers[2], struct bytes words)
 {
@@ -574,9 +599,11 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
     return STATUS_OK;
 }
 
+/* The positions of the numbers that send_job() writes. */
 enum { JOB_WORKER, JOB_BIT, JOB_REFUSED, JOB_STAMP, JOB_AGE, JOB_FLAGS, JOB_NUMBERS };
 
-/* Returns the job's time on this node's clock. Its way here takes a varying time, which must not change the order. */
+/* Converts the job's age to an arrival time on this node's clock. The network's delay varies, which could swap two jobs
+ * of one sender. So a job with a later stamp than the previous one also gets a later time here. */
 static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
                            const uint64_t numbers[JOB_NUMBERS])
 {
@@ -623,7 +650,8 @@ void queue_owner_hand_over(struct work_queue *q)
                 queue_look_at(q, now_ns + ROUTE_RETRY_NS);
                 return;
             }
-            /* The requesters behind it may have given up meanwhile. To wait for them would keep the delay for ever. */
+            /* The wait was in vain, and the requesters of the jobs behind this one may have given up meanwhile. If we
+             * waited for each of them, too, the queue would never catch up. */
             may_wait = false;
         }
         QUEUE_REMOVE(&q->arriving, job);
@@ -634,6 +662,8 @@ void queue_owner_hand_over(struct work_queue *q)
     }
 }
 
+/* A job for an unknown worker, or from a node that is no longer our owner, was sent on stale credit. It goes into the
+ * queue, and LEFT cancels that credit. */
 static void receive_job(struct work_queue *q, struct link *link, struct job *job,
                         const uint64_t numbers[JOB_NUMBERS])
 {

@@ -31,7 +31,9 @@ static const struct page_field fields[] = {
 struct queuez {
     struct page *page;
     const char *account; /* "": all; NULL: the first ones, for /varz */
-    unsigned counts[2];  /* without and with waiting jobs; each has VARZ_QUEUES_MAX */
+    /* The queues seen so far without [0] and with [1] waiting jobs. /varz lists VARZ_QUEUES_MAX of each kind, so empty
+     * queues cannot crowd out the others. */
+    unsigned counts[2];
 };
 
 static void put_queue(const struct work_queue_stats *stats, void *arg)

@@ -1,5 +1,13 @@
-/* Receipts tell the publisher of a posted job that the owner has it: see queue.h. They belong to the account, since a
- * reload can remove the queue meanwhile. */
+/* receipts: tell a publisher that the owner of the queue has its job. An HTTP POST is answered only then.
+ *
+ *     publisher --POST--> node A --job with the receipt number 7--> owner
+ *               <--204---        <------------ TAKEN 7 -----------
+ *
+ * Node A keeps a struct receipt meanwhile. A node that passes the job on does the same, so the answer retraces the
+ * job's way. If the route closes or the answer is late, the sender gets LOSS_UNCONFIRMED.
+ *
+ * Receipts belong to the account, since a reload can remove the queue meanwhile. queue.h describes the functions, which
+ * run on the home shard. */
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "node/broker/api/protocol.h"
@@ -80,7 +88,8 @@ void receipts_on_taken(struct work_account *all, uint64_t id, struct bytes words
     struct bytes reason;
 
     if (bytes_take_word(&words, &reason) && (loss = loss_find(reason)) == LOSS_NONE)
-        loss = LOSS_UNCONFIRMED; /* a reason of a later version */
+        /* A newer version of natter has sent a reason that we do not know. */
+        loss = LOSS_UNCONFIRMED;
     if (r != NULL)
         end_receipt(all, r, loss);
 }

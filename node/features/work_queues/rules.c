@@ -32,7 +32,7 @@ static void read_name(struct auth_reading *r, const struct conf_value *value,
     }
 }
 
-/* <limit> describes <minutes_max>. */
+/* Reads a duration of at most <minutes_max>. <limit> names that maximum in the error message. */
 static int64_t read_time(struct auth_reading *r, const struct conf_value *value, int minutes_max,
                          const char *limit)
 {

@@ -12,7 +12,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ADVANCING_NS (100 * CLOCK_NS_A_MS) /* a slower queue gains nothing from pauses */
+/* Publishers are slowed down only if a job has left the queue within this time. Short pauses would not help a slower
+ * queue. */
+#define ADVANCING_NS (100 * CLOCK_NS_A_MS)
 #define RETIRE_NS CLOCK_NS_A_SECOND
 #define UNSERVED_NS (30 * CLOCK_NS_A_SECOND) /* until jobs without any worker are a problem */
 
@@ -41,7 +43,9 @@ struct work_queue *queue_find(struct account *account, struct bytes subject, str
     return q;
 }
 
-/* Members without credit get jobs only while there is no worker. The queue of another node is no member. */
+/* Whether the broker must skip a member of the group, so that the queue gets the message. While there are workers, it
+ * skips all members. Otherwise members without credit get the messages directly. But the interest behind the route
+ * <link_cid> may only be that node's queue, which is skipped, too. */
 static bool stands_in_for(const struct intake *intake, uint64_t link_cid)
 {
     const struct work_queue *q = (const struct work_queue *)intake;
@@ -65,7 +69,8 @@ static void free_jobs(struct work_queue *q, struct job_list *list)
     }
 }
 
-/* Its subscriptions have ended. It sends nothing, since the shards may be gone. */
+/* The queue's subscriptions must have ended. Nothing may be sent here, since the shards may be gone. Clearing <owner>
+ * prevents LEFT lines, and setting <is_dirty> makes queue_mark_dirty() do nothing. */
 static void free_queue(struct work_queue *q)
 {
     q->owner = NULL;
@@ -161,8 +166,9 @@ static bool apply_rule(struct work_account *all, const struct work_queue_rule *r
     return true;
 }
 
-/* An owner that loses its rule first lets another node take over, since jobs are still on their way to it. A new rule
- * for the group takes these itself. */
+/* Whether the queue stays after a reload. If its rule is gone, other servers may still be sending jobs to this node. A
+ * queue that they know of therefore stays for RETIRE_NS, while another node takes over. That is unnecessary if a new
+ * rule for the same group overlaps the old one, because the new queue takes those jobs. */
 static bool must_keep(struct work_queue *q, const struct work_queue_option *option)
 {
     uint64_t now_ns = queue_now_ns(q);
@@ -248,6 +254,7 @@ static bool has_jobs(const struct work_queue *q)
            q->failed.oldest != NULL;
 }
 
+/* Tells the broker whether it may free an account that has no connections. */
 static enum account_use find_use(const void *state)
 {
     const struct work_account *all = state;
@@ -321,7 +328,8 @@ static void end_old_jobs(struct work_queue *q)
     }
 }
 
-/* Empties a queue that this node does not keep. */
+/* Empties a queue whose jobs cannot stay here. They go to the owner if that is another node, or else to the plain queue
+ * group if the rule was removed. Otherwise the node is stopping, and they are lost. */
 static void pass_on(struct work_queue *q)
 {
     struct shard *home = q->intake.home;
@@ -346,6 +354,9 @@ static void pass_on(struct work_queue *q)
     }
 }
 
+/* Does all pending work of a queue, and sets the time of its next visit. The order matters. Old jobs expire before the
+ * dispatch, so no worker gets one. max_pending applies after it, so only jobs that must wait count. Publishers get
+ * their confirmation after that, when their jobs are known to fit. */
 static void serve_queue(struct work_queue *q)
 {
     uint64_t depth;
@@ -363,7 +374,8 @@ static void serve_queue(struct work_queue *q)
     queue_owner_hand_over(q);
     end_old_jobs(q);
     depth = q->stats.depth;
-    if (!shard_count_work(q->intake.home, 0)) /* otherwise expired jobs may be left */
+    /* If the step's budget is used up, end_old_jobs() may have left expired jobs, which no worker must get. */
+    if (!shard_count_work(q->intake.home, 0))
         workers_dispatch(q);
     else
         queue_mark_dirty(q);
@@ -390,7 +402,8 @@ static void serve_queue(struct work_queue *q)
         queue_look_at(q, q->flying.oldest->sent_ns + (uint64_t)q->rule.max_work_ns);
 }
 
-/* Each queue has a step of its own, which its account pays for. */
+/* Serves the queues that are dirty or due, or all with <is_for_all>. Each gets its own budget of work (a step), which
+ * is charged to the account. */
 static void serve_account(struct work_account *all, uint64_t now_ns, bool is_for_all)
 {
     struct shard *home = all->home;
@@ -461,7 +474,10 @@ static bool is_last_node(const struct shard *home)
     return link == NULL;
 }
 
-/* The workers of the last node have nowhere to go, so they get jobs until the end. */
+/* The broker calls this repeatedly in each stage of a shutdown, until it returns true. Before DRAIN_NODE, we wait for
+ * the jobs in flight, and close idle workers so that they reconnect to other nodes. In DRAIN_NODE, we wait until the
+ * waiting jobs have gone to a new owner. The workers of the cluster's last node have nowhere to go, so they get jobs
+ * until the end. */
 static bool drain_queues(struct shard *home, enum drain_stage stage)
 {
     struct work_node *work = module_state(home, work_queues_slot);
@@ -483,7 +499,8 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
         }
     }
     serve_queues(home);
-    /* The node must flush its routes after the last job. With lanes, the other node may not read the rest. */
+    /* If jobs were just sent, ask for another call, so that the node flushes its routes before it closes them. With
+     * several connections to a node (lanes), that node might otherwise not read the rest. */
     is_done = stage != DRAIN_NODE || !work->has_sent_jobs;
     work->has_sent_jobs = false;
     for (struct work_account *all = work->first; all != NULL; all = all->next) {

@@ -1,6 +1,10 @@
 /* work_queues: the jobs of a queue group wait until a worker has room. README.md explains the design.
  *
- * Threads   the home shard's. */
+ * The broker calls the feature through work_queues_module, at the end of work_queues.c. That file creates and removes
+ * queues as the configuration changes. Most callbacks only record a change and mark the queue dirty. serve_queue() then
+ * does the work at the end of the home shard's turn.
+ *
+ * Threads    The home shard. */
 #ifndef NATTER_NODE_FEATURES_WORK_QUEUES_WORK_QUEUES_H
 #define NATTER_NODE_FEATURES_WORK_QUEUES_WORK_QUEUES_H
 

@@ -1,4 +1,16 @@
-/* The workers of a queue, and their jobs in flight: see queue.h. */
+/* workers: the workers of a queue, and their jobs in flight. queue.h describes the public functions.
+ *
+ * The queue lives on the home shard, but a worker's connection can be on any shard. They talk through notes:
+ *
+ *     home shard                                             the client's shard
+ *     workers_dispatch(), begin_flight()  -- NOTE_JOB -->    deliver_job()
+ *     finish_job()                     <-- NOTE_RESPONSE --  workers_on_publish()
+ *     take_back()                      <-- NOTE_RETURNED --  deliver_job() has failed
+ *
+ * A response is an ordinary message to the job's reply subject. It is recognised by the hash (digest) of that subject.
+ * Several jobs can have the same reply subject. Those are "alike", and their serial numbers tell them apart.
+ *
+ * To "move" a client means to close it between two jobs, so that it reconnects, for example when the node drains. */
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/minmax.h"
@@ -14,13 +26,13 @@
 /* How often a queue looks whether its account is still throttled. */
 #define REST_NS (4 * CLOCK_NS_A_MS)
 
-/* A client is moved so long after its last job. It may send further responses, or events about that job. */
+/* A client that must move is closed this long after its last job, since it may still send messages about that job. */
 #define QUIET_NS (250 * CLOCK_NS_A_MS)
 
-/* A client that must move still gets jobs for so long. Otherwise one long job would stop all its subjects. */
+/* A busy client that must move still gets jobs for this long. Otherwise one long job would idle all its workers. */
 #define MOVING_NS (30 * CLOCK_NS_A_SECOND)
 
-/* Each job compares so many workers at most. */
+/* choose_worker() compares at most this many workers for one job. */
 #define CHOICES_MAX 128
 
 /* Added to the load of the workers at a draining node, so that they come last. */
@@ -177,7 +189,8 @@ static struct job_worker *add_worker(struct work_queue *q, struct subscription *
     return NULL;
 }
 
-/* Returns whether <sub> is a worker now. */
+/* Records that <sub> has joined or left the group. This runs on any shard, so it leaves the rest to
+ * workers_take_changes() on the home shard. Returns whether <sub> is a worker now. */
 static bool note_worker(struct work_queue *q, struct subscription *sub, bool is_added)
 {
     struct job_worker *w = table_find(&q->by_sub, queue_hash((uintptr_t)sub, 0), has_sub, sub);
@@ -195,7 +208,8 @@ static bool note_worker(struct work_queue *q, struct subscription *sub, bool is_
     return is_added;
 }
 
-/* A worker is hidden, unless it also receives other subjects than those of its queue. */
+/* Returns true to hide the subscription from other servers, which must send their jobs to the queue instead. A wider
+ * subscription stays visible: with a rule for "jobs.a", a worker on "jobs.*" still needs "jobs.b". */
 bool workers_on_member(void *state, struct subscription *sub, bool is_added)
 {
     const struct work_account *all = state;
@@ -211,7 +225,7 @@ bool workers_on_member(void *state, struct subscription *sub, bool is_added)
     return is_covered;
 }
 
-/* The account is locked. */
+/* Refreshes what the worker has cached about its client. The account must be locked. */
 static void look_at_client(struct job_worker *w)
 {
     w->is_stopped |= w->sub == NULL;
@@ -252,22 +266,25 @@ void workers_take_changes(struct work_queue *q)
 
 /* --- notes between the home shard and a worker's shard ---------------------------------------- */
 
-/* <id> is the digest of the job, and <detail> its serial. A job that returns brings its payload back. */
+/* In a note about a job, <id> is its digest and <detail> its serial. A job that returns brings its payload back. */
 enum note_kind {
     NOTE_JOB,
     NOTE_RESPONSE, /* from a client that has had a job */
-    NOTE_OTHER_RESPONSE, /* only from a user with permissions: with <cid>, and client_user_hash() as <detail> */
+    /* From any other client. <cid> is set only if it has permissions, and <detail> is its client_user_hash(). */
+    NOTE_OTHER_RESPONSE,
     NOTE_CONFIRMED, /* a new job; <detail> is the loss that its publisher was told */
     NOTE_RECEIPT,   /* the answer to that, if it has a <cid>; <detail> is the loss */
     NOTE_PING,
     NOTE_PONG,
     NOTE_RETURNED, /* the job was not delivered: the subscription has ended, moved or changed */
     NOTE_CLOSING,  /* the same, because its client is closing */
-    /* A client has left. The second note follows the last job for it, so the third follows the last that returns. */
+    /* A client has disconnected. Jobs may still be on their way to it, and those must return to the queue instead of
+     * counting as lost. So its shard sends NOTE_LEFT, the home shard answers NOTE_FENCE, and the shard answers
+     * NOTE_GONE. Notes keep their order, so by then all undelivered jobs are back. */
     NOTE_LEFT,
     NOTE_FENCE,
     NOTE_GONE,
-    /* A client must move. The answer follows the end of its last job. */
+    /* A client must move. Its shard sends NOTE_FINISHING, and gets NOTE_FINISHED when its last job has ended. */
     NOTE_FINISHING,
     NOTE_FINISHED,
     NOTE_STAYS /* its move was cancelled */
@@ -335,6 +352,8 @@ bool workers_on_publish(struct client *c, const struct event *e)
     return bytes_start_with(e->subject, bytes_of_str(JOB_REPLY_PREFIX));
 }
 
+/* Takes the job of a publisher that waits for the result, on that publisher's shard. Only if another node owns the
+ * queue must the publisher wait for a receipt. Otherwise note->cid is cleared, and the returned value is final. */
 enum loss workers_on_confirmed_job(struct shard *shard, struct note *note)
 {
     struct account_lock *lock = account_view(note->account).lock;
@@ -456,7 +475,7 @@ static struct job *find_oldest_alike(const struct work_account *all, uint64_t di
     return table_find(&all->flying, (uint32_t)digest, has_digest, &digest);
 }
 
-/* False when out of memory. */
+/* Registers a job under the digest of <reply>, so that its response can find it. False when out of memory. */
 static bool watch_reply(struct work_account *all, struct job *job, struct bytes reply)
 {
     struct job *oldest;
@@ -494,7 +513,8 @@ static void await_pong(struct job_worker *w)
     tell_client(w->queue->owned_by, w->cid, NOTE_PING);
 }
 
-/* Jobs must not make a worker a slow consumer. Its PONG shows that it has read them. */
+/* Many large jobs at once could overflow the client's output, and get it closed as a slow consumer. So when half of the
+ * connection's max_pending may be unread, send a PING, and give it no more jobs until the PONG. */
 static void limit_unread(struct job_worker *w, uint64_t job_bytes)
 {
     struct worker_client *c = w->client;
@@ -545,7 +565,8 @@ static void begin_flight(struct job_worker *w, struct job *job, struct event e,
     limit_unread(w, e.subject.len + e.reply.len + e.payload.len);
 }
 
-/* In an overloaded queue, each job would otherwise start just before its requester gives up, and so in vain. */
+/* Whether the job's time to live will probably end before a worker can respond. Without this check, an overloaded queue
+ * would start each job just before its requester gives up, and all work would be wasted. */
 static bool is_too_late(const struct work_queue *q, const struct job *job)
 {
     uint64_t work_ns = job->reply_len == 0 ? 0 : q->usual_work_ns + q->usual_work_ns / 4;
@@ -645,7 +666,8 @@ static void finish_job(struct job *job)
     worker_end_flight(job);
 }
 
-/* Takes a new job, or one that returns after its flight has ended. */
+/* Queues the job of NOTE_CONFIRMED, or an undelivered job that has timed out before it came back. With a <loss>, the
+ * job was refused already, and only waits in <failed> until the loss can be published. */
 static void add_job(struct shard *home, const struct note *note, enum loss loss)
 {
     struct work_queue *q =
@@ -670,6 +692,7 @@ static void add_job(struct shard *home, const struct note *note, enum loss loss)
     }
 }
 
+/* Returns an undelivered job to its place in the queue. The payload comes from the note: see KEPT_PAYLOAD_MAX. */
 static void take_back(struct job *job, const struct note *note)
 {
     struct job_worker *w = job->worker;
@@ -688,7 +711,8 @@ static void take_back(struct job *job, const struct note *note)
     }
 }
 
-/* A worker that this node had to close in the middle of a job responds through its next node. */
+/* Ends the jobs in flight of a client that has disconnected. They count as lost, unless this node is draining: a worker
+ * that it had to close can still respond through its next node. */
 static void abandon_jobs(const struct work_account *all, uint64_t cid)
 {
     for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
@@ -756,7 +780,8 @@ void workers_on_note(struct shard *shard, const struct note *note)
 
 /* --- choosing --------------------------------------------------------------------------------- */
 
-/* Returns the oldest job that the worker accepts, or NULL. It looks at each other job only once. */
+/* Returns the oldest job that the worker accepts, or NULL. The cursor remembers the jobs that it has skipped, so that
+ * the next search does not check them again. */
 static struct job *find_job(struct job_worker *w)
 {
     struct work_queue *q = w->queue;
@@ -818,7 +843,7 @@ static struct job_worker *choose_worker(struct work_queue *q)
             least = load;
         }
     }
-    /* The next job looks at those that this one has not reached. */
+    /* If the search has stopped at CHOICES_MAX, rotate the list, so that the next job compares the other workers. */
     for (struct job_worker *seen; w != NULL && least > 0 && (seen = q->ready.oldest) != w;) {
         QUEUE_REMOVE(&q->ready, seen);
         QUEUE_ADD(&q->ready, seen);
@@ -858,6 +883,7 @@ void workers_dispatch(struct work_queue *q)
             break;
         }
     }
+    /* Each dispatched job pays for some skipping. The rest is charged to the account, which may get throttled. */
     if (q->owner == NULL && q->has_marks && q->skipped > ordinary_skips)
         shard_charge_search(q->intake.home, q->skipped - ordinary_skips);
     q->skipped = 0;
