@@ -10,8 +10,9 @@
 
 /* Closes a holder on another shard, or announces a claim to other nodes. */
 struct client_id_task {
-    struct task task;               /* first */
-    struct client_id_claim *closed; /* under the lock; NULL: it was released */
+    struct task task; /* first */
+    /* The claim whose owner is to be closed, or NULL if it was released meanwhile. The table's lock guards it. */
+    struct client_id_claim *closed;
     struct client_id_claim announced;
 };
 
@@ -64,7 +65,7 @@ static uint64_t identify_user(const struct user *user)
     return bytes_digest(bytes_of((const char *)digest, sizeof digest), 0);
 }
 
-/* Clients can compute keys, so the table needs the hash with the secret. */
+/* A client could choose ids whose keys collide in the table. bytes_hash() prevents that with its secret seed. */
 static uint32_t hash_of(const struct client_id_claim *claim)
 {
     return bytes_hash(bytes_of((const char *)claim->key, sizeof claim->key));
@@ -121,8 +122,8 @@ static struct client_id_task *new_task(void (*done)(struct task *task, struct sh
     return t;
 }
 
-/* Ends the lock, and closes the holder of <old>, which has left the table or is NULL. If memory runs out, a holder on
- * another shard stays connected. */
+/* Unlocks the table, and closes the owner of the claim <old>. That claim has been removed from the table, or is NULL.
+ * If memory runs out, an owner on another shard stays connected. */
 static void unlock_and_close(struct shard *shard, struct client_id_claim *old, uint64_t new_user)
 {
     struct client_id_task *t = NULL;
@@ -205,7 +206,8 @@ enum status client_ids_on_line(struct link *link, struct bytes words)
                                                            link_view(link).info->server_id) > 0)) {
         claim = *own;
         account_lock_write_end(&ids->lock);
-        send_claim(link, &claim); /* the route may be newer than that claim */
+        /* Our claim is newer. The other node may have missed it, if there was no route at the time. */
+        send_claim(link, &claim);
         return STATUS_OK;
     }
     if (own != NULL)

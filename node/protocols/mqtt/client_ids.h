@@ -1,14 +1,17 @@
 /* client_ids: lets only the newest connection keep a client id, in the whole cluster [MQTT-3.1.4-2].
  *
  *     client's shard                         home shard                      each node with "client_ids" in its INFO
- *     replaces this node's holder  --task->  CLAIM key stamp user  --------> closes its holder if that is older,
- *                                                             <------------- or else answers with the holder's CLAIM
+ *     replaces this node's owner   --task->  CLAIM key stamp user  --------> closes its owner if that is older,
+ *                                                             <------------- or else answers with the owner's CLAIM
+ *
+ * The owner of an id is the connection that has claimed it last. mqtt_connect.c claims ids, and mqtt_will.c releases
+ * them.
  *
  * The key is a hash of the account and the id. For the user of a token it also covers the person,
  * so people cannot end each other's connections. The stamp is the wall clock, but higher than each stamp that the node
  * has seen. So a claim wins against all that its node knows of, whatever the clocks say. Server ids break ties.
  *
- * Nobody waits for other nodes. A new route gets all claims, as far as they fit into half of its output.
+ * CONNACK does not wait for other nodes. A new route gets all claims, as far as they fit into half of its output.
  *
  * Ownership  The caller embeds the claim, and releases it before it frees the client.
  * Threads    The client's shard; the home shard for lines. All shards share one table, under its lock.
@@ -41,11 +44,12 @@ void client_ids_link_opened(struct link *link);
 struct client_id_claim {
     uint8_t key[CLIENT_ID_KEY_BYTES];
     uint64_t stamp;                /* 0: it is not in the table */
-    uint64_t user;                 /* a hash of its identity */
-    bool is_replaced;              /* by a newer connection of the same user */
+    uint64_t user;                 /* a hash of the user's origin and name */
+    bool is_replaced;              /* a newer connection of the same user has taken the id */
     struct client *holder;         /* NULL: it was never made, or has been released */
-    struct client_id_task *closer; /* on its way to the holder's shard; or NULL */
-    /* Of a holder that has closed, and is held: it fires when the id is lost. */
+    struct client_id_task *closer; /* the task that is on its way to close the owner, or NULL */
+    /* The timer of the will, if the owner has disconnected and its will is delayed. Otherwise NULL. When another
+     * connection takes the id, we fire this timer instead of closing the owner. */
     struct timer *alarm;
 };
 
@@ -53,12 +57,12 @@ struct client_id_claim {
  * previous holder closes with STATUS_DUPLICATE_CLIENT_ID: at once on this shard, and soon elsewhere. Returns false,
  * without a change, if memory runs out.
  *
- * If <age_ns> is not 0, the claim loses against those of other nodes within that time: the device may have given up
- * this connection, and made another one. */
+ * <age_ns> is how long the CONNECT may have lain unread while the node hung. The claim is backdated by that much. The
+ * device may have given up and connected to another node meanwhile, and that connection must win. */
 bool client_ids_claim(struct client *c, struct client_id_claim *claim, struct bytes id,
                       uint64_t age_ns);
 
-/* See struct protocol. The client's name is its id. */
+/* Whether a login as <user> would replace a connection at this node. The client's name is its client id. */
 bool client_ids_takes_over(struct client *c, const struct user *user);
 
 /* Whether the client has claimed its id, and no newer connection has taken it. */

@@ -1,4 +1,4 @@
-/* mqtt_client: the state of a client of the MQTT port.
+/* mqtt_client: the state of an MQTT client, and the functions that handle its packets. README.md defines the terms.
  *
  * Its client id is also its name, so the log, monitoring and traces show it.
  *
@@ -29,12 +29,12 @@ struct mqtt_client {
     struct buffer *delayed_acks; /* see mqtt_send_delayed_acks(); or NULL */
     /* The packet ids of QoS 2 that await PUBREL. Most devices have only one at a time, and need no bitmap. */
     uint8_t *unreleased_bits;
-    uint16_t unreleased_id;               /* 0: none */
-    uint16_t keep_alive_s;                /* 0: none */
-    uint32_t ranks_given;                 /* to its subscriptions: see struct message_format */
+    uint16_t unreleased_id; /* 0: none */
+    uint16_t keep_alive_s;  /* 0: none */
+    uint32_t ranks_given;   /* numbers its subscriptions: see rank_of() in mqtt_subscribe.c */
     struct mqtt_subscribing *subscribing; /* an unfinished (UN)SUBSCRIBE, or NULL */
-    uint32_t packet_bytes_max;            /* that it takes; UINT32_MAX: no limit */
-    bool is_bridge; /* its filters have "no local" and "retain as published" */
+    uint32_t packet_bytes_max; /* the largest packet that it accepts; UINT32_MAX: no limit */
+    bool is_bridge;            /* its filters have "no local" and "retain as published" */
     /* Of a PUBLISH that is too large: the bytes that are still to come, and what its acknowledgement needs. */
     uint32_t skipped_bytes;
     uint16_t skipped_id;
@@ -100,8 +100,9 @@ bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect);
 /* Call it before each input of a client that has a will. */
 void mqtt_will_note_input(struct mqtt_client *m);
 
-/* Call it before a retained message, and client_backdate() with 0 afterwards. A status that has waited at a hung node
- * is backdated like the will. */
+/* Call it before publishing a retained message, and call client_backdate() with 0 afterwards. If the message is a
+ * status that has lain unread while the node hung, it is backdated. Then it cannot replace a newer status that the
+ * device has published through another node. */
 void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic);
 
 /* Forgets the will, if there is one. */
@@ -120,12 +121,15 @@ struct mqtt_node {
     struct client_ids ids;  /* first; its lock also guards <held> */
     struct mqtt_will *held; /* the wills that wait, on all shards */
     _Atomic size_t held_bytes;
-    _Atomic size_t
-        share_bytes[MQTT_WILL_SHARES]; /* of these, by a hash of the account and the user */
-    _Atomic uint64_t full_until_ns;   /* a will has lost its delay, which is a problem until then */
-    _Atomic uint64_t pulse_ns;        /* the home shard runs again by then; 0: nobody watches it */
-    _Atomic uint64_t unsure_until_ns; /* the node has hung, and may have missed claims */
-    _Atomic uint64_t hung_since_ns;   /* when that began */
+    /* The part of <delayed_bytes> that each user has, indexed by a hash of the account and the user. */
+    _Atomic size_t share_bytes[MQTT_WILL_SHARES];
+    /* Until then, monitoring reports that a will was published early for lack of memory. */
+    _Atomic uint64_t full_until_ns;
+    /* When the home shard's next heartbeat is due. 0: there is none, since the node has no routes or no MQTT port. */
+    _Atomic uint64_t pulse_ns;
+    /* The node has hung, and until this time it may not know all claims of other nodes. */
+    _Atomic uint64_t unsure_until_ns;
+    _Atomic uint64_t hung_since_ns; /* when the hang began */
     _Atomic bool is_stopping;
     bool has_port;
 };

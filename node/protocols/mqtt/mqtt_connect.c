@@ -19,8 +19,9 @@ static void send_connack(struct mqtt_client *m, enum mqtt_code code, struct byte
     client_send(m->client, buffer_bytes(&out));
 }
 
-/* Returns MQTT_OK if the connection ends without a packet. That includes a node that is full, still joins its cluster
- * or cannot check the login: the device must try again, and mqtt.js gives up for good after any refusal in CONNACK. */
+/* Returns the reason code with which the client is closed for <st>, or MQTT_OK to close it without a packet. A node
+ * that is full, still joins its cluster or cannot check the login sends none. The device should try again then, but
+ * mqtt.js gives up for good after any refusal in CONNACK. */
 static enum mqtt_code code_of(const struct mqtt_client *m, enum status st)
 {
     bool is_connected = m->stage == MQTT_IS_CONNECTED;
@@ -109,7 +110,8 @@ static bool log_in(struct mqtt_client *m, const struct mqtt_connect *connect)
     return m->stage == MQTT_HAS_LOGGED_IN;
 }
 
-/* False if the client is refused. That must come before it leaves a will, or takes over a client id. */
+/* Records that the client asks for a persistent session, which natter does not have. Returns false if
+ * mqtt.refuse_unsupported refuses it. Call it early: a refused client must not leave a will or take over an id. */
 static bool note_session(struct mqtt_client *m, const struct mqtt_connect *connect)
 {
     return !connect->wants_session ||
@@ -135,7 +137,7 @@ static void accept_connect(struct mqtt_client *m, const struct mqtt_connect *con
                  connect->wants_session);
 }
 
-/* Answers with a code that no status has. */
+/* Refuses CONNECT for a reason that only MQTT has, and that code_of() therefore cannot derive from a status. */
 static void refuse_connect(struct mqtt_client *m, enum mqtt_code code)
 {
     send_connack(m, code, bytes_of("", 0), false);

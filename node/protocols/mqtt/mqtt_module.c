@@ -85,7 +85,8 @@ static void report_auth_error(void *arg, struct conf_place place, const char *te
     reading_report(arg, true, place, "%s", text);
 }
 
-/* As in nats-server, it cannot be combined with users, who have accounts and permissions. */
+/* Builds the port's own login from mqtt.authorization. As in nats-server, that block cannot be combined with a list of
+ * users, who have accounts and permissions. */
 static void build_auth(struct reading *r, const struct options *o, struct mqtt_options *own)
 {
     struct conf_place place =
@@ -143,7 +144,10 @@ static void release(struct options *options)
     mqtt_options(options)->port.auth = NULL;
 }
 
-/* Finds "secret/#", and also "secret/door" if the node has devices. The name of a claim may have slashes. */
+/* Detects a subject in the configuration that was written as an MQTT topic by mistake, and appends the subject that was
+ * meant. For example, a permission that denies "secret/#" denies nothing useful: it must be "secret.>". Without a
+ * wildcard, as in "secret/door", we suspect a mistake only if the node has an MQTT port. A slash after '{' does not
+ * count, since a template may name a token's claim that has slashes. */
 static void respell(const struct options *options, struct bytes rule, struct buffer *out)
 {
     char *room = buffer_reserve(out, MQTT_SUBJECT_BYTES_MAX(rule.len));
@@ -151,7 +155,8 @@ static void respell(const struct options *options, struct bytes rule, struct buf
     struct bytes topic;
     bool is_topic;
 
-    if (room == NULL || strpbrk(rule.data, " *>") != NULL) /* nobody means their escapes */
+    /* With a blank or a NATS wildcard, the rule is hardly meant as a topic. */
+    if (room == NULL || strpbrk(rule.data, " *>") != NULL)
         return;
     is_topic = mqtt_options(options)->port.port != 0 &&
                rule.data[strcspn(rule.data, "./{")] == '/' &&

@@ -28,7 +28,8 @@ enum property {
     PROPERTY_HAS_SHARED = 0x2a
 };
 
-/* Reads the fields of a body. The first error stays, and later fields are empty. */
+/* Reads the fields of a packet's body. After the first error, all further fields are empty, so a caller needs to check
+ * <error> only at the end. */
 struct reader {
     struct bytes rest;
     const char *error;
@@ -170,6 +171,7 @@ static const char *check_first_byte(enum mqtt_type type, unsigned flags)
     if (type < MQTT_CONNECT || type > MQTT_DISCONNECT || type == MQTT_CONNACK ||
         type == MQTT_SUBACK || type == MQTT_UNSUBACK || type == MQTT_PINGRESP)
         return "unexpected packet type";
+    /* These three types must have the flags 0010, and the others 0000. */
     if (type == MQTT_PUBREL || type == MQTT_SUBSCRIBE || type == MQTT_UNSUBSCRIBE)
         flags ^= 2;
     return flags != 0 ? "wrong flags in the fixed header" : NULL;
@@ -330,6 +332,7 @@ const char *mqtt_read_filters(const struct mqtt_packet *packet, bool is_v5,
 
         take_string(&r);
         options = take_integer(&r, filters->has_options ? 1 : 0);
+        /* Bits 0 and 1 are the QoS, and in MQTT 5 bits 4 and 5 are the retain handling. Neither may be 3. */
         fail_if(&r, (options & 3) == 3 || options >= (is_v5 ? 0x30 : 0x03),
                 "wrong options of a filter");
     }
@@ -376,6 +379,7 @@ static void put_number(struct buffer *out, size_t value)
     buffer_put(out, bytes_of((const char *)(const uint8_t[]){__VA_ARGS__},                         \
                              sizeof((const uint8_t[]){__VA_ARGS__})))
 
+/* Translates a reason code of MQTT 5 into a return code of MQTT 3. */
 static uint8_t old_connack_code(enum mqtt_code code)
 {
     if (code == MQTT_IMPLEMENTATION_ERROR) /* a session is refused */

@@ -180,7 +180,8 @@ void mqtt_put_filter_ack(struct buffer *out, enum mqtt_type type, bool is_v5, ui
 /* The form of a PUBLISH to a client. */
 struct mqtt_delivery {
     uint32_t subscription_id; /* 0: none; only with is_v5 */
-    uint32_t properties_len;  /* of the others, for which the head ends with a gap */
+    /* The length of the other properties. The head ends with a gap of this size, which the caller fills. */
+    uint32_t properties_len;
     bool is_v5;
     bool is_retained;
 };

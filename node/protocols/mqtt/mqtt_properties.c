@@ -22,7 +22,8 @@ static const struct property_header {
 
 /* --- from a device ---------------------------------------------------------------------------- */
 
-/* NATS libraries trim values, and accept few characters in names. */
+/* Appends a header's name or value, with unsafe bytes escaped as in "~20". NATS libraries trim the blanks around
+ * values, and accept few characters in names. */
 static void put_escaped(struct buffer *out, struct bytes text, bool is_name)
 {
     for (size_t i = 0; i < text.len; i++) {
@@ -78,7 +79,8 @@ static void write_integer(struct buffer *w, uint64_t number, unsigned bytes)
         buffer_put(w, bytes_of(&(char){(char)(number >> 8 * bytes)}, 1));
 }
 
-/* False if the text is no string although it must be one. */
+/* Reverses put_escaped(), and appends the result behind its length. Returns false if <is_string> is set and the result
+ * is no valid MQTT string. */
 static bool write_unescaped(struct buffer *w, struct bytes text, bool is_string)
 {
     char room[HEADERS_READ_MAX];
@@ -97,7 +99,8 @@ static bool write_unescaped(struct buffer *w, struct bytes text, bool is_string)
     return !is_string || mqtt_is_string(bytes_of(room, len));
 }
 
-/* The time that a message has spent in the store counts [MQTT-3.3.2-6]. */
+/* Returns the message's expiry interval minus the time that it has spent in the store [MQTT-3.3.2-6], but at least
+ * 1. */
 static uint64_t remaining_s(uint64_t expiry_s, struct bytes headers)
 {
     struct bytes age = headers_value(headers, bytes_of_str("\n" LAST_VALUE_AGE_HEADER ":"));
@@ -108,7 +111,8 @@ static uint64_t remaining_s(uint64_t expiry_s, struct bytes headers)
     return age_ms / 1000 < expiry_s ? expiry_s - age_ms / 1000 : 1;
 }
 
-/* <name> is the rest behind that of <header>. False if the property is invalid: then take back what was written. */
+/* Appends the property for one header. <name> is what follows header->name, such as "room" in "Mqtt-User-room". Returns
+ * false if the property is invalid. The caller must then discard what was appended. */
 static bool write_property(struct buffer *w, const struct property_header *header,
                            struct bytes name, struct bytes value, struct bytes headers)
 {
@@ -154,7 +158,8 @@ static size_t convert_headers(struct bytes headers, char out[HEADERS_READ_MAX])
 
 size_t mqtt_properties_write(struct bytes reply, struct bytes headers, char *out)
 {
-    /* Each subscription gets a packet of its own, so the same headers may come a thousand times in a row. */
+    /* A cache of the last conversion. Each subscription gets a packet of its own, so the same headers may come a
+     * thousand times in a row. */
     static _Thread_local struct {
         size_t headers_len, properties_len;
         char headers[HEADERS_READ_MAX], properties[HEADERS_READ_MAX];

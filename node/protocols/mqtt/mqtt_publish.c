@@ -3,6 +3,9 @@
  * The node acknowledges a message when it has passed it on, or has dropped and counted it. MQTT 5 learns the
  * reason. Closing the connection instead would make the device send the message again for ever.
  *
+ * At QoS 2, the message is delivered at once. Its packet id is then "unreleased" until the device sends PUBREL. Another
+ * PUBLISH with an unreleased id is a duplicate, and is only acknowledged. mqtt_session.c calls this file.
+ *
  * Threads    The client's shard.
  * Memory     The bitmap for QoS 2 counts like the client's subscriptions. Only a retained message, or a large one with
  *            properties, needs an allocation. */
@@ -22,7 +25,7 @@
 
 static const struct published closed = {.status = STATUS_PEER_CLOSED, .loss = LOSS_NONE};
 
-/* <e> has all but its subject. */
+/* Converts <topic> into the subject of <e>, whose other fields are set, and publishes the message. */
 static inline struct published publish_event(struct mqtt_client *m, struct bytes topic,
                                              struct event *e, unsigned flags)
 {
@@ -37,6 +40,8 @@ static inline struct published publish_event(struct mqtt_client *m, struct bytes
     return closed;
 }
 
+/* Builds the headers, the payload and the reply subject in one buffer, in this order. A message with an invalid
+ * response topic is lost as denied. Not inlined, so that plain messages do not need the large stack frame. */
 __attribute__((noinline)) static struct published
 publish_with_properties(struct mqtt_client *m, const struct mqtt_publish *message, unsigned flags)
 {
@@ -107,7 +112,8 @@ static void acknowledge(struct mqtt_client *m, enum mqtt_type type, uint16_t id,
         client_send(m->client, buffer_bytes(&out));
 }
 
-/* The client is not read while they wait, so they are fewer than the packets of one read. */
+/* Collects acknowledgements from now on, until mqtt_send_delayed_acks(). The buffer needs no limit: the client is not
+ * read meanwhile, so there is at most one acknowledgement for each packet of one read. */
 static void delay_acks(struct mqtt_client *m)
 {
     if (m->delayed_acks != NULL)
@@ -188,7 +194,9 @@ static enum mqtt_code code_of_result(struct published result)
                : MQTT_IMPLEMENTATION_ERROR;
 }
 
-/* No PUBREL follows an error. A message at QoS 0 is never sent again, so DISCONNECT causes no loop. */
+/* Acknowledges a message. At QoS 2, the id is remembered only after success, because a device sends no PUBREL after an
+ * error. QoS 0 has no acknowledgement, so an MQTT 5 device learns by DISCONNECT that its message is too large. That
+ * causes no loop, since it never sends such a message again. */
 static inline void answer_message(struct mqtt_client *m, uint8_t qos, uint16_t id,
                                   struct published result)
 {
@@ -212,7 +220,9 @@ void mqtt_begin_skipping(struct mqtt_client *m, const struct mqtt_packet *packet
         m->skipped_bytes = (uint32_t)packet->len;
         m->skipped_id = message.id;
         m->skipped_qos = message.qos;
-    } else if (packet->body.len >= 2 + MQTT_STRING_BYTES_MAX + 2) { /* no field is incomplete */
+    } else if (packet->body.len >=
+               2 + MQTT_STRING_BYTES_MAX +
+                   2) { /* even the longest topic and the packet id would have arrived */
         mqtt_refuse_packet(m, STATUS_BAD_ARGUMENTS, error);
     }
 }
@@ -233,7 +243,7 @@ publish_retained(struct mqtt_client *m, const struct mqtt_publish *message)
     struct published result;
 
     client_begin_operation(m->client);
-    (void)client_take_refusal(m->client); /* of an earlier message */
+    (void)client_take_refusal(m->client); /* discard the store's refusal of an earlier message */
     mqtt_will_note_retained(m, message->topic);
     result = publish_message(m, message, 0);
     client_backdate(m->client, 0);

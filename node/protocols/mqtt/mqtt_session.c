@@ -1,6 +1,6 @@
 /* mqtt_session: reads the packets of an MQTT client, checks their order and size, and passes them on.
  *
- * docs/reference/mqtt.md has the rules.
+ * The broker calls mqtt_input() with the bytes that it has read. docs/reference/mqtt.md has the rules.
  *
  * Threads    The client's shard. */
 #include "node/protocols/mqtt/mqtt_client.h"
@@ -11,7 +11,8 @@
 #include <stdlib.h>
 
 #define PUBLISH_BYTES_MIN 5
-#define CONNECT_BYTES_MAX (96u << 10)  /* anybody can send it; the longest will fits */
+/* Small, because anybody can send CONNECT without a login. A will with the longest payload still fits. */
+#define CONNECT_BYTES_MAX (96u << 10)
 #define PACKET_EXTRA_BYTES (72u << 10) /* besides max_payload: a topic and properties, or filters */
 
 void mqtt_refuse_packet(struct mqtt_client *m, enum status st, const char *reason)
@@ -140,6 +141,7 @@ void mqtt_resumed(struct client *c)
     mqtt_send_delayed_acks(client_state(c));
 }
 
+/* Returns how many bytes the broker should collect before it calls mqtt_input() again. */
 size_t mqtt_need(const struct client *c, struct bytes rest)
 {
     const struct mqtt_client *m = client_state(c);
@@ -150,6 +152,8 @@ size_t mqtt_need(const struct client *c, struct bytes rest)
     return packet.len > rest.len ? packet.len : rest.len + 1;
 }
 
+/* <rest> begins with a CONNECT whose login is being checked. Returns whether a PUBLISH may follow it. The broker then
+ * finishes the login even if the device has already hung up. */
 bool mqtt_may_have_message(struct bytes rest)
 {
     struct mqtt_packet connect;
@@ -157,7 +161,7 @@ bool mqtt_may_have_message(struct bytes rest)
     return mqtt_read_packet(rest, &connect) == NULL && rest.len >= connect.len + PUBLISH_BYTES_MIN;
 }
 
-/* [MQTT-3.1.2-24] */
+/* A device is stale after one and a half times its keep-alive interval [MQTT-3.1.2-24]. */
 uint64_t mqtt_silence_ns(const struct client *c)
 {
     const struct mqtt_client *m = client_state(c);

@@ -15,8 +15,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* The flags of a subscription are its identifier and these bits. The variant of its frames has
- * the same bits, and in its upper half the largest packet that the client takes. */
+/* The 32 flag bits that the broker keeps for each subscription. The low 28 are the subscription identifier of MQTT 5,
+ * or else the rank (see rank_of()). */
 #define SUBSCRIPTION_ID_BITS ((uint32_t)MQTT_NUMBER_MAX)
 #define IS_V5 (UINT32_C(1) << 28)
 #define KEEPS_RETAIN_FLAG (UINT32_C(1) << 29)
@@ -28,6 +28,8 @@ static_assert(MQTT_PUBLISH_HEAD_BYTES_MAX(0) + 3 <= FORMAT_HEAD_EXTRA,
 
 /* --- messages --------------------------------------------------------------------------------- */
 
+/* Decides whether a subscription gets a subject that its pattern matches. The subject must have a valid topic, and a
+ * filter that begins with a wildcard gets no topic that begins with '$'. */
 static enum filter_result filter_subject(const struct options *options,
                                          const struct subscription *sub, struct bytes subject,
                                          uint64_t *steps)
@@ -55,6 +57,8 @@ static size_t write_topic(const struct subscription *sub, struct bytes subject, 
     return mqtt_subject_to_topic(subject, out, &topic) ? topic.len : 0;
 }
 
+/* Writes a PUBLISH up to its payload, or only measures that if <out> is NULL. Returns 0 if the packet is too large for
+ * the device. */
 static size_t write_head(const struct outgoing *message, struct bytes topic, size_t payload_len,
                          char *out)
 {
@@ -76,7 +80,9 @@ static size_t write_head(const struct outgoing *message, struct bytes topic, siz
     return len + payload_len <= message->variant >> 32 ? len : 0;
 }
 
-/* Before MQTT 5 no identifiers tell copies apart, so a client gets only one. The rank takes the identifier's bits. */
+/* If filters such as "a/+" and "a/#" overlap, an MQTT 3 device gets only one copy, since it could not tell copies
+ * apart. The broker delivers to the subscription with the lowest rank, which is the oldest. In MQTT 5 the rank is 0,
+ * which means a copy for each filter. */
 static uint32_t rank_of(const struct subscription *sub)
 {
     uint32_t flags = subscription_flags(sub);
@@ -84,6 +90,8 @@ static uint32_t rank_of(const struct subscription *sub)
     return (flags & IS_V5) != 0 ? 0 : flags & SUBSCRIPTION_ID_BITS;
 }
 
+/* The broker renders a message once for all subscriptions with the same variant. So the variant has all that
+ * write_head() depends on: some of the flags, and in its upper half the largest packet that the device accepts. */
 static uint64_t variant_of(const struct subscription *sub)
 {
     const struct mqtt_client *m = client_state(subscription_view(sub).client);
@@ -148,13 +156,15 @@ static enum status set_subscription(struct client *c, struct subscribing *reques
     request->may_skip_echo = filter->is_no_local;
     request->skips_stored = sub == NULL ? filter->retain_handling == MQTT_SEND_NO_RETAINED
                                         : filter->retain_handling != MQTT_SEND_RETAINED;
-    /* The flag is never added later: a message could then follow its value. */
+    /* SKIPS_RETAINED means that the subscription has never wanted retained messages, so it is never added to an
+     * existing one. Otherwise a message could arrive live after its stored copy. */
     if (request->skips_stored && (sub == NULL || (subscription_flags(sub) & SKIPS_RETAINED) != 0))
         request->flags |= SKIPS_RETAINED;
     return client_subscribe(c, request);
 }
 
-/* "foo/#" needs the permission for "foo.>". Without that for "foo", it is granted without this part. */
+/* Subscribes to a filter, and returns its code for SUBACK. "foo/#" needs the permission for "foo.>". If only "foo" is
+ * denied, the filter is granted without that subject. */
 static enum mqtt_code add_filter(struct mqtt_client *m, const struct mqtt_filter *filter,
                                  uint32_t id, struct buffer *room)
 {
@@ -183,8 +193,8 @@ static enum mqtt_code add_filter(struct mqtt_client *m, const struct mqtt_filter
                                                  : MQTT_BAD_FILTER;
 }
 
-/* The answer follows the messages that wait. False if these need another step: then call it again. Sets *code if it
- * finds a subscription. */
+/* Ends the subscriptions of a filter, and sets *code if it finds one. Their queued messages must precede UNSUBACK.
+ * Returns false if sending those needs another step: then call it again. */
 static bool remove_filter(struct client *c, struct bytes filter, struct buffer *room, uint8_t *code)
 {
     struct subscribing requests[2];
@@ -206,8 +216,9 @@ static bool remove_filter(struct client *c, struct bytes filter, struct buffer *
 
 /* An unfinished SUBSCRIBE or UNSUBSCRIBE. */
 struct mqtt_subscribing {
-    struct mqtt_filters
-        filters; /* those that are left; the input may move, so only their length counts */
+    /* The filters that are left. The input buffer may move between two calls, so mqtt_subscribe() finds them again
+     * by their length. */
+    struct mqtt_filters filters;
     uint32_t done;
     uint8_t codes[]; /* one for each filter */
 };

@@ -29,8 +29,14 @@ static bool needs_escape(int byte, bool is_level)
     return byte == ' ' || (is_level && (byte == '*' || byte == '>'));
 }
 
-/* Counts the '~' that begin <text>. A subject has each of them twice if an escape follows, or if the last one would
- * look like an escape of this file. As on the Redis port, "~7E" would turn the name of one person into another. */
+/* Counts the '~' that begin <text>, and sets whether a subject has each of them twice. That is so if an escape follows,
+ * or if the last one would look like an escape:
+ *
+ *     topic     "a b"     "a~20b"    "a~ b"      "a~b"
+ *     subject   "a~20b"   "a~~20b"   "a~~~20b"   "a~b"
+ *
+ * Escaping each '~' as "~7E" would be simpler. But subjects also contain the escaped names of persons, and that would
+ * turn the name of one person into the name of another. */
 static size_t count_tildes(struct bytes text, bool *are_doubled)
 {
     size_t count = 1;
@@ -97,8 +103,8 @@ bool mqtt_topic_to_subject(struct bytes topic, char *out, struct bytes *subject)
     return subject->len > 0;
 }
 
-/* Appends what the '~' from subject.data[at] on stand for. Returns how many bytes it has read, or 0 if no topic leads
- * to them. */
+/* Decodes the run of '~' at subject.data[at], and appends the result to <out>. In a doubled run of odd length, the last
+ * '~' begins an escape. Returns how many bytes it has read, or 0 if convert() never writes this sequence. */
 static size_t decode_tildes(struct bytes subject, size_t at, char *out, size_t *len)
 {
     bool are_doubled;
@@ -138,7 +144,7 @@ bool mqtt_subject_to_topic(struct bytes subject, char *out, struct bytes *topic)
             i++;
         } else if ((i > 0 && subject.data[i - 1] != '.') ||
                    (i + 1 < subject.len && subject.data[i + 1] != '.')) {
-            return false; /* it is no empty level */
+            return false; /* a single '/' is only valid as a whole token, for an empty level */
         }
     }
     *topic = bytes_of(out, len);

@@ -22,8 +22,11 @@ bool mqtt_is_string(struct bytes text);
 bool mqtt_topic_to_subject(struct bytes topic, char *out, struct bytes *subject);
 
 /* Writes the topic of <subject> to <out>, which has room for subject.len bytes, and sets *topic. Returns false if
- * clients must not receive it: it is empty, too long or no string, or contains '+' or '#'. Also if a token has a
- * single '/' among other bytes. nats-server drops that, so "user.ad/min" can pose as "user.admin" past permissions. */
+ * devices must not receive the subject: its topic would be empty or too long, fail mqtt_is_string(), or contain '+' or
+ * '#'.
+ *
+ * It also refuses a token with a single '/' among other bytes. nats-server drops that '/'. A user who may not publish
+ * to "user.admin" could then reach the topic "user/admin" through the subject "user.ad/min". */
 bool mqtt_subject_to_topic(struct bytes subject, char *out, struct bytes *topic);
 
 /* The subscriptions of a filter. */

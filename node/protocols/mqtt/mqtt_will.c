@@ -4,14 +4,16 @@
  *   - for the delay that its device has asked for,
  *   - for RETURN_NS at a node that drains, since the device will come back at another node,
  *   - until RETURN_NS after the node has hung, since the device may have done so already.
- * Meanwhile the client is held, and keeps its id. A newer claim of the same user (client_ids.h) drops the will.
+ * Meanwhile the closed client lingers (client_linger()), and keeps its client id. If the same user claims that id again
+ * at any node (client_ids.h), the device is back, and the will is dropped.
  *
- * A device may also return with another id. So its will is backdated to the time when the device may have left, and
- * replaces no status that was published since.
+ * A device may also return with another id. Suppose that it loses node A, connects to node B, and retains "online".
+ * Only then does A publish the will "offline", which must not replace the newer status. So the will is backdated to the
+ * time when the device may have left (<alive_ns>), and the store keeps the newer message.
  *
  * Threads    The client's shard. The home shard notices that the node has hung.
- * Memory     A will counts like the client's subscriptions. Wills that wait share HELD_BYTES_MAX. A user's further
- *            wills get no delay once it has as much as is still free, so it leaves room for the others. */
+ * Memory     A will counts like the client's subscriptions. Delayed wills share DELAYED_BYTES_MAX. Once a user's wills
+ *            take as much as is still free, its further wills get no delay. That leaves room for other users. */
 #include "node/protocols/mqtt/mqtt_client.h"
 
 #include "lib/base/clock.h"
@@ -24,19 +26,21 @@
 
 #include <stdlib.h>
 
+/* The time that a device gets to reconnect to another node. */
 #define RETURN_NS (5 * CLOCK_NS_A_SECOND)
-#define PULSE_NS CLOCK_NS_A_SECOND /* a node has hung if it is late by as much again */
-#define LOOK_NS CLOCK_NS_A_SECOND  /* so often, a will that waits checks whether the node leaves */
+/* The interval of the home shard's heartbeat. The node has hung if a beat is more than one interval late. */
+#define PULSE_NS CLOCK_NS_A_SECOND
+/* How often a delayed will checks whether the node is shutting down. */
+#define LOOK_NS CLOCK_NS_A_SECOND
 #define HELD_BYTES_MAX ((size_t)64 << 20)
-#define HELD_CLIENT_BYTES 1024 /* an estimate */
+#define HELD_CLIENT_BYTES 1024 /* the estimated memory of a lingering client */
 #define PROBLEM_NS (60 * CLOCK_NS_A_SECOND)
 
 struct mqtt_will {
     struct deadline deadline; /* first */
     struct mqtt_will *next, **back;
     struct client *client;
-    uint64_t
-        alive_ns; /* the device has used this connection until then, as far as the node knows */
+    uint64_t alive_ns; /* the last time at which the device is known to have used this connection */
     uint64_t ended_ns;
     uint32_t delay_s;
     uint32_t properties_len;
@@ -121,7 +125,8 @@ void mqtt_drop_will(struct mqtt_client *m)
 
 /* --- noticing that the node has hung ---------------------------------------------------------- */
 
-/* Any shard may be the first to run again. */
+/* Detects a hang by the overdue heartbeat, and returns until when wills must wait because of the last hang. All shards
+ * check this, because after a hang any of them may run before the home shard. */
 static uint64_t unsure_until_ns(struct mqtt_node *node, uint64_t now_ns)
 {
     uint64_t pulse_ns = node->pulse_ns;
@@ -162,7 +167,9 @@ uint64_t mqtt_wills_due_ns(const struct shard *shard, bool is_home)
 
 /* --- after the connection --------------------------------------------------------------------- */
 
-/* Sets the timer of the will, unless its time has come or memory runs out. */
+/* Returns true, and sets the timer, if the will must wait longer. Returns false if its time has come, the node stops,
+ * another connection has taken the id, or memory runs out. Without a client id, only a retained will waits, because
+ * only a new status can show that such a device is back. */
 static bool keep_waiting(struct mqtt_client *m)
 {
     struct shard *shard = client_view(m->client).shard;
@@ -238,7 +245,8 @@ static void end_wait(struct mqtt_will *will, bool publishes)
     timers_cancel(shard_view(shard).timers, &will->deadline.timer);
     *share_of(client_state(c)) -= will_bytes(will) + HELD_CLIENT_BYTES;
     node->held_bytes -= will_bytes(will) + HELD_CLIENT_BYTES;
-    client_charge(c, (int64_t)will_bytes(will)); /* the end of the connection has taken it back */
+    /* Closing the connection has refunded all its charges, but mqtt_drop_will() refunds the will again. */
+    client_charge(c, (int64_t)will_bytes(will));
     if (!publishes)
         mqtt_drop_will(client_state(c));
     client_end_lingering(c, settle_will);
@@ -280,8 +288,11 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
     return true;
 }
 
-/* A silent device may have left long ago, and so may any device of a node that has hung. But if a backend writes the
- * status of a silent device, it does so after the last input, and the will must replace that status. */
+/* Records the end of the connection, and chooses the time to which the will is backdated:
+ * - After a keep-alive timeout, it is the last input, since the device may have left long ago. This only applies to a
+ *   device that retains its own status. A backend would write "online" after that input, and the will must replace it.
+ * - After a hang, it is the beginning of the hang, or the last input if that is later.
+ * - Otherwise it is now. */
 static void note_end(struct mqtt_will *will, struct shard *shard, enum status why)
 {
     struct shard_view view = shard_view(shard);
@@ -299,7 +310,8 @@ void mqtt_will_end(struct client *c, enum status why)
     struct mqtt_client *m = client_state(c);
     struct shard *shard = client_view(c).shard;
     struct shard_view view = shard_view(shard);
-    /* Other nodes would otherwise retain "online" for a device that never returns. */
+    /* A node that stops without lame duck mode drops its wills, except for retained ones in a cluster. Other nodes
+     * would otherwise retain "online" for a device that never returns. */
     bool ends_status = m->will != NULL && m->will->is_retained && view.has_routes;
 
     if (why == STATUS_OK || (why == STATUS_SHUTDOWN && !view.is_lame_duck && !ends_status))
@@ -310,7 +322,7 @@ void mqtt_will_end(struct client *c, enum status why)
         settle_will(c);
 }
 
-/* The node itself waits for held clients. */
+/* Always reports that it is done, because the broker itself waits for lingering clients. */
 bool mqtt_wills_drain(struct shard *home, enum drain_stage stage)
 {
     if (stage == DRAIN_NODE)
