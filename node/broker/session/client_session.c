@@ -46,8 +46,8 @@ static void deny_subscription(struct client *c, const struct event *e, const cha
     client_deny(c, &denial);
 }
 
-/* Other nodes would take the name for an origin (service_import.h), and the group would lose
- * messages. */
+/* On links, the list of a message's queue groups also carries marks that begin with LEFT_ACCOUNT_PREFIX
+ * (service_import.h). Other nodes would take a real group with such a name for a mark, and not deliver to it. */
 static bool is_reserved_queue(struct bytes queue)
 {
     return bytes_equal_str(queue, SYSTEM_QUEUE) ||
@@ -67,13 +67,14 @@ enum status client_session_check_subscription(const struct client *c, struct byt
     if (options->max_sub_tokens > 0 &&
         (int64_t)subject_token_count(pattern) > options->max_sub_tokens)
         return STATUS_LINE_TOO_LONG;
-    if (count > 0 && !login_has_memory_to_subscribe(&c->peer)) /* a request needs one */
+    /* Even a full node allows one subscription, which the client needs for replies. */
+    if (count > 0 && !login_has_memory_to_subscribe(&c->peer))
         return STATUS_TOO_MANY_SUBSCRIPTIONS;
     return login_is_at_subscription_limit(&c->peer, count) ? STATUS_TOO_MANY_SUBSCRIPTIONS
                                                            : STATUS_OK;
 }
 
-/* A reader learns of a refusal under its sid, since most errors do not name their subscription. */
+/* Refuses a SUB to READ_PREFIX with a message to its sid. Most -ERR texts do not name the subscription. */
 static void refuse_reader(struct client *c, struct bytes sid, struct bytes pattern, enum status why)
 {
     struct buffer text = {.max = SIZE_MAX / 2};
@@ -194,8 +195,8 @@ static bool is_reserved_subject(struct bytes subject)
            bytes_start_with(subject, bytes_of("$GR.", 4));
 }
 
-/* As in nats-server, only the system account may use the subjects of JetStream's elections. A reader would take a
- * message to CATCH_UP_SUBJECT for one of the node. */
+/* Whether the client must not publish to <subject>. As in nats-server, only the system account may use the subjects of
+ * JetStream's elections. Nobody may publish to CATCH_UP_SUBJECT: that would forge the node's notices to readers. */
 static bool is_reserved_for(const struct client *c, struct bytes subject)
 {
     if (atomic_load(&c->account->leafnodes) > 0) /* see on_message() in leaf_session.c */
@@ -343,7 +344,8 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         deny_publish(c, "Publish to", e->subject, NULL);
         return false;
     }
-    /* Other people see no reply subject, so they would take the request for a value that never ends. */
+    /* A person may not send a request to a presence subject. Other people do not see reply subjects, so they would take
+     * the request for a presence value, and never learn of its end. */
     if (e->reply.len > 0 && c->account->has_last_values && c->login.user != NULL &&
         c->login.user->is_person && store_callbacks->is_presence(c->account, e->subject)) {
         deny_publish(c, "Publish to", e->subject,
@@ -361,8 +363,8 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     return true;
 }
 
-/* Checks the permission for the first message to a subject, which holds for those that follow. If
- * the answer can change from message to message, check_publish() has already checked it. */
+/* Checks the permission when a batch begins. The result also applies to the next messages to that subject. With
+ * allow_responses it can change from message to message, so check_publish() has checked it instead. */
 static bool may_publish(struct client *c, struct bytes subject)
 {
     if (c->permission_cache == NULL || !permission_cache_is_steady(c->permission_cache) ||
@@ -385,7 +387,8 @@ __attribute__((noinline)) static bool publish_alone(struct client *c, struct eve
     return true;
 }
 
-/* Publishes the value of a hold. False if the client has got an error, which also names a drop. */
+/* Publishes a presence value for HOLD_SET or HOLD_RENEW. Returns false if it was refused, dropped or not stored. The
+ * client has then got an -ERR, so it does not believe that it holds the value. */
 static bool publish_held_value(struct client *c, struct event *e)
 {
     struct denial denial = {.what = "Publish to", .name = e->subject};
@@ -408,7 +411,8 @@ static bool publish_held_value(struct client *c, struct event *e)
     return denial.more == NULL;
 }
 
-/* Handles a message to HOLD_PREFIX. False for any other message. */
+/* Handles a message to HOLD_PREFIX, and returns false for any other. The value is only published if the store cannot
+ * simply add the client to the holders of an equal value. */
 __attribute__((noinline)) static bool take_hold_request(struct client *c, struct event e)
 {
     static const char *const prefixes[] = {[HOLD_SET] = HOLD_PREFIX "SET.",
@@ -428,7 +432,8 @@ __attribute__((noinline)) static bool take_hold_request(struct client *c, struct
         client_send_ok(c);
     else if (!publish_held_value(c, &e) && c->login.permissions != NULL &&
              !permissions_may_publish(c->login.permissions, subject))
-        client_hold_value(c, HOLD_END, subject, body); /* it may be of an earlier login */
+        /* The client may still hold the value from a login that had the permission. */
+        client_hold_value(c, HOLD_END, subject, body);
     return true;
 }
 
@@ -578,7 +583,7 @@ static enum status apply_connect_options(struct client *c)
     return STATUS_OK;
 }
 
-/* Traces on other shards read the name of a client with subscriptions, while they have locked an account. */
+/* Parses CONNECT. Traces on other shards read the name of a subscriber, so a repeated CONNECT needs the lock. */
 static enum status read_connect(struct client *c, struct bytes json)
 {
     bool is_shared = client_subscription_count(c) > 0;
@@ -661,8 +666,7 @@ static void process_before_login(struct client *c, struct bytes *in)
     }
 }
 
-/* Rejects an operation. If that closes the client, it first receives what other shards have sent
- * to it. */
+/* Rejects an operation. If that closes the client, the client first gets the messages that other shards sent it. */
 static void reject_operation(struct peer *p, enum status st)
 {
     if (st == STATUS_PAYLOAD_TOO_LARGE)
@@ -673,6 +677,7 @@ static void reject_operation(struct peer *p, enum status st)
         peer_refuse(p, st);
 }
 
+/* Returns how long the client's account, or else its person, is still throttled. */
 static uint64_t input_wait_ns(const struct client *c)
 {
     uint64_t now_ns = c->peer.shard->now_ns;
@@ -682,6 +687,7 @@ static uint64_t input_wait_ns(const struct client *c)
                                                     : wait_ns;
 }
 
+/* The random part keeps the clients of an account from all resuming at the same moment. */
 static void throttle(struct client *c, uint64_t wait_ns)
 {
     struct shard *shard = c->peer.shard;
@@ -721,9 +727,11 @@ void client_session_end_input(struct client *c)
         client_note_login(c);
 }
 
-/* Processes all complete operations and returns the rest of the input, which may begin with a message that waits for a
- * rate limit. <is_plain> is a constant: there is neither such a limit nor a protocol log, so these cost nothing. It
- * returns early if a login changes that. */
+/* Processes all complete operations, and returns the rest of the input. The rest may begin with a message that waits
+ * for a rate limit.
+ *
+ * The function is inlined twice. The copy with <is_plain> is for clients without a delaying rate limit or a protocol
+ * log, and omits these checks. It returns early if a second CONNECT gives the client such a limit. */
 static inline __attribute__((always_inline)) struct bytes
 process_operations(struct client *c, struct bytes in, struct block *input_block, bool is_plain)
 {
@@ -950,6 +958,7 @@ void client_session_turn_away(struct client *c, enum status why)
     if (atomic_fetch_add(&shard->broker->turned_away, 1) >= CLIENTS_TURNED_AWAY_MAX)
         peer_close(&c->peer, why);
     atomic_fetch_sub(&shard->broker->connections, 1);
-    if (c->login.is_admitted) /* as the default user */
+    /* It had joined the account of the user for clients without credentials. */
+    if (c->login.is_admitted)
         account_leave(c->account);
 }

@@ -4,6 +4,22 @@
  *
  * docs/reference/protocol.md has the rules and the texts of errors. PUB continues in delivery/delivery.h.
  *
+ * client_session_input() is the entry point. A message then takes one of two paths, with the same rules:
+ *
+ * - on_publish() is the fast path for a plain PUB or HPUB, and is inlined into the parser's loop. Unless the client
+ *   <is_checked> or a subject begins with '_' or '$', it checks permissions only when a batch begins.
+ * - client_session_publish() handles the rest: other protocols, traces, rate limits that delay, the protocol log, and
+ *   the messages that are sampled for statistics.
+ *
+ * Add a new rule for messages to check_publish(), and make sure that client_set_checked() selects the clients to which
+ * it applies.
+ *
+ * Three kinds of subjects are commands for the store (api/history.h), so that any NATS library can use them:
+ *
+ *   SUB $SYS.READ.LAST.10.chat.*   subscribes to chat.*, and first delivers the last 10 kept messages
+ *   SUB $SYS.CATCH_UP[.id]         makes the whole client a reader, which starts at its next PING
+ *   PUB $SYS.HOLD.SET.online.ann   publishes the presence value online.ann, and lets the client hold it
+ *
  * Threads   the client's shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_CLIENT_SESSION_H
 #define NATTER_NODE_BROKER_SESSION_CLIENT_SESSION_H
@@ -18,10 +34,14 @@ struct client *client_session_begin(const struct peer_setup *setup);
 
 #define CLIENTS_TURNED_AWAY_MAX 256 /* in the whole node */
 
-/* Closes a new client that is above a limit of connections. A client that may speak HTTP needs an answer to its
- * request, so it stays until its CONNECT, and counts towards no limit meanwhile. The caller's handshake limits that
- * time, and must close the client if it is no HTTP client. Any protocol with <logs_in_first> stays in the same way,
- * until its login times out, because the form of its answer can depend on its first packet. */
+/* Refuses a new client that is above a limit of connections. A NATS client is closed at once. Two kinds of client stay
+ * for a moment, because the form of the refusal depends on what they send first:
+ *
+ * - A client of the WebSocket port may turn out to speak HTTP, and then needs an HTTP response. The caller's handshake
+ *   limits the time, and must close the client if it is no HTTP client.
+ * - A client of a protocol with <logs_in_first>, such as MQTT, stays until it logs in or times out.
+ *
+ * These clients count towards CLIENTS_TURNED_AWAY_MAX in place of max_connections. */
 void client_session_turn_away(struct client *c, enum status why);
 
 /* --- for the sessions of other protocols --- */

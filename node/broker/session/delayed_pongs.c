@@ -13,23 +13,27 @@
 
 #define EXCESS_PAUSE_NS (10 * CLOCK_NS_A_MS) /* for each PING beyond DELAYED_PONGS_MAX */
 
-/* PONGs that wait for the same fence. If the client <is_output_paused>, they stand for its output from <position>
- * on. */
+/* A group of PONGs that wait for the same fence. If the client <is_output_paused>, the group stands for its output from
+ * <position> on, and <count> is 1. A group with <count> 0 is unused. */
 struct pongs {
     struct fence_waiter waiter; /* first */
     struct delayed_pongs *held;
-    size_t position; /* in the outbox */
+    size_t position; /* bytes from the front of the outbox */
     uint32_t count;
     bool starts_reader; /* see stored_start_reader() */
 };
 
+/* The state of one client. A fence that has begun does not cover a newer SUB, which needs the next fence. With a single
+ * group, a client that keeps subscribing would postpone its first PONG again and again. So there are two groups, which
+ * swap their roles when the first one is sent. */
 struct delayed_pongs {
     struct client *client;
     struct pongs *first;
-    struct pongs *later; /* so that further SUBs do not delay the first ones */
+    struct pongs *later; /* waits for the next fence */
     struct pongs slots[2];
 };
 
+/* Ends a wait. A client of another protocol gets no PONG: its paused output is written instead. */
 static void send_pongs(struct client *c, uint32_t count, bool starts_reader)
 {
     if (starts_reader)
@@ -88,7 +92,7 @@ static void on_fenced(struct shard *shard, struct fence_waiter *waiter)
     release_first(shard, ((struct pongs *)waiter)->held);
 }
 
-/* Whether the client has subscriptions in one of these accounts. */
+/* Whether the client's account, or one from which it imports streams, is in the bit mask <accounts>. */
 static bool subscribes_in(const struct fence_waiter *waiter, uint64_t accounts)
 {
     const struct client *c = ((const struct pongs *)waiter)->held->client;
@@ -120,7 +124,7 @@ static struct delayed_pongs *ensure_held(struct client *c)
     return held;
 }
 
-/* Without <needs_fence>, the PONG only waits behind the others. */
+/* Adds a PONG to one of the two groups. Without <needs_fence>, it only waits behind the earlier PONGs. */
 static void hold_pong(struct delayed_pongs *held, bool needs_fence, bool starts_reader)
 {
     struct peer *p = &held->client->peer;

@@ -1,20 +1,22 @@
 /* delayed_pongs: answers the PING of a client. With confirm_subscriptions, the PONG behind a SUB waits for other nodes.
  *
- *     client           this node            each other node
- *     SUB, PING  --->  RS+, PING  ------->
- *                <---  PONG       <-------  PONG
+ * Applications call flush() after subscribe(), and then expect to get every message. In a cluster, that is only true
+ * once the other nodes know of the subscription. So the PONG waits for a fence (cluster/fence.h):
  *
- * The PONG waits for a fence: see cluster/fence.h. If a slow route holds back much interest of an account, only the
- * clients that need this account wait for further fences.
+ *     client            this node              each other node
+ *     SUB, PING  --->   RS+, PING  ------->
+ *                <---   PONG       <-------    PONG
  *
- * The client is read and gets its messages meanwhile. Its later PONGs wait behind the held one.
+ * The client is read and gets its messages meanwhile. Its later PONGs wait behind the delayed one. If much interest of
+ * an account is still queued for a slow route, only the clients that need this account wait for further fences.
  *
- * A protocol that confirms each subscription has no such PING. Its output waits instead, from the confirmation on.
+ * Other protocols confirm each subscription themselves, as MQTT does with SUBACK. For their clients, the outbox is
+ * written only up to that confirmation until the fence has ended: see delayed_pongs_pause_output().
  *
- * Ownership  The client's shard owns the held PONGs.
+ * Ownership  The client's shard keeps the state in a table, and only while something waits.
  * Threads    The client's shard.
- * Limits     A PONG waits for FENCE_TIMEOUT_NS at most, and not at all if memory runs out. A client with more than
- *            DELAYED_PONGS_MAX is read slowly. */
+ * Limits     A PONG waits for FENCE_TIMEOUT_NS at most, and not at all if memory runs out.
+ *            A client with more than DELAYED_PONGS_MAX is read slowly. */
 #ifndef NATTER_NODE_BROKER_SESSION_DELAYED_PONGS_H
 #define NATTER_NODE_BROKER_SESSION_DELAYED_PONGS_H
 
@@ -34,7 +36,8 @@ void delayed_pongs_answer(struct client *c);
  * For such a client, delayed_pongs_answer() sends no PONG, and only starts its reader. */
 void delayed_pongs_pause_output(struct client *c);
 
-/* The writable() of the peer_kind of such a client. */
+/* peer_kind.writable() for a client with paused output. Notes that <written> bytes have left the outbox, and returns
+ * how many bytes still precede the first confirmation that waits. */
 size_t delayed_pongs_writable(struct peer *p, size_t written);
 
 /* Call these when a client has moved to another shard, and before it is freed. */

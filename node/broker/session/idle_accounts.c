@@ -13,7 +13,8 @@ static struct route *first_route(const struct broker *broker)
     return broker->cluster == NULL ? NULL : broker->cluster->routes;
 }
 
-/* A lookup daemon never withdraws its inbox for the answers of services, but subscribes again when they are missing. */
+/* Whether the account has subscriptions, or changes of interest that are yet to be sent. The inboxes of lookup daemons
+ * (service_checks.h) do not count. A daemon never withdraws them, but subscribes again if answers are missing. */
 static bool has_interest(const struct broker *broker, struct account *account)
 {
     uint64_t count;
@@ -68,6 +69,7 @@ bool idle_accounts_look(struct idle_accounts *idle, struct shard *home)
     return a == NULL;
 }
 
+/* Removes the freed accounts from the shard's caches. */
 static void forget_freed(struct shard *shard)
 {
     struct plan_cache *cache = &shard->delivery->plans;
@@ -88,6 +90,8 @@ void idle_accounts_free(struct idle_accounts *idle, struct shard *const *shards,
     const struct auth *auth = shards[SHARD_HOME]->options->auth;
     bool is_any_local = false;
 
+    /* An account that only had the interest of other nodes is not *local*, and no shard has cached anything about
+     * it. */
     for (uint32_t i = 0; i < idle->count; i++)
         is_any_local |= account_is_in(idle->found[i], ACCOUNTS_LOCAL);
     if (is_any_local && auth_is_external(auth))

@@ -1,20 +1,24 @@
 /* idle_accounts: frees accounts that nobody uses.
  *
- * The runtime lets the home shard look at all accounts, with a pause of account_idle_time between two looks. An account
- * is freed if it is unused at two looks, and was not used in between. These things use an account:
+ * The node creates accounts on demand: for a login in operator mode, or for the interest of another node. To free them
+ * again, the runtime scans all accounts, with a pause of account_idle_time between two scans. A scan is called a
+ * *look*. It sets <is_idle> in each unused account, and any use clears that flag. An account that still has the flag at
+ * the next look is freed.
  *
- *     the configuration
- *     last values, also remembered deletions, and jobs
- *     a connection here, or one that another node has reported
- *     interest, except that of lookup daemons; changes of interest that other nodes have yet to learn
- *     account_ref(): requests that wait for responses, output that waits for a route or a closed connection,
- *     readers of its kept messages and last values
+ * An account is in use if it has any of these:
  *
- * Rules of last_value and of modules are interest, so the nodes of a cluster would keep each other's accounts. An
- * operator's account therefore first loses its rules, if only interest uses it. Two later looks can then free it.
+ * - an entry in the configuration
+ * - last values, remembered deletions, or jobs
+ * - a connection here, or one that another node has reported
+ * - interest, except that of lookup daemons, or changes of interest that other nodes have yet to learn
+ * - a reference from account_ref(), for example for an open request, unwritten output, or a reader
  *
- * Accounts are freed while all shards are stopped, and no message is between them. The shards then forget what they
- * have cached about these accounts. So a later account with the same struct gets no message of the former one.
+ * The *rules* of modules, such as last_value, subscribe to their subjects. Two nodes with the same rule would keep each
+ * other's account alive by that interest. So if only interest uses an operator's account, the account is first
+ * unloaded, which removes its rules. Two later looks can then free it.
+ *
+ * Accounts are freed while all shards are stopped, and no message is between them. The shards then clear their caches
+ * of these accounts, because the struct is reused: a new account must not inherit the plans of the former one.
  *
  * Threads   The home shard's. */
 #ifndef NATTER_NODE_BROKER_SESSION_IDLE_ACCOUNTS_H

@@ -10,7 +10,8 @@
 
 /* --- the account and its limits --------------------------------------------------------------- */
 
-/* The user that all connections share has no account of its own. */
+/* Returns the name of the user's account. <sole> is the user that all connections share if the configuration has no
+ * list of users. Its account comes from the options of the leaf node port. */
 static const char *account_of_user(const struct leaf *leaf, const struct user *user)
 {
     const struct options *options = leaf->peer.shard->options;
@@ -82,6 +83,7 @@ bool leaf_login_set_permissions(struct leaf *leaf)
 
 /* --- reload and end --------------------------------------------------------------------------- */
 
+/* Whether the connection can continue as <user> after a reload: account and permissions must be unchanged. */
 static bool may_stay_as(const struct leaf *leaf, const struct user *user)
 {
     return strcmp(account_of_user(leaf, user), leaf->account->name) == 0 &&

@@ -35,18 +35,20 @@ enum move_stage {
     MOVE_AWAITING_COPIES /* if the hub is a nats-server, the next PONG ends the move */
 };
 
+/* Counts the messages with one digest. */
 struct copies {
     uint32_t digest;
-    int32_t surplus;  /* on the old connection, less those on the new one */
-    int32_t due;      /* of <surplus> when the round began, less the copies that have come since */
-    uint16_t round;   /* in which, or after which, the last one has arrived */
+    int32_t surplus; /* arrivals on the old connection minus those on the new one */
+    /* The part of <surplus> that dates from before this round, and expires at its end. */
+    int32_t due;
+    uint16_t round;   /* <rounds_begun> when the last of these messages arrived */
     bool is_in_doubt; /* <surplus> may include early messages, whose copies never come */
     bool has_dropped; /* on the new connection */
 };
 
 struct leaf_move {
     struct deadline deadline; /* first */
-    struct leaf *from;        /* NULL from MOVE_ENDING on */
+    struct leaf *from;        /* the old connection; NULL from MOVE_ENDING on */
     struct leaf *to;
     enum move_stage stage;
     uint64_t interest_count; /* of <to>, one step ago */
@@ -119,7 +121,8 @@ static void count_copy(struct leaf_move *move, struct copies *copies, bool is_on
     move->has_doubt |= copies->is_in_doubt;
 }
 
-/* A mapping gives the other copy to all queue groups: see SOURCE_HUB_RENAMED. */
+/* Whether a mapping renames the subject. The message on the old connection then goes to all queue groups
+ * (SOURCE_HUB_RENAMED), so no group needs its copy. */
 static bool is_mapped(const struct leaf *hub, struct bytes subject)
 {
     const struct mappings *mappings = atomic_load(&hub->account->mappings);
@@ -196,7 +199,8 @@ static void continue_after(struct leaf_move *move, enum move_stage stage, uint64
         peer_close(&move->to->peer, STATUS_OUT_OF_MEMORY);
 }
 
-/* The hub sends much interest in steps, which its PONG overtakes. */
+/* Whether the new connection seems to have all interest of the hub. The PONG alone does not prove that, because it can
+ * overtake a long list of interest. So the count must also have stopped growing, or have reached the old one. */
 static bool has_interest_of_hub(struct leaf_move *move)
 {
     uint64_t before = move->interest_count;
@@ -280,7 +284,7 @@ void leaf_move_fenced(struct leaf *hub)
         move->rounds_done = move->rounds_begun;
 }
 
-/* Sending may close a connection, and so free <move>. */
+/* The timer of the move: advances it to the next stage. Sending may close a connection, and so free <move>. */
 static void take_step(struct deadline *deadline, uint64_t now_ns)
 {
     struct leaf_move *move = (struct leaf_move *)deadline;

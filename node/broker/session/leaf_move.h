@@ -1,24 +1,27 @@
-/* leaf_move: a leaf node moves to another node of its hub, without a moment in which either side lacks the interest of
- * the other. leafnode/leaf_handover.h has the hub's part.
+/* leaf_move: a leaf node moves to another node of its hub, without losing or repeating messages. leaf_session.c calls
+ * these functions on the leaf node. leafnode/leaf_handover.h has the hub's part.
  *
- * When the hub's node asks for it, the leaf node opens a second connection. Then it takes these steps:
+ * When the hub's node enters lame duck mode, the leaf node opens a second connection before it gives up the first:
  *
- *                  old connection                       new connection
- *     exchanging   carries all messages                 both sides send their interest; this node sends no messages
- *     comparing    carries all messages; fences         fences
- *     switching    INFO with "ldm"; no more messages    neither read nor written, so that messages stay in order
- *     ending       closed by the hub                    carries all messages; a last fence ends the move
+ *                 old connection                      new connection
+ *   exchanging    carries all messages                both sides send their interest; this node sends no messages
+ *   comparing     carries all messages; fences        fences
+ *   switching     INFO with "ldm"; no more messages   neither read nor written, so that messages stay in order
+ *   ending        closed by the hub                   carries all messages; a last fence ends the move
  *
- * Meanwhile the hub's cluster sends messages for plain subscriptions on both connections. Until the switch, the node
- * drops the copies on the new connection. It also counts the messages on both by their digest, so afterwards it knows
- * which copies it has delivered already. A message for a queue group names that group on only one connection, so it is
- * always delivered to the group.
+ * While both connections have interest, the hub's cluster sends each message for plain subscriptions twice. Until the
+ * switch, the node delivers from the old connection, and drops the *copies* on the new one. Messages have no ids, so it
+ * counts them by a digest of their content. For example, "tick" has come three times on the old connection and twice on
+ * the new one. Its *surplus* is 1, so the node drops one more "tick" after the switch. A message for a queue group
+ * names that group on only one connection, so it is always delivered to the group.
  *
- * Early messages come only on the old connection, and an equal one must not be taken for their copy. So the node sends
- * fences (leaf_handover.h) on both connections, in rounds. After a round it expects no more copies of the messages that
- * came before it. Equal messages that arrive during the round leave a doubt. The node switches after a round without
- * doubt, or after a second. If it then drops a message in doubt, it counts a loss. It also counts the messages that it
- * has dropped on the new connection if they never come on the old one.
+ * An *early* message was published before the hub's cluster knew the new connection. It has no copy, so its surplus
+ * would make the node drop a later message with the same content. To expire such a surplus, the node works in *rounds*.
+ * In a round it sends a fence on both connections, which the hub answers behind all earlier messages. A copy that has
+ * not come by then never will. If equal messages keep arriving in every round, their surplus stays *in doubt*.
+ *
+ * The node switches after a round without doubt, or after a second. If it then drops a message in doubt, it counts a
+ * loss. It also counts the messages that it has dropped on the new connection if they never come on the old one.
  *
  * If the new connection fails, the old one goes on. If the old one fails, the new one takes over at once.
  *

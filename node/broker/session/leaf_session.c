@@ -54,7 +54,8 @@ static void copy_cluster_name(struct broker *broker, char out[SERVER_INFO_NAME_M
     broker_read_end(broker);
 }
 
-/* <is_accepted>: it answers CONNECT. Only leaf nodes that have logged in learn addresses. */
+/* Sends the hub's INFO. With <is_accepted> it is the answer to CONNECT, and names the account and the permissions. Only
+ * leaf nodes that have logged in learn the addresses of other nodes. */
 static void send_info(struct leaf *leaf, bool is_accepted)
 {
     const struct broker *broker = leaf->peer.shard->broker;
@@ -146,7 +147,8 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
 
     if (st != STATUS_OK)
         return st;
-    /* Several hubs may belong to one cluster, but each must receive what comes from the others. */
+    /* A message never returns to its origin, which for a leaf node is its cluster. Each connection to a hub is an
+     * origin of its own: several may lead to one cluster, and each must receive what comes from the others. */
     snprintf(hub, sizeof hub, "hub %llu", (unsigned long long)leaf->first_cid);
     if (account == NULL ||
         !leaf_register(leaf, account, bytes_of_str(leaf->is_hub ? hub : leaf->cluster)) ||
@@ -163,7 +165,8 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
     return STATUS_OK;
 }
 
-/* Anybody can claim any name, so a user with permissions replaces only its own connections. */
+/* A leaf node chooses its own name, and could disconnect another one by copying that name. So a user with permissions
+ * replaces only its own connections. */
 static bool may_replace(const struct leaf *leaf, const struct leaf *earlier)
 {
     return !leaf->told.is_restricted || login_is_same_user(&leaf->login, &earlier->login);
@@ -207,7 +210,8 @@ static enum status refuse_old_version(struct leaf *leaf)
     return STATUS_OLD_LEAF;
 }
 
-/* The leaf node has the right password. */
+/* Completes the handshake of a leaf node whose credentials are right. If delay_login() lets it wait,
+ * leaf_session_resumed() calls this again. */
 static enum status accept_leaf(struct leaf *leaf)
 {
     struct shard *shard = leaf->peer.shard;
@@ -259,7 +263,8 @@ static enum status accept_leaf_user(struct peer *p, const struct user *user)
     return accept_leaf(leaf_of(p));
 }
 
-/* A hub has one limit for its first INFO, and another for its answer to CONNECT. */
+/* Returns the time limit for the next step of the handshake: the CONNECT of a leaf node, the first INFO of a hub, or
+ * the hub's answer to our CONNECT. */
 static int64_t timeout_of_leafs(const struct peer *p)
 {
     const struct leaf *leaf = (const struct leaf *)p;
@@ -434,8 +439,9 @@ static enum status refuse_loop(struct leaf *leaf)
     return STATUS_LEAF_LOOP;
 }
 
-/* The cluster of a hub must not also be a leaf node of this one. A restricted leaf node gives way: otherwise it could
- * keep out the hub by using its name. */
+/* Checks that the <cluster> of a new hub is not also connected as a leaf node of this one, which would be a ring.
+ * Normally the hub is then refused. But a restricted leaf node is closed instead. It is not trusted, and could
+ * otherwise keep the hub out just by claiming the name of its cluster. */
 static enum status break_ring(struct leaf *hub, const char *cluster)
 {
     struct leaf *below;
@@ -458,6 +464,8 @@ static enum status enter_remote_account(struct leaf *leaf, const struct server_i
     return st == STATUS_OK && leaf->is_hub ? break_ring(leaf, cluster) : st;
 }
 
+/* Handles INFO on a connection that this node has dialled. The first INFO is answered with CONNECT, and the second
+ * completes the handshake. Later ones bring new addresses or permissions, or announce lame duck mode. */
 static enum status handle_info(struct leaf *leaf, const struct server_info *info)
 {
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;
@@ -478,7 +486,8 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
         st = set_permissions(leaf, info); /* old hubs do not answer CONNECT */
         return st == STATUS_OK ? enter_remote_account(leaf, info) : st;
     }
-    /* not from the first INFO, which is not encrypted: anybody on the way could send this node elsewhere */
+    /* Learn addresses only from a later INFO. The first one is not encrypted, so an attacker could have changed
+     * them. */
     if (info->leafnode_urls.items != NULL)
         callbacks->learned(callbacks->arg, leaf->dial, &info->leafnode_urls);
     if (info->connect_info || info->import != NULL || info->export != NULL)
@@ -521,9 +530,13 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
 
 /* --- interest and messages -------------------------------------------------------------------- */
 
-/* Whether no message would pass, so that other nodes need not know of the interest. A hub's permissions may change, so
- * its interest is kept. Loop subjects are no queue groups. Any guarded leaf node can learn an echo, so an echo from one
- * must not reach the others. */
+/* Whether to ignore an LS+, so that it does not spread to other servers. There are three cases:
+ *
+ * - A loop subject has a queue group, which no real one has.
+ * - A restricted or isolated leaf node sends an echo subject (leafnode/leaf.h). It may have learned that subject from
+ *   us, and could use it to fake a ring and so disconnect others.
+ * - The permissions of a leaf node let no message to this subject pass. This does not apply to a dialled connection,
+ *   since the hub can change the permissions while it stays open. */
 static bool is_needless(const struct leaf *leaf, const struct interest_change *change)
 {
     if (interest_is_for_loops(change->pattern)) {
@@ -549,13 +562,14 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
         return refuse_loop(leaf);
     if (weight > 0 && is_needless(leaf, &change))
         return STATUS_OK;
-    /* Other nodes would take the name for an origin: see service_import.h. */
+    /* On links, queue names with this prefix are marks of messages, and not real groups: see service_import.h. */
     if (bytes_start_with(e->message.queue, bytes_of_str(LEFT_ACCOUNT_PREFIX)))
         return STATUS_BAD_SUBJECT;
     return leaf_set_interest(leaf, &change);
 }
 
-/* A subscription to ">" is hardly that of a requester. */
+/* For interest_match(): returns false, which ends the search, at a subscription of <peer>. A pattern of one character,
+ * such as ">", does not count, because it is hardly the inbox of a requester. */
 static bool is_no_inbox_of(struct interest_entry *entry, void *peer)
 {
     return subscription_of(entry)->peer != peer ||
@@ -581,8 +595,9 @@ static enum status on_message(struct link *link, const struct route_event *e,
     struct bytes reply = subject_without_gateway(e->message.reply);
     struct route_event plain;
 
-    /* A request can overtake the interest in its reply. Only then does the response need the gateway's prefix.
-     * Clients parse replies such as $JS.ACK, so these never keep it. */
+    /* A hub with gateways sends the reply subject _INBOX.1 as _GR_.<cluster>.<server>._INBOX.1, because a request can
+     * overtake the interest in its reply. Remove the prefix if that interest has arrived. Always remove it from
+     * subjects such as $JS.ACK, because clients parse them. */
     if (reply.len < e->message.reply.len &&
         (reply.data[0] == '$' || has_interest_in(leaf, reply))) {
         plain = *e;
@@ -594,6 +609,7 @@ static enum status on_message(struct link *link, const struct route_event *e,
     leaf->peer.shard->stats.leaf_in_bytes += e->message.payload.len;
     if (leaf->move != NULL && !leaf_move_admits(leaf, e, &kind))
         return STATUS_OK;
+    /* The sender must not get around its permissions by letting a responder publish to a stored subject. */
     if (leaf->rules.listed_bytes[LEAF_INWARD] > 0 && crossing == LEAF_CROSSES &&
         leaf->account->has_last_values &&
         !storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
@@ -629,7 +645,8 @@ static bool contains(struct bytes text, const char *part)
     return memmem(text.data, text.len, part, strlen(part)) != NULL;
 }
 
-/* The other side closes the connection itself if it wants to. */
+/* Records an -ERR. After some errors, this node waits longer before it dials again. The connection stays open: if the
+ * error is fatal, the other side closes it. */
 static enum status on_error(struct leaf *leaf, const struct route_event *e)
 {
     struct bytes text = e->message.args;
@@ -724,6 +741,7 @@ static struct ping_rules leaf_session_ping_rules(const struct peer *p)
         .unanswered_max = options->ping_max};
 }
 
+/* Tells the runtime that a dialled connection has ended, so it can dial again. Only a failed handshake has a reason. */
 static void report_end(struct leaf *leaf)
 {
     const struct leaf_callbacks *callbacks = &leaf->leafnodes->callbacks;

@@ -67,7 +67,8 @@ static enum status on_store_line(struct link *link, const struct route_event *e)
                                   : store_callbacks->on_line(link, e->account, e->message.args);
 }
 
-/* A message that is not even counted has had a stamp, too. The next one must not continue the batch before it. */
+/* Call it for a skipped message. Stamps are assigned by counting peer.in_msgs, which leaves this message out although
+ * the sender has given it a stamp. So shift the count, and end the batch, whose stamps must be consecutive. */
 static void skip_stamp(struct link *link)
 {
     delivery_flush(link->peer.shard);
@@ -84,7 +85,7 @@ static enum status handle_control(struct link *link, const struct route_event *e
         step_excuse_parsing(p->shard,
                             e->message.subject.len + e->message.queue.len + e->message.payload.len);
     delivery_flush(p->shard);
-    step_set_payer(p->shard, NULL); /* only the link waits */
+    step_set_payer(p->shard, NULL); /* no account pays for this work */
     step_count_operation(p->shard);
     if (e->kind == ROUTE_INTEREST || e->kind == ROUTE_NO_INTEREST) {
         uint32_t weight = e->weight > 0 ? e->weight : 1;
@@ -184,7 +185,9 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *input_b
     struct link *link = (struct link *)p;
     const struct link_kind *kind = kind_of(link);
     size_t given_len = in.len;
-    size_t waiting_len; /* of the input, from the next operation on; not kept for routes */
+    /* Bytes of input that remain if a rate limit stops the next operation; routes have no such limit. */
+    size_t waiting_len;
+    /* Routes have no login, and so no rate limit. They skip begin_event() unless the protocol is logged. */
     bool is_watched = protocol_log_is_on() || login_of(p) != NULL;
     struct route_event event = {.kind = ROUTE_IGNORED};
     enum status st;
@@ -202,7 +205,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *input_b
         if (st == STATUS_OK && event.kind == ROUTE_MESSAGE && link->account == NULL &&
             !p->shard->step.is_over)
             continue;
-        /* TLS begins now. Anybody on the way can have added text behind INFO, which is not encrypted. */
+        /* The last INFO has started TLS. Refuse unencrypted bytes behind it, which an attacker could have injected. */
         if (st == STATUS_OK && p->is_in_handshake && in.len > 0)
             st = STATUS_PROTOCOL_ORDER;
         if (st != STATUS_OK) {

@@ -16,7 +16,9 @@ bool person_may_use(const struct user *user, struct bytes name)
            (name.len <= (size_t)user->max_subject && utf8_is_printable(name));
 }
 
-/* Libraries read malformed blocks in different ways, and some throw. So only plain lines pass, and no status. */
+/* Returns why a block of headers is refused, or NULL. Only lines of the form "name:value" pass, and no status such as
+ * 503. Client libraries parse malformed blocks in different ways, so one could hide a forged header or crash a
+ * backend. */
 static const char *check_headers(struct bytes block)
 {
     static const char *const names[] = {

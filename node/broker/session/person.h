@@ -2,6 +2,9 @@
  *
  * Backends receive these messages, and must be able to trust their reply subjects and the headers of the node.
  *
+ * client_session.c calls these checks. For example, with the option sender_header the node adds "Nats-Sender: ann" to
+ * each message of the user ann. No person may send that header, or ann could pose as somebody else.
+ *
  * Threads    The client's shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_PERSON_H
 #define NATTER_NODE_BROKER_SESSION_PERSON_H

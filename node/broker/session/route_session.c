@@ -53,17 +53,20 @@ static enum status on_route_connect(struct route *route, const struct route_even
     return st;
 }
 
+/* Lets fences and the store use a route to a node. It runs again after each step of interest_sync_all(). */
 static void open_store(struct route *route)
 {
     if (!cluster_has_node(route))
         return;
     fence_add_link(&route->link);
     route->link.store.is_known = route->info.value_versions && store_callbacks != NULL;
-    if (route->synced_account ==
-        NULL) /* otherwise the messages that follow a fetch would not be forwarded yet */
+    /* The store fetches the other node's values, and needs all messages from then on. The other node only forwards
+     * those once it has our interest, so wait until all interest is sent. */
+    if (route->synced_account == NULL)
         link_tell_store(&route->link, LINK_OPENED);
 }
 
+/* The first INFO registers the route. A later one is an update of the other node, or gossip about a third. */
 static enum status on_route_info(struct route *route, const struct route_event *e)
 {
     struct server_info info;
@@ -92,7 +95,7 @@ static enum status on_route_info(struct route *route, const struct route_event *
     return st;
 }
 
-/* An accepted connection turns out to be a lane. */
+/* Handles LANE JOIN. Each accepted connection begins as a route, and this one now becomes a lane. */
 static enum status on_lane_join(struct route *route, const struct route_event *e)
 {
     enum status st = lanes_add_accepted(route, e->message.args);
@@ -120,6 +123,9 @@ static struct account *find_account(struct route *route, const struct route_even
     return account != NULL && service_checks_allow(route, e) ? account : NULL;
 }
 
+/* Handles RS+ and RS-, and also LS+ and LS-. The last two have an *origin*: the cluster of leaf nodes in which the
+ * subscribers are. Old nats-servers omit the origin in LS-, so the parser has put each word into the wrong field.
+ * <weight> is the number of members of a queue group, and 0 removes the interest. */
 static enum status on_route_interest(struct link *link, const struct route_event *e,
                                      uint32_t weight)
 {
@@ -184,7 +190,8 @@ static enum status on_route_message(struct link *link, const struct route_event 
 
 /* --- the other operations --------------------------------------------------------------------- */
 
-/* cluster_flush() of another natter node relies on the order. nats-servers close a route that answers late. */
+/* Sends the PONG for a natter node behind the messages that are queued for it. A node that stops learns from this PONG
+ * that it has all messages (cluster_flush()). A nats-server gets its PONG at once, or it might close the route. */
 static bool delay_pong(struct link *link)
 {
     struct route *route = (struct route *)link;
@@ -192,7 +199,8 @@ static bool delay_pong(struct link *link)
     if (!route_is_natter(route))
         return false;
     key_sharing_send(route);
-    if (route->info.unready) /* the PONG tells it that it has all interest: see admission.h */
+    /* A joining node takes the PONG as proof that it has all our interest: see admission.h. */
+    if (route->info.unready)
         peer_refill(&route->peer, REFILL_ALL);
     route_queue_ping(&route->queue, &route->peer);
     return true;
@@ -233,6 +241,7 @@ static enum status on_route_throttle(struct route *route, const struct route_eve
     return STATUS_OK;
 }
 
+/* Passes MOD or MMSG to the module that the first word names. Ignores it if this build lacks the module. */
 static enum status on_module_line(struct route *route, const struct route_event *e)
 {
     const struct module *module = &module_absent;
@@ -289,6 +298,7 @@ static enum status on_route_other(struct link *link, const struct route_event *e
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
 
+/* The route caches the account of its last line. That pointer may be stale if any account was freed since. */
 static size_t route_session_input(struct peer *p, struct bytes in, struct block *input_block)
 {
     struct route *route = (struct route *)p;
@@ -318,6 +328,8 @@ static const char *route_session_name(const struct peer *p)
     return route_name((const struct route *)p);
 }
 
+/* Moves queued output to the outbox. REFILL_ALL can add very much interest at once, so <interest_bytes> raises the
+ * limit of the outbox by that amount. Otherwise the route would be closed as a slow consumer. */
 static void route_session_refill(struct peer *p, enum refill how)
 {
     struct route *route = route_of(p);
@@ -442,7 +454,8 @@ static enum status on_lane_interest(struct link *link, const struct route_event 
     return STATUS_PROTOCOL_ORDER;
 }
 
-/* The other side has sent INFO before it knew that this is a lane. */
+/* Handles LANE, A- and -ERR. Ignores the rest, such as the INFO with which the other node greets each new
+ * connection. */
 static enum status on_lane_other(struct link *link, const struct route_event *e)
 {
     struct route *route = (struct route *)link;

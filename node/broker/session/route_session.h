@@ -4,6 +4,17 @@
  *
  * docs/internals/cluster-protocol.md has the rules. RMSG continues in delivery/delivery.h.
  *
+ * link_session.c parses the input, and calls the handlers in one of two tables. route_kind is for routes. lane_kind is
+ * for lanes: further connections to the same node, which carry only messages, in one direction. Both use struct route.
+ *
+ * The dialling side sends CONNECT and INFO, and the other side only INFO. The first INFO *registers* the route
+ * (cluster/membership.h). A node sends its INFO before it checks our password, so the route counts as *accepted* only
+ * when interest or a PONG arrives. If two nodes dial each other at once, the second route is a *duplicate*. When the
+ * other node uses that one, this node closes the first.
+ *
+ * natter adds these operations: A- (an account is throttled), KEYS (cluster/key_sharing.h), LANE (cluster/lanes.h), and
+ * MOD and MMSG (lines and messages of modules).
+ *
  * Threads   the home shard's. A lane (cluster/lane.h) has its own kind of peer, which runs on any shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_ROUTE_SESSION_H
 #define NATTER_NODE_BROKER_SESSION_ROUTE_SESSION_H

@@ -194,6 +194,7 @@ struct relay_inbox {
     char pattern[128];
 };
 
+/* Passes an answer to all daemons, since they share the inbox. */
 static bool on_relayed_answer(struct node_subscription *sub, const struct event *answer)
 {
     struct bytes body = bytes_after(answer->payload, answer->header_len);
@@ -212,7 +213,8 @@ static bool on_relayed_answer(struct node_subscription *sub, const struct event 
     return true;
 }
 
-/* All daemons share one in each account. Without memory, the request gets no answer. */
+/* Subscribes the node to the answers to relayed requests, unless it has done so in this account for any daemon. Without
+ * memory, the request gets no answer. */
 static void open_relay_inbox(struct route *route, struct account *account)
 {
     const struct node_subscription *sub;

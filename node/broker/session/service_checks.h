@@ -7,6 +7,13 @@
  * keep it from answering. In that case the node drops the request, so the client gets no errors. See
  * docs/internals/lookupd-protocol.md.
  *
+ * An *instance* is one running copy of a NATS micro-service. It is recognized by its subscription to
+ * $SRV.PING.<name>.<id>. Daemons poll the instances for service discovery, and may send nothing else in the accounts of
+ * clients. route_session.c and leaf_session.c call this file for these requests.
+ *
+ * When an instance unsubscribes or disconnects, client_session.c lets the node send the daemons a *goodbye*. It names
+ * the instance, and the seconds for which the daemons should still wait for it.
+ *
  * Threads    The link's shard. It locks the account to read a client of another shard.
  * Cost       One table lookup for each request, and one comparison for each entry in a subscriber's permissions. */
 #ifndef NATTER_NODE_BROKER_SESSION_SERVICE_CHECKS_H
@@ -40,10 +47,10 @@ void service_checks_end_relays(struct route *route);
  * "denied" in its place and returns true. The caller then drops the message. */
 bool service_checks_refuse(struct leaf *hub, const struct event *message);
 
-/* A daemon gives an instance time to connect elsewhere, unless it gets a goodbye. These send one, on the shard of the
- * client, before the subscriptions end. A client that the node has closed to move it, or for its expired token, sends
- * none. One that closes after it was asked to move gets a second. Without memory, or to a daemon that lags, nothing is
- * sent. */
+/* These send a goodbye for one instance, or for all of a client. Call them on the client's shard, before the
+ * subscriptions end. Without a goodbye, a daemon gives the instance time to connect to another node. So there is none
+ * if the node has closed the client to move it, or because its token has expired. A client that was asked to move, and
+ * closes by itself, gets one second. Nothing is sent without memory, or to a daemon that lags. */
 void service_checks_unsubscribed(struct client *c, const struct subscription *sub);
 void service_checks_closed(struct client *c); /* further calls do nothing */
 

@@ -32,7 +32,8 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
     shard->confirms = false;
     taken = p->kind->input(p, in, input_block);
     delivery_flush(shard);
-    /* If each message takes a whole step, its receivers would otherwise be written before the next one. */
+    /* If the deadline has interrupted the input, its rest counts as bulk, however short it is. Otherwise messages with
+     * so many receivers that each takes a whole step would cost one write for each message and receiver. */
     p->is_in_burst = shard->step.is_over && peer_is_waiting(p) && taken < in.len;
     step_end(shard);
     shard->is_bulk = false;
@@ -48,15 +49,16 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
 
 /* --- serving peers ----------------------------------------------------------------------------- */
 
-/* After this time, ask which other sockets have become ready. While the clients of one account are alone, nobody else
- * waits, and rare reads make each write larger. */
+/* serve_ready() returns to the event loop after this time, to find out which other sockets have become ready. If only
+ * one account is active, it can go on longer: no other account waits, and fewer reads make each write larger. */
 #define SERVE_SHARED_NS (CLOCK_NS_A_MS / 2)
 #define SERVE_ALONE_NS (10 * CLOCK_NS_A_MS)
 
 /* Messages for other shards wait this long at most. */
 #define PUBLISH_NS (CLOCK_NS_A_MS / 10)
 
-/* Returns the peer whose turn it is, or NULL. Changes of interest give the routes something to write. */
+/* Returns the peer whose turn it is, or NULL. If none is left, it first sends the changes of interest, so that the
+ * routes are written in this turn, too. */
 static struct peer *next_peer(struct shard *shard)
 {
     struct peer *p = flows_next(&shard->ready);
@@ -104,7 +106,7 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
  * in shard->unwritten, which is written in slices. The busier the node is, the more messages there are in each
  * write. */
 #define SLICE_SHARE 4 /* a slice takes at most a quarter of the time since the last one */
-#define SLICE_NS_MIN (CLOCK_NS_A_MS / 10) /* also if there was nothing */
+#define SLICE_NS_MIN (CLOCK_NS_A_MS / 10) /* even right after the last slice */
 #define SLICE_NS_MAX CLOCK_NS_A_MS
 
 static bool is_large_write(const struct peer *p)
@@ -112,6 +114,8 @@ static bool is_large_write(const struct peer *p)
     return p->outbox.pending >= PEER_LARGE_WRITE_BYTES && !peer_is_closing(p);
 }
 
+/* Writes peers from shard->unwritten for one slice of time. Large writes may go on until SLICE_NS_MAX, because waiting
+ * would hardly make them cheaper. */
 static void write_slice(struct shard *shard, const struct turn_callbacks *callbacks)
 {
     const struct peer_queue *unwritten = &shard->unwritten;
@@ -159,6 +163,7 @@ static uint64_t modules_due(const struct shard *shard)
     return first_ns;
 }
 
+/* Gives the modules the new options of accounts, if there are any, and calls their turn_end(). */
 static void run_modules(struct shard *home)
 {
     struct accounts *accounts = &home->broker->accounts;
@@ -202,6 +207,7 @@ uint64_t turn_next_due(const struct shard *shard)
     return min_of(timers_next_due(&shard->timers), max_of(due_ns, shard->now_ns));
 }
 
+/* Only the home shard can write to links. Any other shard just wakes it, if there is something to announce. */
 void turn_end(struct shard *shard)
 {
     struct cluster *cluster = shard->broker->cluster;

@@ -10,6 +10,9 @@
  *
  * The runtime, the unit tests and the simulator call the same functions.
  *
+ * Output is written in two ways. A *dirty* peer is written when its account has its turn. Messages from a publisher
+ * that sends very much (*bulk*) wait in shard->unwritten instead, so that one system call writes more of them.
+ *
  * Threads   the shard's. */
 #ifndef NATTER_NODE_BROKER_SESSION_TURN_H
 #define NATTER_NODE_BROKER_SESSION_TURN_H
@@ -43,9 +46,9 @@ struct turn_callbacks {
     uint64_t (*now_ns)(const struct shard *shard);
 };
 
-/* Serves the peers that are ready (flows.h) until there are none, or others have waited long enough. Then writes some
- * of the messages that busy publishers have sent (peer_mark_unwritten()). <others_wait>: for something else than these
- * peers. */
+/* Serves the peers that are ready (flows.h) until there are none, or the time for this turn is over. Then writes some
+ * of the messages that busy publishers have sent (peer_mark_unwritten()). <others_wait> says that the runtime has other
+ * work, such as TLS handshakes, and shortens the turn. */
 void turn_serve(struct shard *shard, const struct turn_callbacks *callbacks, bool others_wait);
 
 /* Runs the timers that are due. */
