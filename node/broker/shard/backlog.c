@@ -71,6 +71,7 @@ char *backlog_add(struct backlog *backlog, const struct account *account, size_t
     return record->data;
 }
 
+/* Moves the first queue to the end, so that the next account has its turn. */
 static void end_turn(struct backlog *backlog)
 {
     struct backlog_queue *queue = backlog->next;

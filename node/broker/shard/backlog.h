@@ -7,6 +7,9 @@
  *
  * The records of an account keep their order. One without an account follows everything that was added before it.
  *
+ * shard_messages.c has one backlog for each other shard. Records without an account are control records, such as the
+ * answer that confirms the delivery of earlier messages. That is why they must not overtake anything.
+ *
  * Ownership  Owns copies of the records.
  * Threads    the shard's.
  * Cost       One allocation for each record. Adding and searching look at the accounts that have records waiting. */
@@ -34,7 +37,7 @@ static inline bool backlog_is_empty(const struct backlog *backlog)
     return backlog->next == NULL;
 }
 
-/* Whether a new record of <account> has to wait because of others. NULL: it follows all. */
+/* Whether the backlog has records that a new record of <account> must follow. With NULL, that is any record. */
 bool backlog_precedes(const struct backlog *backlog, const struct account *account);
 
 /* Returns <len> bytes for a new record, which refers to blocks of <block_bytes>. NULL if memory runs out. */

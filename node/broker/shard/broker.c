@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* Stands in as the peer of the store's subscriptions, which belong to no connection. */
 struct peer accounts_store_peer = {.type = PEER_INTERNAL};
 
 static bool init_modules(struct broker *broker, const struct lock_callbacks *locks)
@@ -109,6 +110,7 @@ bool broker_set_urls(struct client_urls *urls, const char *const *items, size_t 
         updated.items[updated.count] = bytes_dup(bytes_of_str(items[updated.count]));
         is_complete = updated.items[updated.count] != NULL;
     }
+    /* Swap the lists on success. The loop below then frees either the old list or the incomplete new one. */
     if (is_complete) {
         struct client_urls old = *urls;
 

@@ -37,12 +37,14 @@ struct client_urls {
 
 #define BROKER_MOVE_ALL 1000
 
-/* Of the clients of one kind of port. */
+/* The counters of each kind of port: clients that are logged in now, logins since the start, and clients that were cut
+ * off (status_reason_is_cut_off()). */
 enum port_count { PORT_CLIENTS, PORT_LOGINS, PORT_CUT_OFFS, PORT_COUNTS };
 
 struct broker {
     char server_id[NKEY_TEXT_LEN + 1];
-    int64_t loop_secret; /* so that loop subjects do not follow from the id */
+    /* A random number, so that nobody can derive the subjects that detect loops of leaf nodes from the server id. */
+    int64_t loop_secret;
     char *server_name;
     void *states[MODULES_MAX];  /* of the modules: see module_state() */
     uint64_t wall_offset_ns;    /* wall clock minus the shards' clock; 0 in tests */
@@ -64,8 +66,8 @@ struct broker {
     const char *leafnode_url; /* "host:port" that leaf nodes learn; NULL: none. Set at the start */
 
     struct fences fences;
-    bool
-        has_moved_peers; /* by peer_move(); only used while all shards are stopped: see cluster/lanes.h */
+    /* peer_move() has run, so the lanes need a barrier (cluster/lanes.h). Only used while all shards are stopped. */
+    bool has_moved_peers;
     struct address_limits address_limits;
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */
@@ -78,25 +80,35 @@ struct broker {
     _Atomic uint64_t last_cid;
     _Atomic uint64_t port_counts[PORT_KINDS][PORT_COUNTS];
     _Atomic uint32_t connections; /* connected clients */
-    _Atomic uint32_t turned_away; /* further ones: see client_session_turn_away() */
+    /* Refused clients that still await their answer: see client_session_turn_away(). */
+    _Atomic uint32_t turned_away;
     _Atomic uint32_t leaf_logins; /* leaf nodes that have logged in, and are still connected */
-    _Atomic uint64_t total_connections;     /* clients since the start */
-    _Atomic bool has_system_changes;        /* other shards have some: see struct shard */
-    _Atomic uint64_t event_seq;             /* number of the last event in the system account */
-    _Atomic uint64_t unjudged_logins;       /* that have ended with STATUS_NOT_JUDGED */
-    _Atomic uint64_t unjudged_ns;           /* the last of them; 0: none */
-    _Atomic uint64_t wrong_inbox_ns;        /* see person_advise_prefix(); 0: never */
-    _Atomic unsigned base_memory_percent;   /* see login_has_memory(); set by the runtime */
+    _Atomic uint64_t total_connections; /* clients since the start */
+    /* A shard has set its flag of the same name, and the home shard has yet to act on it. */
+    _Atomic bool has_system_changes;
+    _Atomic uint64_t event_seq; /* number of the last event in the system account */
+    /* Logins whose check could not be completed (STATUS_NOT_JUDGED). */
+    _Atomic uint64_t unjudged_logins;
+    _Atomic uint64_t unjudged_ns; /* the time of the last one; 0: none */
+    /* When a person last used the wrong inbox prefix (person_advise_prefix()); 0: never. */
+    _Atomic uint64_t wrong_inbox_ns;
+    /* The part of the memory budget that is in use without waiting messages. The runtime sets it for
+     * login_has_memory(). */
+    _Atomic unsigned base_memory_percent;
     _Atomic uint64_t refused_for_memory;    /* clients since the start */
     _Atomic uint64_t refused_for_memory_ns; /* the last of them; 0: none */
     _Atomic bool lacks_jetstream; /* it was logged that no server in the cluster has JetStream */
-    _Atomic uint32_t lingering_clients;     /* see client_linger() */
-    _Atomic uint64_t release_by_ns;         /* see struct shard_view */
-    _Atomic uint64_t misses_nodes_until_ns; /* see cluster_note_missing_nodes() */
+    _Atomic uint32_t lingering_clients; /* see client_linger() */
+    /* A node in lame duck mode needs its lingering clients to end by this time; otherwise 0. */
+    _Atomic uint64_t release_by_ns;
+    /* Until this time, a node of the cluster counts as missing: see cluster_note_missing_nodes(). */
+    _Atomic uint64_t misses_nodes_until_ns;
     _Atomic bool has_routes; /* to other nodes; for shards that may not read <cluster> */
-    _Atomic bool is_joining; /* it is not ready yet (cluster/admission.h); set by the runtime */
-    _Atomic bool
-        expects_to_join; /* the same, and it has not failed: readers of stored messages wait */
+    /* The cluster has not admitted this node yet (cluster/admission.h). The runtime sets it. */
+    _Atomic bool is_joining;
+    /* The node is joining, and has not failed so far. Stored messages are not sent meanwhile, since some may be
+     * missing. */
+    _Atomic bool expects_to_join;
     _Atomic bool is_lame_duck;
     /* In lame duck mode: how many of each BROKER_MOVE_ALL clients are asked to use another node. */
     _Atomic uint32_t move_share;
@@ -151,7 +163,9 @@ static inline bool broker_is_leaving(const struct broker *broker)
     return atomic_load(&broker->is_lame_duck) || atomic_load(&broker->is_drained);
 }
 
-/* Whether client <cid> is one of the first <share> that are asked to move. Any clients in a row are spread evenly. */
+/* Whether client <cid> is among the <share> of each BROKER_MOVE_ALL clients that are asked to move. The factor has no
+ * common divisor with BROKER_MOVE_ALL, so it shuffles the cids: clients that connected together do not move
+ * together. */
 static inline bool broker_share_has(uint32_t share, uint64_t cid)
 {
     return cid * 619 % BROKER_MOVE_ALL < share;

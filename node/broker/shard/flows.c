@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Flows outlive their accounts. Single ones all over the heap would keep its pages from returning to the system. */
+/* Flows are allocated in groups, because they outlive their accounts. Single flows all over the heap would keep its
+ * pages from returning to the system. */
 #define GROUP_FLOWS 64
 
 void flows_init(struct flows *flows)
@@ -67,8 +68,7 @@ void flows_list(struct flows *flows, struct flow *flow)
     flow->left_ns = quantum_ns(flow);
 }
 
-/* A fresh flow without peers stays in the list for one more round. Otherwise it could always go first by having little
- * to do each time, and the others would never have their turn. */
+/* Whether any flow in the list has a peer to serve. */
 static bool has_peers(const struct flow_list *list)
 {
     const struct flow *flow = list->first;
@@ -83,6 +83,8 @@ bool flows_are_idle(const struct flows *flows)
     return !has_peers(&flows->fresh) && !has_peers(&flows->waiting);
 }
 
+/* A fresh flow that has become empty moves to <waiting> for one more round. Otherwise a flow with little to do each
+ * time would always be fresh, and could starve the others. */
 struct peer *flows_next(struct flows *flows)
 {
     for (;;) {
@@ -103,7 +105,8 @@ struct peer *flows_next(struct flows *flows)
         if (!flow->is_listed)
             continue;
         if (flows->fresh.first == NULL && flows->waiting.first == NULL)
-            flow->left_ns = quantum_ns(flow); /* nobody needs the time that it took too much */
+            /* No other flow waits, so forgive the time that this one has overdrawn. */
+            flow->left_ns = quantum_ns(flow);
         else if (flow->left_ns <= 0)
             flow->left_ns += quantum_ns(flow);
         append(&flows->waiting, flow);
@@ -121,9 +124,9 @@ static void rotate(struct flow_list *list, struct flow *last)
     last->next = NULL;
 }
 
-/* If the peer was the only one of its flow, the flow now has only what serving it has caused. Serving it may also have
- * given something to flows that had nothing to do. They go first: messages to a route come before the PONG to their
- * publisher, as they were sent in this order. */
+/* Flows that have become fresh while the peer was served go first, if the peer was alone in its flow. For example, a
+ * client sends PUB and PING. That gives a route a message to write, and the client a PONG. The route is written first,
+ * so the output leaves in the order of the input. */
 void flows_charge(struct flows *flows, uint64_t spent_ns, uint64_t now_ns)
 {
     struct flow *served = flows->served;

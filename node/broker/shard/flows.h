@@ -11,6 +11,9 @@
  *
  * A flow that had nothing to do before goes first. RFC 8290 describes this scheme for the packets in a router.
  *
+ * turn_serve() calls flows_next(), serves that peer, and reports the time with flows_charge(). The time is taken from
+ * the flow's *quantum*. When that is used up, the flow goes to the end of the list, and gets a new quantum.
+ *
  * Ownership  Flows stay until the shard ends. Peers add themselves: see peer_mark_dirty().
  * Threads    The shard's. */
 #ifndef NATTER_NODE_BROKER_SHARD_FLOWS_H
@@ -52,10 +55,10 @@ struct flows {
     struct flow_list fresh;   /* flows that had nothing to do before */
     struct flow_list waiting; /* the others */
     struct flow *served;      /* the flow of the last flows_next() */
-    bool is_last_peer;        /* it had no other peer then */
-    struct flow *last_fresh;  /* the last one in <fresh> then */
+    bool is_last_peer;        /* the served peer was the only one in its flow */
+    struct flow *last_fresh;  /* the end of <fresh> before that peer was served */
     uint32_t last_key;        /* of the flow whose clients were active last; or FLOW_NONE */
-    uint64_t shared_ns;       /* when others had been active before them */
+    uint64_t shared_ns;       /* when <last_key> last changed; 0: never */
     struct flow unauthenticated;
     struct flow **groups; /* each has the flows of some consecutive keys; NULL until needed */
     uint32_t group_cap;
@@ -67,7 +70,7 @@ void flows_fini(struct flows *flows);
 /* Returns the flow with this key. If memory runs out, the peer has to share that of unauthenticated ones. */
 struct flow *flows_get(struct flows *flows, uint32_t key);
 
-/* Call this after adding a peer to <flow>. */
+/* Schedules <flow>, unless it is scheduled already. Call it after adding a peer to the flow. */
 void flows_list(struct flows *flows, struct flow *flow);
 
 /* Notes that the clients with this key are active. Call it also for messages from other shards and nodes: those wait

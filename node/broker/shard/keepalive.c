@@ -8,7 +8,8 @@
 #define FIRST_PING_DELAY_NS (2 * CLOCK_NS_A_SECOND)
 #define LATE_TIMER_NS CLOCK_NS_A_SECOND
 #define LAST_READ_DELAY_NS (80 * CLOCK_NS_A_MS)
-#define TURN_LOOKS_MAX 50 /* so many such delays while a client waits for its turn: four seconds */
+/* A client with unread input gets this many delays before its login times out: four seconds. */
+#define TURN_LOOKS_MAX 50
 #define AUTH_TIMEOUT_AFTER_STOP_NS (2 * CLOCK_NS_A_SECOND)
 #define RTT_REFRESH_NS (3600 * CLOCK_NS_A_SECOND)
 
@@ -26,7 +27,7 @@ static uint64_t next_socket_check_ns(const struct peer *p)
     return p->blocked_ns + (p->write_checked_ns < p->blocked_ns ? deadline_ns / 2 : deadline_ns);
 }
 
-/* The length of the client's stage of keepalive_watch(). A distant client has more time for its PONG. */
+/* Returns how long the current stage of keepalive_watch() lasts. A distant client has more time for its PONG. */
 static uint64_t watch_stage_ns(const struct peer *p)
 {
     uint64_t timeout_ns = (uint64_t)p->shard->options->queue_member_timeout_ns;
@@ -36,7 +37,8 @@ static uint64_t watch_stage_ns(const struct peer *p)
     return timeout_ns / 4;
 }
 
-/* Leaf nodes may be far away. */
+/* Returns when the probe, or the stage of a client's watch, ends. Leaf nodes get more time, since they may be far
+ * away. */
 static uint64_t probe_end_ns(const struct peer *p)
 {
     if (p->type == PEER_CLIENT)
@@ -78,15 +80,15 @@ static bool is_alive(struct peer *p, uint64_t since_ns)
            (p->write_progress_ns > since_ns && !p->kind->ping_rules(p).needs_answer);
 }
 
-/* A busy connection to another server would get a PING once an hour. If it broke, all messages of that hour would be
- * perhaps lost. */
+/* Whether a link needs a PING to confirm its messages. A busy link is never silent, so it would get a PING only once an
+ * hour. If it broke, all messages of that hour would count as perhaps lost. */
 static bool needs_confirmation(const struct peer *p)
 {
     return p->type != PEER_CLIENT && p->pongs_due == 0 && p->out_msgs != p->confirmed_msgs;
 }
 
-/* A link answers no PINGs while it works through a backlog of messages, and a lane while it waits for its route. Both
- * can take any time, so they send their own PINGs. */
+/* Whether this node may be late in answering the link's PINGs. They can be queued behind many messages, or unread while
+ * a route or lane waits. This node then sends PINGs itself, so that the other side does not take it for dead. */
 static bool may_answer_late(const struct peer *p, uint64_t now_ns)
 {
     return p->type != PEER_CLIENT && p->admit_due_ns == 0 && !p->is_in_handshake &&
@@ -188,14 +190,16 @@ static void continue_watch(struct peer *p, uint64_t now_ns)
 
 void keepalive_watch(struct peer *p)
 {
-    if (p->final_reads > 0) /* its timer must stay */
+    /* The peer has missed a deadline, and the timer for its last read must not move. */
+    if (p->final_reads > 0)
         return;
     enter_watch_stage(p, WATCH_WAITING, p->shard->now_ns);
     keepalive_set_timer(p);
 }
 
-/* A node with a backlog still speaks, but TCP shows its progress only after megabytes. A nats-server reads nothing
- * while it sends all tokens to a resolver. Leaf connections of other accounts are not trusted that far. */
+/* Whether write_deadline spares a blocked link, because the other server has sent something since. A node with a
+ * backlog does read, but TCP shows that only after megabytes. A nats-server reads nothing while it sends all account
+ * tokens to a resolver. Only routes and leaf connections of the system account are trusted that far. */
 static bool is_busy_server(const struct peer *p)
 {
     return p->heard_ns > p->blocked_ns &&
@@ -208,7 +212,8 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
 {
     if (p->blocked_ns != 0 && now_ns >= next_socket_check_ns(p)) {
         check_socket_progress(p);
-        /* A client that must speak has chosen itself how long it may pause. */
+        /* A client with <must_speak> has chosen its own timeout, such as the keep alive of MQTT, which applies
+         * instead. */
         if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule || is_busy_server(p) ||
             p->kind->ping_rules(p).must_speak)
             p->blocked_ns = now_ns;
@@ -220,7 +225,8 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
     if (p->probed_ns != 0 && now_ns >= probe_end_ns(p) && p->type == PEER_CLIENT) {
         continue_watch(p, now_ns);
     } else if (p->probed_ns != 0 && now_ns >= probe_end_ns(p)) {
-        /* A node that flushes is stopping, so it does not wait until the rest is written. */
+        /* A node that flushes is stopping. STATUS_SLOW_DEADLINE discards the output, so the node need not wait for
+         * it. */
         if (!is_alive(p, p->probed_ns))
             return p->flushed_in > 0 ? STATUS_SLOW_DEADLINE : STATUS_STALE;
         p->probed_ns = p->flushed_in > 0 ? now_ns : 0;
@@ -262,7 +268,8 @@ static void restart_deadlines(struct peer *p, uint64_t now_ns)
     keepalive_set_timer(p);
 }
 
-/* How often to look again before the peer is closed. On a busy node, its CONNECT may still be unread. */
+/* Returns how many more delays a peer gets after the first one. On a busy node, its CONNECT may have arrived in time,
+ * and still be unread. */
 static unsigned final_reads_max(const struct peer *p, enum status why)
 {
     return why == STATUS_AUTH_TIMEOUT && is_unread(p) ? TURN_LOOKS_MAX : 0;
@@ -277,7 +284,9 @@ static void end_wait(struct peer *p, uint64_t now_ns)
         p->kind->resumed(p);
 }
 
-/* Runs when the peer's timer fires: resumes it, sends PINGs, and closes stale and blocked connections. */
+/* Runs when the peer's timer fires: ends timed waits, sends PINGs, and closes expired, stale and blocked connections. A
+ * missed deadline does not close the peer at once, because its answer may be in the socket. The timer fires again after
+ * LAST_READ_DELAY_NS, and <final_reads> counts these delays. */
 static void on_timer(struct deadline *deadline, uint64_t now_ns)
 {
     struct peer *p = (struct peer *)((char *)deadline - offsetof(struct peer, deadline));
@@ -421,6 +430,8 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
         p->blocked_ns = 0;
         return;
     }
+    /* A few blocked bytes can keep a large shared block alive, so compact the outbox. Begin at its front again at most
+     * once a second. */
     if (p->compacted_s != second) {
         p->compacted_s = second & 7u;
         p->outbox.compacted = NULL;

@@ -13,6 +13,16 @@
  * deadlines start again, but links still get their PING. Before closing any connection, the node reads its socket once
  * more.
  *
+ * Each peer has one timer, for the earliest of all its deadlines. Start reading at on_timer(). Besides the regular
+ * PINGs, there are three checks, which share the field <probed_ns>:
+ *
+ *   probe   Is this link still alive? The link is closed if not.
+ *   flush   A probe whose PONG also proves that all earlier data has arrived.
+ *   watch   Does this member of a queue group still answer? If not, other members get its messages.
+ *
+ * A PONG also *confirms* the messages that were sent before its PING. If the connection breaks, the unconfirmed
+ * messages are counted as "perhaps lost" (lost.h).
+ *
  * Threads    The peer's shard.
  * Cost       Nothing for each message: the node compares times only when a peer's timer fires. A member of a queue
  *            group moves its timer only a few times in queue_member_timeout. */

@@ -106,8 +106,9 @@ enum loss lost_reason_of_closing(const struct peer *p)
     }
 }
 
-/* A client that closes in order has read what it wanted, and one that the node closes in order can read to the end.
- * Another server may close at any time, for reasons of its own. */
+/* Whether messages that were written to the socket may not have been read. A client that closes the connection itself
+ * has read all that it wanted. A client that the node closes in order can still read to the end. Another server may
+ * close at any moment, so a link always counts as broken. */
 static bool is_broken(const struct peer *p)
 {
     if (p->type != PEER_CLIENT || p->status == STATUS_STALE)
@@ -131,6 +132,7 @@ void lost_take_unsent(struct peer *p, struct unsent *out)
     p->confirmed_msgs = p->pinged_msgs = p->out_msgs; /* so that nothing is counted twice */
 }
 
+/* The messages in the outbox are certainly lost. The other unconfirmed ones were written, and are perhaps lost. */
 static void drop_unsent(struct shard *shard, struct unsent *unsent, const struct peer *p)
 {
     struct lost lost = {

@@ -16,7 +16,7 @@
 #include "node/broker/api/feature.h"
 #include "node/broker/shard/peer.h"
 
-/* The same for one message that <from> has sent. */
+/* Calls lost_count() (api/feature.h) for one message that <from> has sent. */
 static inline void lost_count_one(const struct peer *from, enum loss reason,
                                   struct account *account, struct bytes subject)
 {
@@ -31,7 +31,7 @@ static inline void lost_count_one(const struct peer *from, enum loss reason,
 uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
                            const struct outbox *outbox, uint64_t max);
 
-/* Why the messages for a peer are lost that is closing, or about to be freed. */
+/* Returns the reason under which the unsent messages of a closing peer are counted. */
 enum loss lost_reason_of_closing(const struct peer *p);
 
 /* The output of a closed peer, and what is needed to count it. */
@@ -40,7 +40,7 @@ struct unsent {
     enum loss reason; /* if something is left */
     enum peer_type type;
     bool is_broken;          /* the other side may not have read what was written */
-    struct account *account; /* held until lost_drop_unsent(); NULL for a route */
+    struct account *account; /* has a reference until lost_drop_unsent(); NULL for a route */
     uint64_t cid;
     uint64_t out_msgs;    /* as in struct peer */
     uint64_t unconfirmed; /* messages since the last PONG, written or not */

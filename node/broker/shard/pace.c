@@ -7,7 +7,8 @@
 
 #include <string.h>
 
-/* A mark numbers the input, and has this bit if the publisher's shard waits for an answer. */
+/* Each record carries a *mark*: the number of the input times two, plus this bit. The bit says that the publisher's
+ * shard still counts the receiving shard as behind, and needs a report if that is wrong. */
 #define MARK_ASKS 1u
 
 struct pace_watch {
@@ -33,6 +34,7 @@ struct report {
 
 /* --- publishers ------------------------------------------------------------------------------- */
 
+/* Whether any consumer for which the publisher waits is no longer behind. */
 static bool has_caught_up(const struct peer *p)
 {
     return (p->awaited_consumers & ~p->shard->pace.behind) != 0;
@@ -61,7 +63,7 @@ static unsigned ticks_for(const struct peer *p, const struct report *report)
     return report->ticks < max ? report->ticks : max;
 }
 
-/* An intake advances by the input of its workers, and of the routes that lead to them. */
+/* A full work queue does not pause workers or routes. It only drains by their input, so a pause would make it worse. */
 static bool is_exempt(const struct peer *p, const struct report *report)
 {
     return report->is_intake && (p->is_worker || p->type == PEER_ROUTE);
@@ -132,6 +134,7 @@ static void send_report(struct shard *shard, unsigned to, const struct report *r
         shard_messages_send_pace(shard, to, bytes_of((const char *)report, sizeof *report));
 }
 
+/* Hashes a consumer to one of 16 bits. If two consumers share a bit, a pause may end early, which is harmless. */
 static uint16_t bit_of(const struct pace_consumer *consumer)
 {
     uint64_t key = consumer->cid + (consumer->account == NULL ? 0 : consumer->account->index);
@@ -205,6 +208,8 @@ void pace_note_input(struct peer *p, uint64_t shards, size_t least_pending,
         p->awaited_consumers = 0;
 }
 
+/* One input can arrive as several records with the same mark. pace->last combines them, so that the shard reports each
+ * input as behind at most once, and takes that back if a later record reaches a consumer that keeps up. */
 void pace_note_record(struct shard *shard, unsigned from, const struct client_ref *publisher,
                       uint16_t mark, size_t least_pending, const struct pace_consumer *fastest)
 {

@@ -1,21 +1,26 @@
-/* pace: pauses a publisher while all its consumers are behind, and ends the pause when one of them has caught up.
+/* pace: backpressure. It pauses a publisher while all its consumers are behind, until one of them has caught up.
  *
- * Each shard judges its own consumers, after each input of the publisher. If all that the input reached are behind, the
- * shard tells the publisher's shard, and watches the one with the least pending bytes. The publisher is paused once all
- * shards that it reached have said so. So its fastest consumer sets the pace, on whichever shard that is.
+ * A *consumer* is a client, link or intake that gets the publisher's messages. The fastest consumer sets the pace, so a
+ * slow subscriber cannot slow down the others. For example, a publisher on shard 0 has consumers on shards 1 and 2:
  *
- * The pause ends when a watched consumer has caught up or is gone. Otherwise it ends after one tick of the runtime, so
- * a stopped consumer does not stop a publisher. The publisher is then read once, and is paused again at once, unless or
- * until a shard says that one of its consumers keeps up. So it gets no further ahead with many shards than with one.
+ *   1. After an input of the publisher, all its consumers on shard 1 are behind. Shard 1 sends REPORT_BEHIND to
+ *      shard 0, and *watches* the consumer with the least pending bytes.
+ *   2. Shard 2 reports the same. Now all shards that the input reached are behind, so shard 0 pauses the publisher.
+ *   3. A watched consumer catches up or closes. Its shard sends REPORT_CAUGHT_UP, which ends the pause.
  *
- * While the consumer accepts data, two kinds of pauses grow with its pending bytes:
+ * A pause also ends after one *tick* of the runtime's timer, so a stopped consumer does not stop a publisher. The
+ * publisher is then read once, and paused again without waiting for new reports. Otherwise it would run ahead while the
+ * reports travel. A shard whose consumers are no longer all behind says so with REPORT_KEEPS_UP.
  *
- * - Very many clients may publish to a link, which drops what exceeds its limit. They wait up to PACE_TICKS_MAX, except
- *   for a leaf connection of another account.
+ * Two kinds of pauses last for more ticks, in proportion to the pending bytes, as long as the consumer accepts data:
+ *
+ * - Very many clients may publish to one link, which drops what exceeds its limit. They wait up to PACE_TICKS_MAX,
+ *   unless the link is a leaf connection of another account.
  * - Each of N lanes from one node waits up to N ticks, so that together they are read as often as one route. That would
- *   delay the other accounts on these lanes, so it holds only until a second account has been active on the node.
+ *   delay other accounts on these lanes, so it applies only until a second account has been active on the node.
  *
- * A route and its lanes are not paused while all accounts wait for a barrier that the other node has called urgent.
+ * A route and its lanes are not paused between LANE HURRY and the end of that barrier (cluster/lanes.h), because all
+ * accounts wait for the barrier.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
  * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
@@ -37,7 +42,8 @@ struct shard;
 #define PACE_BEHIND_BYTES ((size_t)1 << 20)
 #define PACE_CAUGHT_UP_BYTES (PACE_BEHIND_BYTES / 4)
 
-/* People with tokens set the pace only among more receivers than one of them can have by default. */
+/* People slow down a publisher only if a message has very many receivers. By default one person cannot have this many
+ * subscriptions, and so cannot slow down a backend by not reading. */
 #define PACE_CROWD 1000
 
 #define PACE_TICKS_MAX 50 /* for a consumer that is full */
@@ -45,7 +51,7 @@ struct shard;
 /* A consumer that has accepted no data for this long may be dead. Its publishers wait for one tick only. */
 #define PACE_STOPPED_NS UINT64_C(1000000000)
 
-/* A shard watches no further clients. Their publishers wait for the tick. */
+/* The most clients that a shard watches. The publishers of further ones wait for the tick. */
 #define PACE_WATCHED_MAX 64
 
 struct pace_consumer {
@@ -57,7 +63,7 @@ struct pace_consumer {
 struct pace {
     /* for the publishers of this shard */
     uint16_t behind;       /* watched consumers of any shard, as bits chosen by a hash */
-    uint16_t inputs;       /* so far; it wraps around */
+    uint16_t inputs;       /* numbers the inputs, for pace_mark(); it wraps around */
     bool has_ended_pauses; /* the runtime has to ask pace_is_over() again, and resets this */
     uint64_t asked;        /* shards that will answer the current input, one bit each */
 

@@ -45,7 +45,8 @@ static void join_queue(struct peer *p, struct peer_queue *queue)
     p->queue = queue;
 }
 
-/* A requester or a responder has sent something lately, and a first message follows a silence. */
+/* Whether the client just consumes a stream of messages, so that a short delay does no harm. This excludes requesters
+ * and responders, which have sent something lately, and the first message after a silence. */
 static bool only_listens(const struct peer *p)
 {
     uint64_t now_ns = p->shard->now_ns;
@@ -270,9 +271,12 @@ bool peer_may_read_on(enum status why)
            !status_discards_output(why);
 }
 
-#define FRONT_BYTES ((size_t)64 << 10) /* TLS may have taken so many already */
+/* TLS may have encrypted this much of the outbox already, so these bytes must still be sent. */
+#define FRONT_BYTES ((size_t)64 << 10)
 
-/* Drops a slow consumer's output, except for its first slices, which end with a whole message. The status follows. */
+/* Tells a slow consumer why it is closed, for protocols with explain(). The error must not begin in the middle of a
+ * message, so the front of the outbox stays, and only the rest is dropped. <is_closing> is cleared for a moment,
+ * because peer_send() ignores a closing peer. */
 static void send_status_after_front(struct peer *p, enum status why)
 {
     struct outbox front = {0};
@@ -304,7 +308,7 @@ void peer_close(struct peer *p, enum status why)
     if (!keeps_front)
         send_status(p, why);
     if (p->is_closing)
-        return; /* its outbox was full */
+        return; /* the error did not fit into the outbox, so peer_send() has closed the peer */
     p->is_closing = true;
     p->status = why;
     peer_mark_dirty(p);
@@ -316,7 +320,8 @@ void peer_close(struct peer *p, enum status why)
         lost_drop_output(p);
 }
 
-/* Asks the other <shards> for an answer, which follows all records in both directions. */
+/* Sends a fence record to each of the other <shards>. Rings keep their order, so the answer proves two things: that
+ * shard has handled our earlier records, and its earlier records have arrived here. */
 static void send_fences(struct peer *p, uint64_t shards)
 {
     struct client_ref ref = {.cid = p->cid, .shard = p->shard->index};
@@ -425,7 +430,7 @@ void peer_fini(struct peer *p)
         lost_drop_output(p);
 }
 
-/* By network, the oldest first. */
+/* Orders peers by their network, and within a network the oldest first. */
 static int compare_peers(const void *a, const void *b)
 {
     const struct peer *p = *(struct peer *const *)a;
@@ -456,7 +461,7 @@ struct peer *peer_choose_excess(struct peer **peers, size_t count)
 
 /* --- moving to another shard ----------------------------------------------------------------- */
 
-/* Copies the pending output into a block of shard <to>. */
+/* Copies the pending output into a block of shard <to>, because only one thread may use a block. */
 static bool move_outbox(struct peer *p, struct shard *to)
 {
     size_t len = p->outbox.pending;

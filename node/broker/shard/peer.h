@@ -11,6 +11,12 @@
  *   paused     It publishes faster than others receive, or memory is short. Input that was read already is processed.
  *              The runtime ends the pause: see pace.h. /varz counts them as "stalled_clients", like nats-server.
  *
+ * Nothing here writes to a socket. A peer that needs the runtime is in one of three queues of its shard:
+ *
+ *   its flow    It is served when its account has its turn (flows.h). If it is *dirty*, it has output or a new state.
+ *   unwritten   It has messages from a busy publisher, which are written when the shard has time.
+ *   gathering   The same, but it first collects more messages, for up to PEER_GATHER_NS.
+ *
  * Ownership  Owns its outbox.
  * Threads    Its shard's. While an account's interest is locked, any shard may read <shard>, <kind> and <cid>.
  *            They only change while no shard runs. */
@@ -36,7 +42,7 @@ struct unsent;
 
 #define PEER_IP_MAX 62 /* an IPv6 address of 45 characters, '%', and an interface of 15 */
 
-/* How much peer_refill() moves to the outbox. */
+/* How much peer_refill() moves to the outbox from the queues before it (client/waiting.h, cluster/route_queue.h). */
 enum refill {
     REFILL_SOME, /* until the outbox has enough */
     REFILL_ALL,
@@ -65,16 +71,18 @@ enum wait_reason {
     WAIT_TIMED = WAIT_TURN | WAIT_RATE_LIMIT | WAIT_OPERATION /* those of peer_wait_until() */
 };
 
-/* The stages of keepalive_watch(). */
+/* The stages of keepalive_watch(). A member of a queue group is WAITING after it was sent a message, ASKED after it was
+ * sent a PING, and SILENT if it has not answered. NEVER is for protocols without PING. */
 enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_NEVER };
 
 /* Functions that differ between clients, routes and leafs. */
 struct peer_kind {
     enum peer_type type;
-    const char *name;                /* for the log */
-    bool is_lane;                    /* if it is slow or stale, its route closes and is counted */
-    size_t extra_bytes;              /* that follow its struct client */
-    const struct login_rules *login; /* see login/login.h; NULL: it has no user */
+    const char *name; /* for the log */
+    /* A slow or stale lane closes its route, so only the route is counted in the statistics. */
+    bool is_lane;
+    size_t extra_bytes; /* the size of a protocol's state, which follows the struct client */
+    const struct login_rules *login;     /* see login/login.h; NULL: it has no user */
     const struct message_format *format; /* see client/client.h; NULL: that of NATS */
     /* Handles all complete operations in <in>, and returns how many bytes they had. The caller
      * passes the rest again, together with the bytes that follow. <input_block> is the block that
@@ -87,7 +95,7 @@ struct peer_kind {
     void (*info_changed)(struct peer *p);
     /* For a protocol other than NATS: replaces each -ERR, also that of peer_close(). It may send nothing. */
     void (*send_error)(struct peer *p, enum status st);
-    /* See struct protocol. May be NULL. */
+    /* Gives the protocol the reason for an error as a text for people: see struct protocol. May be NULL. */
     void (*explain)(struct peer *p, const char *reason);
     /* Sends something that gets no answer, in place of a PING. May be NULL. */
     void (*ping)(struct peer *p);
@@ -158,7 +166,8 @@ struct peer {
     bool allows_responses : 1; /* client with allow_responses: see permission_cache.h */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
-    uint8_t final_reads;       /* since a deadline has passed; its socket is read once more */
+    /* How often its closing was put off after a missed deadline, to read its socket again. */
+    uint8_t final_reads;
     uint32_t last_plan_serial; /* of the last plan that includes it */
     uint64_t out_msgs;
     uint64_t out_bytes;
@@ -180,12 +189,13 @@ struct peer {
     bool has_slow_rule : 1;      /* may be slow, by a rule: see waiting.h */
     bool needs_rtt : 1;          /* the next PING is sent even if there is traffic */
     bool is_timing_rtt : 1;      /* the PING of <ping_sent_ns> is unanswered */
-    bool hides_replies : 1;      /* by permissions_hide_replies() or its format */
-    bool is_output_paused : 1;   /* some of its output waits: see peer_writable() */
-    bool owes_watch_pong : 1;    /* its next PONG answers the PING of keepalive_watch() */
-    bool is_worker : 1;          /* has got a message from an intake: see api/intake.h */
-    bool is_person : 1;          /* as its user: see node/config/user.h */
-    uint8_t watch : 3;           /* enum watch */
+    /* It gets messages without their reply subjects, because of its permissions or its format. */
+    bool hides_replies : 1;
+    bool is_output_paused : 1; /* some of its output waits: see peer_writable() */
+    bool owes_watch_pong : 1;  /* its next PONG answers the PING of keepalive_watch() */
+    bool is_worker : 1;        /* has got a message from an intake: see api/intake.h */
+    bool is_person : 1;        /* a copy of user->is_person */
+    uint8_t watch : 3;         /* enum watch */
     uint8_t
         compacted_s : 3; /* the second in which its whole outbox was last compacted; it wraps around */
     uint64_t in_msgs;
@@ -279,7 +289,8 @@ static inline void peer_free(struct peer *p)
     p->kind->free(p);
 }
 
-/* Removes some of its subscriptions, since removing very many takes long. True if only few are left. */
+/* Removes some subscriptions of a closing peer. Removing very many at once would stall the shard, so the runtime
+ * repeats the call until it returns true, and then frees the peer. */
 static inline bool peer_shed(struct peer *p)
 {
     return p->kind->shed == NULL || p->kind->shed(p);
@@ -324,9 +335,13 @@ bool peer_may_read_on(enum status why);
  * then the runtime stops reading from it. */
 void peer_close_in_order(struct peer *p, enum status why);
 
-/* Call this after an input whose answers confirm messages. The runtime neither writes to the peer nor reads from it
- * until the other shards have delivered its messages. So no message that is published after the confirmation, on any
- * shard, can overtake them. Does not wait if they went to no other shard, or if memory runs out. */
+/* Call this after an input whose answers confirm messages, such as a PONG. The runtime neither writes to the peer nor
+ * reads from it until the other shards have delivered its messages.
+ *
+ * For example, client A publishes, awaits its PONG, and then tells client B to publish. If B is on another shard, its
+ * message takes another ring, and could otherwise reach a subscriber first.
+ *
+ * It does not wait if the messages went to no other shard, or if memory runs out. */
 void peer_await_deliveries(struct peer *p);
 
 /* Call this when a shard has answered one of these two functions. */
@@ -364,15 +379,15 @@ void peer_refuse(struct peer *p, enum status st);
 /* Asks the runtime to write to the peer, close it, or update what it reads, when it is its account's turn. */
 void peer_mark_dirty(struct peer *p);
 
-/* The same if its socket is ready. */
+/* Queues the peer for its account's turn because its socket is ready. */
 void peer_mark_ready(struct peer *p);
 
-/* The same for a peer that only has new messages to write. If these come from a publisher that sends very much
- * (shard->is_bulk), the runtime may gather more of them first, up to PEER_BULK_BYTES.
+/* Schedules the write of new output. Usually that is the same as peer_mark_dirty(). But if the publisher sends very
+ * much (shard->is_bulk), up to PEER_BULK_BYTES may collect first, which saves system calls.
  *
- * A shard with time to spare writes them at once, unless the peer is a client that only listens: within PEER_LISTEN_NS
- * it has received an earlier message, and sent nothing. Its messages gather for PEER_GATHER_NS at most, or until they
- * make a large write. So call this before you update p->active_ns. */
+ * A shard with time to spare still writes at once, unless the peer is a client that *only listens*. Such a client has
+ * received an earlier message within PEER_LISTEN_NS, and has sent nothing. Its messages gather for PEER_GATHER_NS at
+ * most, or until they make a large write. The check reads p->active_ns, so call this before you update that field. */
 #define PEER_BULK_BYTES ((size_t)64 << 10)
 #define PEER_LARGE_WRITE_BYTES 8192 /* worth a system call at any time */
 #define PEER_LISTEN_NS UINT64_C(100000000)
@@ -382,7 +397,7 @@ void peer_mark_unwritten(struct peer *p);
 /* Lets the shard write all messages that gather. Call it at shard->gathered_ns. */
 void peer_end_gathering(struct shard *shard);
 
-/* Takes all this back. */
+/* Removes the peer from its queue, and clears <is_dirty>. */
 void peer_unmark(struct peer *p);
 
 /* Processes no operations of the peer until peer_continue() with the same reason. The runtime keeps the bytes that have
@@ -390,8 +405,9 @@ void peer_unmark(struct peer *p);
 void peer_wait(struct peer *p, enum wait_reason reason);
 void peer_continue(struct peer *p, enum wait_reason reason);
 
-/* The same for one of WAIT_TIMED, which also ends at <due_ns>. If that is now, it ends in the next turn. A reason may
- * change its own time. Several reasons end together, at the latest time. False, without a wait, if memory runs out. */
+/* Like peer_wait(), for a reason in WAIT_TIMED, but the wait also ends at <due_ns>. If that is now, it ends in the next
+ * turn. A peer has only one such time. A second call with the same reason replaces it, and different reasons end
+ * together at the latest of their times. Returns false, without a wait, if memory runs out. */
 bool peer_wait_until(struct peer *p, enum wait_reason reason, uint64_t due_ns);
 
 static inline bool peer_is_waiting(const struct peer *p)

@@ -42,7 +42,7 @@ void shard_fini(struct shard *shard)
     block_pool_fini(&shard->blocks);
 }
 
-#define DISCARDED_BYTES ((size_t)64 << 10) /* free less at once */
+#define DISCARDED_BYTES ((size_t)64 << 10) /* an outbox up to this size is freed at once */
 #define DISCARDED_A_TURN 2000              /* pieces; takes a tenth of a millisecond or two */
 
 void shard_discard(struct shard *shard, struct outbox *outbox)

@@ -104,14 +104,16 @@ struct shard {
     uint64_t written_ns;         /* when some of these were last written */
     struct peer_queue gathering; /* peers that join <unwritten> at <gathered_ns> */
     uint64_t gathered_ns;
-    bool must_end_turn;      /* the runtime needs the end of the turn, where it frees memory */
-    bool is_bulk;            /* the current input comes from a publisher that sends very much */
-    bool confirms;           /* its answers confirm messages: see peer_await_deliveries() */
-    struct outbox discarded; /* see shard_discard() */
+    bool must_end_turn; /* the runtime needs the end of the turn, where it frees memory */
+    bool is_bulk;       /* the current input comes from a publisher that sends very much */
+    /* The answers to the current input confirm messages: see peer_await_deliveries(). */
+    bool confirms;
+    struct outbox discarded;               /* see shard_discard() */
     struct closed_clients *closed_clients; /* part of struct delivery */
     struct info_broadcast info_broadcast;
     bool has_new_interest; /* a client has subscribed or unsubscribed in this turn */
-    /* the same in the system account, or a client has joined or left an account: see system_account/system_account.h */
+    /* The system account may have something to publish: its interest has changed, or a client has joined or left an
+     * account. See node/monitor/system_account/system_account.h. */
     bool has_system_changes;
     struct message_trace *trace; /* of the current message, or NULL: see delivery/tracing.h */
     enum loss last_loss;  /* why this shard last lost a message: a message trace reports it */
@@ -125,11 +127,11 @@ struct shard {
     uint64_t now_ns;                /* current time, set by the runtime */
     uint64_t resumed_ns;            /* see keepalive_was_stopped() */
 
-    /* see cluster/lane.h */
-    struct table lanes;          /* that it sends on, by the cid of their route */
-    struct route *waiting_lanes; /* that wait for interest */
+    /* Further connections to other nodes: see cluster/lane.h. */
+    struct table lanes;          /* outgoing lanes, by the cid of their route */
+    struct route *waiting_lanes; /* incoming lanes that wait for interest on their route */
 
-    /* see session/delayed_pongs.h */
+    /* Everything that waits for a round trip to the other nodes (cluster/fence.h). */
     struct table delayed_pongs_by_cid; /* see session/delayed_pongs.h */
     struct fence_waiters fence_waiters[FENCE_SCOPES];
 };

@@ -44,7 +44,8 @@ struct __attribute__((packed, may_alias)) record_message {
     uint16_t subject_len;
 };
 
-/* Returns how many bytes before the tail belong to a message. */
+/* The *tail* of a message is its protocol text from the reply subject to the final CR LF. If the message has another
+ * subject than its batch, that subject and a blank precede the tail. Returns the length of these two. */
 static size_t subject_room(size_t subject_len)
 {
     return subject_len + (subject_len > 0);
@@ -157,8 +158,9 @@ void shard_messages_fini(struct shard_messages *shard_messages)
 
 /* --- sending --------------------------------------------------------------------------------- */
 
-/* Returns room for a record in the ring. If it has to wait, returns other memory and sets *waits. NULL if memory runs
- * out. Commit it before reserving another one. <account> may be NULL: see backlog.h. */
+/* Returns room for a record in the ring. If the ring is full, or earlier records must go first, it returns room in the
+ * backlog and sets *waits. NULL if memory runs out. Commit the record before reserving another one. <account> may be
+ * NULL: see backlog.h. */
 static char *reserve_record(struct shard *shard, unsigned to, const struct account *account,
                             size_t len, size_t block_bytes, bool *waits)
 {
@@ -339,6 +341,8 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
     }
 }
 
+/* The record has the struct note and its strings in the place of a subject, and the payload as its only message. The
+ * pointers in the copied struct are stale, so shard_messages_read_note() sets them again. */
 void shard_messages_send_note(struct shard *shard, unsigned to, const struct note *note)
 {
     const struct event *e = &note->message;

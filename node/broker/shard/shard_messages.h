@@ -38,7 +38,8 @@ struct shard_messages {
     unsigned count;           /* number of shards */
     uint32_t waiting;         /* records */
     uint32_t accounts_done;   /* how often the last waiting record of an account was sent */
-    /* of blocks that this shard has sent, less those that it has received; the runtime collects and resets it */
+    /* The bytes of blocks that this shard has sent, minus those that it has received. The runtime collects and resets
+     * the number, to count memory that belongs to no shard for the moment. */
     int64_t transit_bytes;
 };
 
@@ -84,8 +85,8 @@ bool shard_messages_send_fence(struct shard *shard, unsigned to,
                                const struct client_ref *client_ref);
 void shard_messages_answer_fence(struct shard *shard, const struct client_ref *client_ref);
 
-/* Tells shard <to>, which has the routes, that the interest of local clients has changed. The record only makes that
- * shard end a turn, so session/delayed_pongs.h also uses it in the other direction. */
+/* Wakes shard <to>: the record has no contents, and only makes that shard end a turn. Its main use is to let the home
+ * shard announce changed interest. Fences and lanes also use it, to wake the shards that wait for them. */
 void shard_messages_send_interest_changed(struct shard *shard, unsigned to);
 
 enum shard_messages_kind {

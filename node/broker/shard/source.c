@@ -9,7 +9,8 @@
 /* A hub sends each message to every node of this cluster that has interest. */
 #define NO_NODES (EVERYWHERE & ~TO_NODES)
 
-/* A hub has sent a renamed message to every node, so rerouting it would make a copy for each. */
+/* struct source_rule explains the columns. SOURCE_HUB_RENAMED does not reroute: the hub has sent the message to every
+ * node, so a queue group could get one copy from each of them. */
 /* clang-format off */
 const struct source_rule source_rules[SOURCE_KINDS] = {
     /*                          plain           groups        members                   reroutes stored services */

@@ -7,6 +7,10 @@
  * One more rule holds in every row: a message does not return to the link that it came from, nor to its origin. See
  * delivery_would_return().
  *
+ * For example, SOURCE_ROUTE is a message from another node. That node has sent it to all nodes itself, and has chosen
+ * which of them serves each queue group. So here it goes only to clients and leaf nodes, and only to the groups that
+ * the RMSG names. If the last member of such a group has just left, the message is *rerouted* to another server.
+ *
  * Ownership  A source owns nothing. Its strings must stay valid until its batch is delivered.
  * Threads    The table is constant. */
 #ifndef NATTER_NODE_BROKER_SHARD_SOURCE_H

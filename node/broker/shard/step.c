@@ -10,7 +10,7 @@
 #define SAMPLE_NS CLOCK_NS_A_MS
 #define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_A_SECOND)
 #define PERSON_CREDIT_NS (250 * CLOCK_NS_A_MS)
-#define PERSON_SHARE 10 /* beyond its credit, a person gets this part of a processor */
+#define PERSON_SHARE 10 /* beyond its credit, a person gets 1/PERSON_SHARE of a processor */
 #define QUICKLY_PARSED_BYTES 1024
 
 static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
@@ -82,6 +82,8 @@ uint64_t step_person_wait_ns(const struct person_usage *person, uint64_t now_ns)
     return until_ns >= now_ns + WORK_TOLERANCE_NS ? until_ns - now_ns : 0;
 }
 
+/* A leaky bucket: work moves <throttled_until_ns> ahead by PERSON_SHARE times its duration. The person waits only for
+ * the part that is more than PERSON_CREDIT_NS in the future. */
 static void charge_person(struct shard_step *step, uint64_t now_ns, uint64_t work_ns)
 {
     uint64_t before_ns = atomic_load(&step->person->throttled_until_ns);
@@ -127,7 +129,8 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     absent_ns = take_sample(shard, now_ns);
     if (spent_ns <= ordinary_ns + absent_ns)
         return;
-    /* Others have gained nothing from the time in which the thread did not run, so that does not count as a pause. */
+    /* While the system did not run this thread, other accounts were not served either. So a running pause of the payer
+     * is extended by that time. */
     budget = &step->payer->work_budget;
     until_ns = atomic_load(&budget->throttled_until_ns);
     if (until_ns > step_now_ns(shard))

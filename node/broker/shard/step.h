@@ -19,6 +19,10 @@
  * is alone on the node is not charged. Work without a payer, such as the interest of a link, only has to wait for its
  * next step. For the input of a person (node/config/tokens.h), that person waits in place of its account.
  *
+ * For example, a client publishes to ever new subjects that match thousands of wildcards. Each message takes far longer
+ * than STEP_ORDINARY_NS_AN_OPERATION, so its account is charged. Once the account has used up its budget it is
+ * *throttled*: its clients are not read for a while, and other accounts get the time.
+ *
  * Threads   The shard's.
  * Cost      A step with a payer reads the monotonic clock twice, and the thread's clock at most once a millisecond or
  *           after heavy work. A step without a payer reads no clock until it has counted STEP_VISITS_A_READING. */
@@ -102,7 +106,8 @@ void step_count_and_renew(struct shard *shard, uint64_t visits);
 /* Use step_set_payer(). */
 void step_change_payer(struct shard *shard, struct account *account);
 
-/* Nobody pays for the time since the last reading, if the shard has just parsed many <bytes> of somebody else. */
+/* Call it after parsing a line of <bytes> that does not belong to the payer, such as an RS+ behind a message on a
+ * route. If the line was long, nobody is charged for the time since the last reading of the clock. */
 void step_excuse_parsing(struct shard *shard, size_t bytes);
 
 /* Charges <account> for heavy work, and logs if that throttles it. Other modules call this only for work that they

@@ -11,7 +11,7 @@
 #define SHORTS_A_LONG 12 /* short periods in a long one */
 
 #define WAYS 16      /* cells in a bucket */
-#define FAIR_WAYS 12 /* a cell with more than this part of its bucket's ranks is never replaced */
+#define FAIR_WAYS 12 /* a cell with more than 1/FAIR_WAYS of its bucket's ranks is never replaced */
 
 /* Buckets of each list. All ranks together are twice the number of messages. So a subject stays if it has more than
  * 2 / (SUBJECT_BUCKETS * FAIR_WAYS) = 0.08 % of the messages, or of the bytes. */
@@ -23,8 +23,9 @@
 #define SAMPLE_IDLE_NS (25 * CLOCK_NS_A_US) /* idle time that pays for a sample */
 #define DEBT_NS_MAX (100 * CLOCK_NS_A_MS)   /* a busy phase is forgotten after so much idle time */
 #define SHIFT_MAX 8                         /* weights are powers of two */
-/* So many unpaid samples double the weight. The step grows with the recent samples: in lasting traffic, a short backlog
- * would otherwise cause a few samples of high weight, which decide the error. */
+/* Each sample has to be paid for with SAMPLE_IDLE_NS of idle time. The weight doubles with each shard_step() of unpaid
+ * samples. That step grows with the number of recent samples. Otherwise a short busy phase in steady traffic would
+ * cause a few samples of a high weight, which would dominate the statistical error. */
 #define SHARD_STEP_MIN 64
 #define SHARD_STEP_SHARE 64
 #define PEER_STEP 4 /* a peer's samples within a second that double its highest weight */
@@ -298,7 +299,7 @@ static void add_sample(struct traffic *t, struct peer *from, const struct traffi
 {
     uint32_t weight = UINT32_C(1) << from->sampler.shift;
     uint32_t period = (uint32_t)(from->shard->now_ns / SHORT_PERIOD_NS);
-    /* Tools try such requests to learn what their user may see. */
+    /* Tools probe $SYS.REQ subjects to learn what their user may see, so a missing subscriber is no problem there. */
     bool has_no_subscribers =
         sample->has_no_subscribers && !bytes_start_with(sample->subject, bytes_of_str("$SYS.REQ."));
     struct addition a = {.from = from,
@@ -356,8 +357,8 @@ static unsigned pay_for_sample(struct traffic *t, const struct shard *shard)
     return t->unpaid < step ? 0 : t->unpaid / step - 1;
 }
 
-/* The next group of messages begins behind the current one. Its sample is at a random place, so that no rhythm of a
- * publisher matters. */
+/* Chooses the size of the peer's next group of messages, and the sample within it. The place is random: with a fixed
+ * one, a publisher that alternates between two subjects would have only one of them counted. */
 static void choose_next_sample(struct traffic *t, struct peer *p)
 {
     struct traffic_sampler *s = &p->sampler;
