@@ -38,7 +38,7 @@ static void note_result(struct key_source *source, const char *error)
     const struct token_keys *keys = source->keys;
     const char *name = keys->url != NULL ? keys->url : keys->file;
     int len = (int)strcspn(name, "?"); /* a query may contain a secret */
-    bool is_news = source->is_failing || keys->fetched_ns == 0;
+    bool is_first_success = source->is_failing || keys->fetched_ns == 0;
 
     if (error != NULL) {
         snprintf(source->error, sizeof source->error, "%s", error);
@@ -46,8 +46,8 @@ static void note_result(struct key_source *source, const char *error)
                   "from=\"%.*s\" reason=\"%s\" kept=%zu", len, name, error,
                   jwt_keys_count(keys->current));
     } else {
-        log_event(is_news ? LOG_INFO : LOG_DEBUG, "token_keys.loaded", "from=\"%.*s\" keys=%zu",
-                  len, name, jwt_keys_count(keys->current));
+        log_event(is_first_success ? LOG_INFO : LOG_DEBUG, "token_keys.loaded",
+                  "from=\"%.*s\" keys=%zu", len, name, jwt_keys_count(keys->current));
     }
     source->is_failing = error != NULL;
     source->sources->failures += error != NULL;

@@ -39,7 +39,7 @@ static void close_some_clients(struct task *task, struct shard *shard)
 }
 
 /* Connections that have not logged in have nothing to lose. */
-static void close_idle(void *context, struct shard *shard)
+static void close_unauthenticated(void *context, struct shard *shard)
 {
     (void)context;
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
@@ -136,7 +136,7 @@ static void start_closing(struct ev_loop *loop, ev_timer *timer, int events)
     duck->closing_seconds -=
         duck->waited_seconds < duck->closing_seconds ? duck->waited_seconds : 0;
     broker_drain_modules(&duck->node->workers[SHARD_HOME].shard, DRAIN_CLOSING);
-    worker_call_all(&duck->node->workers[0].shard, close_idle, NULL);
+    worker_call_all(&duck->node->workers[0].shard, close_unauthenticated, NULL);
     duck->step_seconds = duck->closing_seconds / (count == 0 ? 1 : (double)count);
     if (duck->step_seconds > STEP_SECONDS_MAX)
         duck->step_seconds = STEP_SECONDS_MAX;

@@ -149,7 +149,7 @@ static void connect_after(struct leaf_dial *dial, uint64_t pause_ns)
     ev_timer_start(loop, &dial->timer);
 }
 
-static void fail(struct leaf_dial *dial, const char *reason)
+static void retry_after_failure(struct leaf_dial *dial, const char *reason)
 {
     struct shard *home = &dial->leaf_io->home->shard;
     uint64_t usual_ns =
@@ -256,9 +256,9 @@ static void on_hub_reached(void *arg, const struct dialler_result *result)
         terms.upgrade_ns = dial->remote->first_info_timeout_ns;
     }
     if (result->fd < 0)
-        fail(dial, result->error.text);
+        retry_after_failure(dial, result->error.text);
     else if (!connection_open(dial->leaf_io->home, &setup))
-        fail(dial, "out of memory");
+        retry_after_failure(dial, "out of memory");
 }
 
 static void on_proxy_reached(void *arg, const struct dialler_result *result)
@@ -279,7 +279,7 @@ static void on_proxy_reached(void *arg, const struct dialler_result *result)
         return;
     }
     net_error_set(&error, "proxy: %s", result->error.text);
-    fail(dial, error.text);
+    retry_after_failure(dial, error.text);
 }
 
 static void start_dialler(struct leaf_dial *dial)
@@ -301,7 +301,7 @@ static void start_dialler(struct leaf_dial *dial)
     dialler_start(&dial->dialler, &request);
 }
 
-/* A connection would fail while the local account is being loaded. */
+/* A connection would retry_after_failure while the local account is being loaded. */
 static bool awaits_account(const struct leaf_dial *dial)
 {
     const struct shard *home = &dial->leaf_io->home->shard;
@@ -330,7 +330,7 @@ static void connect_to_hub(struct ev_loop *loop, ev_timer *timer, int events)
         leaf_key_load(&dial->key, dial->remote, &error))
         start_dialler(dial);
     else
-        fail(dial, error.text);
+        retry_after_failure(dial, error.text);
 }
 
 /* False when out of memory. */

@@ -498,7 +498,7 @@ static void handle_events(struct connection *conn, int events)
 }
 
 /* Reads all that has arrived of a login. Otherwise a crowd with large tokens would be unfinished at the same time. */
-static void handle_first_events(struct connection *conn, int events)
+static void handle_login_events(struct connection *conn, int events)
 {
     size_t before = unfinished_logins_bytes(conn);
     uint32_t cut_len;
@@ -516,7 +516,7 @@ void connection_serve(struct connection *conn, bool is_dirty)
 
     conn->events = 0;
     if (events != 0 && conn->peer->in_msgs == 0)
-        handle_first_events(conn, events);
+        handle_login_events(conn, events);
     else if (events != 0)
         handle_events(conn, events);
     if (conn->peer->is_paused)

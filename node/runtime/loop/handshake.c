@@ -37,7 +37,7 @@ struct handshake {
     size_t info_left;     /* bytes of INFO still to be sent in plaintext */
     bool is_optional;     /* the other side need not use TLS */
     bool awaits_proxy;    /* a PROXY header may still come */
-    bool is_info_held;    /* do not send INFO in plaintext */
+    bool is_info_delayed; /* do not send INFO in plaintext */
     bool info_after_wait; /* send it when the timer fires, if the client has not started TLS */
     bool has_tls_begun;   /* the first byte of a TLS record has arrived */
     bool has_hello;       /* the first TLS record is complete */
@@ -194,7 +194,7 @@ static bool finish_tls(struct connection *conn)
 
 static bool has_plaintext_info(const struct handshake *handshake)
 {
-    return handshake->info_left > 0 && !handshake->is_info_held && !handshake->has_tls_begun;
+    return handshake->info_left > 0 && !handshake->is_info_delayed && !handshake->has_tls_begun;
 }
 
 void handshake_flush(struct connection *conn)
@@ -402,7 +402,7 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
     }
     if (handshake->info_after_wait && !handshake->has_tls_begun) {
         handshake->info_after_wait = false;
-        handshake->is_info_held = false;
+        handshake->is_info_delayed = false;
         restart_timeout(conn);
         peer_mark_dirty(conn->peer);
     } else if (handshake->awaits_proxy) {
@@ -449,7 +449,7 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
         .by_websocket = by_websocket,
         .is_optional = terms->is_optional,
         .awaits_proxy = terms->is_from_proxy,
-        .is_info_held = terms->first_ns != 0,
+        .is_info_delayed = terms->first_ns != 0,
         .info_after_wait = info_after_wait,
         .upgrade_ns = terms->upgrade_ns};
     ev_timer_init(&handshake->timer, on_timeout, 0, 0);

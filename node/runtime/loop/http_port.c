@@ -79,7 +79,8 @@ static void take_forwarded_address(struct peer *p, const struct http_request *re
 }
 
 /* Returns PORT_NATS if no module claims the request. */
-static enum port_kind find_guest(const struct options *options, const struct http_request *request)
+static enum port_kind find_claiming_protocol(const struct options *options,
+                                             const struct http_request *request)
 {
     for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
         const struct protocol *protocol = &client_protocols[kind];
@@ -113,8 +114,8 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
     if (result == HTTP_PARSE_MORE && received->len <= HTTP_HEAD_BYTES_MAX && !received->has_failed)
         return STREAM_AGAIN;
     if (result == HTTP_PARSE_WHOLE && client_of(conn->peer)->port_kind == PORT_WEBSOCKET)
-        opening->guest = find_guest(conn->worker->shard.options, &request);
-    if (opening->guest != PORT_NATS)
+        opening->claimed_by = find_claiming_protocol(conn->worker->shard.options, &request);
+    if (opening->claimed_by != PORT_NATS)
         return STREAM_CLOSED;
     if (result == HTTP_PARSE_WHOLE && login_of(conn->peer)->is_from_proxy)
         take_forwarded_address(conn->peer, &request);
@@ -177,8 +178,8 @@ bool http_port_reopen(struct connection *conn)
     uint64_t cid = 0;
     struct stream stream;
 
-    if (opening != NULL && opening->guest != PORT_NATS) {
-        successor.kind = opening->guest;
+    if (opening != NULL && opening->claimed_by != PORT_NATS) {
+        successor.kind = opening->claimed_by;
         successor.certificate = login_of(conn->peer)->certificate;
         login_of(conn->peer)->certificate = NULL;
         client_of(conn->peer)->is_recorded = true; /* it is not among the closed clients */

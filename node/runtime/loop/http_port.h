@@ -20,7 +20,7 @@ struct http_opening {
     struct buffer received;
     size_t parsed_len;
     /* the peer closes, and leaves <received> to a client of this kind; PORT_NATS: it does not */
-    enum port_kind guest;
+    enum port_kind claimed_by;
 };
 
 /* <received> was read from the socket already. False if memory runs out. Call http_opening_end() in any case. */

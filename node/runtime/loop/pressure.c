@@ -608,11 +608,11 @@ static void close_stalled_people(struct pressure_end *end, struct shard *shard)
 }
 
 /* Before closing more, it waits until the memory of the last ones is free: see shard_discard(). */
-static void close_holders(struct pressure_end *end, struct worker *worker)
+static void close_largest_connections(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
 
-    if (end->level != MEMORY_CRITICAL && shard->now_ns < end->holders_due_ns)
+    if (end->level != MEMORY_CRITICAL && shard->now_ns < end->largest_due_ns)
         return;
     for (int i = 0; i < CLOSED_A_TURN_MAX && end->budget.level != MEMORY_NORMAL &&
                     shard->discarded.first == NULL;
@@ -620,7 +620,7 @@ static void close_holders(struct pressure_end *end, struct worker *worker)
         struct connection *largest = find_largest(end, worker);
 
         if (largest == NULL) {
-            end->holders_due_ns = shard->now_ns + SAMPLE_NS;
+            end->largest_due_ns = shard->now_ns + SAMPLE_NS;
             return;
         }
         close_connection(end->pressure, largest);
@@ -668,6 +668,6 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     log_level(end, shard);
     sample_accounts(end, worker);
     close_stalled_people(end, shard);
-    close_holders(end, worker);
+    close_largest_connections(end, worker);
     close_leaking_subscriber(end, shard);
 }

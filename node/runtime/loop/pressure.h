@@ -51,7 +51,7 @@ struct pressure_end {
     enum memory_level
         level; /* for publishers and consumers; it can be lower than that of <budget> */
     enum memory_level logged; /* the one that was logged last */
-    uint64_t holders_due_ns;  /* when to look again for connections that hold messages */
+    uint64_t largest_due_ns;  /* when to look again for connections that hold messages */
     unsigned base_percent;    /* at the last search for a subscriber that leaks */
     uint64_t people_due_ns;   /* when to look for stalled people again */
     uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */

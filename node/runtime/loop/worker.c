@@ -19,7 +19,7 @@
 /* --- tasks from other threads ---------------------------------------------------------------- */
 
 /* A peer may still point to the task, so it is only freed at the very end. */
-static bool is_discarded(struct worker *worker, struct task *task)
+static bool discard_if_stopping(struct worker *worker, struct task *task)
 {
     if (task->discard == NULL || !worker->is_stopping)
         return false;
@@ -37,7 +37,7 @@ void worker_discard_tasks(struct worker *worker)
 
 void worker_post(struct worker *worker, struct task *task)
 {
-    if (is_discarded(worker, task))
+    if (discard_if_stopping(worker, task))
         return;
     pthread_mutex_lock(&worker->tasks_lock);
     task->next = worker->tasks;
@@ -127,7 +127,7 @@ static bool run_tasks(struct worker *worker, uint64_t max_ns)
 
         worker->ready = task->next;
         worker->urgent -= task->is_urgent;
-        if (!is_discarded(worker, task))
+        if (!discard_if_stopping(worker, task))
             task->done(task, &worker->shard);
         worker->shard.now_ns = clock_now_ns();
         if (worker->urgent == 0 && worker->shard.now_ns - begun_ns >= max_ns)
@@ -312,7 +312,7 @@ static bool may_poll(struct worker *worker)
 }
 
 /* Whether to stay awake after a turn that began at <begun_ns>, when the shard had been busy for <busy_ns>. */
-static bool polls(struct worker *worker, uint64_t begun_ns, uint64_t busy_ns)
+static bool keeps_polling(struct worker *worker, uint64_t begun_ns, uint64_t busy_ns)
 {
     struct shard *shard = &worker->shard;
     struct polling_turn turn = {.begun_ns = begun_ns,
@@ -350,7 +350,8 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     shard_rings_publish(worker->shard_rings);
     reschedule_ticker(worker);
     goes_on = turn_goes_on(shard);
-    if (!polls(worker, begun_ns, busy_ns) && !goes_on && shard_rings_may_sleep(worker->shard_rings))
+    if (!keeps_polling(worker, begun_ns, busy_ns) && !goes_on &&
+        shard_rings_may_sleep(worker->shard_rings))
         ev_idle_stop(loop, &worker->sleepless);
     else
         ev_idle_start(loop, &worker->sleepless);

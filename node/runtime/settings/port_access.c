@@ -6,7 +6,7 @@
 
 #define LABEL "  %-16s"
 
-static bool is_guest(const struct options *o, enum port_kind kind)
+static bool shares_websocket_port(const struct options *o, enum port_kind kind)
 {
     return client_protocols[kind].is_served != NULL && client_protocols[kind].is_served(o);
 }
@@ -14,7 +14,7 @@ static bool is_guest(const struct options *o, enum port_kind kind)
 /* The guests of the WebSocket port have its options. */
 static struct port_options port_of(const struct options *o, enum port_kind kind)
 {
-    return client_protocol_options(is_guest(o, kind) ? PORT_WEBSOCKET : kind, o);
+    return client_protocol_options(shares_websocket_port(o, kind) ? PORT_WEBSOCKET : kind, o);
 }
 
 static bool needs_certificate(const struct options *o, enum port_kind kind)
@@ -57,7 +57,7 @@ static const struct user *default_user_of_port(const struct options *o, enum por
                                                           client_protocols[kind].connection_type);
 }
 
-static void check_guest(struct reading *r, const struct options *o, enum port_kind kind)
+static void check_shared_port(struct reading *r, const struct options *o, enum port_kind kind)
 {
     const char *name = client_protocols[kind].name;
 
@@ -72,8 +72,8 @@ static void check_guest(struct reading *r, const struct options *o, enum port_ki
 void port_access_check(struct reading *r, const struct options *o)
 {
     for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
-        if (is_guest(o, kind))
-            check_guest(r, o, kind);
+        if (shares_websocket_port(o, kind))
+            check_shared_port(r, o, kind);
     }
     for (enum port_kind strict = 0; strict < client_protocol_count; strict++) {
         const struct user *user =
