@@ -12,7 +12,8 @@
 #include <string.h>
 
 #define TICK_SECONDS LANES_TICK_SECONDS
-#define TICKS_A_LOOK 8 /* between two looks at the processors that may be used */
+#define TICKS_A_LOOK 8 /* ticks between two calls of follow_processors() */
+/* The most passes that form_groups() makes. Each pass spreads a group by at least one more connection. */
 #define GROUP_ROUNDS 8
 
 /* Connections with more pending or waiting output stay: it would be copied while all workers are stopped. */
@@ -28,6 +29,8 @@ static bool may_move(const struct connection *conn)
     return conn->peer != NULL && conn->peer->type == PEER_CLIENT && conn->handshake == NULL;
 }
 
+/* True if the client must stay on its worker for now: it is finishing its jobs before it is closed, it waits for the
+ * confirmation of its messages, or too much output waits for it. */
 static bool is_busy_client(struct peer *p)
 {
     struct client *c = client_of(p);
@@ -136,6 +139,7 @@ static void sample_loads(struct balance *balance, struct placement_load *loads)
     balance->sampled_at_ns = now_ns;
     for (unsigned i = 0; i < node->worker_count; i++) {
         struct load_of_thread load = load_thread_sample(&balance->threads[i], interval_ns);
+        /* A worker that polls for a response (loop/polling.h) uses the processor, but is not busy. */
         double polling =
             (double)atomic_exchange(&node->workers[i].polling.spent_ns, 0) / (double)interval_ns;
 

@@ -68,6 +68,7 @@ static struct handshake_terms handshake_terms_of(const struct client_port *port,
                                                      ip_networks_contain(options.proxies, ip)};
 }
 
+/* Runs on worker 0 for each accepted socket. If memory for the task runs out, worker 0 keeps the connection. */
 static void open_on_worker(void *arg, const struct listener_accepted *accepted)
 {
     struct client_port *port = arg;
@@ -103,6 +104,8 @@ static bool listen_on_port(struct client_port *port)
     return true;
 }
 
+/* True if the node is unready only because of its modules, and one of these lets the NATS port serve clients
+ * meanwhile. */
 static bool module_serves_unready(const struct cluster *cluster)
 {
     MODULES_WITH (entry, unready) {

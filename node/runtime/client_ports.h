@@ -28,10 +28,16 @@ struct client_port {
 
 /* Listens on all configured ports. False on failure, which is logged.
  *
- * The messages of a node that is still joining its cluster would reach no other node. So connections wait in the kernel
- * until the node is ready (admission.h). If it cannot join, they are refused with STATUS_NOT_JOINED instead. Only the
- * NATS port serves clients then, as that of nats-server does. That port also opens early if other nodes are
- * silent. The node logs "Server is ready" when it opens. */
+ * While a node is still joining its cluster, the messages of its clients would reach no other node. So the node does
+ * not accept clients at once. Its state (admission.h) decides:
+ *
+ *     it expects to join     connections wait in the kernel's listen queue; only the NATS port opens early,
+ *                            if the other nodes are silent
+ *     it cannot join         the NATS port serves clients, as that of nats-server does; the other ports
+ *                            refuse them with STATUS_NOT_JOINED
+ *     it is ready            all ports serve clients
+ *
+ * The node logs "Server is ready" when the NATS port begins to accept. */
 bool client_ports_open(struct node *node);
 
 /* Stops listening. A second call does nothing. */

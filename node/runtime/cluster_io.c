@@ -82,8 +82,8 @@ static bool has_route(const struct cluster_io *cluster_io, const struct dial_tar
     return route != NULL;
 }
 
-/* Reports a failure for every seed and dial target whose attempt could not be started. The cluster must not learn of
- * that within its own call. */
+/* Reports a failure for every seed and dial target whose attempt could not be started. This runs from a timer,
+ * because the cluster does not expect a result while it is still inside its call of resolve_seed() or dial_node(). */
 static void fail_unstarted(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct cluster_io *cluster_io = timer->data;
@@ -150,7 +150,8 @@ static void resolve_seed(void *arg, struct seed *seed)
 /* --- TLS --------------------------------------------------------------------------------------- */
 
 /* With TLS, routes send nothing in plaintext: the dialling side starts the handshake, and INFO follows. The dialling
- * side speaks first without TLS, too. So with cluster.allow_non_tls, its first byte decides. */
+ * side speaks first without TLS, too. So with cluster.allow_non_tls, the accepting side can tell from the first byte
+ * whether the route uses TLS. */
 static struct handshake_terms route_handshake_terms(const struct cluster_io *cluster_io,
                                                     enum tls_side side)
 {
@@ -168,7 +169,8 @@ bool cluster_io_load_tls(struct cluster_io *cluster_io, const struct tls_setting
 
 /* --- dialling ---------------------------------------------------------------------------------- */
 
-/* If memory runs out, the route has no lanes. */
+/* Remembers the names that the other node's certificate may have, so that open_lane() can expect the same ones. If
+ * memory runs out, the route gets no lanes. */
 static void keep_tls_names(struct route *route, struct dial_target_names names)
 {
     const char *all[] = {names.name, names.other_name, names.address};

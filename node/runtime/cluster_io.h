@@ -3,6 +3,10 @@
  * It accepts routes, resolves host names, dials other nodes, and opens connections for the results. node/broker/cluster
  * decides which nodes to dial and what to send them.
  *
+ * A *seed* is a configured URL, from cluster.routes or lookupd. Its host name can resolve to several addresses. A
+ * *dial target* is one address that the cluster wants a route to, from a seed or from gossip. The broker asks for a
+ * lookup or a dial through struct cluster_callbacks, and this module reports the result to membership.h.
+ *
  * Ownership  It owns the cluster, its port, its certificates, its resolvers and the dials in progress.
  * Threads    worker 0's thread */
 #ifndef NATTER_NODE_RUNTIME_CLUSTER_IO_H
@@ -26,7 +30,8 @@ struct cluster_io {
     struct resolver *resolver;  /* NULL: the node has no cluster */
     struct attempt *attempts;   /* name lookups and dials in progress */
     ev_timer failing;           /* reports attempts that could not be started */
-    ev_async stopping;          /* stops all workers, for the lanes; any thread may send it */
+    /* Any thread sends this to request stop_the_world(), so that lanes_while_stopped() runs. */
+    ev_async stopping;
 };
 
 /* Creates the cluster if the options of <home> configure one. Call it before any worker runs. False if memory or file

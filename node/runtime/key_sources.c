@@ -11,9 +11,10 @@
 #include <stdlib.h>
 
 #define FETCH_SECONDS 5
-#define LOOK_SECONDS 0.1 /* whether a fetch is due */
+#define LOOK_SECONDS 0.1 /* interval of the checks whether a fetch is due */
 
-/* From the beginning of one fetch to the next. */
+/* The time from the beginning of one fetch to the next: if a token has named an unknown key, if the last fetch has
+ * failed, and otherwise. Anybody can send a token with an unknown key, so even that case has a pause. */
 #define WANTED_NS (2 * CLOCK_NS_A_SECOND)
 #define RETRY_NS (10 * CLOCK_NS_A_SECOND)
 #define REFRESH_NS (300 * CLOCK_NS_A_SECOND)
@@ -30,7 +31,8 @@ struct key_source {
     struct http_get *get;       /* NULL between fetches */
     uint64_t begun_ns;          /* 0: never */
     ev_timer look;
-    char token[JWT_BYTES_MAX]; /* read for each fetch, because Kubernetes replaces it */
+    /* The node's own bearer token for the request. It is read for each fetch, because Kubernetes replaces it. */
+    char token[JWT_BYTES_MAX];
 };
 
 static void note_result(struct key_source *source, const char *error)
@@ -134,7 +136,8 @@ static void free_sources(struct key_source *source)
     }
 }
 
-/* Otherwise a reload during an outage, or with a wrong URL, would lock everybody out. */
+/* Passes the keys of the configuration <before> on to the new entries with the same issuer or URL. Otherwise a
+ * reload during an outage of the identity provider, or with a wrong URL, would lock everybody out. */
 static void keep_keys_of_issuers(const struct auth *auth, const struct auth *before)
 {
     for (const struct token_issuer *now = auth->issuers; now != NULL; now = now->next) {

@@ -3,6 +3,9 @@
  * It reads a file again when the file changes. It fetches a URL at the start, after a reload, at intervals, and when a
  * token names an unknown key. After a failure the last good keys stay. docs/guides/tokens.md has the times.
  *
+ * The keys verify the signatures of JWTs with which clients log in. An *issuer* is one entry of
+ * authorization.tokens. A *source* is the file or the jwks_url that its keys come from.
+ *
  * Threads    main thread. Shards only set a flag in struct token_keys, which a timer looks at.
  * Cost       None without tokens. */
 #ifndef NATTER_NODE_RUNTIME_KEY_SOURCES_H
@@ -20,7 +23,7 @@ struct key_sources {
     struct resolver *resolver; /* NULL until there is a URL */
     struct file_watch watch;
     uint64_t failures;     /* of reading or fetching, since the start */
-    char problems[2][384]; /* by <has_keys> */
+    char problems[2][384]; /* texts of key_sources_find_problem(), indexed by <has_keys> */
 };
 
 /* Call it at the start, and at a reload before the shards use <auth>. The previous configuration must still exist: its

@@ -14,7 +14,8 @@
 #define STEP_SECONDS_MAX 1.0
 #define STEP_SECONDS_MIN 0.001 /* instead of shorter steps, close several clients in one */
 
-/* To drain, modules may use this part of the time for closing clients. */
+/* Before it closes clients, the node waits for its modules, for example until the members of a work queue have
+ * finished their jobs. It waits for at most this part of <closing_seconds>, and asks every MODULES_STEP_SECONDS. */
 #define MODULES_PART 0.8
 #define MODULES_STEP_SECONDS 0.05
 
@@ -90,7 +91,8 @@ static double random_wait_seconds(struct lame_duck *duck)
     return duck->step_seconds * (0.5 + random_below(random, 1000) / 2000.0);
 }
 
-/* False while the node has clients. Otherwise it leaves, or looks again soon if wills still wait. */
+/* Returns false while the node has clients. Otherwise stops the node, or schedules another check if the wills of
+ * closed devices are still delayed. */
 static bool leave_if_empty(struct lame_duck *duck)
 {
     if (node_connection_count(duck->node) > 0)
@@ -102,6 +104,7 @@ static bool leave_if_empty(struct lame_duck *duck)
     return true;
 }
 
+/* Closes the next <batch> clients, on the worker that has the most. */
 static void on_step(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct lame_duck *duck = timer->data;
@@ -119,8 +122,9 @@ static void on_step(struct ev_loop *loop, ev_timer *timer, int events)
     schedule_next_step(duck, random_wait_seconds(duck));
 }
 
-/* Spreads the closing of clients over <closing_seconds>. Closes other connections at once, because they would delay
- * that of clients until the end. */
+/* Waits for the modules, then spreads the closing of clients over the rest of <closing_seconds>. For example, 100
+ * clients in 10 s give steps of at most 0.1 s. Connections that have not logged in are closed at once. They are not
+ * in that count, and would use up the steps that are meant for clients. */
 static void start_closing(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct lame_duck *duck = timer->data;
@@ -149,8 +153,8 @@ static void start_closing(struct ev_loop *loop, ev_timer *timer, int events)
     on_step(loop, timer, events);
 }
 
-/* Tells other nodes and lookup daemons that this node is leaving, and the share of its clients that are asked to
- * move. */
+/* Turns lame duck mode on, and tells other nodes and lookup daemons that this node is leaving. Clients get "ldm":
+ * true only if they are within broker->move_share, which is all of them unless a drain has lowered it. */
 static void announce(struct lame_duck *duck, struct node *node)
 {
     duck->node = node;
@@ -196,13 +200,18 @@ void lame_duck_begin(struct lame_duck *duck, struct node *node)
 #define CLOSE_PART 0.3
 #define RELEASE_PART 0.95
 
+/* A *share* is a fraction of the clients, from 0 to BROKER_MOVE_ALL. A client's cid decides whether the client is
+ * within a share. The share grows during a drain, and this task asks the clients that are within <to>, but not
+ * within <from>. */
 struct ask_task {
     struct task task; /* first */
     uint32_t from;    /* the share that was asked before */
     uint32_t to;
 };
 
-/* A device cannot be asked to move. At the end of the drain, its will would have no time to wait for its return. */
+/* True for a device, if another node can take it. A device cannot be asked to move, so the node closes it instead.
+ * If it were closed only at the end of the drain, the node would have to publish the will before the device could
+ * reconnect. */
 static bool must_leave_early(struct peer *p)
 {
     return client_of(p) != NULL && client_protocols[client_of(p)->port_kind].has_will &&
@@ -321,16 +330,21 @@ void lame_duck_stop(struct lame_duck *duck)
 
 /* --- moving clients without shutting down ----------------------------------------------------- */
 
-/* By account index. */
+/* Both arrays have <accounts> items, and are indexed by account->index. */
 struct move_task {
     uint32_t accounts;
     uint32_t *left; /* clients still to close */
     uint32_t *here; /* clients of this worker; all 0 between workers */
 };
 
-/* NULL if the peer is no client that can be moved. A worker that finishes its jobs is chosen again, so that no other
- * client is moved in its place. On a drained node, the others need not wait for it. The gate can place only NATS
- * clients, so those of other protocols leave only a drained node. */
+/* Returns the client of <p> if it may be moved, otherwise NULL.
+ *
+ * When the cluster only balances its clients, only NATS clients move, because the gate of a lookup daemon cannot
+ * send the others to a better node. A member of a work queue that was chosen before, and still finishes its jobs, is
+ * chosen again. Otherwise a second client would be moved in its place.
+ *
+ * On a drained node, clients of all protocols move. Members that finish their jobs are skipped there, so that the
+ * other clients need not wait for them. */
 static const struct client *movable_client(struct peer *p, const struct move_task *move)
 {
     const struct client *client = client_of(p);
@@ -343,8 +357,11 @@ static const struct client *movable_client(struct peer *p, const struct move_tas
     return client_protocol_is_module(client->port_kind) ? NULL : client;
 }
 
-/* New clients are at the beginning of the list. Closes those at its end, so that nobody is moved again and again.
- * Clients that have returned from their first move go before these: their next attempt leads to another node. */
+/* The first pass closes clients that were moved once, but have come back to this node: their next attempt leads to
+ * another node. It counts all other clients in <here>.
+ *
+ * The second pass closes the oldest of those, so that no client is moved again and again. The list begins with the
+ * newest. So with here = 10 and left = 3, the pass skips seven clients, and closes the last three. */
 static void close_oldest_clients(void *context, struct shard *shard)
 {
     struct move_task *move = context;
@@ -369,7 +386,7 @@ static void close_oldest_clients(void *context, struct shard *shard)
     }
 }
 
-/* Begins with any worker, so that all lose clients in the long run. */
+/* Begins with a random worker, so that all workers lose clients in the long run. */
 void lame_duck_move_clients(struct node *node, uint32_t *counts, uint32_t accounts)
 {
     struct move_task move = {

@@ -17,6 +17,15 @@
  *                          95%                 wills wait no longer for their devices
  *                          100%                the node exits, whatever is left
  *
+ * The percentages are parts of drain_timeout. A *device* is an MQTT client. It gets no INFO, so only closing makes
+ * it move. Its *will* is the message that announces that the device is gone. During a drain the node delays that
+ * message, so that the device has time to connect to another node.
+ *
+ * node/main.c calls both functions. One timer drives each sequence, and its callback changes with the stage:
+ *
+ *     lame_duck_begin()                                        --> start_closing() --> on_step() --> node_leave()
+ *     lame_duck_drain() --> stop_accepting() --> on_ask_step() --> start_closing() --> on_step() --> node_leave()
+ *
  * Threads   worker 0's thread */
 #ifndef NATTER_NODE_RUNTIME_LAME_DUCK_H
 #define NATTER_NODE_RUNTIME_LAME_DUCK_H
@@ -36,7 +45,7 @@ struct lame_duck {
     ev_timer timer;           /* the next step */
     ev_timer deadline;        /* the end of a drain */
     double closing_seconds;   /* time to close all remaining clients */
-    double waited_seconds;    /* for jobs in flight, before that */
+    double waited_seconds;    /* how long start_closing() has waited for the modules */
     double step_seconds;      /* longest time between two steps */
     uint32_t batch;           /* connections closed in each step */
 };
@@ -48,7 +57,9 @@ void lame_duck_begin(struct lame_duck *duck, struct node *node);
 /* The same, with the times above, as parts of drain_timeout. */
 void lame_duck_drain(struct lame_duck *duck, struct node *node);
 
-/* Closes clients, to move them to other nodes. The node continues. <counts> as in struct system_callbacks. */
+/* Closes counts[i] clients of the account with index i, so that they connect to other nodes. <counts> has <accounts>
+ * items, and is decremented for each closed client. The node keeps running: the system account calls this to balance
+ * or drain it. */
 void lame_duck_move_clients(struct node *node, uint32_t *counts, uint32_t accounts);
 
 /* Stops closing clients, because the node is stopping. Does nothing if lame duck mode is off. */

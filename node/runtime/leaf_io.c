@@ -36,26 +36,27 @@ struct leaf_dial {
     struct leaf_dial **back;          /* see list.h */
     const struct leaf_remote *remote; /* in the current options */
     struct seed_url url;              /* of the current attempt or connection */
-    size_t url_index;                 /* the same: first those of <remote>, then <learned> */
+    size_t url_index;                 /* of <url>: counts the URLs of <remote>, then <learned> */
     uint64_t order_seed;              /* see leaf_io_next_url() */
     char host[ADDRESS_HOST_MAX + 1];  /* of <url> */
     struct address *learned;          /* from the hub; NULL: none */
     size_t learned_count;
     ev_timer timer;        /* starts the next attempt */
     uint64_t moved_ns;     /* of the first attempt after the last handover; 0: none */
-    uint64_t next_move_ns; /* the earliest time for another one */
+    uint64_t next_move_ns; /* the earliest <moved_ns> for the next handover */
     struct dialler dialler;
-    struct http_tunnel tunnel;        /* follows the dialler if there is a proxy */
-    struct user_key key;              /* of the current connection */
-    struct tls_context *tls;          /* NULL: not needed so far */
-    uint64_t failures[FAILURES_KEPT]; /* digests of those in the log since the last connection */
+    struct http_tunnel tunnel; /* follows the dialler if there is a proxy */
+    struct user_key key;       /* of the current connection */
+    struct tls_context *tls;   /* NULL: not needed so far */
+    /* Hashes of the failures that were logged since the last working connection. */
+    uint64_t failures[FAILURES_KEPT];
     size_t failure_count;
 };
 
 /* --- addresses -------------------------------------------------------------------------------- */
 
-/* The URL in the configuration. For an address from the hub: the first one, whose user, password and name in the
- * certificate apply. */
+/* Returns the configured URL of the current attempt. A learned address has none, so it uses the first configured URL
+ * for the user, the password, and the name that the hub's certificate must have. */
 static const struct seed_url *configured_url(const struct leaf_dial *dial)
 {
     const struct seed_list *urls = &dial->remote->urls;
@@ -82,6 +83,8 @@ static uint64_t place_of_url(uint64_t seed, size_t index)
     return bytes_digest(bytes_of((const char *)&index, sizeof index), seed);
 }
 
+/* A hash gives each URL a place on a circle of 2^64 numbers. The unsigned subtraction wraps, so it is the distance
+ * forwards along the circle. The nearest URL wins. */
 size_t leaf_io_next_url(uint64_t seed, size_t index, size_t count)
 {
     uint64_t after = place_of_url(seed, index) + 1;
@@ -159,6 +162,8 @@ static void retry_after_failure(struct leaf_dial *dial, const char *reason)
     connect_after(dial, usual_ns + random_next(&home->random) % usual_ns);
 }
 
+/* A connection to a hub has ended. Schedules the next attempt. <of_leaf> is the struct leaf_dial that
+ * make_dialled_leaf() gave the session, as in the other callbacks. */
 static void on_closed(void *arg, void *of_leaf, const struct leaf_end *end)
 {
     struct leaf_io *leaf_io = arg;
@@ -205,6 +210,7 @@ static struct handshake_terms dial_terms(const struct leaf_dial *dial)
                                     .server_address = dial->host};
 }
 
+/* Starts TLS on a connection to a hub, after the hub's plaintext INFO. False on failure. */
 static bool encrypt(void *arg, void *of_leaf, struct peer *peer)
 {
     struct leaf_dial *dial = of_leaf;
@@ -394,6 +400,8 @@ static void on_accepted(void *arg, const struct listener_accepted *accepted)
 
 /* --- leaf nodes at the WebSocket port --------------------------------------------------------- */
 
+/* A connection to the WebSocket port begins as a client, on any worker. If its upgrade request shows that it is a
+ * leaf node, this task carries the stream to worker 0, which serves all leaf connections. */
 struct adoption {
     struct task task; /* first */
     struct leaf_io *leaf_io;
@@ -458,7 +466,8 @@ static struct leaf_dial *take_dial(struct leaf_dial *dials, const struct leaf_re
     return dials;
 }
 
-/* The connection also points at the old options. */
+/* Keeps a dial whose remote has not changed. The dial and its connection point into the old options, which are about
+ * to be freed, so redirect them to <remote>. */
 static void keep_dial(struct leaf_dial *dial, const struct leaf_remote *remote)
 {
     dial->remote = remote;

@@ -6,6 +6,10 @@
  *
  * After a reload, connections to hubs whose configuration has not changed stay open.
  *
+ * A *remote* is one entry of leafnodes.remotes. Besides its configured URLs, the node tries *learned* ones, which
+ * the hub has named in its INFO. In a *handover*, a node of the hub's cluster is about to stop, and asks its leaf
+ * nodes to move to another one. They then reconnect without the usual pause.
+ *
  * Ownership  It owns its port, its resolver and its TLS contexts.
  * Threads    worker 0's thread. */
 #ifndef NATTER_NODE_RUNTIME_LEAF_IO_H

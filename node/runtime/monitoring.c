@@ -7,8 +7,8 @@
 
 /* --- data for the pages ------------------------------------------------------------------------ */
 
-/* For /startupz. A node that others refuse has started: Kubernetes would kill it otherwise, though a reload can repair
- * it. */
+/* For /startupz: true once the node has tried to reach the servers that it knows, even if they have refused it.
+ * Otherwise Kubernetes would kill a node with a wrong cluster password, although a reload can repair that. */
 static bool has_started(struct node *node)
 {
     if (!node->has_started)
@@ -40,7 +40,9 @@ static const char *find_unreadiness(struct node *node)
     return broker_find_unready_module(&node->workers[SHARD_HOME].shard);
 }
 
-#define UNJUDGED_NS (90 * CLOCK_NS_A_SECOND) /* lookup daemons ask once a minute */
+/* A login is *unjudged* if the node could not check it, for example because too many checks were queued. The node
+ * reports that as a problem for this long, so that lookup daemons, which ask once a minute, cannot miss it. */
+#define UNJUDGED_NS (90 * CLOCK_NS_A_SECOND)
 
 static const char *find_login_problem(struct node *node)
 {
@@ -53,7 +55,9 @@ static const char *find_login_problem(struct node *node)
     return NULL;
 }
 
-#define WRONG_INBOX_NS (600 * CLOCK_NS_A_SECOND) /* a client subscribes to its inbox only once */
+/* How long the node reports that it has denied a client's subscription to its inbox. A client subscribes only once,
+ * so the event does not repeat, although the client keeps missing its replies. */
+#define WRONG_INBOX_NS (600 * CLOCK_NS_A_SECOND)
 
 static const char *find_inbox_problem(const struct broker *broker)
 {
@@ -65,7 +69,8 @@ static const char *find_inbox_problem(const struct broker *broker)
            "Search the node's log for \"client.wrong_inbox\".";
 }
 
-/* A full node accepts a client whenever another one has left. It still counts as full for this long. */
+/* A node counts as full for this long after it has refused a client for lack of memory. Otherwise the state would
+ * flap, because a full node accepts a client whenever another one has left. */
 #define FULL_NS (5 * CLOCK_NS_A_SECOND)
 
 static bool is_full(const struct broker *broker)
@@ -153,7 +158,9 @@ static void end_visit(struct task *task, struct shard *shard)
     visit->done(visit);
 }
 
-/* A worker without a thread runs on the main thread: worker 0, and all others when the node stops. */
+/* A *visit* lets a page such as /connz read a shard's data: look() runs on the shard's thread, and done() runs on
+ * the main thread afterwards. A worker without a thread of its own is on the main thread already. That is worker 0,
+ * and every worker once the node stops. */
 static void visit_shard(struct task *task, struct shard *shard)
 {
     struct monitor_visit *visit = (struct monitor_visit *)task;
@@ -166,7 +173,7 @@ static void visit_shard(struct task *task, struct shard *shard)
         end_visit(task, shard);
 }
 
-/* Worker 0 does not wait meanwhile, even if the other one is busy. */
+/* Starts a visit and returns at once, so that a busy shard does not block worker 0. */
 static void visit(void *arg, unsigned shard, struct monitor_visit *visit)
 {
     struct node *node = arg;

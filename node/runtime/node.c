@@ -73,8 +73,11 @@ static void on_addresses_changed(void *arg)
 
 /* --- accounts -------------------------------------------------------------------------------- */
 
+/* Every account_idle_time, the node searches for unused accounts (idle_accounts.h). There can be very many accounts,
+ * so a search takes several steps, with this pause between them. */
 #define IDLE_STEP_SECONDS 0.005 /* between the steps of a look at all accounts */
 
+/* Runs while all workers are stopped, because any shard may have cached pointers to these accounts. */
 static void free_idle_accounts(struct node *node, void *arg)
 {
     uint64_t freed = node->broker.accounts.freed;
@@ -101,6 +104,7 @@ static void look_for_idle_accounts(struct ev_loop *loop, ev_timer *timer, int ev
     ev_timer_start(loop, timer);
 }
 
+/* Restarts the timer of the search if account_idle_time has changed. 0 turns the search off. */
 static void follow_idle_time(struct node *node)
 {
     double seconds = (double)node_options(node)->account_idle_ns / 1e9;
@@ -129,9 +133,9 @@ void node_make_accounts(struct node *node)
 
 /* --- start and stop -------------------------------------------------------------------------- */
 
-/* The limit of processors can be raised while the node runs, so it starts more workers than it can use now, if the
- * machine has the processors. They sleep until then. More workers would cost something: each has rings to all
- * others. */
+/* The CPU limit of a container can be raised while the node runs, but the number of workers is fixed. So the node
+ * starts spare workers, which sleep until then. With a limit of 2 processors on a machine with 64, it starts 8. It
+ * does not start all 64, because each worker has rings to all others. */
 #define SPARE_WORKERS_FACTOR 4
 
 static unsigned count_workers(const struct options *options)
@@ -177,7 +181,8 @@ void node_measure(struct node *node, struct usage *out)
 {
     struct shard *home = &node->workers[SHARD_HOME].shard;
 
-    /* Callers subtract the current counters of routes. With an older sum, the rest could go back. */
+    /* Callers get the traffic of clients by subtracting the live counters of the routes from this sum. So publish
+     * the home shard's counters first. With those of its last turn, the difference could decrease between two calls. */
     usage_publish(&home->shown, &home->stats);
     meter_read(&node->meter, out);
     add_shard_stats(node, &out->sum);
@@ -303,10 +308,16 @@ bool node_start(struct node *node)
 
 /* --- leaving ----------------------------------------------------------------------------------- */
 
+/* node_leave() closes the clients. continue_leaving() then runs every LEAVE_SECONDS, and takes these steps:
+ *
+ *     1. wait until the clients are gone, and their output is written     is_all_written()
+ *     2. wait until no message is on its way from another node            is_cluster_flushed()
+ *     3. close the routes and leaf connections                            close_routes()
+ *     4. wait until their output is written, then end the event loop      is_all_written() */
 #define LEAVE_SECONDS 0.005 /* interval of the checks whether everything is written */
 
-/* The node stops then, whatever is left: "docker stop" kills it after ten seconds. Routes are closed CLOSE_ROUTES_NS
- * earlier, even if other nodes still send messages. */
+/* After LEAVE_NS_MAX the node stops even if output is left, because "docker stop" kills it after ten seconds. Step 2
+ * gives up CLOSE_ROUTES_NS earlier, even if other nodes still send messages, so that there is time for step 4. */
 #define LEAVE_NS_MAX (9 * CLOCK_NS_A_SECOND)
 #define CLOSE_ROUTES_NS (2 * CLOCK_NS_A_SECOND)
 
@@ -335,6 +346,8 @@ static void close_routes(struct node *node)
     worker_free_closing(home); /* so that is_all_written() counts them */
 }
 
+/* True if no closed connection is still being written or shut down (loop/ending.h). While the routes are open, all
+ * clients must also be gone, including those that linger to publish an MQTT will. */
 static bool is_all_written(struct node *node)
 {
     if (!node->has_left_cluster && (atomic_load(&node->broker.connections) > 0 ||
@@ -347,8 +360,10 @@ static bool is_all_written(struct node *node)
     return true;
 }
 
-/* True if the leaf nodes have moved, and no more messages from other nodes are on their way. Queue messages among them
- * are still passed on. */
+/* True if the routes may be closed. Other nodes send messages for queue groups here until they learn that the
+ * members are gone, and this node passes those messages on to other members. So it first waits for its modules and
+ * leaf nodes, then withdraws its interest with cluster_flush(), and waits for the confirmations. Also true when the
+ * time is up. */
 static bool is_cluster_flushed(struct node *node)
 {
     struct cluster *cluster = node->broker.cluster;
@@ -373,6 +388,7 @@ static void continue_leaving(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
+    /* If the process was suspended past the deadline, it had no chance to write. Start the time again. */
     if (keepalive_was_stopped(&node->workers[0].shard, node->leaves_by_ns, now_ns))
         node->leaves_by_ns = now_ns + LEAVE_NS_MAX;
     if (now_ns >= node->leaves_by_ns) {

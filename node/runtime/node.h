@@ -3,6 +3,10 @@
  * It creates the broker and its workers, listens, and starts and stops everything in order. Worker 0 runs on the
  * calling thread and also does the node's own work: accepting connections, signals, monitoring and the cluster.
  *
+ * node/main.c calls node_init(), node_start(), node_run(), node_stop() and node_fini(), in this order. On a signal
+ * it calls node_leave(), directly or through lame_duck.h. The node then *leaves*: it closes its connections while
+ * the event loops still run, so that pending messages are written. node_stop() ends the threads afterwards.
+ *
  * Ownership  It owns all parts of a node except the options.
  * Threads    main thread */
 #ifndef NATTER_NODE_RUNTIME_NODE_H
@@ -35,7 +39,7 @@ struct settings;
 struct node {
     struct broker broker;
     const struct options *options; /* replaced on reload */
-    struct settings *settings;     /* contain them; NULL: this node cannot reload */
+    struct settings *settings;     /* owns <options>; NULL: this node cannot reload */
     struct file_watch config_watch;
     struct shared_locks locks;
     struct shard_rings shard_rings;
@@ -56,16 +60,16 @@ struct node {
     struct meter meter;
     struct monitor monitor;
     struct idle_accounts idle_accounts;
-    ev_timer idle_timer; /* for their next step; it repeats after account_idle_time */
+    ev_timer idle_timer; /* starts the next step of the search for unused accounts */
     bool is_leaving;
     bool is_flushing;            /* waits for the answers to cluster_flush() */
     bool has_left_cluster;       /* its routes have been closed */
-    uint64_t leaves_by_ns;       /* deadline for all of this */
+    uint64_t leaves_by_ns;       /* node_run() returns by then, even if output is left */
     ev_timer leave_timer;        /* checks whether everything has been written */
     uint64_t configured_wall_ns; /* when the options were last read */
-    bool has_started;            /* see monitoring.c */
+    bool has_started;            /* for /startupz; once true, it stays true */
     uint64_t reloads_refused;
-    bool is_reload_refused; /* the last one was, so the file is invalid */
+    bool is_reload_refused; /* the last reload was refused, so the file on disk is invalid */
 };
 
 /* False if memory or file descriptors run out; call node_fini() even then. <options> must outlive the node, unless a

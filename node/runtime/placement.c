@@ -181,6 +181,8 @@ static unsigned find_taker(const struct placement *placement)
     return best != NO_SHARD ? best : lowest_asleep(placement);
 }
 
+/* Plans a move from a hot shard that gives both shards the same load. With loads of 0.9 and 0.3, a load of 0.3
+ * moves, which is a share of one third. */
 static bool plan_relief(const struct placement *placement, struct placement_move *move)
 {
     double give;

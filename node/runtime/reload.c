@@ -19,11 +19,11 @@
 
 struct options_command {
     const struct options *options;
-    uint32_t excess; /* connections to close; afterwards those that the worker did not have */
+    uint32_t excess; /* in: connections to close; out: how many of them the worker did not have */
 };
 
-/* True if the new options still accept the public key of the other side. Connections in a handshake are closed: it used
- * the old options, and the client reconnects. */
+/* True if the new pinned_certs still accept the public key of the other side. If the list has changed, this is false
+ * for a connection in a handshake, because that handshake checks against the old list. The client then reconnects. */
 static bool is_still_pinned(struct connection *conn, const struct tls_settings *before,
                             const struct tls_settings *now)
 {
@@ -45,7 +45,7 @@ static const struct tls_settings *tls_settings_of(struct peer *p, const struct o
     return p->type == PEER_LEAF ? &options->leafnode_tls : &options->cluster_tls;
 }
 
-/* Its configuration is one of leafnodes.remotes: see leaf_io_reload(). */
+/* True for a connection that this node has dialled for leafnodes.remotes. leaf_io_reload() applies its options. */
 static bool is_hub(struct peer *p)
 {
     return p->type == PEER_LEAF && leaf_of(p)->dial != NULL;
@@ -100,7 +100,8 @@ static void apply_options(struct node *node)
     uint64_t seen = 0;
     uint64_t assigned_excess = 0;
 
-    /* Links are in connection_count, too. Worker 0 has most of them, so it comes last. */
+    /* connection_count includes routes and leaf connections, which are not closed here. Worker 0 has most of them,
+     * so it comes last, and its count does not distort the shares of the others. */
     for (unsigned i = node->worker_count; i-- > 0;) {
         struct options_command command = {.options = node_options(node)};
         uint64_t cumulative_excess;
@@ -160,7 +161,7 @@ bool reload_node(struct node *node)
     node_load_tls(node);
     key_sources_load(&node->key_sources, node->workers[0].loop, options->auth);
     node->cluster_io.cluster.is_reloading = before != NULL;
-    stop_the_world(node, NULL, NULL); /* ends the lanes */
+    stop_the_world(node, NULL, NULL); /* closes the lanes, if is_reloading is set */
     node_make_accounts(node);
     pressure_choose(&node->pressure, options->max_memory_bytes, node->workers[0].loop);
     /* Deliver messages between shards first, so that clients receive them before they are closed. */

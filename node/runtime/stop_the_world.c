@@ -16,7 +16,9 @@ void stop_the_world_fini(struct stop_the_world *stop)
     pthread_barrier_destroy(&stop->barrier);
 }
 
-/* Repeats until no shard has anything left to deliver. The barriers make all workers read the same count. */
+/* All workers run this at the same time, in rounds, until no shard has anything left to deliver. After the first
+ * barrier all workers have counted, after the second all have read the count, and after the third it is 0 again. So
+ * all of them leave in the same round. */
 static void deliver_pending(struct worker *worker, struct stop_the_world *stop)
 {
     bool is_done;

@@ -21,16 +21,19 @@
 #include <stdlib.h>
 
 #define WRITE_PIECES 64
-#define UNSENT_BYTES_KEPT ((size_t)64 << 10) /* never dropped for lack of memory */
+/* connection_drop_unsent() spares connections with less output than this. */
+#define UNSENT_BYTES_KEPT ((size_t)64 << 10)
 
-/* The kernel's part of the output of a route. The rest waits in a queue for each account. */
+/* The most unsent output of a route that the kernel may have. The rest waits in the node, in a queue for each
+ * account, so that one account's backlog does not delay the others. */
 #define ROUTE_UNSENT_BYTES (128u << 10)
 
-/* See limit_unread(). The first is the most that Linux usually allows. Together they permit about 500 MB/s. */
+/* For limit_unread(): the receive buffer, which is the most that Linux usually lets a program set, and the longest
+ * round trip at which it is applied. Together they permit about 500 MB/s. */
 #define LANE_UNREAD_BYTES (208u << 10)
 #define LANE_ROUND_TRIP_US 500
 
-/* The same holds for struct client. */
+/* Every idle client costs this struct and a struct client, which has such a limit, too. */
 static_assert(sizeof(struct connection) <= 200, "keep idle connections small");
 
 static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int events);
@@ -80,6 +83,8 @@ static bool accepts_input(const struct connection *conn)
             conn->cut_len < INPUT_UNAUTHENTICATED_BYTES);
 }
 
+/* While <awaited_shards> is above 0, the peer is neither read nor written: its PONG must wait until other shards
+ * have delivered its messages. EV_WRITE is only needed after a write has found the socket full. */
 static int wanted_events(const struct connection *conn)
 {
     if (conn->handshake != NULL)
@@ -276,8 +281,10 @@ bool connection_probe_socket(struct peer *p)
     return tcp_socket_unsent_bytes(conn->stream.fd) == 0;
 }
 
-/* A route and its lanes share the pace of a slow subscriber, but each has megabytes in the kernel, where accounts do
- * not take turns. With a small buffer, the backlog stays in the queues of the sending node. */
+/* Shrinks the receive buffer of a route or lane that was paused for a slow subscriber. Otherwise the route and each
+ * of its lanes would collect megabytes in the kernel, and the messages of other accounts would wait behind them.
+ * With a small buffer, the backlog stays on the sending node, which has a queue for each account. A node with only
+ * one account does not need this. */
 static void limit_unread(struct connection *conn)
 {
     const struct route *link = route_of(conn->peer);
@@ -320,9 +327,9 @@ static bool pause_without_room(struct connection *conn)
 
 /* --- reading --------------------------------------------------------------------------------- */
 
-/* A busy publisher is read so often before its messages are written, unless somebody else would have to wait. So there
- * are more messages in each write, and receivers are woken less often, which takes longer than all that the node itself
- * does. */
+/* If no other connection is waiting, a busy publisher is read up to this many times before its messages are written.
+ * Each write then has more messages, and subscribers are woken less often. Waking them takes longer than all the
+ * work of the node itself. */
 #define READS_ALONE 4
 
 /* A publisher whose messages cause many deliveries gets one read a turn. Input that TLS or WebSocket still holds after
@@ -373,16 +380,23 @@ ssize_t connection_write_front(struct connection *conn, const struct outbox *out
     return n;
 }
 
-/* The socket of a server that has stopped may still hold its messages. The end of the input then closes the link. */
+/* True if a link should stay open although a write has failed. The other server has probably stopped, but it was
+ * heard within the last second, so its last messages may still be unread in the socket. The link closes when the
+ * node has read to the end. */
 static bool may_have_backlog(const struct peer *p)
 {
     return p->type != PEER_CLIENT && !p->is_closing && p->in_msgs > 0 &&
            p->shard->now_ns < p->heard_ns + CLOCK_NS_A_SECOND;
 }
 
-/* A device that closes its socket with unread messages resets the connection. The socket may still hold its DISCONNECT,
- * which drops its will. So the end of the input closes the device, or else write_deadline. A device that has had a
- * message for a queue group (WATCH_NEVER) must not wait, since its share of further messages would be lost. */
+/* True if an MQTT client should stay open although a write has found the connection reset.
+ *
+ * A device that sends DISCONNECT, and closes its socket with unread messages, causes such a reset. If the node
+ * closed the client now, it would miss the DISCONNECT, and wrongly publish the will. So it reads to the end of the
+ * input, or until write_deadline.
+ *
+ * The exception is a device that has had a message for a queue group (WATCH_NEVER), and cannot be read right now.
+ * While it stayed in the group, its share of further messages would be lost. */
 static bool may_have_disconnect(const struct connection *conn)
 {
     const struct client *c = client_of(conn->peer);
@@ -439,6 +453,7 @@ bool connection_flush(struct connection *conn)
         write_outbox(conn);
     else
         keepalive_written(p, 0, true, conn->worker->shard.now_ns);
+    /* Removing very many subscriptions takes long, so peer_shed() removes only some in each call. */
     if (peer_is_closing(p) && !peer_shed(p)) {
         peer_mark_dirty(p);
         connection_update_watch(conn);
@@ -497,7 +512,9 @@ static void handle_events(struct connection *conn, int events)
         on_readable(conn);
 }
 
-/* Reads all that has arrived of a login. Otherwise a crowd with large tokens would be unfinished at the same time. */
+/* Handles the events of a peer that has not published yet, and counts its memory for unfinished_logins.h. Reads
+ * before a login are small, so this repeats them while the incomplete CONNECT grows. Otherwise thousands of clients
+ * with large tokens would all keep half a CONNECT in memory at the same time. */
 static void handle_login_events(struct connection *conn, int events)
 {
     size_t before = unfinished_logins_bytes(conn);

@@ -3,6 +3,13 @@
  * It reads the socket when it is its turn (input.h), and writes the outbox. It knows nothing about messages. When the
  * session has ended, ending.h writes the rest.
  *
+ * libev's callback does no I/O for a peer. It only notes the events, so that the broker can serve accounts fairly:
+ *
+ *     on_socket_event() --> peer_mark_ready() ... turn_serve() --> connection_serve() --> on_readable()
+ *     the broker appends output, peer_mark_dirty() ... turn_serve() --> connection_flush() --> write_outbox()
+ *
+ * peer_close() only marks a peer as closing. The next connection_flush() begins to free it.
+ *
  * Threads   the connection's worker */
 #ifndef NATTER_NODE_RUNTIME_LOOP_CONNECTION_H
 #define NATTER_NODE_RUNTIME_LOOP_CONNECTION_H
@@ -27,18 +34,20 @@ struct connection {
     struct peer *peer;           /* NULL once the session has ended */
     struct ending *ending;       /* NULL until then */
     struct handshake *handshake; /* NULL: the stream carries NATS operations */
-    struct block *cut;           /* the beginning of an incomplete operation, or NULL */
+    /* Input that was read but not processed, or NULL. It is an operation that the end of a read has cut off, or the
+     * input of a waiting peer. It has <cut_len> bytes. */
+    struct block *cut;
     uint32_t cut_len;
     uint32_t cut_need;          /* size of the whole operation if <cut> has room for it, else 0 */
     uint32_t read_bytes_max;    /* limit for the next read, if one caused too much work; or 0 */
     uint8_t events;             /* EV_READ and EV_WRITE: of the socket, for connection_serve() */
-    bool was_waiting;           /* by the last input: process the rest of it first */
+    bool was_waiting;           /* the peer waited after its last input, so process <cut> first */
     bool is_in_paused_list : 1; /* in worker->paused */
     bool limits_unsent : 1;     /* see tcp_socket_limit_unsent() */
     bool limits_unread : 1;     /* see tcp_socket_limit_unread_if_full() */
-    bool is_reset : 1;          /* by a device whose last input is still being read */
+    bool is_reset : 1;          /* see may_have_disconnect() in connection.c */
     bool is_input_over;         /* the other side has closed, or sent too much after the end */
-    uint64_t paused_until_ns;   /* earliest release, when memory is short */
+    uint64_t paused_until_ns;   /* the earliest end of a pause for lack of memory */
     struct connection *next_paused;
     struct connection *next;
     struct connection **back; /* see list.h */
@@ -102,8 +111,8 @@ bool connection_move(struct connection *connection, struct worker *to);
 /* Watches the socket for the events that the connection needs now. */
 void connection_update_watch(struct connection *connection);
 
-/* Whether not to read from it, because messages of its account wait for room in the ring to another shard. Otherwise
- * thousands of publishers could fill the memory. */
+/* True if the node must not read from the connection now, because messages of its account wait for room in the ring
+ * to another shard. Otherwise thousands of publishers could fill the memory. */
 bool connection_must_wait_for_room(const struct connection *connection);
 
 /* Reads from the peer again. */

@@ -19,7 +19,8 @@
  * connections earlier: without unread input, closing destroys nothing. */
 #define LINGER_SECONDS 1.0
 #define SHUTDOWN_WRITE_NS (4 * CLOCK_NS_A_SECOND) /* instead of write_deadline, if that is longer */
-#define IDLE_LOOK_SECONDS 0.02 /* between two checks for that, or for close_notify */
+/* The interval of the checks whether a connection is idle, or whether TLS may send close_notify. */
+#define IDLE_LOOK_SECONDS 0.02
 #define DISCARDED_BYTES_MAX (4u << 20)
 #define LINGERING_MAX 256 /* unauthenticated peers of one worker, so that descriptors remain */
 
@@ -46,7 +47,8 @@ static void start_write_deadline(struct connection *conn)
     set_end_timer(conn, (double)deadline_ns / 1e9);
 }
 
-/* Everything is written. Waits for the other side to close. */
+/* Everything is written. Waits for the other side to close, unless waiting is useless or too many connections wait.
+ * <has_said_close>: the last bytes explain the end, as a WebSocket close frame or a TLS alert does. */
 static void start_lingering(struct connection *conn, bool has_said_close)
 {
     struct ending *ending = conn->ending;
@@ -126,7 +128,8 @@ void ending_begin(struct connection *conn)
         return;
     }
     ending->has_reason = has_reason;
-    conn->is_input_over = !has_reason && !peer_may_read_on(ending->why); /* a body may follow */
+    /* Keep reading if the protocol has sent a reason: the body of a refused HTTP request may still arrive. */
+    conn->is_input_over = !has_reason && !peer_may_read_on(ending->why);
     conn->peer->unsent_to = is_refused ? NULL : &ending->unsent;
     handshake_end(conn);
     connection_end_session(conn);
@@ -150,7 +153,8 @@ static bool other_side_is_idle(const struct connection *conn)
            ioctl(conn->stream.fd, FIONREAD, &unread) == 0 && unread == 0;
 }
 
-/* Shuts down the sending side. False if it is too early for that: see TLS_END_DELAY_MS. */
+/* Shuts down the sending side. Returns false if an encrypted client has just been sent data: Go clients lose a
+ * message that they read together with close_notify. */
 static bool end_output(struct connection *conn)
 {
     bool is_encrypted = websocket_stream_below(&conn->stream)->transport != NULL;

@@ -1,7 +1,12 @@
 /* ending: what is left of a connection after its session has ended.
  *
  * It writes the rest of the output, and then waits for the other side to close: closing a socket with unread input
- * would destroy the bytes written last.
+ * makes the kernel send a reset, and the other side could then miss the last bytes, such as an -ERR.
+ *
+ *     ending_begin() --> write_unsent() --> start_lingering() --> end_output() --> connection_abort()
+ *
+ * connection_flush() starts this sequence. The wait for the other side is called *lingering*. All input is
+ * discarded.
  *
  * Threads   the connection's worker
  * Limits    write_deadline for the output, then a second; LINGERING_MAX connections of unauthenticated peers */
@@ -17,8 +22,9 @@ struct account;
 struct connection;
 
 struct ending {
-    enum status why;         /* why the session ended */
-    bool has_reason;         /* the output ends with it: see explain() in api/protocol.h */
+    enum status why; /* why the session ended */
+    /* The protocol has written <why> into the output itself: see explain() in api/protocol.h. */
+    bool has_reason;
     bool is_written;         /* nothing is left to write: waits for the other side */
     bool is_output_over;     /* this side has shut down its half of the connection */
     bool is_limited;         /* counts towards LINGERING_MAX */

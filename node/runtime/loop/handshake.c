@@ -38,14 +38,15 @@ struct handshake {
     bool is_optional;     /* the other side need not use TLS */
     bool awaits_proxy;    /* a PROXY header may still come */
     bool is_info_delayed; /* do not send INFO in plaintext */
-    bool info_after_wait; /* send it when the timer fires, if the client has not started TLS */
-    bool has_tls_begun;   /* the first byte of a TLS record has arrived */
-    bool has_hello;       /* the first TLS record is complete */
-    bool by_websocket;    /* a WebSocket upgrade follows */
-    bool is_upgrading;    /* and has started */
-    char *url;            /* by_websocket: that was dialled; NULL: the other side dialled */
-    int64_t upgrade_ns;   /* with <url> */
-    struct http_opening opening; /* without <url> */
+    /* Send INFO in plaintext when the timer fires, if the client has not started TLS by then. */
+    bool info_after_wait;
+    bool has_tls_begun;          /* the first byte of a TLS record has arrived */
+    bool has_hello;              /* the first TLS record is complete */
+    bool by_websocket;           /* a WebSocket upgrade follows */
+    bool is_upgrading;           /* the upgrade has started */
+    char *url;                   /* the WebSocket URL that this node has dialled, or NULL */
+    int64_t upgrade_ns;          /* with <url>: the time limit for the upgrade */
+    struct http_opening opening; /* without <url>: the HTTP request of the other side */
 };
 
 struct tls_offer handshake_offer(const struct handshake_terms *terms)
@@ -261,7 +262,8 @@ static bool tls_handshake_done(struct connection *conn, ssize_t result)
     return finish_tls(conn);
 }
 
-/* A client may give up while it waits for its turn. */
+/* True if the client has closed its socket while its handshake was queued. Checking that is much cheaper than the
+ * first step of TLS. */
 static bool has_given_up(const struct connection *conn)
 {
     return conn->worker->shard.now_ns > conn->handshake->due.since_ns + CLOCK_NS_A_MS &&

@@ -35,7 +35,9 @@ struct worker;
 struct handshake_terms {
     struct tls_context *context; /* NULL: no TLS */
     bool is_optional;            /* the other side need not use TLS */
-    int64_t first_ns; /* time to wait for TLS before INFO goes out in plaintext; TLS_FIRST_ALWAYS */
+    /* How long to wait for TLS before INFO goes out in plaintext. 0: not at all. TLS_FIRST_ALWAYS: never send it in
+     * plaintext. */
+    int64_t first_ns;
     enum transport transport; /* starts after TLS */
     struct bytes
         received; /* without <context>: the beginning of the request, if it was read already */

@@ -19,7 +19,8 @@
 #include <errno.h>
 #include <stdio.h>
 
-/* A response cannot ask for a PONG, so the kernel closes the socket if data stays unacknowledged for so long. */
+/* An HTTP client answers no PINGs. To notice that it has vanished, the node lets the kernel close the socket if data
+ * stays unacknowledged for this long. */
 #define UNACKNOWLEDGED_MS 60000
 
 /* --- the first request ------------------------------------------------------------------------- */
@@ -38,7 +39,9 @@ void http_opening_end(struct http_opening *opening)
     buffer_fini(&opening->received);
 }
 
-/* <request> is NULL if it is invalid. Credentials that do not count are ignored: CONNECT may bring others. */
+/* Puts the WebSocket transport on the stream, and keeps the credentials of the request's header or cookies as
+ * defaults for CONNECT. Unusable credentials are no error, because CONNECT may bring others. <request> is NULL if it
+ * is invalid; the transport then refuses it. */
 static bool begin_websocket(struct connection *conn, struct bytes received,
                             const struct http_request *request)
 {
@@ -182,7 +185,9 @@ bool http_port_reopen(struct connection *conn)
         successor.kind = opening->claimed_by;
         successor.certificate = login_of(conn->peer)->certificate;
         login_of(conn->peer)->certificate = NULL;
-        client_of(conn->peer)->is_recorded = true; /* it is not among the closed clients */
+        /* The successor continues the same connection. So monitoring must not list a closed client, or count a
+         * second connection. */
+        client_of(conn->peer)->is_recorded = true;
         received = opening->received;
         opening->received = (struct buffer){0};
         cid = conn->peer->cid;

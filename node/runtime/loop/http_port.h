@@ -3,6 +3,14 @@
  * If a protocol claims that request (api/protocol.h), a client of that protocol takes the socket, and reads the request
  * again. All other requests go to the WebSocket transport, which also refuses the invalid ones.
  *
+ * For example, an upgrade to MQTT over WebSocket first arrives at a NATS client, as every connection to this port
+ * does. handshake.c passes it to http_opening_read(), which sets <claimed_by> and reports the stream as closed.
+ * ending.c then calls http_port_reopen(), which gives the socket and the received bytes to an MQTT client, the
+ * *successor*.
+ *
+ * An HTTP client can also ask for a successor, with client_hand_over(). A proxy may send the requests of several
+ * users on one connection, and a client has only one login.
+ *
  * Threads  The connection's worker. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_HTTP_PORT_H
 #define NATTER_NODE_RUNTIME_LOOP_HTTP_PORT_H
@@ -19,7 +27,7 @@ struct http_opening {
     struct http_parse *parse; /* NULL: none is expected */
     struct buffer received;
     size_t parsed_len;
-    /* the peer closes, and leaves <received> to a client of this kind; PORT_NATS: it does not */
+    /* The protocol that has claimed the request, and whose client will get <received>. PORT_NATS: none has. */
     enum port_kind claimed_by;
 };
 

@@ -160,7 +160,9 @@ static uint64_t read_ns_max(const struct connection *conn, uint64_t messages, ui
     return deliveries >= messages * FANOUT_MIN ? READ_FANOUT_NS : READ_SHARED_NS;
 }
 
-/* Reading <n> bytes took <spent_ns>. Limits the next read so that it takes at most <ns_max>. */
+/* Reading and delivering <n> bytes took <spent_ns>. Limits the next read so that it takes about <ns_max>. For
+ * example, if 64 KiB took four times too long, the next read gets about 16 KiB. After each read that was fast enough
+ * the limit doubles, until it ends at the size of a block. */
 static void limit_next_read(struct connection *conn, uint64_t n, uint64_t spent_ns, uint64_t ns_max)
 {
     uint64_t max = conn->read_bytes_max * UINT64_C(2);
@@ -264,6 +266,8 @@ static ssize_t read_gathered(struct connection *conn, struct block *input)
     return n;
 }
 
+/* Returns the worker's shared block for reading, or NULL if memory runs out. If an outbox still refers to a message
+ * in that block, the worker takes a new one, so that it does not overwrite the message. */
 static struct block *input_block(struct worker *worker)
 {
     if (worker->input != NULL && worker->input->refs > 1) {
@@ -290,7 +294,7 @@ static void on_read_failure(struct connection *conn)
                                                            : STATUS_READ_ERROR);
 }
 
-/* Links speak NATS. */
+/* Routes and leaf connections count as the NATS protocol. */
 static const struct protocol *protocol_of(const struct connection *conn)
 {
     const struct client *c = client_of(conn->peer);
@@ -344,6 +348,7 @@ bool input_read(struct connection *conn)
         on_input_end(conn);
     else if (n == STREAM_FAILED)
         on_read_failure(conn);
+    /* Only messages and large remainders can take enough memory to justify a pause. */
     if (conn->peer->in_msgs == in_msgs && conn->cut_need == 0 && conn->cut_len < GATHER_BYTES)
         return false;
     pressure_update(&worker->pressure, &worker->shard);

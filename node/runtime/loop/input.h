@@ -4,6 +4,12 @@
  * operation gets a block of its own, and the next reads go directly into it. A connection without a remainder holds no
  * buffer.
  *
+ * The remainder is connection->cut. It decides how input_read() reads:
+ *
+ *     none, or below 16 KiB     read_next()       into the block that all connections of the worker share
+ *     size known and large      read_gathered()   into a block of that size; this is called *gathering*
+ *     long, size unknown        read_growing()    into a block that doubles when it is full
+ *
  * Threads   the connection's worker */
 #ifndef NATTER_NODE_RUNTIME_LOOP_INPUT_H
 #define NATTER_NODE_RUNTIME_LOOP_INPUT_H

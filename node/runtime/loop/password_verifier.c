@@ -21,8 +21,9 @@ struct verification {
     const struct user *user; /* the answer, if the password is right */
     char *hash;
     char *given;
-    struct token_login
-        token;           /* if it is a token: <user> keeps its issuer until the check replaces it */
+    /* Only for a token. <user> then begins as a placeholder that keeps the issuer alive, and verify_token() replaces
+     * it. */
+    struct token_login token;
     const char *reason;  /* why the token is wrong */
     uint64_t fetched_ns; /* of the issuer's keys, before the check */
     ev_timer keys_timer; /* runs while the token waits for a fetch */
@@ -90,7 +91,9 @@ static void check_again_if_fetched(struct ev_loop *loop, ev_timer *timer, int ev
     post_result(&v->slow.check);
 }
 
-/* A key is only unknown if a fetch that began after the login has not brought it. */
+/* Returns true if the token names an unknown key, and now waits for a fetch of jwks_url. The identity provider may
+ * just have rotated its keys. So the token is only wrong if a fetch that began after the login has not brought the
+ * key. */
 static bool wait_for_keys(struct verification *v)
 {
     if (v->slow.check.result != PASSWORD_WRONG || v->reason != jwt_result_text(JWT_UNKNOWN_KEY) ||

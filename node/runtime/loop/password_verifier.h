@@ -6,9 +6,12 @@
  *
  * Tokens with public keys (node/config/tokens.h) have a second thread and queue of the same kind. One bcrypt check
  * takes as long as a thousand signatures, so in one queue each would hold up the other. Slow tasks use the second
- * thread, too.
+ * thread, too (task_work() in api/task.h). Those that may wait for a disk have a third thread.
  *
  * A token with an unknown key id waits for the next fetch of jwks_url (node/runtime/key_sources.h).
+ *
+ *     the worker            begin_verification()               report_verdict() --> login_answer()
+ *     the checking thread            `--> the check --> post_result() --^
  *
  * Ownership  It owns the threads, which start with their first check, and the queues.
  * Threads    Call password_verifier_init(), _stop() and _fini() on the main thread. Any worker may use the

@@ -24,28 +24,32 @@
 #include <string.h>
 
 #define SAMPLE_NS (100 * CLOCK_NS_A_MS)
-#define SAMPLE_CONNECTIONS 64 /* so many new ones cause a sample, too */
-#define BASE_TIME_PART 50 /* measuring the base memory may take this part of one thread's time */
+#define SAMPLE_CONNECTIONS 64 /* one in this many new connections forces an early sample */
+#define BASE_TIME_PART 50     /* measuring the base memory may take 1/50 of one thread's time */
 #define FOLLOW_SECONDS 1.0
 
-/* The count of a shard's blocks may be wrong by this much, and the counts of all by this part of the budget. */
+/* A shard does not report small changes of its memory: see report_bytes(). Its count may be off by 256 KiB, and the
+ * counts of all shards together by 1/1024 of the budget. */
 #define UNREPORTED_BYTES_MAX (UINT64_C(256) << 10)
 #define UNREPORTED_SHARE 1024
 
 /* A connection that holds less is not closed because memory is short, except if is_full_of_messages(). */
 #define HELD_BYTES_MIN ((size_t)64 << 10)
 
-/* Nor is a link that holds less than this part of the budget, unless the node exceeds the budget by as much. Closing
- * clients has not helped then, so many links hold the memory together. */
+/* A route or leaf connection serves many clients, so it is only closed if it uses 1/8 of the budget. Smaller links
+ * are closed once the node exceeds its budget by 1/8. Closing clients has not helped then, so many links use the
+ * memory together. */
 #define LINK_PART 8
 
 /* A client has stalled if it has read nothing for this long, or has not sent the rest of a message. */
 #define STALLED_NS (2 * CLOCK_NS_A_SECOND)
 
-/* A message to one or two receivers that keep up needs no more new memory. */
+/* A publisher is not paused if its input has added at most this much memory. That is enough for a message to one or
+ * two subscribers that keep up. */
 #define HARMLESS_BYTES (2 * SLICE_BYTES)
 
-/* Finding each takes a walk through all connections, and messages wait meanwhile. */
+/* The most connections that a worker closes in one turn. Finding each of them takes a walk through all connections,
+ * and messages wait meanwhile. */
 #define CLOSED_A_TURN_MAX 16
 
 /* A subscriber with less memory for subscriptions never counts as leaking. */
@@ -109,8 +113,9 @@ void pressure_attach(struct pressure_end *end, struct pressure *pressure)
 
 /* --- the memory in use -------------------------------------------------------------------------- */
 
-/* A block leaves <transit_bytes> before it joins <block_bytes>, and this reads them the other way round. So no block
- * counts twice. */
+/* Returns the memory of the messages at all shards and between them. A shard that receives a block subtracts it from
+ * <transit_bytes> before it adds it to <block_bytes>. This function reads the two in the opposite order, so it never
+ * counts that block twice. */
 static uint64_t sum_block_bytes(struct pressure *pressure)
 {
     uint64_t sum = 0;
@@ -122,7 +127,8 @@ static uint64_t sum_block_bytes(struct pressure *pressure)
     return sum + (transit > 0 ? (uint64_t)transit : 0);
 }
 
-/* While a shard waits for a processor, 1024 records with large messages can pile up in each ring to it. */
+/* Adds this shard's changes to the memory that is on its way between shards. That memory can be large: while a shard
+ * waits for a processor, 1024 records with large messages can pile up in each ring to it. */
 static void report_transit(struct pressure *pressure, struct shard *shard)
 {
     if (shard->shard_messages.transit_bytes == 0)
@@ -143,7 +149,7 @@ uint64_t pressure_message_bytes(const struct shard *shard)
            (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES;
 }
 
-/* The same for the whole node, with the buffers of its sockets. */
+/* Returns the memory of waiting messages in the whole node, including the kernel's socket buffers. */
 static uint64_t sum_message_bytes(struct pressure *pressure)
 {
     uint64_t kernel = atomic_load(&pressure->kernel_bytes);
@@ -152,8 +158,9 @@ static uint64_t sum_message_bytes(struct pressure *pressure)
            min_of(kernel, atomic_load(&pressure->kernel_object_bytes));
 }
 
-/* Returns the base memory in percent of the budget, if the process uses <bytes>. Stores count as full, so new clients
- * never take their room, and are never refused because they have grown. */
+/* Returns the base memory in percent of the budget, if the process uses <bytes>. The stores of last values count
+ * with their whole reserved part, however much they contain. So new clients never take the room of the stores, and
+ * are never refused because a store has grown. */
 static unsigned base_percent(const struct pressure_end *end, const struct store_settings *stores,
                              uint64_t bytes)
 {
@@ -165,8 +172,9 @@ static unsigned base_percent(const struct pressure_end *end, const struct store_
            (stores->has_stores ? 100 / STORE_MEMORY_PART : 0);
 }
 
-/* Clients that leave make holes in the heap, which stay resident and take new clients. Only the allocator knows them.
- * Asking it is slow, so the node does that only if it seems to be full. */
+/* Updates broker->base_memory_percent, which decides whether new clients are refused. Resident memory overstates it:
+ * clients that have left leave holes in the heap, which new clients can use. Only the allocator knows the size of
+ * the holes. Asking it is slow, so the node does that only if it seems to be full. */
 static void sample_base(const struct pressure_end *end, const struct shard *shard,
                         uint64_t resident)
 {
@@ -196,8 +204,9 @@ static void sample_base(const struct pressure_end *end, const struct shard *shar
 
 /* Reads from the system what the workers do not count themselves. One worker does it for all, every SAMPLE_NS.
  *
- * The allocator keeps the memory of freed blocks for the next ones. So it belongs to the blocks, as many as there were.
- * Messages that wait at subscriptions count as blocks. */
+ * <besides_bytes> is the resident memory minus the peak of the messages, not minus their current size. After a burst
+ * of 100 MiB has been delivered, the allocator keeps that memory for the next messages. It is still resident, but
+ * must not count as used. */
 static void sample_if_due(const struct pressure_end *end, const struct shard *shard)
 {
     struct pressure *pressure = end->pressure;
@@ -223,7 +232,8 @@ static void sample_if_due(const struct pressure_end *end, const struct shard *sh
         atomic_store(&pressure->counts_kernel, true);
 }
 
-/* The system provides the pages of an unfinished message, or of the slots for plans, only when they are written. */
+/* Returns the memory that the shard has allocated, but may not be using. That includes the missing part of
+ * unfinished messages and the cache of plans, because the system provides their pages only when they are written. */
 static uint64_t spare_bytes_of(const struct shard *shard)
 {
     return shard->blocks.spare_count * BLOCK_BYTES + shard->slices.spare_count * SLICE_BYTES +
@@ -231,7 +241,8 @@ static uint64_t spare_bytes_of(const struct shard *shard)
            (shard->delivery->plans.plans == NULL ? 0 : PLAN_CACHE_SLOTS * sizeof(struct plan));
 }
 
-/* All shards read these counts after each input, so they skip small changes while there is enough memory. */
+/* Stores a shard's count where other shards can read it. All shards read these counts after each input, so each
+ * store costs them a cache miss. Small changes are therefore skipped while there is enough memory. */
 static void report_bytes(const struct pressure_end *end, _Atomic uint64_t *reported, uint64_t bytes)
 {
     uint64_t before = atomic_load_explicit(reported, memory_order_relaxed);
@@ -307,7 +318,8 @@ void pressure_end_trim(struct pressure_end *end)
 #define SOCKET_BYTES_MIN (16u << 10) /* for each client */
 #define SOCKET_BYTES_MAX (4u << 20)  /* as much as the kernel allows anyway */
 
-/* Returns a power of two, so that it changes rarely, or 0 if the kernel's memory does not count. */
+/* Returns the size of the kernel's buffers that each client may have, or 0 if the kernel's memory does not count. It
+ * is a power of two, so that it changes rarely. */
 static uint32_t socket_share(const struct pressure_end *end, const struct shard *shard)
 {
     uint64_t clients = atomic_load_explicit(&shard->broker->connections, memory_order_relaxed);
@@ -329,7 +341,8 @@ void pressure_add_socket(const struct pressure_end *end, const struct peer *p, i
         atomic_store(&end->pressure->sampled_ns, 0);
 }
 
-/* Does not double the share, only raises it further: so a few clients that come and go change nothing. */
+/* Applies a new socket_share() to all clients of the shard. A share that has merely doubled is ignored. Otherwise
+ * one client that comes and goes at the boundary would cause system calls for all sockets each time. */
 static void share_sockets(struct pressure_end *end, struct shard *shard)
 {
     uint32_t share = socket_share(end, shard);
@@ -420,7 +433,8 @@ bool pressure_must_pause(const struct pressure_end *end, struct peer *p, uint64_
 {
     const struct account *account;
 
-    /* This shard cannot tell what its messages need on other shards. */
+    /* Spare a publisher whose messages have stayed on this shard, and needed little memory. If they went to other
+     * shards, this shard cannot tell how much they need there. */
     if (end->level == MEMORY_NORMAL ||
         ((p->receiver_shards & ~(UINT64_C(1) << p->shard->index)) == 0 &&
          pressure_message_bytes(p->shard) <= bytes_before + HARMLESS_BYTES))
@@ -437,8 +451,9 @@ static uint64_t subscription_bytes_of(struct peer *p)
     return client_of(p) == NULL ? 0 : client_of(p)->subscription_bytes;
 }
 
-/* In a full node, a subscriber leaks if its subscriptions use more memory than is left: a quarter of the budget at
- * 75 %, and a tenth at 90 %. So the largest one goes first, although each shard looks only at its own. */
+/* Closes at most one subscriber whose subscriptions use more memory than the node has left. With a base memory of 75
+ * % that is a quarter of the budget, and at 90 % a tenth. The threshold falls as the node fills. So the node's
+ * largest subscriber goes first, although each shard looks only at its own. */
 static void close_leaking_subscriber(struct pressure_end *end, struct shard *shard)
 {
     unsigned percent = atomic_load(&shard->broker->base_memory_percent);
@@ -586,8 +601,10 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     input_drop(conn);
 }
 
-/* One person can have a copy of each message for each subscription. Closes such people before memory is short, since
- * that would pause the publishers of their account. Each connection has an equal part of the person's share. */
+/* Closes the blocked connections of people who have too much pending output. A person with 100 matching
+ * subscriptions gets each message 100 times, and could fill the memory alone. This acts before memory is short,
+ * because a shortage would pause all publishers of the account. A person with four connections may have a quarter of
+ * <share> on each. */
 static void close_stalled_people(struct pressure_end *end, struct shard *shard)
 {
     uint64_t share =
@@ -607,7 +624,8 @@ static void close_stalled_people(struct pressure_end *end, struct shard *shard)
     }
 }
 
-/* Before closing more, it waits until the memory of the last ones is free: see shard_discard(). */
+/* Closes connections in the order of find_largest(), until there is enough memory. A large outbox is freed over
+ * several turns (shard_discard()). No further connection is closed meanwhile, because that memory may be enough. */
 static void close_largest_connections(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;

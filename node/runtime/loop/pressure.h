@@ -2,20 +2,22 @@
  *
  * Workers count the memory of the *messages* that wait at them, or are on their way to another shard. Several times a
  * second, one of them reads the rest of the process's memory from the system, and what the kernel holds in sockets. If
- * messages are a real part of it, the sum decides (memory_budget.h):
+ * messages use a substantial part of the budget, the node acts on the total (memory_budget.h):
  *
  *     from 85 %   the node closes clients that have stalled with much output, or within a message. Clients whose
  *                 messages need more memory are read only every PRESSURE_PAUSE_MS, if their account uses much
- *     from 95 %   routes too, and the node closes the connections that hold most, even if they still make progress
+ *     from 95 %   routes are paused, too. The node closes the connections that use the most memory, even if they
+ *                 still make progress
  *
  * The *base memory* is all that stays when no message waits: the program, connections, subscriptions, and the part that
- * is reserved for stores. If it fills the node, slowing helps nobody. The node then closes a subscriber that leaks, and
- * refuses new clients (login_has_memory()).
+ * is reserved for last values. If that fills the node, pausing publishers frees nothing. The node then closes a client
+ * that *leaks*, which means that it has a huge number of subscriptions, and refuses new clients (login_has_memory()).
  *
  * An account uses much memory if it uses at least half as much as the one that uses most. So accounts that did not
  * cause the shortage go on as before, and their connections are closed last.
  *
- * While messages use a third of the budget, the node closes a person with a token who is behind by an eighth of it.
+ * People, who log in with tokens, are closed earlier: when messages use a third of the budget, and the person's pending
+ * output exceeds an eighth of the budget (at least 16 MiB). So a stalled browser does not slow its account down.
  *
  * Routes are slowed down last: a route carries the messages of all publishers on another node, and that node drops what
  * the route cannot take.
@@ -24,6 +26,10 @@
  * 60 such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
  *
  * The default budget follows the control group's limit when that changes.
+ *
+ * struct pressure is shared by all workers, and each worker has an *end* of its own. worker.c calls pressure_turn()
+ * in each turn, and input.c calls pressure_must_pause() after reading. *Holes* are freed parts of the heap that are
+ * still resident. To *trim* is to return free memory to the system, with malloc_trim().
  *
  * Threads   Each worker uses only its own end. The sums are atomic. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_PRESSURE_H
@@ -48,11 +54,11 @@ struct worker;
 struct pressure_end {
     struct pressure *pressure;
     struct memory_budget budget;
-    enum memory_level
-        level; /* for publishers and consumers; it can be lower than that of <budget> */
-    enum memory_level logged; /* the one that was logged last */
-    uint64_t largest_due_ns;  /* when to look again for connections that hold messages */
-    unsigned base_percent;    /* at the last search for a subscriber that leaks */
+    /* The level that the worker acts on. It is lower than budget.level if messages use little of the memory. */
+    enum memory_level level;
+    enum memory_level logged; /* the level that was logged last */
+    uint64_t largest_due_ns;  /* when to search again for connections to close */
+    unsigned base_percent;    /* the base memory at the last search for a leaking subscriber */
     uint64_t people_due_ns;   /* when to look for stalled people again */
     uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */
 
@@ -70,17 +76,17 @@ struct pressure {
     _Atomic uint64_t resident_bytes; /* all, with free memory that was not returned to the system */
     _Atomic uint64_t kernel_bytes;   /* mostly in sockets; 0 if it does not count */
     _Atomic uint64_t kernel_object_bytes; /* the part of that without the buffers of sockets */
-    _Atomic uint64_t sampled_ns;          /* when the last four were read */
+    _Atomic uint64_t sampled_ns;          /* when the four fields above were read */
     int64_t program_bytes;                /* resident minus allocated memory at the start */
     _Atomic uint64_t base_due_ns;         /* when the allocator may be asked again */
     _Atomic uint64_t hole_bytes;          /* resident, but free or spare; 0: it was not measured */
-    _Atomic uint64_t hole_bytes_min;      /* least since the last trim */
+    _Atomic uint64_t hole_bytes_min;      /* the lowest <hole_bytes> since the last trim */
     _Atomic uint64_t block_bytes[SHARDS_MAX]; /* see pressure_message_bytes() */
     _Atomic uint64_t spare_bytes[SHARDS_MAX]; /* allocated, but unused */
     /* of blocks between two shards; briefly negative if the receiver reports first */
     _Atomic int64_t transit_bytes;
     _Atomic uint64_t trimmed_ns; /* when free memory was last returned to the system; 0: never */
-    _Atomic uint64_t block_bytes_peak; /* most since then */
+    _Atomic uint64_t block_bytes_peak; /* the highest sum of <block_bytes> since then */
     _Atomic bool follows_cgroup;       /* the budget is the default for the control group's limit */
     _Atomic bool counts_kernel;        /* <kernel_bytes> was not always 0 */
     ev_timer follower;

@@ -27,6 +27,8 @@ typedef uint64_t ring_header;
 
 static_assert(sizeof(ring_header) == RING_ALIGN, "the bytes after a header must stay aligned");
 
+/* Each thread avoids the shared cache lines. A field *_copy is a thread's private copy of a value that it stores
+ * itself. A field *_seen is the value of the other thread when it was last loaded, and may be out of date. */
 struct ring {
     /* constant */
     char *memory;

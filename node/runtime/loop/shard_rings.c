@@ -126,7 +126,8 @@ struct shard_rings_end *shard_rings_attach(struct shard_rings *shard_rings, stru
     return end;
 }
 
-/* The other shard may send as fast as this one receives, so there must be an end. */
+/* Delivers the records from shard <from>, and returns true if there were any. It stops at <end_ns>: the other shard
+ * may send as fast as this one receives, and the sockets of this shard would never be served. */
 static bool receive_from(struct shard_rings_end *end, unsigned from, uint64_t end_ns)
 {
     struct ring *ring = ring_between(end->shard_rings, from, end->shard->index);

@@ -7,7 +7,8 @@
 #include "node/runtime/loop/input.h"
 #include "node/runtime/loop/worker.h"
 
-/* A node without users admits a client before its CONNECT, and a NATS client need not send one. */
+/* A node without users admits a client before its CONNECT, so being admitted proves nothing. A NATS client need not
+ * send CONNECT at all, so publishing or subscribing counts as a login, too. */
 static bool has_logged_in(struct peer *p)
 {
     const struct client *c = client_of(p);
@@ -25,13 +26,15 @@ size_t unfinished_logins_bytes(struct connection *conn)
     if (conn->peer == NULL || conn->peer->is_closing || has_logged_in(conn->peer))
         return 0;
     opening = handshake_opening(conn);
-    /* The parser of HTTP has a copy. Unlike a client, a leaf node counts for max_connections only after its login. */
+    /* An HTTP request counts twice, because its parser has a copy. The structs of a leaf node count, because
+     * max_connections limits leaf nodes only after their login. It limits clients from the start. */
     return conn->cut_len + stream_memory_bytes(&conn->stream) +
            (conn->peer->type == PEER_LEAF ? sizeof *conn + sizeof(struct leaf) : 0) +
            (opening == NULL ? 0 : 2 * opening->received.cap);
 }
 
-/* The worker's list begins with the newest connection. */
+/* Keeps the newest unfinished logins that fit into <bytes_max>, and closes the rest. The worker's list begins with
+ * the newest connection. */
 static void close_oldest(struct worker *worker, uint64_t bytes_max)
 {
     uint64_t sums[2] = {0}; /* of those that send, and those that wait for their check */
@@ -60,5 +63,6 @@ void unfinished_logins_count(struct connection *conn, size_t before)
     if (worker->new_login_bytes < max / 4)
         return;
     worker->new_login_bytes = 0;
+    /* Leave room for the quarter that can arrive before the next walk. */
     close_oldest(worker, max - max / 4);
 }

@@ -18,7 +18,8 @@
 
 /* --- tasks from other threads ---------------------------------------------------------------- */
 
-/* A peer may still point to the task, so it is only freed at the very end. */
+/* While the node stops, sets a task aside instead of running it, and returns true. A peer may still point to the
+ * task, so worker_discard_tasks() frees it only after all peers are gone. */
 static bool discard_if_stopping(struct worker *worker, struct task *task)
 {
     if (task->discard == NULL || !worker->is_stopping)
@@ -46,6 +47,7 @@ void worker_post(struct worker *worker, struct task *task)
     ev_async_send(worker->loop, &worker->woken);
 }
 
+/* Implements task_send(). All workers are in one array, in the order of their shards. */
 static void post_task(struct shard *from, struct task *task, unsigned to)
 {
     worker_post(worker_of(from) - from->index + to, task);
@@ -136,7 +138,7 @@ static bool run_tasks(struct worker *worker, uint64_t max_ns)
     return true;
 }
 
-/* Thousands of new clients may arrive at once. */
+/* The time for tasks in one turn. Each new client is a task, and thousands at once must not delay messages. */
 #define TASKS_NS (CLOCK_NS_A_MS / 4)
 
 static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events)
@@ -150,8 +152,9 @@ static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events
 
 /* --- returning memory to the system ---------------------------------------------------------- */
 
-/* It stops all shards for up to 0.1 s, if half a million subscriptions have gone. So it waits, unless memory is
- * short. */
+/* To *trim* is to return free memory to the system. malloc_trim() blocks all shards, for up to 0.1 s after half a
+ * million subscriptions have gone. So a trim waits TRIM_SECONDS, and longer if the last one was slow: after a trim
+ * of 0.1 s, the next waits 110 s. The *_SHORT values apply while memory is short. */
 #define TRIM_SECONDS 10
 #define TRIM_SHARE 0.001 /* trimming may take this share of the time */
 #define TRIM_SECONDS_SHORT 0.5
@@ -178,8 +181,8 @@ static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
         trim_after(worker, 0);
         return;
     }
-    if (worker->pressure.base_percent >=
-        FULL_FOR_PEOPLE_PERCENT) /* old plans must keep no client out */
+    /* The node is about to refuse clients for lack of memory. Cached plans can be rebuilt, so free them. */
+    if (worker->pressure.base_percent >= FULL_FOR_PEOPLE_PERCENT)
         plan_cache_clear(&worker->shard.delivery->plans);
     if (!pressure_begin_trim(&worker->pressure, clock_now_ns())) {
         /* another worker has just done it, perhaps too early for this one */
@@ -297,6 +300,7 @@ static void worker_receive(struct worker *worker)
     release_early(worker);
 }
 
+/* The stores of last values cannot reach the runtime, so they ask for a trim with a flag. */
 static void trim_after_last_values(struct worker *worker)
 {
     _Atomic bool *is_wanted = &worker->shard.broker->accounts.store_settings.wants_trim;
@@ -327,6 +331,9 @@ static bool keeps_polling(struct worker *worker, uint64_t begun_ns, uint64_t bus
     return true;
 }
 
+/* Does the work of a turn: delivers what other shards have sent, reads and writes the ready connections, continues
+ * TLS handshakes, and checks the memory. Then decides whether the loop may sleep. While the idle watcher is active,
+ * libev only polls the sockets. */
 static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
 {
     struct worker *worker = watcher->data;
@@ -523,7 +530,7 @@ static void write_rest(struct peer *p)
 
     while (exists && !peer_is_closing(p) && p->outbox.pending > 0 && p->blocked_ns == 0) {
         p->shard->now_ns = clock_now_ns();
-        p->is_output_paused = false; /* no timer will end that any more */
+        p->is_output_paused = false; /* the loop has ended, so no timer will resume the output */
         p->awaited_shards = 0;       /* nor will the answers of other shards arrive */
         exists = connection_flush(p->owner);
     }

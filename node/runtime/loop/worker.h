@@ -4,6 +4,10 @@
  * shard, and write every outbox that has something in it.
  * node/broker decides which peers receive a message.
  *
+ * Most of the work happens in on_turn_end(), which libev calls before it waits for sockets again. Other threads
+ * reach a worker in two ways: messages come through shard_rings.h, and everything else is a task, through
+ * worker_post().
+ *
  * Ownership  A worker owns its loop, its shard and its connections.
  * Threads    Call everything from the worker's own thread, unless the comment says otherwise. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_WORKER_H
@@ -46,10 +50,12 @@ struct worker {
     struct tls_queue handshakes;       /* handshakes that can continue */
     uint64_t new_login_bytes;          /* since the last walk of unfinished_logins.h */
     struct pressure_end pressure;
-    struct connection *paused; /* see peer_pause(); the first ones come first */
+    struct connection *paused; /* see peer_pause(); in the order in which they were paused */
     struct connection **paused_end;
-    bool waits_for_room;    /* <paused> waits for room in the rings to other shards */
-    uint32_t accounts_done; /* shard_messages.accounts_done when they were last released */
+    bool waits_for_room; /* <paused> waits for room in the rings to other shards */
+    /* shard_messages.accounts_done at the last worker_release_paused(). If that has changed, the backlog of an
+     * account has gone into the rings, and its publishers can continue. */
+    uint32_t accounts_done;
     struct polling polling;
     ev_prepare turn_end;
     ev_check turn_begin;
@@ -58,16 +64,16 @@ struct worker {
     uint64_t ticker_due_ns; /* that deadline */
     ev_timer pause_timer;
 
-    double trim_seconds; /* how long it took last time */
+    double trim_seconds; /* processor time of the last trim */
     ev_timer trimmer;    /* returns free memory to the system after connections have closed */
 
     struct shard_rings_end *shard_rings;
 
     ev_async woken; /* signals new tasks */
     pthread_mutex_t tasks_lock;
-    struct task *tasks;       /* newest first */
-    struct task *ready;       /* taken from there, oldest first */
-    uint32_t urgent;          /* urgent ones among these */
+    struct task *tasks;       /* posted tasks, newest first; guarded by <tasks_lock> */
+    struct task *ready;       /* taken from <tasks>, oldest first; needs no lock */
+    uint32_t urgent;          /* the number of urgent tasks in <ready> */
     unsigned count;           /* of all workers */
     _Atomic bool is_stopping; /* tasks with discard() no longer run */
     _Atomic(struct task *) discarded;
@@ -123,7 +129,10 @@ void worker_free_peer(struct peer *p); /* the same for one of them */
 /* Returns free memory to the system after a delay. Call it when a connection has closed. */
 void worker_trim_soon(struct worker *worker);
 
-/* Ends the pause of <connection> when it has no reason any more. WORKER_PAUSE_MS is the tick of shard/pace.h. */
+/* A publisher is paused while its consumers are behind (shard/pace.h), memory is short, or a ring is full.
+ * worker_add_paused() puts it into the list <paused>. worker_release_paused() resumes the connections of that list
+ * whose reasons have all ended. A timer calls it every WORKER_PAUSE_MS, with <is_tick>; pace.h measures pauses in
+ * these ticks. */
 #define WORKER_PAUSE_MS 10
 void worker_add_paused(struct worker *worker, struct connection *connection);
 void worker_release_paused(struct worker *worker, bool is_tick);

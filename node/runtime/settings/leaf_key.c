@@ -28,6 +28,7 @@ static bool read_file(struct user_key *key, const char *path, bool has_jwt, stru
     return missing == NULL;
 }
 
+/* The option nkey is either a seed, or the path of a file with one. user_key_read() returns NULL on success. */
 bool leaf_key_load(struct user_key *key, const struct leaf_remote *remote, struct net_error *error)
 {
     *key = (struct user_key){.jwt = NULL};

@@ -33,7 +33,8 @@ static void read_flag(struct reading *r, const struct conf_value *value, bool *f
                        value->key);
 }
 
-/* Follows the rules of leafnodes.dial_timeout. 0 remains 0: see choose_timeouts(). */
+/* Parses a duration with a copy of the row of leafnodes.dial_timeout, so that the same syntax and range apply. 0
+ * remains 0, and choose_timeouts() replaces it later. */
 static void read_timeout(struct reading *r, const struct conf_value *value, int64_t *ns)
 {
     struct option row = *option_by_name(reading_program(r), "leafnodes.dial_timeout");
@@ -242,7 +243,8 @@ static void free_tls(struct tls_settings *tls)
     *tls = (struct tls_settings){0};
 }
 
-/* Reads the block with the options of leafnodes.tls. */
+/* The tls block of a remote has the same keys as leafnodes.tls. So this reads the block into temporary options, and
+ * moves the result to <remote>. */
 static void read_tls(struct reading *r, const struct conf_value *value, struct leaf_remote *remote)
 {
     struct options *options = options_new(reading_program(r));
@@ -298,6 +300,7 @@ static void report_unread(struct reading *r, const struct conf_value *value)
     }
 }
 
+/* Reads one key of a remote. The words in each string are the key and its aliases. */
 static void read_member(struct reading *r, const struct options *options,
                         const struct conf_value *value, struct leaf_remote *remote)
 {

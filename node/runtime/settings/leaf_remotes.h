@@ -12,7 +12,7 @@
 struct options;
 struct reading;
 
-/* Builds options->leaf_remotes and options->leaf_users. Call it after auth_build(). Leaves out disabled remotes.
+/* Builds options->leaf_remotes and options->leaf_auth. Call it after auth_build(). Leaves out disabled remotes.
  * Reports errors; then there may be fewer. */
 void leaf_remotes_build(struct reading *reading, struct options *options);
 void leaf_remotes_free(struct options *options);

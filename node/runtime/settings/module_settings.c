@@ -1,4 +1,7 @@
-/* Adds the options of all modules to those of the broker. */
+/* module_settings: implements node_program() of settings_table.h.
+ *
+ * lib/settings expects one table of options. The first call builds that table from the rows of settings_table.c and
+ * the rows of each module. A module's *slot* is its index in node/modules.c. */
 #include "node/runtime/settings/settings_table.h"
 
 #include "node/broker/api/module.h"
@@ -42,6 +45,8 @@ static void add_unsupported(struct tables *t, struct unsupported_option row)
     t->unsupported[t->program.unsupported_count++] = row;
 }
 
+/* A module's rows have offsets within the module's own struct. That struct lies in options->of_modules, at the
+ * module's slot, so the offsets are moved there. */
 static void add_module(struct tables *t, unsigned slot)
 {
     const struct module *module = modules[slot].module;
@@ -58,6 +63,7 @@ static void add_module(struct tables *t, unsigned slot)
         add_unsupported(t, module->unsupported[i]);
 }
 
+/* For a module that this build lacks: turns its options into errors that name the missing CMake option. */
 static void refuse_module(struct tables *t, unsigned slot)
 {
     char *advice = t->advice[slot];

@@ -11,7 +11,7 @@ static bool shares_websocket_port(const struct options *o, enum port_kind kind)
     return client_protocols[kind].is_served != NULL && client_protocols[kind].is_served(o);
 }
 
-/* The guests of the WebSocket port have its options. */
+/* A protocol that shares the WebSocket port, such as HTTP, has the options of that port. */
 static struct port_options port_of(const struct options *o, enum port_kind kind)
 {
     return client_protocol_options(shares_websocket_port(o, kind) ? PORT_WEBSOCKET : kind, o);
@@ -91,7 +91,9 @@ void port_access_check(struct reading *r, const struct options *o)
     }
 }
 
-/* <auth> is NULL if the port demands a certificate. */
+/* Prints the line for one port: the user that clients without credentials become, and the users who have no
+ * password. auth->sole is the user of a configuration without a list of users. <auth> is NULL if the port demands a
+ * certificate. */
 static void print_users(FILE *out, const char *label, const struct auth *auth,
                         enum connection_type type)
 {

@@ -1,5 +1,9 @@
 /* port_access: compares what the ports of a node demand of those who connect.
  *
+ * It finds configurations in which one port undoes the protection of another. For example, the NATS port demands a
+ * client certificate and no password, while the Redis port demands nothing. Anybody then gets the same rights at the
+ * Redis port. settings_check.c reports such cases, and "natter-node -t" prints a summary.
+ *
  * Threads   The main thread. Allocates nothing. */
 #ifndef NATTER_NODE_RUNTIME_SETTINGS_PORT_ACCESS_H
 #define NATTER_NODE_RUNTIME_SETTINGS_PORT_ACCESS_H

@@ -1,3 +1,12 @@
+/* settings_check: the rules that concern several options. settings_table.h declares these functions.
+ *
+ * lib/settings checks each value against its row, and then calls them in this order:
+ *
+ *     settings_imply()          sets options that follow from others: verify_and_map implies verify
+ *     settings_check()          reports conflicts, such as a max_payload above max_pending
+ *     settings_derive()         builds users, accounts and remotes, and checks the rules that need them
+ *     settings_check_merged()   only in a reload; settings_derive() then runs again, for the merged options
+ *     settings_release()        frees what settings_derive() has built */
 #include "node/runtime/settings/settings_table.h"
 
 #include "lib/base/bytes.h"
@@ -23,8 +32,9 @@
 #define PAYLOAD_ADVISED_MAX (INT64_C(8) << 20)
 #define MEMORY_MIN (INT64_C(8) << 20) /* a node needs this much for itself and a few clients */
 
-/* Checks the cluster's password, which takes as long as the cost factor of the hash says. A running node does that on
- * its first shard, so it remembers the last one: a reload that does not change it is quick. */
+/* True if <password> fits the bcrypt <hash>. bcrypt is slow on purpose, and a reload runs on the home shard, whose
+ * clients wait meanwhile. So this remembers the last pair that fitted, and a reload that does not change it is
+ * quick. */
 static bool fits_cluster_hash(const char *hash, const char *password)
 {
     static struct known_passwords last;
@@ -42,8 +52,9 @@ static bool fits_cluster_hash(const char *hash, const char *password)
     return true;
 }
 
-/* Replaces a bcrypt hash in cluster.authorization by the password, which a URL in cluster.routes may contain.
- * Configurations of nats-server have both. */
+/* A node needs the cluster's password in plain text, to log in at the nodes that it learns of. Configurations of
+ * nats-server often have a bcrypt hash in cluster.authorization, and the password in a URL of cluster.routes. If
+ * that password fits the hash, it replaces the hash. */
 static void replace_hash_by_password(struct options *options)
 {
     const struct seed_list *routes = &options->seeds;
@@ -119,7 +130,7 @@ static void check_times(struct reading *r, const struct options *o)
     }
 }
 
-/* As in nats-server, --routes needs a cluster port. Routes in the file do not. */
+/* As in nats-server, --routes needs a cluster port. Routes in the file do not. A place with line 0 is a flag. */
 static void check_routes_flag(struct reading *r, const struct options *o)
 {
     struct conf_place place = reading_place(r, "cluster.routes", NULL);
@@ -161,7 +172,7 @@ static struct conf_place place_in_block(struct reading *r, const char *block, co
     return place;
 }
 
-/* Checks the block of a module's port, which has only its own TLS. */
+/* Checks the block of a module's port, such as mqtt { ... }. The top-level tls block does not apply to such a port. */
 static void check_own_port(struct reading *r, const struct options *o, enum port_kind kind)
 {
     const char *block = client_protocols[kind].name;
@@ -227,6 +238,8 @@ void settings_check(struct reading *r, const struct options *o)
     MODULES_CALL(check, r, o);
 }
 
+/* A file can be valid in itself, and still conflict with options that need a restart. For example, if it raises both
+ * max_payload and max_pending, a reload changes only max_payload. */
 void settings_check_merged(struct reading *r, const struct options *merged)
 {
     if (merged->max_payload > merged->max_pending) {
@@ -350,6 +363,7 @@ void settings_derive(struct reading *r, struct options *o)
                                    .token = o->auth_token};
 
     add_port_users(r, o, &sources);
+    /* The options of such a module begin with a pointer to its block for the global account (api/module.h). */
     MODULES_WITH (entry, read_account) {
         unsigned slot = (unsigned)(entry - modules);
 

@@ -54,6 +54,14 @@ static const struct option_word handshake_words[] = {
     {NULL, 0},
 };
 
+/* Each row is a struct option (lib/settings/program.h). Its first columns have no designators:
+ *
+ *     {name in the file, aliases, flags, the flag's argument in --help, section, type, FIELD(in struct options), ...}
+ *
+ * Aliases and flags are separated by spaces: "p port" means -p and --port. A row of OPTION_LISTEN has no field,
+ * because it sets the host and port beside it. An OPTION_TREE keeps its block unparsed, for settings_derive(). An
+ * option without <is_reloadable> needs a restart. Macros such as TLS_OPTIONS() add several rows
+ * (lib/settings/shared_options.h). */
 static const struct option options_table[] = {
     /* server */
     {"listen", NULL, NULL, NULL, SECTION_SERVER, OPTION_LISTEN, 0, .default_label = "0.0.0.0:4222",
@@ -548,6 +556,9 @@ static const struct block_alias block_aliases[] = {
     tls "cert_store " tls "cert_match_by " tls "cert_match " tls "cert_match_skip_invalid " tls    \
         "ca_certs_match "
 
+/* Options of nats-server that natter does not have: {names in the file, flags, the flag's argument, ...}. A row with
+ * <ignored> causes a warning. A row with <feature> and <instead> causes an error, because users would lose something
+ * that they rely on. */
 static const struct unsupported_option unsupported_table[] = {
     /* encryption */
     {"tls.insecure websocket.tls.insecure",
@@ -633,6 +644,7 @@ static const struct unsupported_option unsupported_table[] = {
     {"write_timeout", .ignored = "clients that exceed write_deadline are always closed"},
 };
 
+/* Flags that do not set one option: {flags, argument, action, the options that it sets, help}. */
 static const struct command_flag command_table[] = {
     CONFIG_COMMANDS,
     {"sl signal", "<signal>[=<pid>]", COMMAND_SIGNAL, NULL,

@@ -45,9 +45,9 @@ uint64_t memory_budget_default(uint64_t cgroup_limit_bytes);
 /* Returns the level for <used_bytes>. */
 enum memory_level memory_budget_update(struct memory_budget *budget, uint64_t used_bytes);
 
-/* Returns the level that applies to publishers and consumers, if waiting messages use <message_bytes>. Slowing or
- * closing them frees only that memory. So messages may always use these parts of the budget, whatever fills the
- * rest. */
+/* Returns the level that applies to publishers and consumers, if waiting messages use <message_bytes>. Pausing or
+ * closing clients frees only that memory, so it does not help a node that is full of subscriptions. Therefore nobody
+ * is paused while messages use less than 1/12 of the budget, and the level is not critical below 1/6. */
 #define MESSAGES_UNSLOWED_PART 12
 #define MESSAGES_UNCLOSED_PART 6
 enum memory_level memory_budget_level_for_messages(const struct memory_budget *budget,

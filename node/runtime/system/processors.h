@@ -3,7 +3,7 @@
  * The affinity mask limits them, and so do the control groups. A limit of 1.5 processors is worth two threads, although
  * the kernel sometimes throttles the second one.
  *
- * Threads   any; it asks the system, so call it once at the start. */
+ * Threads   any; it asks the system, so keep it off the path of a message. */
 #ifndef NATTER_NODE_RUNTIME_SYSTEM_PROCESSORS_H
 #define NATTER_NODE_RUNTIME_SYSTEM_PROCESSORS_H
 
