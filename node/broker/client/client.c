@@ -228,7 +228,7 @@ uint32_t client_subscription_count(const struct client *c)
     return table_count(&c->subs);
 }
 
-/* The number of clients in an account is published, except in the global account. */
+/* The system account publishes the number of clients in each account but the global one. Lets it look for a change. */
 static void note_account_change(const struct client *c)
 {
     struct shard *shard = c->peer.shard;
@@ -236,7 +236,7 @@ static void note_account_change(const struct client *c)
     shard->has_system_changes |= c->account != &shard->broker->global;
 }
 
-/* Other nodes or lookup daemons may have to know. */
+/* Lets the end of the turn announce the changed interest to other servers. */
 static void note_new_interest(const struct client *c)
 {
     struct shard *shard = c->peer.shard;
@@ -263,6 +263,7 @@ size_t client_memory_bytes(const struct client *c)
            (c->permission_cache == NULL ? 0 : permission_cache_bytes(c->permission_cache));
 }
 
+/* Describes the client for stream_import.h, which mirrors its subscriptions in the accounts that export to it. */
 static struct importer importer_of(struct client *c)
 {
     return (struct importer){.peer = &c->peer,
@@ -327,7 +328,9 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     }
     client_charge(c, (int64_t)subscription_bytes(sub));
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
-    if (c->peer.shard->step.person != NULL) /* before its changes can throttle the account */
+    /* A person pays for each subscription. One who keeps subscribing is then throttled alone, before the announcements
+     * to other nodes would throttle the whole account. */
+    if (c->peer.shard->step.person != NULL)
         step_charge(c->peer.shard, c->account, PERSON_NS_A_SUBSCRIPTION);
     if (atomic_load(&c->account->imports) != NULL) {
         struct importer importer = importer_of(c);
@@ -396,7 +399,8 @@ void client_unlock(struct client *c)
     stream_import_unlock(&c->peer.shard->broker->accounts, c->account, &c->stream_imports);
 }
 
-/* Plans group subscriptions by whether the client supports headers. */
+/* Plans group subscriptions by their shard and by the form of their messages, for example with or without headers. So
+ * they must be built again when one of these changes. */
 void client_regroup(struct peer *p)
 {
     struct client *c = client_of(p);
@@ -562,6 +566,7 @@ enum status client_join(struct client *c, struct account *account)
     return STATUS_OK;
 }
 
+/* Remembers the client for /connz, once, and while it still has its subscriptions. */
 static void record_closed(struct client *c)
 {
     struct shard *shard = c->peer.shard;
@@ -642,7 +647,8 @@ void client_free(struct peer *p)
         _Atomic uint64_t *counts = p->shard->broker->port_counts[c->port_kind];
 
         counts[PORT_CLIENTS]--;
-        if (p->status != STATUS_KICKED) /* an operator needs no alert for that */
+        /* A client that was kicked on purpose does not count, so that it causes no alert. */
+        if (p->status != STATUS_KICKED)
             counts[PORT_CUT_OFFS] += status_reason_is_cut_off(status_reason(p->status), true);
         atomic_fetch_sub(&c->account->logged_in, 1);
         atomic_fetch_sub(&c->account->module_clients, client_protocol_is_module(c->port_kind));
@@ -673,7 +679,8 @@ void client_check(const struct peer *p)
     table_check(&c->subs);
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;) {
         assert(sub->peer == p);
-        /* After a flush it stays until the next message for it. */
+        /* Flushing waiting messages can exhaust a subscription. It is then removed only with the next message for
+         * it. */
         assert(!subscription_is_exhausted(sub) || c->waiting != NULL);
     }
     if (c->waiting != NULL)

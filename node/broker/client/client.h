@@ -1,7 +1,14 @@
-/* client: one connected client.
+/* client: one connected client of any protocol, with its subscriptions, CONNECT options, user and permissions.
  *
- * Its subscriptions, CONNECT options, user and permissions. client_session.h handles its operations, keepalive.h its
- * timers.
+ * This file keeps the state. session/client_session.h handles the operations, and shard/keepalive.h the timers. A
+ * client lives through these calls:
+ *
+ *   client_new()          It has connected.
+ *   client_join()         It is admitted to the account of its user.
+ *   client_note_login()   Its CONNECT was accepted.
+ *   client_shed()         It has closed, and loses its subscriptions a few at a time.
+ *   client_free()         It leaves its account and its shard.
+ *   client_free_rest()    Its memory is freed. That happens later if it *lingers*, to publish a delayed MQTT will.
  *
  * Ownership  Owns its subscriptions, its outbox and its CONNECT options.
  * Threads    Its shard's.
@@ -27,32 +34,36 @@ struct client {
     struct tls_offer tls;
     bool verbose;
     bool is_checked; /* check every single publish: see client_set_checked() */
-    /* See silent_member.h. Any shard reads it while the account is locked, so no other bit may join it. */
+    /* See silent_member.h. Other shards read it while the account is locked. Keep it apart from other bit-fields:
+     * writing a neighbour in the same byte would be a data race. */
     bool is_silent : 1;
     bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
     bool no_responders : 1;
     bool pedantic : 1;
-    bool info_is_due : 1;        /* see client_send_due_info() */
-    bool has_urls : 1;           /* has received connect_urls in INFO */
-    bool must_move : 1;          /* INFO asks it to use another server */
-    bool has_returned : 1;       /* after a move: see system_account/client_moves.h */
-    bool is_logged_in : 1;       /* its CONNECT was accepted */
-    bool has_new_login : 1;      /* it has sent CONNECT: see system_account/client_events.h */
-    bool hands_over : 1;         /* see client_hand_over() */
-    bool is_recorded : 1;        /* among the closed clients, for monitoring */
-    bool is_new_reader : 1;      /* see stored_begin_reader(); it has not started yet */
-    bool has_subscribed : 1;     /* since its last PING: see session/delayed_pongs.h */
-    bool has_service : 1;        /* it may have registered one: see session/service_checks.h */
-    bool is_logging_in : 1;      /* client_login() has begun a check */
-    bool had_credentials : 1;    /* login.has_credentials before that */
-    bool is_other_user : 1;      /* the check has found somebody else than the client is */
-    bool has_expired : 1;        /* see client_expired() */
-    bool is_finishing : 1;       /* see finish_client() in api/module.h */
-    bool is_drained : 1;         /* its last move began on a drained node */
-    bool is_lingering : 1;       /* see client_linger() */
-    bool has_ended : 1;          /* so its message is a will */
-    bool awaits_intakes : 1;     /* it sleeps in client_await_intakes() */
-    bool has_open_results : 1;   /* see intake_confirm() */
+    bool info_is_due : 1; /* see client_send_due_info() */
+    bool has_urls : 1;    /* has received connect_urls in INFO */
+    bool must_move : 1;   /* INFO asks it to use another server */
+    /* It seems to have come back after it was asked to move: see monitor/system_account/client_moves.h. */
+    bool has_returned : 1;
+    bool is_logged_in : 1;  /* its CONNECT was accepted */
+    bool has_new_login : 1; /* it has sent CONNECT, and client_note_login() has yet to count that */
+    bool hands_over : 1;    /* see client_hand_over() */
+    bool is_recorded : 1;   /* among the closed clients, for monitoring */
+    bool is_new_reader : 1; /* see stored_begin_reader(); it has not started yet */
+    bool has_subscribed : 1; /* since its last PING: see session/delayed_pongs.h */
+    bool has_service : 1;    /* it may run a micro-service: see session/service_checks.h */
+    bool is_logging_in : 1;  /* client_login() has begun a check */
+    /* Login.has_credentials before that check, to restore it after a failure. */
+    bool had_credentials : 1;
+    bool is_other_user : 1; /* that check has found valid credentials of another user */
+    bool has_expired : 1;   /* see client_expired() */
+    bool is_finishing : 1;  /* see finish_client() in api/module.h */
+    bool is_drained : 1;    /* its last move began on a drained node */
+    bool is_lingering : 1;  /* see client_linger() */
+    bool has_ended : 1;     /* its connection is gone, so any message that it publishes is a will */
+    bool awaits_intakes : 1; /* it sleeps in client_await_intakes() */
+    /* Work queues have yet to confirm some of its messages: see intake_confirm(). */
+    bool has_open_results : 1;
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */
@@ -63,7 +74,7 @@ struct client {
 
     void *states[FEATURES_MAX]; /* of the features */
     struct login login;
-    struct permission_cache *permission_cache; /* NULL if login.permissions is */
+    struct permission_cache *permission_cache; /* NULL: it has no permissions to check */
 };
 
 /* The parts of "Permissions Violation for <what> "<name>" using queue "<queue>"<more><of><end>". All but the first two
@@ -111,7 +122,8 @@ bool client_shed(struct peer *p);
 /* Removes the client's subscriptions and frees it. Call it by peer_free(). */
 void client_free(struct peer *p);
 
-/* Frees the parts that a client needs for publishing. client_free() leaves them to a held client. */
+/* Frees the struct, and the parts that a client needs for publishing. client_free() calls it, unless the client
+ * lingers. */
 void client_free_rest(struct client *c);
 
 /* Logs and sends a permissions violation. The session of another protocol sends its own answer. */
@@ -134,7 +146,8 @@ void client_send_due_info(struct client *c);
  * has not received its first PONG. */
 bool client_ask_to_move(struct client *c);
 
-/* Call it before a planned close. True: the client waits for a confirmation, and closes by itself after that. */
+/* Call it before a planned close. Returns true if the client waits for a work queue to confirm its messages. The client
+ * is then asked to move, and closes by itself after the confirmation, so the caller must not close it. */
 static inline bool client_closes_later(struct client *c)
 {
     return c->awaits_intakes && client_ask_to_move(c);
@@ -150,10 +163,16 @@ uint64_t client_expired(struct peer *p);
 /* Sends a changed INFO, but not before the client's first PONG. Clients with protocol 0 do not get it. */
 void client_update_info(struct peer *p);
 
-/* Updates <is_checked>. Call it when one of these may have changed. Each publish must be checked if
- * the client is pedantic or a worker, has allow_responses or a rate limit that drops messages, or if its
- * account has mappings. Other clients pay nothing for these features: their permissions are checked
- * once for consecutive messages to one subject. */
+/* Updates <is_checked>, which takes the client's messages off the fast path. Call it when one of its conditions may
+ * have changed. Each message must be checked in these cases:
+ *
+ * - The client is pedantic, is a worker of a work queue, or has a rate limit that drops messages.
+ * - Its account has mappings.
+ * - It has allow_responses, so a permission can end with any message.
+ * - Its reply subjects need a check: it has the permissions of a token, or has permissions in an account with last
+ *   values.
+ *
+ * The permissions of other clients are checked once for consecutive messages to one subject. */
 void client_set_checked(struct client *c);
 
 /* Invalidates the plans that contain its subscriptions. If it has moved to another shard, its timers follow. */
@@ -172,7 +191,7 @@ const struct slow_rules *client_slow_rules(const struct client *c);
 /* Moves messages that wait (waiting.h, stored.h) to its outbox: see peer_refill(). */
 void client_refill(struct peer *p, enum refill how);
 
-/* Memory for these messages, and for those that its protocol holds. */
+/* Returns the memory for these messages, and for the parts of messages that its protocol keeps. */
 size_t client_waiting_bytes(const struct client *c);
 
 /* Frees them, and counts them as lost. The client must be closing, and no batch may be pending. */

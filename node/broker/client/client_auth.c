@@ -58,8 +58,11 @@ static enum status drop_denied_subscriptions(struct client *c)
                                                                        : STATUS_OK;
 }
 
-/* Plans contain the permissions and rules of their subscribers. A reload clears the plans of this shard, and those of
- * other shards contain no rules. */
+/* Sets the user, and the flags that depend on it. Plans cache the permissions and slow_subscribers rules of their
+ * subscribers, so they are invalidated if the old or the new user has any.
+ *
+ * <is_unchanged> skips that for a reload that leaves the permissions as they were. The rules may still differ, but only
+ * this shard's plans contain them, and a reload clears those anyway. */
 static void set_user(struct client *c, const struct user *user, bool is_unchanged)
 {
     bool was_in_plans = c->login.permissions != NULL || c->may_wait;
@@ -78,7 +81,8 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
     client_set_checked(c);
 }
 
-/* <is_reload>: the user is the same as before, so the client may still respond to the requests that it has. */
+/* Gives the client the account and the permissions of <user>, which is NULL without a configuration. With <is_reload>
+ * it is the same user as before, so the client may still respond to the requests that it has received. */
 static enum status apply_user(struct client *c, const struct user *user, bool is_reload)
 {
     const struct permissions *permissions = user == NULL ? NULL : user->permissions;
@@ -128,7 +132,8 @@ static const struct connect_options *connect_of_client(const struct peer *p)
     return &((const struct client *)p)->connect;
 }
 
-/* Only NATS clients may become somebody else. A new token for the same person is no such change. */
+/* Whether to refuse a second login because it names another user. Only NATS clients may change their user. A new token
+ * for the same person is no such change. */
 static bool must_not_become(const struct client *c, const struct user *user)
 {
     const struct user *now = c->login.user;
@@ -144,7 +149,8 @@ static enum status accept_client(struct peer *p, const struct user *user)
     enum status st =
         must_not_become(client_of(p), user) ? STATUS_DENIED : apply_user(client_of(p), user, false);
 
-    /* In other protocols the name has a meaning, such as the client ID of MQTT. */
+    /* A client without a name gets that of the Kubernetes pod in its token. Other protocols are left alone, because the
+     * name has a meaning there, such as the client ID of MQTT. */
     if (st == STATUS_OK && tokens_pod_of(user) != NULL && p->kind->name_of(p)[0] == '\0' &&
         !client_protocol_is_module(client_of(p)->port_kind))
         (void)client_set_label(client_of(p), CLIENT_NAME, bytes_of_str(tokens_pod_of(user)));
@@ -152,7 +158,7 @@ static enum status accept_client(struct peer *p, const struct user *user)
     client_options_changed(p); /* the user may have its own max_payload */
     if (st == STATUS_OK)
         st = login_check_subscription_limit(p);
-    /* client_login() asks for the other protocols, since their clients need not send a login. */
+    /* For other protocols client_login() checks the memory, since their clients may never send credentials. */
     if (st == STATUS_OK && !client_of(p)->is_logged_in &&
         !client_protocol_is_module(client_of(p)->port_kind) && !login_has_memory(p))
         st = STATUS_NODE_FULL;
@@ -201,6 +207,7 @@ enum status client_auth_set_credentials(struct client *c, struct bytes user, str
                                         bool may_be_token)
 {
     struct connect_options *connect = &c->connect;
+    /* A JWT begins with "eyJ", which is the start of a JSON object in base64. */
     bool is_jwt = auth_is_external(c->peer.shard->options->auth) &&
                   bytes_start_with(password, bytes_of_str("eyJ"));
     size_t len = user.len + password.len;
@@ -244,7 +251,8 @@ enum status client_auth_begin(struct client *c)
 
     if (!login_begin(p, client_protocols[c->port_kind].connection_type, false))
         return STATUS_OUT_OF_MEMORY;
-    /* The client has this user until it sends other credentials. */
+    /* The client has the default user until it sends credentials. If that user's account is full, the client can still
+     * log in to another one. */
     if (login_find_default_user(p, &user)) {
         enum status st = apply_user(c, user, false);
 

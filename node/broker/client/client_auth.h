@@ -4,6 +4,10 @@
  * connections without credentials even before CONNECT. It can send CONNECT again. And it stays connected when a reload
  * changes its permissions: it only loses the subscriptions that are no longer allowed.
  *
+ * All three cases end in apply_user(). The session calls client_auth_begin() for a new client, and
+ * client_auth_options_changed() after a reload. After a CONNECT, login.c calls accept_client() through
+ * client_login_rules.
+ *
  * Threads    The client's shard. */
 #ifndef NATTER_NODE_BROKER_CLIENT_CLIENT_AUTH_H
 #define NATTER_NODE_BROKER_CLIENT_CLIENT_AUTH_H
@@ -22,9 +26,10 @@ enum status client_auth_begin(struct client *c);
  * theirs only if it is true. */
 bool client_auth_asks_for_credentials(struct client *c);
 
-/* For a protocol that has only a user name and a password: puts them where CONNECT has them. Each is missing if its
- * <data> is NULL. Call it only if login_is_required().
- *   STATUS_NOT_AUTHORIZED  they contain a NUL, or are longer together than a CONNECT may be
+/* For a protocol that has only a user name and a password: stores them as if they had come in CONNECT. Each is missing
+ * if its <data> is NULL. With <may_be_token>, the password is also tried as a token. Call it only if
+ * login_is_required().
+ *   STATUS_NOT_AUTHORIZED   they contain a NUL, or are longer together than a CONNECT may be
  *   STATUS_OUT_OF_MEMORY */
 enum status client_auth_set_credentials(struct client *c, struct bytes user, struct bytes password,
                                         bool may_be_token);
@@ -34,8 +39,8 @@ void client_auth_options_changed(struct client *c);
 
 struct login_request;
 
-/* Sets the credentials that a request on the WebSocket port has shown.
- *   STATUS_OUT_OF_MEMORY */
+/* Stores the credentials of an HTTP request on the WebSocket port in the same way. The only error is
+ * STATUS_OUT_OF_MEMORY. */
 enum status client_auth_take_request(struct client *c, const struct login_request *login);
 
 #endif

@@ -53,7 +53,7 @@ bool client_protocol_websocket_verifies_like(const struct options *options,
                             strcmp(own->pinned_certs, tls->pinned_certs) == 0);
 }
 
-/* These clients come through the WebSocket port, so there is nothing to open. */
+/* For a protocol that shares the WebSocket port, such as HTTP. It has no port of its own to open. */
 static struct port_options guest_options(enum port_kind kind, const struct options *o)
 {
     struct port_options port = websocket_options(o);
@@ -126,9 +126,10 @@ struct protocol client_protocols[PORT_KINDS] = {
 };
 
 unsigned client_protocol_count = PORT_OF_MODULES;
-static unsigned slots[PORT_KINDS]; /* of their modules */
+static unsigned slots[PORT_KINDS]; /* for each kind of port, the index of its module in modules[] */
 
-/* Runs before main(), and before constructors without a number. */
+/* Appends the protocols of the modules to the table. It runs before main(). Its priority lets it run before the
+ * constructor in api_impl/protocol.c, which reads the table. */
 __attribute__((constructor(200))) static void add_modules(void)
 {
     MODULES_WITH (entry, protocols) {
@@ -138,7 +139,9 @@ __attribute__((constructor(200))) static void add_modules(void)
             assert(kind < PORT_KINDS);
             slots[kind] = (unsigned)(entry - modules);
             client_protocols[kind] = *row;
-            if (row->connection_type == 0) /* a bit that no name stands for */
+            /* A protocol without a type gets a bit that allowed_connection_types cannot name, so users with such a list
+             * cannot use it. */
+            if (row->connection_type == 0)
                 client_protocols[kind].connection_type = (unsigned)CONNECTION_OTHER << kind;
         }
     }

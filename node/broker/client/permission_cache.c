@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+/* The cached result for one subject. */
 struct verdict {
     uint16_t len;
     bool is_allowed;
@@ -154,6 +155,7 @@ void permission_cache_take_replies(struct permission_cache *cache, struct permis
     }
 }
 
+/* Whether allow_responses permits a message to <subject>. If so, counts the message towards the limit of that reply. */
 static bool use_reply(struct permission_cache *cache, struct bytes subject, uint64_t now_ns)
 {
     struct allowed_reply *allowed = find_reply(cache, subject);

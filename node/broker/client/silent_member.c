@@ -9,6 +9,7 @@
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 
+/* The ports after PORT_WEBSOCKET belong to other protocols, in which the node cannot send a PING. */
 void silent_member_watch(struct peer *p)
 {
     if (client_of(p)->port_kind > PORT_WEBSOCKET)
@@ -17,6 +18,7 @@ void silent_member_watch(struct peer *p)
         keepalive_watch(p);
 }
 
+/* Marks all subscriptions of the client as silent or not, including those in accounts from which it imports. */
 static void count_in_groups(struct client *c, bool is_silent)
 {
     const struct stream_import *imported;

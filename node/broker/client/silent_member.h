@@ -6,6 +6,9 @@
  *
  * Groups that choose by a key (queue_key.h) ignore silence. Groups with single_active replace a silent member.
  *
+ * For example, a worker's machine loses power. PINGs take minutes to find that out, and its share of the group's
+ * messages would be lost meanwhile. As a silent member, it is passed over after queue_member_timeout.
+ *
  * Threads    The client's shard.
  * Limits     A change visits all subscriptions of the client under the lock, and its account pays for that. A client
  *            with more than SILENT_MEMBER_SUBSCRIPTIONS_MAX, imported ones included, never becomes silent. */

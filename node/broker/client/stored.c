@@ -182,7 +182,8 @@ void subscription_send_stored(struct subscription *sub, struct outgoing message,
         portion->ending = sub;
 }
 
-/* Stored messages get their share of an outbox that others keep full. */
+/* Returns the size of the outbox at which this portion ends. Live messages of other subscriptions may keep the outbox
+ * full. A portion is then added on top whenever the last one has been written, so stored messages do not starve. */
 static size_t find_portion_end(const struct client *c)
 {
     size_t half = (size_t)c->peer.shard->options->max_pending / 2;
@@ -196,8 +197,10 @@ static size_t find_portion_end(const struct client *c)
 #define JOINING_RETRY_NS (50 * CLOCK_NS_A_MS)
 #define SEARCH_NS_A_VISIT 400
 
-/* A portion without output goes on by a timer, and so does not take turns with other clients. A person pays for it,
- * or searches that find nothing could keep the shard busy. */
+/* Lets the store send a portion. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
+ *
+ * A search that has found nothing yet continues by a timer, and so does not take turns with other clients. A person is
+ * charged for such a search, and so cannot keep the shard busy with it. */
 static uint64_t send_portion(struct client *c)
 {
     struct shard *shard = c->peer.shard;

@@ -1,5 +1,16 @@
 /* stored: lets the store (api/store.h) send to a client in portions, as fast as the client reads.
  *
+ * A new subscription may match more stored messages than its outbox can take. So after each write, stored_refill() sets
+ * a limit for the outbox, and calls the store. The store calls subscription_send_stored() as long as client_has_room().
+ * These messages are one *portion*. Live messages for the subscription wait meanwhile (waiting.h). If the outbox stays
+ * empty, no write will follow, so a timer asks for the next portion.
+ *
+ * A *reader* is a client that catches up with kept messages. It also gets *notices* from the node, for example "gap" if
+ * messages are missing, and "live" after the last stored one. A *retained* value is one that was published with the
+ * retain flag of MQTT.
+ *
+ * The store calls the functions in stored.c that this header does not declare: see api/store.h.
+ *
  * Threads    The client's shard. */
 #ifndef NATTER_NODE_BROKER_CLIENT_STORED_H
 #define NATTER_NODE_BROKER_CLIENT_STORED_H

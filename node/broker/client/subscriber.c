@@ -19,7 +19,8 @@ bool subscriber_set_any_form(const struct subscription *sub, struct form *form)
         form->prefix = batch_write_prefix(subject, sid, r->prefix);
         form->sid_len = sid.len;
     } else if (format->write == NULL && format->write_head == NULL) {
-        r->prefix[0] = 'H'; /* messages without headers skip it */
+        /* The renderer expects the 'H' of HMSG before each prefix, and skips it for a message without headers. */
+        r->prefix[0] = 'H';
         form->prefix = bytes_of(r->prefix, 1 + format->write_prefix(sub, subject, r->prefix + 1));
         form->reply_cut = BATCH_WHOLE_REPLY;
     } else {
@@ -39,7 +40,8 @@ static size_t line_room(const struct outgoing *message)
     return batch_tail_room(&(struct event){.reply = message->reply});
 }
 
-/* The sizes need the length of the headers, so these are first written behind the room of the line. */
+/* Writes the tail of a NATS message to <out>. The sizes come first, but depend on the <added> headers. So the headers
+ * are built further back, and moved into place afterwards. */
 static struct message write_tail(const struct outgoing *message, const struct headers_field *added,
                                  char *out)
 {
@@ -96,7 +98,8 @@ bool subscriber_send(struct subscription *sub, const struct outgoing *message,
         return false;
     m = write_tail(message, added, tail);
     batch_add(&batch, &m);
-    if (tail != small) { /* it is not copied again */
+    /* A large tail is already in a block, so the outbox can refer to it without another copy. */
+    if (tail != small) {
         writer_commit(writer, m.tail_len);
         batch.input_block = writer->block;
         block_ref(batch.input_block);

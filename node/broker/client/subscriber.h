@@ -5,6 +5,10 @@
  * A live batch takes the first two steps once for each group of its plan. Messages that wait (waiting.h) pause before
  * the third. subscriber_send() takes the first three for a stored message, a kept one, or a job.
  *
+ * A *form* (output/batch.h) describes the text that a subscriber gets. For NATS, that is the *prefix* "MSG subject sid
+ * ", followed by the message's *tail*: the reply subject, the sizes and the payload. Rendering gives *pieces* of
+ * blocks, which several outboxes can share.
+ *
  * Threads    The client's shard. The first three steps take no lock and close nobody, so a store may be locked. */
 #ifndef NATTER_NODE_BROKER_CLIENT_SUBSCRIBER_H
 #define NATTER_NODE_BROKER_CLIENT_SUBSCRIBER_H
@@ -25,7 +29,7 @@ static inline uint64_t subscriber_variant(const struct subscription *sub)
     return format->variant == NULL ? 0 : format->variant(sub);
 }
 
-/* Only for the next function. */
+/* The slow path of subscriber_set_form(), for other protocols and long prefixes. */
 bool subscriber_set_any_form(const struct subscription *sub, struct form *form);
 
 /* Completes <form>, whose <headers> and <reply_cut> are set. The subject and the flags are those in the
@@ -83,8 +87,9 @@ static inline bool subscriber_append(struct subscription *sub, const struct byte
 bool subscriber_send(struct subscription *sub, const struct outgoing *message,
                      const struct headers_field *added);
 
-/* Frees <sub> if it has received its maximum, so no batch may be pending. <ended_soon> is what subscription_ends_soon()
- * said before. */
+/* Frees <sub> if it has received its maximum, so no batch may be pending. Plans treat a subscription differently when
+ * it is near its maximum, so they are invalidated when that begins. Pass the result of subscription_ends_soon() from
+ * before the delivery as <ended_soon>. */
 void subscriber_note_delivered(struct subscription *sub, bool ended_soon);
 
 /* Call it after messages that did not wait for room in the outbox. */

@@ -20,8 +20,8 @@
 /* More messages do not fit into the last portion for a closing client. Entries without a message count, too. */
 #define LAST_ENTRIES_MAX (WAITING_PASS_BYTES / (sizeof "MSG a 1 0\r\n\r\n" - 1))
 
-/* A message as the client will receive it. With `every` it stays when it was sent, to take the next one of its
- * subject. */
+/* A message as the client will receive it. With `every`, the entry stays after its message was sent: it then times the
+ * interval, and takes the next message of its subject. */
 struct waiting_entry {
     struct waiting_entry *older;
     struct waiting_entry *newer;
@@ -419,7 +419,8 @@ static size_t within_max_pending(const struct client *c, size_t bytes)
     return bytes < client_pending_max(c) / 2 ? bytes : client_pending_max(c) / 2;
 }
 
-/* Long queues leave an eighth of the client's limit to short ones. A single message may be larger than the rule's
+/* Whether a queue with a rule must drop its oldest entry. Long queues leave the last eighth of the client's limit to
+ * short ones, so a flood on one subscription does not empty the others. A single message may exceed the rule's
  * limit. */
 static bool is_too_long(const struct client *c, const struct waiting_queue *q)
 {
@@ -441,7 +442,9 @@ static void drop_beyond_limits(struct client *c, struct waiting_queue *q)
     }
 }
 
-/* False when out of memory. */
+/* Renders message <at> into a new entry, or over the older one of its subject. False when out of memory. A small
+ * message is copied into the entry. Of a large one, the entry has only the first line, and a shared block has the rest.
+ * With FORM_WHOLE the block has everything. The 2 is the final CR LF, which FORM_FRAMED omits. */
 static bool add_message(struct waiting_queue *q, const struct waiting_messages *what, uint32_t at)
 {
     const struct message *m = &what->messages[at];
@@ -513,7 +516,7 @@ void waiting_add(struct client *c, const struct waiting_messages *what)
     }
 }
 
-/* The subject has a message now, so the next one has to wait. False when out of memory. */
+/* Starts the interval of `every` for a message that passes, by adding an empty entry. False when out of memory. */
 static bool begin_interval(struct client *c, const struct waiting_messages *what)
 {
     struct waiting_queue *q = get_queue(c, what);
@@ -557,7 +560,7 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
 
 /* --- sending them ----------------------------------------------------------------------------- */
 
-/* The block is the whole message, or else ends with the payload and CR LF. */
+/* Returns the part of the shared block to send. The block is the whole message, or ends with payload and CR LF. */
 static struct piece shared_piece(const struct message_format *format, const struct waiting_entry *e)
 {
     size_t len = e->len == 0 ? e->shared->capacity : e->payload_bytes + 2;
@@ -566,7 +569,8 @@ static struct piece shared_piece(const struct message_format *format, const stru
                           format != NULL && format->write_head != NULL ? len - 2 : len};
 }
 
-/* False when out of memory. Closes the client if that happens in the middle of the message. */
+/* Appends the entry's message to the outbox, and leaves the entry empty. False when out of memory. Closes the client if
+ * that happens in the middle of the message. */
 static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting_entry *e)
 {
     struct writer *writer = &c->peer.shard->writer;
@@ -619,8 +623,8 @@ static bool send_next(struct client *c, struct waiting_queue *q)
     return true;
 }
 
-/* Sends the oldest entry at once, unless the outbox would exceed <pending_max> or memory runs out. Messages after the
- * subscription's maximum are nobody's loss. */
+/* Sends the oldest entry at once. False if the outbox would exceed <pending_max>, or memory runs out. A message beyond
+ * the subscription's maximum is removed, and does not count as lost. */
 static bool send_at_once(struct client *c, struct waiting_queue *q, size_t pending_max)
 {
     struct waiting_entry *e = oldest_entry(q);
@@ -632,7 +636,7 @@ static bool send_at_once(struct client *c, struct waiting_queue *q, size_t pendi
     return true;
 }
 
-/* Sends the oldest entry, or drops it if not all fit. The outbox counts what the queue counts, less the overhead. */
+/* Sends the oldest entry if the whole queue fits into the outbox, and drops it otherwise. So the newest survive. */
 static void flush_entry(struct client *c, struct waiting_queue *q)
 {
     size_t pending_max = client_pending_max(c) - client_pending_max(c) / 8;
@@ -645,6 +649,7 @@ static void flush_entry(struct client *c, struct waiting_queue *q)
     remove_entry(q, e);
 }
 
+/* Gives a closing client a last portion of its waiting messages, without regard to `every`. */
 static void send_last(struct client *c)
 {
     size_t room = within_max_pending(c, WAITING_PASS_BYTES);
@@ -661,7 +666,7 @@ static void send_last(struct client *c)
     }
 }
 
-/* At least so many bytes were ever appended to the outbox. */
+/* No counter has the bytes that were appended to the outbox, so this is a lower bound: it assumes the shortest line. */
 uint64_t waiting_mark_outbox(const struct client *c)
 {
     return c->peer.out_bytes + c->peer.out_msgs * (sizeof "MSG a 1 0\r\n\r\n" - 1);
@@ -712,7 +717,7 @@ static void on_due(struct deadline *deadline, uint64_t now_ns)
     waiting_refill(c, REFILL_SOME);
 }
 
-/* --- holds ------------------------------------------------------------------------------------ */
+/* --- paused subscriptions --------------------------------------------------------------------- */
 
 bool waiting_pause(struct client *c, struct subscription *sub, uint64_t number)
 {
@@ -775,6 +780,7 @@ static bool flush_queues(struct client *c, struct sub_state *state, bool may_pau
     return true;
 }
 
+/* Freeing very many entries at once would stall the shard, so waiting_free_discarded() does it in steps. */
 static void discard_entries(struct shard *shard, struct entries *list)
 {
     if (list->oldest == NULL)
@@ -859,7 +865,8 @@ void waiting_flush_all(struct client *c)
         flush_queues(c, state, false);
 }
 
-/* Blocks belong to one shard. When out of memory, drops messages and returns false. */
+/* Copies the shared blocks of a list to the client's new shard, because only one thread may use a block. When out of
+ * memory, it drops messages and returns false. */
 static bool copy_shared(struct client *c, struct waiting_queue *q, struct waiting_entry *first)
 {
     bool is_complete = true;

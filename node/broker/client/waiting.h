@@ -3,11 +3,23 @@
  * A message in the outbox will be sent, or the client is closed. As long as it waits here, it can still be replaced or
  * dropped. Messages wait for one of two reasons:
  *
- *     a rule (slow_rules.h)    the socket is full, or the subject has had a message within `every`
- *     a hold                   the subscription receives stored messages first (stored.h)
+ * - A *rule* of the option slow_subscribers (node/config/slow_rules.h) matches the subject, and the socket is full. The
+ *   rule drops the oldest messages, or keeps only the latest one of each subject. With `every`, it also sends at most
+ *   one message for each subject in that interval.
+ * - The subscription is *paused*, because it receives stored messages first (stored.h).
  *
- *     message --> outbox                                      (waiting_may_pass())
+ * delivery/receivers.c chooses between two ways:
+ *
+ *     message --> outbox                                           (waiting_may_pass())
  *             --> queue of its subscription and rule --> outbox    (waiting_add(), waiting_refill())
+ *
+ * A client has a struct waiting, which has a struct sub_state for each subscription concerned. That has one queue for
+ * each rule, and one with rule_id 0 for messages that wait only because of a pause. A queue has two lists of *entries*:
+ * *ready* ones wait for the socket, and *delayed* ones for the end of their interval.
+ *
+ * For example, with `every: 1s` the first price of tea passes at once, and leaves a delayed entry without a message.
+ * Further prices within that second overwrite each other in the entry. After the second, the entry becomes ready, is
+ * sent, and is delayed again. If it is still empty then, it is freed.
  *
  * The queues of a client take turns. Messages of one subject stay in order. Under a rule, they can be overtaken by
  * those of other subjects.
@@ -54,7 +66,7 @@ struct stored_portion {
 
 struct waiting {
     struct stored_portion portion;
-    struct table subs; /* the state of those subscriptions that have any */
+    struct table subs; /* struct sub_state, by subscription */
     struct waiting_queue
         *oldest; /* the queues with messages to send, in the order of their turns */
     struct waiting_queue *newest;
@@ -89,8 +101,9 @@ struct waiting_messages {
     struct bytes subject;         /* as the subscriber knows it */
     const struct form *form;
     const struct message *messages;
-    struct block **
-        payloads; /* one for each message, NULL at first. The caller releases them after the last subscription */
+    /* The shared copy of each large message; NULL at first. waiting_add() fills these in, so that further subscriptions
+     * can share them. The caller releases them after the last subscription. */
+    struct block **payloads;
     uint32_t count;
     size_t bytes; /* about as many as they need in the outbox */
 };
@@ -106,7 +119,7 @@ void waiting_add(struct client *c, const struct waiting_messages *what);
  * REFILL_LAST ignores `every`, and moves up to WAITING_PASS_BYTES. May close the client. */
 void waiting_refill(struct client *c, enum refill how);
 
-/* Returns a mark for the present end of the outbox. */
+/* Returns the current position in the client's stream of output, for waiting_portion_is_due(). */
 uint64_t waiting_mark_outbox(const struct client *c);
 
 /* Whether the next portion is due, because the last one, which ends at <mark>, has been written. The outbox may never
@@ -118,8 +131,8 @@ bool waiting_portion_is_due(const struct client *c, uint64_t mark);
 bool waiting_pause(struct client *c, struct subscription *sub, uint64_t number);
 void waiting_resume(struct client *c, struct subscription *sub);
 
-/* Whether a message with this number (struct arrival) was stored before <sub> began. It may have been on its way
- * from another shard. */
+/* Whether a live message with this number (struct arrival) was stored before <sub> began. Such a message can still be
+ * on its way from another shard. The subscription gets its values from the store, so the caller skips the message. */
 bool waiting_came_before(const struct client *c, const struct subscription *sub, uint64_t number);
 
 /* Whether messages for <sub> that have no rule must wait. Its plans are invalidated when that ends. */
