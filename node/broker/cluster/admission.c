@@ -29,9 +29,10 @@ struct tally {
     uint32_t accepted_by_ready; /* those of them that serve clients */
     int64_t ready_nodes;        /* the highest number that these have reported; 0: none has */
     uint64_t meet_until_ns; /* how long to wait for routes to that many, and for their interest */
-    bool lacks_interest;    /* of some of them: the first PONG follows it */
-    uint64_t progress_ns;   /* when a route last opened, or sent a part of its interest */
-    uint32_t refused;       /* nodes that refuse it */
+    /* One of these has not sent all its interest yet, which its first PONG would show. */
+    bool lacks_interest;
+    uint64_t progress_ns;        /* when a route last opened, or sent a part of its interest */
+    uint32_t refused;            /* nodes that refuse it */
     uint32_t refused_by_ready;   /* those of them that serve clients */
     uint32_t refused_by_unknown; /* those of them that have not said whether they do */
     bool is_silent;              /* there may be nodes that do not answer */
@@ -49,7 +50,7 @@ static bool is_lookupd(const struct dial_target *target)
     return target->seed != NULL && target->seed->is_lookupd;
 }
 
-/* A node that refuses us may have several addresses. */
+/* Whether an earlier target has already counted this refusal. A node may have several addresses. */
 static bool is_counted(const struct dial_targets *targets, const struct dial_target *target)
 {
     const struct dial_target *t = targets->first;
@@ -60,7 +61,8 @@ static bool is_counted(const struct dial_targets *targets, const struct dial_tar
     return t != target;
 }
 
-/* An address known from gossip may belong to a node that has just stopped. */
+/* Whether silence at this address counts as a node that does not answer. An address from gossip counts only while it is
+ * recent, since its node may have stopped. */
 static bool should_answer(const struct dial_target *target, uint64_t now_ns)
 {
     return target->seed != NULL || now_ns < target->last_seen_ns + DIAL_TARGET_GONE_NS;
@@ -139,7 +141,7 @@ static void count_seed(struct tally *tally, const struct seed *seed)
     tally->is_unresolved |= seed->failures > 0 && !seed->is_unknown && !seed->is_lookupd;
 }
 
-/* For a moment, there may be two routes to a node. */
+/* Whether this is the first accepted route to its node. For a moment there may be two, which must count once. */
 static bool is_first_route(const struct route *route)
 {
     const struct route *first = NULL;
@@ -193,7 +195,8 @@ static bool lacks_ready_nodes(const struct tally *tally)
     return tally->accepted_by_ready < tally->ready_nodes;
 }
 
-/* Returns the number of nodes that refuse this one, and may serve clients of the cluster. */
+/* Returns the number of *vetoes*: refusals by nodes that may be serving clients. A node that has not said whether it is
+ * ready counts, too, unless all ready nodes are known to accept this one. */
 static uint32_t count_vetoes(const struct tally *tally)
 {
     bool has_all_ready_nodes = tally->ready_nodes > 0 && !lacks_ready_nodes(tally);
@@ -201,7 +204,9 @@ static uint32_t count_vetoes(const struct tally *tally)
     return tally->refused_by_ready + (has_all_ready_nodes ? 0 : tally->refused_by_unknown);
 }
 
-/* Of the nodes that serve clients, only those in the minority report that they are alone. */
+/* Returns the state that follows from the answers. One veto is enough to refuse a new node. A node that <is_ready>
+ * counts as refused only if more nodes refuse it than accept it, so only the minority of a split cluster raises the
+ * alarm. */
 static enum admission_state judge(const struct tally *tally, bool is_ready)
 {
     if ((!is_ready && count_vetoes(tally) > 0) || tally->refused > tally->accepted)
@@ -209,7 +214,8 @@ static enum admission_state judge(const struct tally *tally, bool is_ready)
     if (tally->is_refused_by_lookupd)
         return ADMISSION_UNLISTED;
     if (tally->is_unresolved && !is_ready && tally->accepted_by_ready == 0)
-        return ADMISSION_UNREACHABLE; /* ready nodes may refuse all the new ones */
+        /* The unresolved name may hide ready nodes that would refuse this one. */
+        return ADMISSION_UNREACHABLE;
     if (tally->accepted > 0)
         return ADMISSION_ACCEPTED;
     if (tally->is_silent || tally->is_unresolved)
@@ -263,7 +269,8 @@ void admission_start(struct cluster *cluster, uint64_t now_ns)
     begin_wait(cluster, now_ns);
 }
 
-/* If the process was stopped meanwhile, nobody had the time to answer. */
+/* Ends the wait for other nodes at its deadline. If this process was suspended, it could not read their answers, so the
+ * wait starts again. */
 static void check_wait(struct cluster *cluster, uint64_t now_ns)
 {
     struct admission *admission = &cluster->admission;
@@ -293,8 +300,8 @@ bool admission_is_alone(const struct admission *admission)
     return admission->state != ADMISSION_TRYING && admission->state != ADMISSION_ACCEPTED;
 }
 
-/* A node that has no clients yet says at once that it is alone. Later that must last for a while: a lookup daemon may
- * just be restarting. */
+/* Logs that the node is alone, or no longer is. A new node logs that at once. A ready node first waits until
+ * <log_due_ns>, because a lookup daemon may just be restarting. */
 static void log_state(struct admission *admission, const struct tally *tally, uint64_t now_ns)
 {
     static const char *const reasons[] = {[ADMISSION_REFUSED] = REFUSED_REASON,

@@ -39,6 +39,9 @@
  * Once ready, a node stays ready: a broken network must not take away all nodes. But it logs that it is alone, and
  * metrics show it. Until it is ready, no node and no lookup daemon sends clients to it.
  *
+ * membership.c calls admission_update() after each change. It has three parts: count_answers() sums up all seeds,
+ * addresses and routes, judge() turns that into a state, and may_become_ready() applies the deadlines.
+ *
  * Threads   The home shard's. Allocates nothing. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_ADMISSION_H
 #define NATTER_NODE_BROKER_CLUSTER_ADMISSION_H
@@ -84,7 +87,7 @@ struct admission {
     bool waits_for_nodes;
     bool waits_for_keys;       /* otherwise it would be ready: see key_sharing.h */
     const char *module_reason; /* the same, from unready() of a module; or NULL */
-    uint64_t greet_ns;         /* when it does so, unless other nodes make progress */
+    uint64_t greet_ns; /* when <greets_clients> becomes true, unless other nodes make progress */
     uint64_t wait_until_ns;
     uint64_t ignore_unready_ns; /* when to ignore refusals by nodes that are not ready either */
     uint64_t meet_until_ns;     /* how long to wait for routes to the remaining ready nodes */

@@ -69,6 +69,7 @@ struct route *cluster_find(const struct cluster *cluster, const char *server_id)
     return cluster_next_route(cluster, ROUTE_BY_ID, server_id, NULL);
 }
 
+/* A planned end is no outage. A node in lame duck mode is expected to close its route, but not to fall silent. */
 void cluster_begin_outage(struct cluster *cluster, const struct route *lost)
 {
     struct outage *outage = &cluster->outages[cluster->outage_count % CLUSTER_OUTAGES_MAX];

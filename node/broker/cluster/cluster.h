@@ -48,8 +48,8 @@ struct lane_callbacks {
 
 #define CLUSTER_OUTAGES_MAX 64
 
-/* A time without a route to a node that had not announced its end. Nobody can count the messages that its subscribers
- * have missed, since their interest was unknown. */
+/* An outage is a time without a route to a node that had not announced its stop. Monitoring shows outages in place of
+ * lost messages: those cannot be counted, because the node's interest was unknown. */
 struct outage {
     char *name;        /* of the node; NULL: the entry is unused */
     uint64_t id;       /* see struct link */
@@ -95,16 +95,17 @@ struct cluster {
     bool has_become_ready;             /* the others do not know yet */
     bool has_changed;                  /* in this turn: see membership_turn_end() */
     bool client_urls_are_old;          /* nodes have changed that clients know, or should */
-    uint32_t client_nodes[PORT_KINDS]; /* that they know */
+    uint32_t client_nodes[PORT_KINDS]; /* how many nodes the INFO for clients lists */
     size_t gone_urls[PORT_KINDS]; /* URLs that clients know, but new ones do not: see gossip.c */
     uint64_t next_gossip_ns;
     struct node_sync node_sync;
     struct outage outages[CLUSTER_OUTAGES_MAX]; /* the latest ones, as a ring */
     uint64_t outage_count;                      /* since the start */
-    bool has_new_permissions;    /* the last reload has changed cluster.permissions */
-    size_t interest_lines_max;   /* ROUTE_INTEREST_LINES_MAX; tests use less */
-    struct lanes *lanes;         /* see lanes.h */
-    uint64_t forwarded_work;     /* of other shards, since the last lanes_tick() */
+    bool has_new_permissions;  /* the last reload has changed cluster.permissions */
+    size_t interest_lines_max; /* ROUTE_INTEREST_LINES_MAX; tests use less */
+    struct lanes *lanes;       /* see lanes.h */
+    /* lane_work() that the home shard has forwarded for other shards since the last lanes_tick(). */
+    uint64_t forwarded_work;
     _Atomic uint32_t lane_count; /* open lanes; any shard */
     bool is_reloading;           /* lanes end meanwhile: see lanes_carry() */
     bool ends_lanes;             /* see lanes_leave() */

@@ -66,7 +66,8 @@ struct dial_target {
     char host[DIAL_TARGET_HOST_MAX + 1]; /* an IP address; from gossip, perhaps a name */
     uint16_t port;
     enum dial_target_state state;
-    /* has this address; one for lookup daemons if there are several. NULL: known only from gossip */
+    /* The seed that resolves to this address. If several do, one for lookup daemons is preferred. NULL: the address is
+     * known only from gossip. */
     struct seed *seed;
     bool has_other_route; /* DIALLING: there is a route to this node already */
     /* free it when it is not DIALLING, unless a route opens or a seed or gossip names it again */
@@ -97,8 +98,8 @@ static inline bool dial_target_has_route(const struct dial_target *target)
 /* Whether the node at this address is known to be <server_id>. */
 bool dial_target_leads_to(const struct dial_target *target, const char *server_id);
 
-/* Whether a route is missing. A node that has stopped does not count: other nodes name it no more. So a seed
- * or gossip must have named it DIAL_TARGET_GONE_NS after the last route closed. */
+/* Whether a node should be at this address, but has no route. A node that has stopped must not count. So a seed or
+ * gossip must still have named the address at least DIAL_TARGET_GONE_NS after the last route closed. */
 bool dial_target_is_unreachable(const struct dial_target *target);
 
 /* Sets the id of the node at this address, cut to DIAL_TARGET_ID_MAX. */

@@ -346,7 +346,8 @@ static uint64_t dial_due_ns(const struct dial_target *target)
     return target->state == DIAL_TARGET_WAITING || may_lead_elsewhere ? target->due_ns : NEVER;
 }
 
-/* Whether only DIAL_TARGETS_AT_ONCE of them are dialled at the same time. Those that have failed have their backoff. */
+/* Whether the target counts towards DIAL_TARGETS_AT_ONCE: it comes from gossip, and has not failed. Later attempts are
+ * already spread out by their backoff. */
 static bool is_limited(const struct dial_target *target)
 {
     return target->seed == NULL && target->failures == 0;
@@ -470,6 +471,7 @@ void dial_targets_resolved(struct dial_targets *targets, struct seed *seed,
                                                        seed->failures);
         return;
     }
+    /* Mark the targets in the new answer, and then detach the seed from its old targets that have no mark. */
     for (size_t i = 0; i < count; i++) {
         struct dial_target *target = add_seed_address(targets, seed, addresses[i], now_ns);
 

@@ -1,4 +1,4 @@
-/* dial_targets_check(), and what it needs. */
+/* The invariants of dial_targets.h. The tests and the simulator check them through cluster_check(). */
 #include "node/broker/cluster/dial_targets.h"
 
 #include <assert.h>

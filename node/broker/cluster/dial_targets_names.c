@@ -1,3 +1,8 @@
+/* Implements dial_targets_names_of() of dial_targets.h: the names that the TLS certificate of a dialled node may have.
+ *
+ * Gossip gives IP addresses, but certificates seldom contain those. So a host name from the configuration is accepted,
+ * too. For example, with nats.example.com in `routes`, the node at 10.0.0.7 may show a certificate for that name or for
+ * its address. The first host name in `lookupd` is also accepted, except for a daemon that has a name of its own. */
 #include "node/broker/cluster/dial_targets.h"
 
 #include <string.h>

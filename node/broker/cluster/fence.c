@@ -35,6 +35,7 @@ static bool is_sending_all_interest(const struct cluster *cluster)
     return false;
 }
 
+/* Sends the PING of a fence, unless the link is late: it has not answered the PING of an earlier one. */
 static void ask_link(struct link *link, enum fence_scope scope)
 {
     struct route *route = route_of(&link->peer);
@@ -56,7 +57,8 @@ static void begin_fence(struct shard *home, enum fence_scope scope)
 {
     struct fence_series *series = series_of(home, scope);
 
-    /* In this order: a shard that has seen the new number keeps its bit for the next fence. */
+    /* Take the bits before the number changes. A waiter that sees the new number needs the next fence, so the bit that
+     * its shard then sets must not be cleared here. */
     series->waiting_shards = atomic_exchange(&series->asking_shards, 0);
     atomic_fetch_add(&series->begun, 1);
     series->missing = 0;
@@ -132,7 +134,9 @@ static void release_waiters(struct shard *shard, enum fence_scope scope)
 {
     struct fence_waiters *waiters = &shard->fence_waiters[scope];
     uint64_t ended = atomic_load(&series_of(shard, scope)->ended);
-    uint64_t missed = atomic_load(&series_of(shard, scope)->missed); /* by it, or by a later one */
+    /* The accounts whose interest was still queued behind the PING. Waiters that need one of them wait for another
+     * fence. */
+    uint64_t missed = atomic_load(&series_of(shard, scope)->missed);
 
     while (waiters->oldest != NULL && waiters->oldest->due_ns <= shard->now_ns)
         end_wait(shard, waiters->oldest);
@@ -150,7 +154,8 @@ static void release_waiters(struct shard *shard, enum fence_scope scope)
 
 /* --- the end of a turn ------------------------------------------------------------------------ */
 
-/* Returns whether the next fence can begin. */
+/* Ends the running fence if it is answered, releases this shard's waiters, and asks for another fence if needed.
+ * Returns whether the caller must begin the next fence now. */
 static bool advance_scope(struct shard *shard, enum fence_scope scope)
 {
     struct fence_series *series = series_of(shard, scope);

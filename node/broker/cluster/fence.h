@@ -13,6 +13,12 @@
  *
  * FENCE_NODES prevents duplicates, so it has no timeout. It waits until each route has answered or closed.
  *
+ * For example, session/delayed_pongs.h waits with FENCE_INTEREST, after which all nodes know a new subscription.
+ *
+ * The fences of a scope are numbered. A waiter notes the number of the next fence, and its shard sets a bit in
+ * <asking_shards>. The home shard increments <begun>, and sends the PINGs. After the last PONG it sets <ended>, and
+ * wakes those shards, which call done() for each waiter up to that number.
+ *
  * Ownership  The caller owns its waiter, and cancels it before freeing it.
  * Threads    A waiter belongs to one shard, which may be any. The home shard runs the fences.
  * Memory     Allocates nothing but the PINGs, so waiting cannot fail. */

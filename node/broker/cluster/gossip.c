@@ -43,8 +43,8 @@ static bool leads_to_lookupd(const struct route *route)
            (dial_target != NULL && dial_target->seed != NULL && dial_target->seed->is_lookupd);
 }
 
-/* Returns the subjects in <list>. The caller frees <items>. When out of memory, there are none: other nodes may then
- * choose a queue member here for a message that we reject. */
+/* Returns the subjects in <list>. The caller frees <items>. When out of memory the list is empty. Other nodes may then
+ * choose a queue member on this node for a message that it does not import. */
 static struct server_urls list_subjects(const struct permission_list *list)
 {
     const char **items = malloc(list->count * sizeof *items);
@@ -90,11 +90,11 @@ static void set_own_urls(const struct cluster *cluster, struct route *route,
         info->leafnode_urls = (struct server_urls){.items = &broker->leafnode_url, .count = 1};
 }
 
-/* With no_advertise, only lookup daemons learn the URLs for clients: their gate sends clients there. They learn them
- * when this node is ready. Nodes learn them at once, since nats-servers ignore later ones; natter nodes do not use them
- * before.
+/* Sends this node's INFO. <export> describes the interest that this node accepts; NULL: all.
  *
- * <export>: the interest that this node accepts; NULL: all. */
+ * Lookup daemons get the URLs for clients only once this node is ready, because their gates send clients there. They
+ * get them even with no_advertise. Nodes get the URLs at once, because nats-servers ignore URLs in a later INFO. natter
+ * nodes do not use them while the INFO says "unready". */
 static void send_own_info(struct cluster *cluster, struct route *route, const char *export)
 {
     const struct broker *broker = cluster->home->broker;
@@ -157,8 +157,8 @@ void gossip_send_info(struct cluster *cluster, struct route *route)
     send_own_info(cluster, route, NULL);
 }
 
-/* First says that this node accepts no interest, then that it accepts all. The other node then
- * announces everything again, as after a change of permissions. */
+/* The protocol has no request for this. So the node first says that it accepts no interest, and then that it accepts
+ * all. The other node takes that for a change of permissions, and announces everything again. */
 void gossip_request_interest(struct cluster *cluster, struct route *route)
 {
     send_own_info(cluster, route, SERVER_INFO_EXPORT_NOTHING);
@@ -328,6 +328,7 @@ void gossip_announce_random(struct cluster *cluster)
         announce_to(node, to);
 }
 
+/* Handles gossip about a third node: adds its address to the dial targets, unless there is a route to it. */
 static void add_announced_node(struct cluster *cluster, const struct server_info *info)
 {
     const char *own_id = cluster->home->broker->server_id;
@@ -414,7 +415,8 @@ static void add_urls(struct url_choice *choice, const struct server_urls *urls)
     }
 }
 
-/* A node that we have dialled sends its INFO before it checks our password. A lookup daemon does so afterwards. */
+/* Whether clients may be sent to the server at <route>. A node that we have dialled must first have accepted us,
+ * because it sends its INFO before it checks our password. A lookup daemon checks the password first. */
 static bool takes_clients(const struct route *route)
 {
     bool may_refuse = route->link.is_dialled && !route->is_accepted && !route->is_lookupd;
@@ -448,8 +450,9 @@ static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool
     }
 }
 
-/* Updates the URLs for one kind of port. New clients receive them. Returns whether the others must receive them, too:
- * always in a small cluster, otherwise when half of the URLs that they know have gone. */
+/* Updates the URLs for one kind of port. New clients always get the current list. Returns whether connected clients
+ * must get it, too. In a small cluster they get each change. In a large one that would cost too much, so <gone_urls>
+ * counts the outdated URLs, and clients are told when those are half of their list. */
 static bool update_urls(struct cluster *cluster, enum port_kind kind)
 {
     struct broker *broker = cluster->home->broker;

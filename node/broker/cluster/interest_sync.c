@@ -10,11 +10,12 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
-/* nats-servers ignore "import_allow" and "import_deny" in INFO, so they do not learn of a queue group that might reject
- * many of their messages. */
+/* The servers that get a line. Some interest is only for natter nodes: the subjects that detect rings of leaf nodes,
+ * and queue groups whose pattern cluster.permissions do not import. A nats-server ignores "import_allow" and
+ * "import_deny" in our INFO, and would choose such a group for messages that this node rejects. */
 enum receivers { ALL_NODES, NATTER_NODES, NATS_SERVERS, RECEIVER_KINDS, NO_NODES };
 
-/* Interest of leaf nodes is told with its origin to nodes that know origins, and without to others. */
+/* Whether a line is for all servers, or only for those that do or do not know origins (route_knows_origins()). */
 enum origins { ANY_ORIGINS, WITH_ORIGINS, WITHOUT_ORIGINS, ORIGIN_KINDS };
 
 /* Lines to send, for each kind of receiver. */
@@ -23,7 +24,7 @@ struct interest_lines {
     struct buffer to[RECEIVER_KINDS][ORIGIN_KINDS];
 };
 
-/* Go through all routes, or only through one. */
+/* These two iterate over all routes, or over the single route <only> if that is not NULL. */
 static struct route *first_route(const struct cluster *cluster, struct route *only)
 {
     return only != NULL ? only : cluster->routes;
@@ -74,7 +75,8 @@ static struct interest_change total_of(const struct interest_change *change)
     return total;
 }
 
-/* The same change for nats-servers, which know neither silent groups nor the weight of plain interest. */
+/* The same change for nats-servers. natter also uses the weight to say that all members of a group are silent, or that
+ * a plain pattern has very many subscribers. nats-servers get the weight 1 in both cases. */
 static struct interest_change for_nats_servers(const struct interest_change *change)
 {
     struct interest_change plain = *change;
@@ -119,7 +121,7 @@ static void write_interest(struct interest_lines *lines, const struct cluster *c
 
 /* --- sending ---------------------------------------------------------------------------------- */
 
-/* Returns the first lines: about ROUTE_QUANTUM_BYTES. */
+/* Removes whole lines of about ROUTE_QUANTUM_BYTES from <text>, so that accounts can take turns on a slow route. */
 static struct bytes take_lines(struct bytes *text)
 {
     struct bytes lines = *text;
@@ -148,6 +150,8 @@ static void append_to_routes(struct cluster *cluster, struct route *only,
     }
 }
 
+/* Marks routes that have missed a line because memory ran out. They cannot be closed yet, as an account may be
+ * locked. */
 static void lose_interest(struct cluster *cluster, struct route *only)
 {
     for (struct route *r = first_route(cluster, only); r != NULL; r = next_route(r, only)) {
@@ -193,7 +197,7 @@ static void send_lines(struct cluster *cluster, const struct account *account,
     }
 }
 
-/* Closes the routes that have missed a change. This locks accounts. */
+/* Closes the routes that have missed a change. That locks accounts, so the caller must have no lock. */
 static void close_lost_routes(struct cluster *cluster, struct route *only)
 {
     for (struct route *r = first_route(cluster, only); r != NULL; r = next_route(r, only)) {
@@ -202,12 +206,13 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
     }
 }
 
+/* The work that an account is charged for each change, which other nodes have to process. */
 #define CHANGE_ELSEWHERE_NS UINT64_C(1250)
 #define CHARGED_CHANGES_MIN 10
 #define CHARGED_CHANGES_MAX 1000
 
-/* 5,000 changes at once and 20,000 per second are free. That is more than one person can cause with the default limits
- * (see PERSON_NS_A_SUBSCRIPTION), so one person cannot throttle the backend. */
+/* A token bucket: 5,000 changes at once and 20,000 per second are free. That is more than one person can cause with the
+ * default limits (PERSON_NS_A_SUBSCRIPTION in client.c), so one end user cannot get the whole account throttled. */
 #define CREDIT_NS (250 * CLOCK_NS_A_MS)
 #define CREDIT_NS_A_CHANGE UINT64_C(50000)
 
@@ -232,8 +237,11 @@ static void charge_changes(const struct cluster *cluster, struct account *accoun
 
 /* --- changes ---------------------------------------------------------------------------------- */
 
-/* Decides how each route learns of an account's changes. True if some do not get lines: too many wait there already.
- * A route that is still getting all interest needs lines: an RS- and an RS+ do not cancel out if it knew nothing. */
+/* Decides how each route learns of an account's changes. Returns true if some routes have too many lines queued, and
+ * only note the net changes (pending_interest.h).
+ *
+ * A route that is still getting its initial interest always gets lines. In the net changes, an RS- and a later RS+
+ * cancel out, which is wrong if the other node has never got the first RS+. */
 static bool choose_forms(struct cluster *cluster, const struct account *account)
 {
     bool some_are_slow = false;
@@ -323,7 +331,7 @@ static void begin_with_lines(struct cluster *cluster, struct route *only)
     }
 }
 
-/* Other nodes may know of interest that permissions forbid by now. Withdraws it first. */
+/* Announces one interest again after the permissions have changed. Nodes that may no longer know it get an RS-. */
 static void update_interest(struct interest_lines *lines, const struct cluster *cluster,
                             const struct account *account, const struct interest_change *change)
 {
@@ -374,6 +382,7 @@ void interest_sync_permissions(struct cluster *cluster)
 #define FIRST_VISITS                                                                               \
     1024 /* so that a route never waits for little interest, even if the step is over */
 
+/* Moves the route's position in the initial interest to the start of <account>. NULL ends the walk. */
 static void walk_account(struct route *route, struct account *account)
 {
     if (route->synced_account != NULL)
@@ -383,7 +392,7 @@ static void walk_account(struct route *route, struct account *account)
         local_interest_begin_walk(&account->local_interest, &route->synced);
 }
 
-/* Counts <visits> towards the *least_visits of this step, and returns whether it goes on. */
+/* Counts <visits>, and returns whether to continue: the step has time left, or *least_visits are not used up yet. */
 static bool goes_on(struct shard *home, int64_t *least_visits, size_t visits)
 {
     *least_visits -= (int64_t)visits;

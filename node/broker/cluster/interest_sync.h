@@ -12,6 +12,13 @@
  * When out of memory, we close the routes: otherwise they would miss a change for good. They reconnect and get
  * everything.
  *
+ * account/local_interest.h collects the changes. Each has the new <weight>, and as <told> the weight that was announced
+ * before. A line is only needed if the two differ.
+ *
+ * Not all servers understand the same lines, so there is one buffer for each kind of receiver. For example, a queue
+ * group has two members here and three behind a leaf node. A server that knows origins gets an RS+ with weight 2, and
+ * an LS+ with weight 3. An old nats-server gets one RS+ with the <total> of 5.
+ *
  * Threads   the home shard's. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_INTEREST_SYNC_H
 #define NATTER_NODE_BROKER_CLUSTER_INTEREST_SYNC_H

@@ -8,6 +8,9 @@
  * other node has a source that this one lacks, the configuration has changed. This node is then not ready until it has
  * its own keys, so a rolling update stops.
  *
+ * So a node that restarts while the identity provider is down can still verify the JWTs of its clients.
+ * session/route_session.c calls these functions for PING and KEYS, and admission.c asks whether the node may be ready.
+ *
  * Threads   The home shard's, which also fetches the keys.
  * Limits    KEY_SHARING_BYTES_MAX for one set. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_KEY_SHARING_H

@@ -23,6 +23,7 @@ void lane_send(struct route *to, const char *format, ...)
     peer_send(&to->peer, bytes_of(line, len));
 }
 
+/* Asks the runtime to stop all shards, so that lanes_while_stopped() can act. */
 static void wake_home(const struct route *link)
 {
     const struct lane_callbacks *callbacks = &link->cluster->callbacks.lanes;
@@ -81,7 +82,8 @@ bool lane_follow_interest(struct route *link, const struct account *account, str
 
 /* --- receiving -------------------------------------------------------------------------------- */
 
-/* If it has not, the home shard wakes this shard at the next MARK. */
+/* Whether the MARK has arrived. If not, asks the home shard to wake this shard at the next one. The second look catches
+ * a MARK that has arrived just before that request. */
 static bool has_mark_arrived(const struct route *link, uint64_t index, uint64_t mark)
 {
     struct lanes_shared *shared = link->lane->shared;
@@ -104,7 +106,8 @@ static enum status on_after(struct route *link, struct bytes args)
         return STATUS_OK;
     lane->awaited_mark = mark;
     LIST_ADD(&link->peer.shard->waiting_lanes, link);
-    peer_wait(&link->peer, WAIT_INTEREST); /* so it does not move to another shard */
+    /* A waiting peer does not move to another shard, so it can stay in this shard's list. */
+    peer_wait(&link->peer, WAIT_INTEREST);
     return STATUS_OK;
 }
 

@@ -9,6 +9,16 @@
  * A message must not overtake the interest of its account, which travels on the route. So an account counts its
  * changes. The route has a MARK behind the interest, and the lane waits for it at an AFTER before the next message.
  *
+ * For example, a client subscribes to its inbox, and then sends a request. It is change 42 in the account with index 3:
+ *
+ *     on the route   RS+ SHOP _INBOX.1, LANE MARK 3 42
+ *     on the lane    LANE AFTER 3 42, RMSG SHOP stock _INBOX.1 ...
+ *
+ * The receiver stops reading the lane at AFTER until the MARK has arrived. Otherwise the response could find no
+ * interest. It also stops at BARRIER and LAST, until the route and all other lanes have reached the same barrier.
+ *
+ * A parameter named <link> is the struct route of the lane itself.
+ *
  * Threads   the lane's shard. The home shard uses a lane only while the others are stopped.
  * Cost      one comparison for each batch, while interest does not change. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_LANE_H
@@ -49,7 +59,7 @@ struct lanes_shared {
     _Atomic uint64_t *marks;
     _Atomic uint64_t waiting_shards; /* have lanes that wait for a MARK, one bit each */
 
-    /* for the exchange of last values */
+    /* Load and statistics, which lane_publish() updates. */
 
     _Atomic uint64_t work[SHARDS_MAX]; /* lane_work() that a shard has sent since the last tick */
     _Atomic uint64_t counts[LANE_COUNTS]; /* of all lanes, closed ones included */
@@ -103,7 +113,7 @@ enum status lane_on_line(struct route *link, struct bytes args);
 /* Resumes the lanes whose MARK has arrived. Call it at the end of a turn, if there are shard->waiting_lanes. */
 void lane_resume_waiting(struct shard *shard);
 
-/* Adds the lane's latest traffic to the counters of its route. */
+/* Adds the lane's latest traffic to the counters of its route, where other shards can read it. */
 void lane_publish(struct route *link);
 
 /* Sets the stage, and logs when a lane begins and ends to carry messages. */

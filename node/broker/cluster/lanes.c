@@ -15,12 +15,12 @@ struct lanes {
     struct lanes_shared shared; /* first */
     struct lanes *next;
     struct lanes **back; /* see list.h */
-    struct route *route; /* NULL: it has closed, and its lanes have yet to */
+    struct route *route; /* NULL: the route has closed, and its lanes must follow */
     char key[LANE_KEY_LEN + 1];
     bool has_had_lanes;
     uint64_t dialling[LANE_WAYS]; /* sending shards, one bit each, like the next two */
 
-    /* outgoing */
+    /* Outgoing lanes. <wanted> has the shards that should have one, and <sending> those that use one now. */
     uint64_t wanted;
     uint64_t sending;
     uint64_t sent_barrier;
@@ -203,7 +203,8 @@ struct route *lanes_end_dial(struct cluster *cluster, const struct lane_request 
     return route_of(p);
 }
 
-/* Gives a lane what delivery needs to know of the other node. It takes <name>. */
+/* Copies the facts about the other node that delivery needs, since a lane's shard may not read the route. The lane
+ * takes ownership of <name>. */
 static void copy_node(struct route *link, const struct route *route, char *name)
 {
     link->info = (struct server_info){.server_name = name,
@@ -253,7 +254,7 @@ bool lanes_add_dialled(struct route *route, struct route *link, const struct lan
     return true;
 }
 
-/* A lane is as well protected as its route. */
+/* Finds the accepted route with this key. If the route uses TLS, the lane must do so, too. */
 static struct lanes *find_by_key(const struct route *link, struct bytes word)
 {
     struct lanes *lanes = word.len == LANE_KEY_LEN ? link->cluster->lanes : NULL;
@@ -332,6 +333,7 @@ bool lanes_note_work(struct route *route, unsigned sender, uint64_t work)
     return true;
 }
 
+/* Decides from the work in the last tick whether the shard <sender> should have a lane, and starts the change. */
 static void follow_load(struct lanes *lanes, unsigned sender)
 {
     uint64_t work = atomic_exchange(&lanes->shared.work[sender], 0);
@@ -355,7 +357,9 @@ static void follow_load(struct lanes *lanes, unsigned sender)
         ask_for_lane(lanes, sender);
 }
 
-/* The other node gets no PONG meanwhile. If it stops, it would take the route for silent after two seconds. */
+/* Runs in each tick while the route waits at a barrier, and closes it if its lanes make no progress. The route is not
+ * read, so it answers no PINGs. It sends its own, or a node that is stopping would take it for dead after two
+ * seconds. */
 static void wait_at_barrier(struct lanes *lanes)
 {
     uint64_t msgs = atomic_load(&lanes->shared.counts[LANE_IN_MSGS]);
@@ -549,6 +553,7 @@ static unsigned choose_shard(const struct cluster *cluster)
     return best;
 }
 
+/* Lets an incoming lane continue. After its first barrier, it moves to the shard that will read it. */
 static void pass_barrier(struct route *link)
 {
     const struct lane_callbacks *callbacks = &link->cluster->callbacks.lanes;
@@ -568,7 +573,8 @@ static void pass_barrier(struct route *link)
     }
 }
 
-/* A new lane may wait at a later barrier already. */
+/* Ends the barrier if all its lanes have reached it. <arrived> alone does not prove that, because a new lane may
+ * already wait at a later barrier. */
 static void end_barrier_if_reached(struct lanes *lanes)
 {
     struct route *arrived[SHARDS_MAX];
@@ -675,7 +681,7 @@ static void send_barrier(struct lanes *lanes, uint64_t senders, bool is_forced)
     struct route *route = lanes->route;
 
     if (is_forced && delays_others(lanes))
-        lane_send(route, "HURRY"); /* it passes the queues of the accounts */
+        lane_send(route, "HURRY"); /* This line overtakes the queued messages */
     peer_refill(&route->peer, REFILL_ALL);
     lane_send(route, "BARRIER %llu %d", number, __builtin_popcountll(senders));
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
@@ -688,6 +694,8 @@ static void send_barrier(struct lanes *lanes, uint64_t senders, bool is_forced)
     }
 }
 
+/* Begins and ends outgoing lanes. Sends a barrier if a publisher may now use another connection, or one was asked
+ * for. */
 static void update_sending(struct lanes *lanes, bool has_moved)
 {
     uint64_t before = lanes->sending;

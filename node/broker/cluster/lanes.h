@@ -11,6 +11,19 @@
  *
  * A lane that breaks closes its route, and a route that closes ends its lanes.
  *
+ * For example, a publisher's first message is still queued on the route when its shard gets a lane. Without a barrier,
+ * its second message could arrive first. These are the lines, each of which begins with LANE:
+ *
+ *   KEY, WANT     The node that has accepted the route gives the secret for lanes, or asks for a lane.
+ *   JOIN, READY   The handshake of a lane, with that secret in place of a password.
+ *   BARRIER       A barrier. On a lane that ends, it is LAST, and the receiver answers with END.
+ *   FENCE         Asks the other node for a barrier.
+ *   HURRY         Asks it not to pause for slow subscribers until the barrier has ended.
+ *   MARK, AFTER   Keep messages behind the interest of their account: see lane.h.
+ *
+ * lanes_tick() decides which shards should have a lane. lanes_while_stopped() carries that out, because only then may
+ * the home shard touch the connections of other shards.
+ *
  * Ownership  The cluster owns a struct lanes for each route that may have lanes. The runtime owns the lanes as peers.
  * Threads    the home shard's.
  * Limits     LANES_MAX. A barrier has LANES_BARRIER_TICKS. */
@@ -33,7 +46,8 @@
 #define LANES_BUSY_WORK 5000
 #define LANES_IDLE_WORK 500
 
-/* A barrier would take long behind so many pending bytes on one connection, so those that can wait do so. */
+/* With more pending bytes on one connection, a barrier would take long. So optional changes that need one are put
+ * off. */
 #define LANES_BEHIND_BYTES ((size_t)16 << 20)
 
 /* With more interest waiting for a route, its lanes end: they would hold up all accounts for the sake of one. */
@@ -45,9 +59,10 @@ static inline bool lanes_are_possible(const struct cluster *cluster)
     return cluster->callbacks.lanes.dial != NULL && cluster->home->shard_messages.count > 1;
 }
 
-/* Any shard: whether messages of <account> may use lanes. Lanes overtake each other, and for stored and keyed subjects
- * the order between publishers counts. The other subjects of such an account keep to the route, too: the messages of
- * one publisher must stay in order. A reload can change the answer, so it ends all lanes first. */
+/* Any shard: whether messages of <account> may use lanes. Lanes overtake each other, but last values and queue groups
+ * with keys need the order between different publishers. All other subjects of such an account stay on the route, too,
+ * because the messages of one publisher must stay in order. A reload can change the answer, so it ends all lanes
+ * first. */
 bool lanes_carry(const struct broker *broker, const struct account *account);
 
 /* Call these when a route has been registered, and when it closes. The first one may close it or let it wait. */

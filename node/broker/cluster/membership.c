@@ -59,7 +59,7 @@ static void set_timer(struct cluster *cluster, uint64_t due_ns)
                max_of(due_ns, cluster->home->now_ns));
 }
 
-/* Sets the timer to the earliest time when something is due. */
+/* Updates the node's readiness, and sets the timer to the earliest time when something is due. */
 static void set_deadline(struct cluster *cluster)
 {
     uint64_t due = dial_targets_next_due(&cluster->dial_targets);
@@ -380,6 +380,7 @@ void membership_begin_handshake(struct cluster *cluster, struct route *route)
     cluster->has_changed = true;
 }
 
+/* The password is compared even if the user is wrong, so the time does not reveal which of them was. */
 static bool is_authorized(const struct options *options, const struct route *route,
                           const struct connect_options *connect)
 {
@@ -440,7 +441,9 @@ static void record_self_dial(struct cluster *cluster, struct dial_target *dial_t
     dial_targets_found_self(&cluster->dial_targets, dial_target, now_of(cluster));
 }
 
-/* Checks whether the node that has sent its INFO may have this route. */
+/* Checks whether the node that has sent its INFO may have this route. It must not be this node, and its id and name
+ * must be unique. If an older route is in the way, that one may be dead, for example after a restart of the other node.
+ * So it is probed: if it does not answer it closes, and the next attempt succeeds. */
 static enum status check_node(struct cluster *cluster, struct route *route)
 {
     const struct server_info *info = &route->info;
@@ -588,7 +591,7 @@ enum status membership_register(struct cluster *cluster, struct route *route)
     return STATUS_OK;
 }
 
-/* Otherwise new nodes would wait for the node that has left: see admission_count_ready(). */
+/* Tells joining nodes the new number of ready nodes. They would otherwise wait for a route to the one that has left. */
 static void report_fewer_ready_nodes(struct cluster *cluster, const struct route *lost)
 {
     if (!cluster->admission.is_ready || !lost->is_accepted || lost->is_lookupd)
@@ -624,7 +627,8 @@ static void unregister_route(struct cluster *cluster, struct route *route)
         gossip_node_lost(cluster, route);
         report_fewer_ready_nodes(cluster, route);
     }
-    /* Last, so that no other shard takes the node for one that is alone by plan. */
+    /* Set this after the outage is noted. Otherwise another shard could see neither routes nor missing nodes, and
+     * conclude that this node is meant to be alone. */
     atomic_store(&cluster->home->broker->has_routes, cluster->registered_count > 0);
 }
 

@@ -15,6 +15,10 @@
  * A peer with "lookupd" in its INFO is a lookup daemon, not a member. It exchanges INFO with this node and
  * gets its interest. It may have any name, and no node is told about it.
  *
+ * Most events only set cluster->has_changed. A *review* then updates everything that depends on all routes: the URLs
+ * for clients, the node's readiness (admission.h), and the cluster's one timer. That timer runs a *tick*, which dials,
+ * gossips, and closes duplicate routes.
+ *
  * Threads   the home shard's. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_MEMBERSHIP_H
 #define NATTER_NODE_BROKER_CLUSTER_MEMBERSHIP_H
@@ -25,14 +29,14 @@
 /* Maximum time with two routes to the same node. */
 #define CLUSTER_DUPLICATE_NS (UINT64_C(5) * 1000 * 1000 * 1000)
 
-/* Nodes that this one has dialled have so many times cluster.authorization.timeout for their greeting. When hundreds of
- * nodes start together, some wait for a processor for seconds. If their connections were closed, they would have even
- * more to do. */
+/* A node that this one has dialled gets this multiple of cluster.authorization.timeout for its INFO. When hundreds of
+ * nodes start together, some wait for a processor for seconds. Closing their connections would only add to their
+ * work. */
 #define CLUSTER_PATIENCE 10
 
-/* A tick looks at all routes and dial targets. With more than CLUSTER_SMALL_MAX, changes wait for the next tick, and
- * ticks are so far apart for each of them. Otherwise the work of forming a cluster would grow with the cube of its
- * nodes. */
+/* A tick looks at all routes and dial targets. With more than CLUSTER_SMALL_MAX of them, changes wait for the next
+ * tick, and the pause between ticks is CLUSTER_TICK_NS_A_NODE for each: 40 ms with 200 nodes. Otherwise the work of
+ * forming a cluster would grow with the cube of its nodes. */
 #define CLUSTER_SMALL_MAX 40
 #define CLUSTER_TICK_NS_A_NODE (UINT64_C(200) * 1000)
 
@@ -89,8 +93,8 @@ void membership_begin_lame_duck(struct cluster *cluster);
 /* Tells the other natter nodes that this node ends in good order, so that they record no outage. */
 void membership_announce_stop(struct cluster *cluster);
 
-/* The same for a node that continues, which can be undone. Announces nothing while the node is a
- * lame duck. False if there is no change. */
+/* Like membership_begin_lame_duck(), but the node keeps running, and it can be undone. Announces nothing while the node
+ * is in lame duck mode. Returns false if there is no change. */
 bool membership_set_drained(struct cluster *cluster, bool is_drained);
 
 /* --- for route_session.c ---------------------------------------------------------------------- */
@@ -104,7 +108,7 @@ void membership_await_greeting(struct route *route);
 /* Handles the first INFO on a route: registers the route, or returns why not. */
 enum status membership_register(struct cluster *cluster, struct route *route);
 
-/* Call it when the other side has sent interest for the first time: it has accepted this node. */
+/* Call it at the first interest or PONG on a registered route. Both show that the other side has accepted this node. */
 void membership_accepted(struct route *route);
 
 /* Handles CONNECT on an accepted route: checks credentials and the cluster's name. */

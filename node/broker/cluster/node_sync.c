@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DIGITS 8 /* of a node */
+#define DIGITS 8 /* hexadecimal digits for each node */
 #define DIGEST_SIZE 17
 #define NODES_MAX (ROUTE_GREETING_MAX / DIGITS)
 
@@ -109,7 +109,7 @@ static struct node_set read_nodes(const char *text)
 
 /* --- messages --------------------------------------------------------------------------------- */
 
-/* Beyond NODES_MAX there is only random gossip. */
+/* Sends the list of nodes. If it is too long for a line, random gossip has to close the gaps. */
 static void send_nodes(const struct node_set *set, struct route *to)
 {
     char text[NODES_MAX * DIGITS + 1] = "";
@@ -130,7 +130,8 @@ static bool has_unknown(const struct node_set *ours, const struct node_set *thei
     return false;
 }
 
-/* Only the node with the greater id answers a list by its own, so this ends. */
+/* Introduces the nodes that the other side's list lacks. If that list has unknown nodes, this node answers with its
+ * own. Only the node with the greater id does so, or the two could exchange lists for ever. */
 static void compare_nodes(struct cluster *cluster, struct route *route, const char *text,
                           const struct node_set *ours)
 {

@@ -23,7 +23,8 @@ struct cluster;
 struct route;
 struct server_info;
 
-/* A node compares when its routes have been the same for the first time, but at the latest after the second. */
+/* A node compares once its routes have not changed for NODE_SYNC_QUIET_NS, but at the latest NODE_SYNC_LATEST_NS after
+ * the first change. */
 #define NODE_SYNC_QUIET_NS (UINT64_C(2) * 1000 * 1000 * 1000)
 #define NODE_SYNC_LATEST_NS (UINT64_C(10) * 1000 * 1000 * 1000)
 

@@ -11,6 +11,8 @@
  * The changes become lines when the route can take them. So no more of them wait than the difference between what the
  * other node knows and what is true.
  *
+ * route_queue.c has one of these for each account that waits for a route.
+ *
  * Owns      the changes, and references to their strings in local_interest.
  * Threads   the home shard's.
  * Memory    about 70 bytes for each change. */

@@ -29,8 +29,8 @@ bool route_set_interest(struct route *route, struct account *account,
     enum status st = link_set_interest(&route->link, account, change, is_full);
 
     if (st != STATUS_TOO_MANY_SUBSCRIPTIONS)
-        return st == STATUS_OK ||
-               st == STATUS_BAD_SUBJECT; /* nobody can publish to that: ignore it */
+        /* An invalid pattern matches no message, so it is ignored. */
+        return st == STATUS_OK || st == STATUS_BAD_SUBJECT;
     route->has_refused_interest |= is_short;
     if (!route->has_logged_excess_interest)
         log_event(LOG_WARN, "route.wants_too_much", "peer=\"%s\" ip=%s port=%u account=%s",
@@ -75,6 +75,7 @@ static void ignore_account(struct route *route, struct bytes name)
               (int)(name.len < ACCOUNT_NAME_MAX ? name.len : ACCOUNT_NAME_MAX), name.data);
 }
 
+/* Other nodes may fill only three quarters of the table of accounts. The rest is kept for this node's own clients. */
 bool route_ensure_account(struct route *route, struct bytes name, struct account **out)
 {
     struct accounts *accounts = &route->peer.shard->broker->accounts;
@@ -108,7 +109,8 @@ bool route_make_room(struct route *route, const struct outbox *outbox, size_t by
 
         shard->last_loss = last_loss; /* these are older messages, not the one being delivered */
         route->link.dropped += count;
-        p->confirmed_msgs += count; /* they will not be written */
+        /* They are counted as lost now, and must not count as "perhaps lost" when the route closes. */
+        p->confirmed_msgs += count;
         p->pinged_msgs += count;
         outbox_clear(&dropped, &shard->slices);
     }

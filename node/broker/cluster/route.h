@@ -60,7 +60,7 @@ struct route {
     struct dial_target *dial_target;
     bool is_cert_authenticated; /* see route_cert_auth.h */
     bool is_accepted;           /* by the other side: see admission_accept() */
-    /* there was another route to the same node when this one was registered */
+    /* There was another route to the same node when this one was registered. One of them will close. */
     bool is_duplicate;
     bool is_near;                 /* in this node's zone; constant while it has interest */
     bool was_in_seeds;            /* used by membership_options_changed() */
@@ -75,20 +75,23 @@ struct route {
     bool has_refused_interest;
     /* interest in unknown accounts was ignored because there are too many; logged once */
     bool has_refused_accounts;
-    /* by account index: its clients on the other node, as far as known (system_account/account_connections.h) */
+    /* The number of clients on the other node, by account index. max_connections of an account counts them, too. */
     uint32_t *connections;
     uint32_t connections_cap;
     bool has_left; /* the other node has announced that it stops, so its clients do not count */
-    uint32_t info_number;              /* cluster->info_number when it received this node's INFO */
-    bool was_sent_keys;                /* see key_sharing.h */
-    bool has_other_keys;               /* from a source that this node has none from */
+    uint32_t info_number; /* cluster->info_number when it received this node's INFO */
+    bool was_sent_keys;   /* see key_sharing.h */
+    /* The other node has token keys from a source from which this node has none. */
+    bool has_other_keys;
     struct relay_inbox *relay_inboxes; /* see session/service_checks.h */
     uint64_t registered_ns;
     struct lane *lane;   /* NULL, unless this connection is a lane of another route: see lane.h */
     struct lanes *lanes; /* see lanes.h; NULL: it can have none, or has closed */
-    char *tls_names[3];  /* that were accepted in the certificate, for dialling lanes; or NULL */
-    enum interest_form interest_form;  /* while interest_sync.c sends something */
-    struct account *synced_account;    /* see interest_sync_all(); NULL: it has all interest */
+    /* The names that its certificate was checked against, for dialling lanes; or NULL. */
+    char *tls_names[3];
+    enum interest_form interest_form; /* while interest_sync.c sends something */
+    /* The account whose initial interest is being sent (interest_sync_all()); NULL: all is sent. */
+    struct account *synced_account;
     struct local_interest_walk synced; /* in that account */
 };
 
@@ -100,8 +103,9 @@ static inline struct route *route_of(struct peer *p)
 /* Whether the other side is natter with the same NATTER_PROTOCOL. */
 bool route_is_natter(const struct route *route);
 
-/* Whether the other side reads and writes the cluster of the leaf nodes that interest and messages come from.
- * nats-servers before 2.10 do so only with messages: they mix up interest with and without this origin. */
+/* An *origin* is the cluster of leaf nodes that a message or an interest comes from. The first function says whether
+ * the other side understands origins in messages (LMSG), and the second whether it does in interest (LS+, LS-).
+ * nats-servers before 2.10 only do the first: they mix up interest with and without an origin. */
 static inline bool route_reads_origins(const struct route *route)
 {
     return route->info.lnoc;

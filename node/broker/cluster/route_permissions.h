@@ -4,6 +4,10 @@
  * checked. Other natter nodes learn from INFO which subjects this node does not import, so they choose another member
  * of a queue group. The system account is not restricted.
  *
+ * The option `import` is stored as the permission to publish, and `export` as the permission to subscribe: both
+ * describe what other nodes may do here. api/feature.h declares route_permissions_import() and
+ * route_permissions_export().
+ *
  * Threads   any. Reads only constant data in the options, and allocates nothing.
  * Costs     a branch without cluster.permissions. Otherwise a comparison with each entry for every message that
  *           arrives. Messages to other nodes are checked when their plan is built. */

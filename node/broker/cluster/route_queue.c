@@ -14,17 +14,18 @@ struct account_queue {
     struct account_queue *newer;
     struct account_queue *next; /* of similar length */
     struct account_queue **back;
-    struct account *account;          /* held */
+    struct account *account;          /* the queue has a reference to it */
     struct pending_interest interest; /* sent before the messages */
     struct outbox messages;
-    size_t before_pong; /* bytes at its front: see struct route_queue */
-    /* lines of interest that these messages need before them; SIZE_MAX: all interest */
+    size_t before_pong; /* bytes of its messages that must precede the next PONG */
+    /* The bytes of interest that must precede those messages. SIZE_MAX: all interest. */
     size_t lines_before_pong;
     unsigned length; /* index into by_length */
 };
 
 /* --- queues by length ------------------------------------------------------------------------- */
 
+/* Returns the size class of a queue: the logarithm of its bytes to base 2. */
 static unsigned length_of(size_t bytes)
 {
     unsigned length = bytes == 0 ? 0 : 63 - (unsigned)__builtin_clzll(bytes);
@@ -83,6 +84,7 @@ static struct account_queue *begin_waiting(struct route_queue *queue, const stru
     return waiting;
 }
 
+/* Whether output may go straight to the peer's outbox. */
 static bool is_ready(const struct route_queue *queue, const struct peer *peer)
 {
     return queue->oldest == NULL && peer->outbox.pending < LINK_READY_BYTES;

@@ -69,11 +69,9 @@ bool route_queue_has_interest(const struct route_queue *queue, const struct acco
 void route_queue_added(struct route_queue *queue, const struct peer *peer, struct outbox *outbox,
                        size_t bytes);
 
-/* Whether <bytes> more fit into <outbox>, an account's queue, if all messages together may have <max> bytes.
- * Moves the oldest messages of other accounts to <dropped> if they use more.
- *
- * Messages that wait have at least ROUTE_SHARE_BYTES, or an eighth of <max> if that is less, even if one large message
- * fills the outbox. */
+/* Whether <bytes> more fit into <outbox>, an account's queue, if all messages together may have <max> bytes. To make
+ * room, it moves the oldest messages of accounts with longer queues to <dropped>. Even if one large message fills the
+ * peer's outbox, the queues may use ROUTE_SHARE_BYTES, or an eighth of <max> if that is less. */
 #define ROUTE_SHARE_BYTES ((size_t)8 << 20)
 bool route_queue_make_room(struct route_queue *queue, const struct peer *peer,
                            const struct outbox *outbox, size_t bytes, size_t max,
@@ -100,7 +98,7 @@ bool route_queue_write_interest(struct route_queue *queue, const struct peer *pe
 #define ROUTE_HURRIED_BYTES ((size_t)1 << 20)
 uint64_t route_queue_hurry_interest(struct route_queue *queue, struct peer *peer);
 
-/* Several accounts may share a bit. */
+/* Returns the account's bit in a mask of accounts. Several accounts may share a bit. */
 static inline uint64_t route_queue_account_bit(const struct account *account)
 {
     return UINT64_C(1) << account->index % 64;
