@@ -141,7 +141,7 @@ bool link_has_room(struct link *link, size_t bytes)
            (bytes > max && pending < LINK_READY_BYTES);
 }
 
-/* --- operations that are too large ------------------------------------------------------------ */
+/* --- the store -------------------------------------------------------------------------------- */
 
 void link_tell_store(struct link *link, enum link_event event)
 {
@@ -173,6 +173,8 @@ void link_offer_room(struct link *link, bool others_wait)
     if (store->has_had_room)
         link_tell_store(link, LINK_HAS_ROOM);
 }
+
+/* --- operations that are too large ------------------------------------------------------------ */
 
 void link_count_oversized(struct link *link, enum status why, bool is_message,
                           struct account *account)

@@ -81,7 +81,7 @@ struct link {
     uint64_t dropped;        /* messages, in either direction */
     uint64_t pongs;          /* PINGs that the other side has answered */
     struct skipped_operation skipped;
-    /* Lines of interest that were sent at once, and may exceed the limits of the outbox. 0 again once it was empty. */
+    /* The bytes of interest that were sent at once. They raise the limits of the outbox, until it has been empty. */
     size_t interest_bytes;
 
     struct link_store store;
@@ -163,7 +163,9 @@ bool link_has_room(struct link *link, size_t bytes);
 /* Passes an event to the store. Does nothing before LINK_OPENED, for a second one, or if there is no store. */
 void link_tell_store(struct link *link, enum link_event event);
 
-/* Call it after each write. <others_wait>: messages wait for room in the outbox, too. */
+/* Call it after each write. If the store waits for room and the outbox has little in it, this lets the store send. With
+ * <others_wait>, queued messages would keep the outbox from ever getting that empty, so the store gets every second
+ * chance. */
 void link_offer_room(struct link *link, bool others_wait);
 
 /* Returns how much the store may send at once. It leaves room for messages. */
@@ -189,7 +191,8 @@ static inline bool link_interest_fits(const struct interest_change *change, size
 void link_count_oversized(struct link *link, enum status why, bool is_message,
                           struct account *account);
 
-/* Begins to discard the operation at the start of <in>, as it arrives. False if no client can have caused it. */
+/* Begins to discard the oversized operation at the start of <in>, as it arrives. Only messages and interest are
+ * skipped, since a client of the other server may have caused them. Returns false for any other operation. */
 bool link_begin_skipping(struct link *link, struct bytes in);
 
 /* Removes the next bytes of that operation from *in. False if its size is invalid. */

@@ -76,7 +76,8 @@ struct interest_source link_interest_source(const struct subscription *sub)
     return source;
 }
 
-/* The interest of other nodes is charged there, to their clients. */
+/* Charges the memory of a leaf connection's interest to its account. That of a route is not charged here, since the
+ * other node charges its own clients. */
 static void count_bytes(struct link *link, int64_t bytes)
 {
     if (link->account == NULL)
@@ -109,7 +110,8 @@ static struct importer importer_of(struct link *link)
                              .now_ns = link->peer.shard->now_ns};
 }
 
-/* Call it after accounts_lock_several(). Accounts that are not local have no plans, and get none meanwhile. */
+/* Locks the accounts whose plans can contain the link. Call it after accounts_lock_several(). It skips accounts that
+ * are not *local*: nobody on this node uses them, so they have no plans, and get none meanwhile. */
 static void lock_accounts_of(struct link *link)
 {
     struct accounts *accounts = &link->peer.shard->broker->accounts;
@@ -228,6 +230,7 @@ enum status link_set_interest(struct link *link, struct account *account,
         return STATUS_OK;
     if (sub == NULL)
         return is_full ? STATUS_TOO_MANY_SUBSCRIPTIONS : add_interest(link, account, change, hash);
+    /* If all members of a group have stopped answering, keep their number, and only add the flag. */
     if (change->weight == INTEREST_WEIGHT_SILENT)
         change_weight(link, account, sub, sub->weight | INTEREST_WEIGHT_SILENT);
     else if (change->weight > 0)

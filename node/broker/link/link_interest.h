@@ -38,12 +38,14 @@ enum status link_rebuild_imports(struct link *link);
 void link_lock(struct link *link);
 void link_unlock(struct link *link, bool is_changed);
 
-/* From now on, plans contain the interest of <to> instead of that of <from>. Both are leaf connections of the same
- * account. <to> has had <is_gone> since before it was registered. */
+/* For a leaf node that moves to another node of its hub: from now on, plans contain the interest of <to> instead of
+ * that of <from>. Both are leaf connections of the same account. <to> must have had <is_gone> since before it was
+ * registered. */
 void link_replace_interest(struct link *from, struct link *to);
 
-/* Ends all its interest for good: no plan contains it any more. If it is much, link_shed() has to remove it. Other
- * servers learn of the end only then, and their messages find no subscriber here meanwhile. */
+/* Call it when the link closes. No plan contains its interest afterwards. Little interest is removed at once. Much
+ * interest is only hidden by <is_gone>, and link_shed() removes it later. Other servers learn of its end only then, and
+ * their messages find no subscriber here meanwhile. */
 void link_end_interest(struct link *link);
 
 /* For struct peer_kind: removes such interest, for one step. True if nothing is left. */

@@ -19,6 +19,7 @@ static const struct auth *auth_of(struct peer *p)
     return p->kind->login->auth_of(p);
 }
 
+/* Frees the certificate, or the text of a refusal, which shares a union with it. */
 static void free_certificate(struct login *login)
 {
     if (login->has_refusal)
@@ -126,7 +127,7 @@ bool login_find_default_user(struct peer *p, const struct user **user)
 
 /* --- CONNECT ---------------------------------------------------------------------------------- */
 
-/* <reason> says what is wrong with its token. NULL: it has none. */
+/* Logs a refused login, and marks it as failed. A <reason> of NULL stands for wrong credentials. */
 static enum status log_refusal(struct peer *p, const char *reason)
 {
     const struct login_rules *rules = p->kind->login;
@@ -158,7 +159,8 @@ static enum status leave_unjudged(struct peer *p, const char *reason)
     return STATUS_NOT_JUDGED;
 }
 
-/* Only a guess counts against the address. Pages send expired tokens all the time, or nothing at all. */
+/* Refuses a login. It counts towards the failed logins of the address only if it could be an attempt to guess a secret.
+ * Web pages often send an expired token, or nothing at all, which must not lock out their address. */
 static enum status refuse_login(struct peer *p, const char *reason)
 {
     struct shard *shard = p->shard;
@@ -188,6 +190,7 @@ enum status login_refuse(struct peer *p)
     return refuse_login(p, NULL);
 }
 
+/* Counts the connection towards the limits of a user with a JWT. Does nothing for other users. */
 static enum status enter_person(struct peer *p, const struct user *user)
 {
     struct account_lock *lock = &p->shard->broker->address_limits.lock;
@@ -230,7 +233,7 @@ static bool is_blocked(struct peer *p)
     return !is_allowed;
 }
 
-/* The timeout stops meanwhile. */
+/* Hands a slow check to the runtime. The peer waits for login_answer(), and its login timeout stops. */
 static enum status start_verification(struct peer *p, const struct credentials_result *claim)
 {
     const struct verify_callbacks *callbacks = &p->shard->password_verifier;
@@ -259,8 +262,8 @@ static enum status ask_authority(struct peer *p, const struct user *by_default)
     const char *reason = NULL;
     enum status st = auth_of(p)->authority->begin(p, by_default, &reason);
 
-    login_of(p)->has_credentials |=
-        st == STATUS_OK; /* the authority vouches for it, also after a reload */
+    /* So a reload asks the authority about this user, and does not fall back to the default user. */
+    login_of(p)->has_credentials |= st == STATUS_OK;
     return st == STATUS_NOT_AUTHORIZED ? refuse_login(p, reason) : st;
 }
 
@@ -288,7 +291,7 @@ static bool is_same_or_missing(const char *named, const char *stored)
     return named == NULL || strcmp(named, stored) == 0;
 }
 
-/* A repeated CONNECT may only change other options. */
+/* Whether this is a repeated CONNECT without new credentials. It only changes options, and the peer keeps its user. */
 static bool keeps_user(struct peer *p, const struct connect_options *connect)
 {
     const struct user *user = if_allowed(login_of(p), login_of(p)->user);
@@ -311,6 +314,8 @@ static bool is_token(const char *given, const char *token)
     return given != NULL && token != NULL && strcmp(given, token) == 0;
 }
 
+/* In operator mode, the authority alone decides. Otherwise the order is: users in the configuration, issuers of JWTs,
+ * auth callout, and last the slow check of a password hash. */
 enum status login_check(struct peer *p)
 {
     const struct login_rules *rules = p->kind->login;
@@ -361,6 +366,7 @@ enum status login_check(struct peer *p)
     return verdict == CREDENTIALS_HASHED ? start_verification(p, &result) : refuse_login(p, reason);
 }
 
+/* The address may have been blocked or the configuration reloaded during a slow check, so both are checked again. */
 static enum status apply_answer(struct peer *p, enum status result, const struct user *user,
                                 const char *reason)
 {
@@ -372,7 +378,8 @@ static enum status apply_answer(struct peer *p, enum status result, const struct
         return leave_unjudged(p, reason);
     current = result == STATUS_OK ? find_current(p, user) : NULL;
     if (result == STATUS_OK && current == NULL && user != NULL && user->kind == AUTH_JWT)
-        return STATUS_ACCOUNT_CHANGED; /* a reload needs other claims */
+        /* A reload has changed what the node reads from tokens, so the client must connect again. */
+        return STATUS_ACCOUNT_CHANGED;
     return admit_user(p, current, reason);
 }
 
@@ -388,14 +395,15 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
     login->verification = NULL;
     login->has_task = false;
     peer_continue(p, WAIT_LOGIN);
-    if (!p->is_closing) /* its own PING is not read yet, and it expects the PONG first */
+    /* Put off our first PING. The client's own PING is still unread, and the client expects its PONG first. */
+    if (!p->is_closing)
         keepalive_begin_pings(p, shard->now_ns);
     st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
     if (st != STATUS_OK && !(st == STATUS_NOT_AUTHORIZED && login->may_retry))
         peer_refuse(p, st);
 }
 
-/* The wall clock is read once, so setting it later does not move the end. */
+/* Converts the user's expiry to the shard's monotonic clock. So setting the wall clock later does not move it. */
 static void set_expiry(struct peer *p, uint64_t expires_wall_ns)
 {
     uint64_t wall_ns;
@@ -423,7 +431,8 @@ void login_set_user(struct peer *p, const struct user *user)
     login->permissions = user == NULL ? NULL : user->permissions;
     if (shared != NULL)
         stream_import_unlock(&p->shard->broker->accounts, shared, imported);
-    login_rate_limit_end(p); /* it may have tokens of <before> */
+    /* A waiting message may have been counted in the rate limit of <before>. */
+    login_rate_limit_end(p);
     user_unref(before);
     login->is_admitted = true;
     p->is_person = user != NULL && user->is_person;
@@ -442,6 +451,8 @@ bool login_enter_node(struct peer *p)
            login_enter_address(p, p->network);
 }
 
+/* A trusted proxy connects for many clients, so its own address is not limited. It enters as ADDRESS_UNKNOWN, and a
+ * later call names the address of the client. */
 bool login_enter_address(struct peer *p, uint64_t network)
 {
     struct shard *shard = p->shard;
@@ -566,7 +577,9 @@ enum status login_find_again(struct peer *p, const struct user **user)
         is_found = login_find_default_user(p, user);
         user_ref(*user);
     }
-    if (!is_found) /* clients give up after repeated errors, so a token gets none: it may still be valid */
+    /* A JWT may still be valid under the new configuration. Its client gets no authorization error, because libraries
+     * stop reconnecting after repeated ones. */
+    if (!is_found)
         return is_token_user ? STATUS_ACCOUNT_CHANGED : STATUS_NOT_AUTHORIZED;
     if (*user != NULL && login->user != NULL && strcmp((*user)->account, login->user->account) != 0)
         return STATUS_ACCOUNT_CHANGED;

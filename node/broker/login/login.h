@@ -33,7 +33,8 @@ struct verification;
 struct login {
     const struct user *user;               /* NULL: it has not logged in */
     const struct permissions *permissions; /* of <user>; NULL: no restrictions */
-    struct paid_message *paid;             /* see login_rate_limit.h; NULL until a message waits */
+    /* The message that waits for a rate limit (login_rate_limit.h); NULL until one does. */
+    struct paid_message *paid;
     union {
         struct verification *verification; /* a check in progress; or NULL */
         struct slow_task *task;            /* with <has_task> */
@@ -51,10 +52,11 @@ struct login {
     bool has_failed : 1;          /* it was refused */
     bool has_expired : 1;         /* its token was genuine, but too old */
     bool may_retry : 1;           /* login_answer() does not close it for wrong credentials */
-    bool has_password : 1;        /* the current attempt has one, other than a token */
-    bool has_other_secret : 1;    /* or other credentials */
-    bool is_from_proxy : 1; /* one of websocket.trusted_proxies: each request names its client */
-    bool has_refusal : 1;   /* see login_keep_reason() */
+    /* The current attempt has a password that is not also offered as a token. */
+    bool has_password : 1;
+    bool has_other_secret : 1; /* the current attempt has credentials of any kind */
+    bool is_from_proxy : 1;    /* one of websocket.trusted_proxies: each request names its client */
+    bool has_refusal : 1;      /* see login_keep_reason() */
     bool is_counted_by_address; /* see login_enter_node() */
     bool has_task;              /* see login_wait() */
     bool is_turned_away;        /* see client_session_turn_away() */
@@ -92,7 +94,7 @@ static inline const char *login_user_name(const struct login *login)
     return login->user->name[0] != '\0' ? login->user->name : login->user->nkey;
 }
 
-/* Equal names are the same user only if this text is equal, too: see struct user. */
+/* Two users with equal names are the same only if this text is equal, too: see struct user. */
 static inline const char *login_user_origin(const struct login *login)
 {
     return login->user == NULL || login->user->origin == NULL ? "" : login->user->origin;
@@ -139,7 +141,7 @@ bool login_find_default_user(struct peer *p, const struct user **user);
  *   STATUS_NOT_JUDGED         too many checks are running */
 enum status login_check(struct peer *p);
 
-/* Returns the reason for the event of login_keep_reason(), and for the event of any other end. */
+/* Returns why the peer has closed, for its event in the system account. It includes the text of login_keep_reason(). */
 static inline const char *login_closing_reason(const struct login *login, const struct peer *p)
 {
     return login->has_refusal ? login->refusal : status_reason(p->status);
@@ -189,7 +191,7 @@ bool login_is_at_subscription_limit(const struct peer *p, uint32_t count);
  * STATUS_NO_SUBSCRIPTIONS_LEFT. */
 enum status login_check_subscription_limit(const struct peer *p);
 
-/* Returns the smallest max_payload of these three. */
+/* Returns the smallest max_payload of the node, the account and the user. */
 uint32_t login_payload_max(const struct peer *p, const struct account *account);
 
 /* --- reload and end --- */
@@ -201,8 +203,8 @@ uint32_t login_payload_max(const struct peer *p, const struct account *account);
  *   STATUS_AUTH_REVOKED, STATUS_ACCOUNT_EXPIRED  in operator mode, where a new token counts as a reload */
 enum status login_find_again(struct peer *p, const struct user **user);
 
-/* For the will of a peer that has ended, and so follows no reload: whether its user is still valid, and may still
- * publish to <subject>. */
+/* For the will of a client whose connection has ended. Reloads no longer update such a client, so this checks whether
+ * the current configuration still has its user, and lets that user publish to <subject>. */
 bool login_may_still_publish(struct peer *p, struct bytes subject);
 
 /* Call it before the peer is freed, when it has no subscriptions. It cancels a running check. */

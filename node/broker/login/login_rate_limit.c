@@ -10,6 +10,8 @@
 
 enum { USER_LIMIT, ACCOUNT_LIMIT, LIMIT_COUNT };
 
+/* A delayed message. A rate limit is a token bucket, and the message takes its tokens before it waits, which keeps its
+ * place in the line. So it must not pay again when it is parsed for the second time. */
 struct paid_message {
     struct rate_limit *reserved[LIMIT_COUNT]; /* limits that have counted the message; or NULL */
     size_t bytes;                             /* size of the message */
@@ -49,6 +51,7 @@ bool login_rate_limit_spend(struct peer *p, size_t bytes)
         if (limits[i] == NULL || !limits[i]->drops ||
             rate_limit_take(limits[i], shard->now_ns, 1, bytes) == 0)
             continue;
+        /* The account's limit drops the message, so it must not count towards the user's limit. */
         if (i == ACCOUNT_LIMIT && limits[USER_LIMIT] != NULL && limits[USER_LIMIT]->drops)
             rate_limit_give_back(limits[USER_LIMIT], 1, bytes);
         log_excess(p, limits[i], i == USER_LIMIT);
