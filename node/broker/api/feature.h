@@ -40,7 +40,8 @@ struct shard_view {
     unsigned index;
     bool has_clients; /* on any shard */
     bool has_routes;
-    bool misses_nodes; /* some have gone without a goodbye, or none answers since the start */
+    /* A node was lost without announcing its stop, or no node has answered since the start. */
+    bool misses_nodes;
     bool is_lame_duck;
     /* The node has closed its ports, and ends its clients a few at a time. Another node can take them at once. */
     bool is_handing_over;
@@ -48,8 +49,9 @@ struct shard_view {
     bool is_joining;     /* only on the home shard: the cluster has not admitted the node yet */
     bool has_met_nobody; /* only there, too: no node or lookup daemon has ever accepted it */
     uint64_t joining_since_ns;
-    uint64_t release_by_ns; /* a drain needs all held clients to be released then; 0: none runs */
-    struct random *random;  /* its numbers reveal its state, so peers must not see them */
+    /* A node in lame duck mode needs its lingering clients to end by this time; otherwise 0. */
+    uint64_t release_by_ns;
+    struct random *random; /* its numbers reveal its state, so peers must not see them */
 };
 
 struct shard_view shard_view(struct shard *shard);
@@ -78,7 +80,8 @@ void shard_count_messages(struct shard *shard, uint64_t count, uint64_t bytes);
 /* Only in turn_end(): ends the step, and begins one with a deadline of its own. <payer> may be NULL. */
 void shard_begin_step(struct shard *shard, struct account *payer);
 
-/* Charges the payer for a whole step if that has ended after many <visits>, each too short to be measured. */
+/* Call it after a search of <visits> items. If a long search has used up the step while other accounts are active, this
+ * charges the payer for a whole step. The usual measurement misses work that comes in many short parts. */
 void shard_charge_search(struct shard *shard, uint64_t visits);
 
 /* --- accounts --------------------------------------------------------------------------------- */
@@ -93,9 +96,9 @@ struct account_view {
 struct account_view account_view(const struct account *account);
 
 /* An account that has been unused for the option account_idle_time is freed, unless it is in the configuration. That
- * happens only between two turns of all shards. So a pointer from accounts_find() or accounts_take() is valid until
- * the caller's turn ends, or as long as a connection of the account exists. To keep it longer, hold the account, and
- * release it later. Holds are counted. Hold on a shard; release on any thread. */
+ * happens only between two turns of all shards. So a pointer from accounts_find() or accounts_take() is valid until the
+ * caller's turn ends, or as long as a connection of the account exists. To keep it longer, take a reference. Call
+ * account_ref() on a shard, and account_unref() on any thread. */
 void account_ref(struct account *account);
 void account_unref(struct account *account);
 
@@ -122,9 +125,10 @@ struct lost {
  * <count> is 0. A message that is only traced was not to be delivered, so it only sets shard->last_loss. */
 void lost_count(struct shard *shard, const struct lost *lost);
 
-/* Publishes a copy of a lost message to <subject>, with the headers of the option "unrouted". It may reach another
- * queue, so a message that is such a copy gets no second one. It may be stored, so <subject> must come from the
- * configuration. It has no header that would end it or other stored messages. Not within a delivery. */
+/* Publishes a copy of a lost message to <subject>, with the headers of the option "unrouted". The copy may reach
+ * another work queue and be lost again. To prevent a loop, a copy is never copied. It may also be stored without a
+ * check of permissions, so <subject> must come from the configuration. It has no header that would end it or other
+ * stored messages. Do not call this within a delivery. */
 void unrouted_publish_dead_letter(struct shard *shard, const struct lost *lost,
                                   const struct event *message, struct bytes subject);
 
@@ -172,7 +176,7 @@ struct receivers_view {
     uint64_t links_sum;  /* of the cids of their links: it changes when these do */
 };
 
-/* Looks who would get such a message. */
+/* Finds out who would receive such a message, without publishing it. */
 struct receivers_view delivery_find_receivers(struct shard *shard, struct account *account,
                                               struct bytes subject);
 
@@ -219,7 +223,8 @@ struct subscription_view {
 /* Any shard, while the account is locked. */
 struct subscription_view subscription_view(const struct subscription *sub);
 
-/* The callbacks run while the account is locked. */
+/* A search for the subscribers of one protocol. The callbacks run while the account is locked, so a long search is
+ * divided into *parts*, and releases the lock between them. */
 struct subscriber_search {
     const struct message_format *format; /* only clients with this one are found, on all shards */
     struct bytes subject;                /* their exact pattern; empty: any, in several parts */

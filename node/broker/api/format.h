@@ -47,8 +47,9 @@ struct message_format {
      * Read only the variant, the flags, the reply and the headers of <message>. */
     size_t (*write_head)(const struct outgoing *message, struct bytes prefix, size_t payload_len,
                          char *out);
-    /* All else that the text depends on, such as the version of the protocol. Only client_subscribe() and
-     * client_set_format_flag() may change it. */
+    /* Returns a number for everything else that the text depends on, such as the version of the protocol. Subscriptions
+     * with equal numbers can share a text. Only client_subscribe() and client_set_format_flag() may change the
+     * number. */
     uint64_t (*variant)(const struct subscription *sub);
 
     /* Whether <sub> receives messages to <subject>, which its pattern matches. Adds its work to *steps. The result
@@ -57,8 +58,9 @@ struct message_format {
                                  struct bytes subject, uint64_t *steps);
     /* Whether <sub> gets the messages of its own client: see <may_skip_echo> in protocol.h. */
     bool (*echoes)(const struct subscription *sub);
-    /* Of a client's subscriptions with a rank above 0, only the lowest gets a live message. Queue groups do not count.
-     * Give a newer one a higher rank, or messages could overtake those that wait at the older one. */
+    /* For a protocol that delivers a message once even if several subscriptions of a client match. Of those with a rank
+     * above 0, only the lowest gets a live message. Queue groups do not count. Give a newer subscription a higher rank,
+     * or messages could overtake those that wait at the older one. */
     uint32_t (*rank)(const struct subscription *sub);
     /* Whether <sub> has never wanted retained values. NULL: the format gets none. */
     bool (*skips_retained)(const struct subscription *sub);

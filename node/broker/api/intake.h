@@ -4,6 +4,9 @@
  *
  * Plans treat an intake as the member that gets a message if no other can. module.h has the callbacks.
  *
+ * Work queues use this. Their intake subscribes in place of the workers, so a job can wait until a worker has room. A
+ * *note* then carries the job to that worker's shard.
+ *
  * Threads    The home shard, unless a function says otherwise. "Locked" refers to account_view().lock. */
 #ifndef NATTER_NODE_BROKER_API_INTAKE_H
 #define NATTER_NODE_BROKER_API_INTAKE_H
@@ -13,7 +16,7 @@
 
 #define INTAKES_MAX 64 /* that match one subject */
 
-/* A feature holds no message longer. Imported services wait that much longer for a response. */
+/* The longest time that a feature may keep a message. Imported services wait that much longer for a response. */
 #define INTAKE_WAIT_MINUTES_MAX 10
 
 /* The feature owns the struct and its texts. Open intakes of one group must not overlap. */
@@ -39,7 +42,8 @@ bool intake_set(struct intake *intake, enum intake_state state);
 bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
                                const struct event *message);
 
-/* Gives a publisher the result that on_confirmed_intake() has left open. Its shard, where it stays until then. */
+/* Gives the publisher <cid> the result that on_confirmed_intake() has left open. Call it on the publisher's shard. The
+ * publisher does not move to another shard while a result is open. */
 void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss);
 
 /* Whether any client or server is known to subscribe to <subject>. True if the search takes too long. Hold no lock. */

@@ -88,7 +88,8 @@ bool account_apply(struct shard *home, struct account_load *load,
  * shard uses the previous options. */
 void accounts_renew(struct shard *home, struct account_load *first);
 
-/* Whether the account has had no use since the last look, and has neither holds nor connections. Only for sweep(). */
+/* Whether the account has not been used since the last scan for idle accounts, and has neither references nor
+ * connections. Only for sweep(). */
 bool account_is_idle(const struct account_load *load);
 
 #endif

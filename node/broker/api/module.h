@@ -117,9 +117,9 @@ struct module {
      * <is_rerouted>: it may have been meant for a member that did not take it. */
     bool (*on_intake)(struct intake *intake, const struct event *message,
                       struct message_trace *trace, bool is_rerouted);
-    /* In its place, if the publisher learns the result from client_await_intakes(): takes a message, and returns
-     * whether it is lost. Unless message->cid is 0 afterwards, the result follows by intake_confirm(). The publisher's
-     * shard; do not publish. */
+    /* Replaces on_intake() if the publisher waits for the result in client_await_intakes(). Takes a message, and
+     * returns why it is lost, or LOSS_NONE. Set message->cid to 0 if that result is final. Otherwise call
+     * intake_confirm() later. It runs on the publisher's shard, and must not publish. */
     enum loss (*on_confirmed_intake)(struct shard *shard, struct note *message);
     void (*on_note)(struct shard *shard, const struct note *note);
     /* Sees a client's message before any check: each one after note_deliver() to that client, and otherwise at least

@@ -48,7 +48,7 @@ struct protocol {
     const char *label;      /* names the port and its certificate in the log and in metrics */
     const char *scheme;     /* of the port's URL without TLS */
     const char *tls_scheme; /* and with TLS */
-    /* That a user must be allowed. 0: only users without allowed_connection_types may log in. */
+    /* The type that a user's allowed_connection_types must contain. 0: only users without that option may log in. */
     enum connection_type connection_type;
     /* The list in which nodes advertise this port to each other: its name in INFO and /varz, and its offset in struct
      * server_info. NULL: nodes do not advertise the port. */
@@ -70,8 +70,11 @@ struct protocol {
     bool name_is_id;             /* monitoring also shows a client's name as its client id */
     bool confirms_subscriptions; /* whatever the option of that name says: see client_subscribe() */
     bool has_subscription_flags; /* see struct subscribing */
-    bool repeats_messages; /* after a reconnect, so the broker closes no client for a large one */
-    bool has_will;         /* so the node still reads a client to which it cannot write */
+    /* Its clients send a message again after a reconnect, so closing one for a message that is too large would cause a
+     * loop. */
+    bool repeats_messages;
+    /* Its clients can leave a will, so the node still reads a client to which it cannot write. */
+    bool has_will;
 
     const struct message_format *format;
     size_t state_bytes; /* see client_state() */
@@ -86,7 +89,8 @@ struct protocol {
     void (*put_varz)(const struct options *options, struct page *page);
     /* The length of the operation that begins with <rest>, which input() has left; rest.len + 1 if it is unknown. */
     size_t (*need)(const struct client *client, struct bytes rest);
-    /* Whether <rest> may have a message behind the login that waits. If not, the end of the input cancels the login. */
+    /* Called if the input ends while the login is being checked: whether the unread <rest> may contain a message. If
+     * not, the broker cancels the login. */
     bool (*may_have_message)(struct bytes rest);
     /* Whether its login as <user> will end another connection of that person at this node. The person may then
      * exceed its max_connections by one. */
@@ -96,7 +100,8 @@ struct protocol {
     /* Gets the reason for a denial or an error, as a line for people, before the result or send_error(). With it, a
  * slow consumer still gets some whole messages, and the text of send_error(). */
     void (*explain)(struct client *client, const char *reason);
-    /* With it, the client is expected to connect again, so the node may move it. */
+    /* Passes a notice to the client. A protocol with this callback promises that its clients connect again, so the node
+     * may ask them to move. */
     void (*notify)(struct client *client, enum notice notice, struct bytes id);
     /* The broker closes or refuses the client: tells it why, if the protocol can. */
     void (*send_error)(struct client *client, enum status why);
@@ -160,11 +165,12 @@ void client_charge(struct client *client, int64_t bytes);
  * first, in the old format. */
 void client_set_format_flag(struct client *client, bool *flag, bool value);
 
-/* Only in end(), for a client that has closed. It leaves as usual, and counts towards no limit of connections. But its
- * state, account and user stay on its shard, and a node that stops in order waits for it. */
+/* Keeps a closed client, so that it can publish a delayed will. Call it only in end(). The client leaves as usual, and
+ * counts towards no limit of connections. But its state, account and user stay on its shard until
+ * client_end_lingering(), and a node that stops in order waits for that. */
 void client_linger(struct client *client);
 
-/* Calls <last>, which may publish like end(), and frees a held client. Not within a delivery. */
+/* Calls <last>, which may publish like end(), and frees a lingering client. Do not call it within a delivery. */
 void client_end_lingering(struct client *client, void (*last)(struct client *client));
 
 /* --- its input -------------------------------------------------------------------------------- */
@@ -224,7 +230,8 @@ struct subscribing {
     /* From now on, echoes() of the format decides about the client's own messages. */
     bool may_skip_echo;
     bool is_optional; /* a denial is not logged */
-    /* If this is not 0, nothing changes: the call only checks whether this may be the last of so many new ones. */
+    /* If this is not 0, nothing is added. The call only checks the subscription, and that the client has room for this
+     * many new ones. A protocol can so refuse a command with several patterns as a whole. */
     uint32_t check_count;
 };
 
@@ -288,10 +295,13 @@ struct intake_results {
 #define INTAKE_CONFIRM_NS (10 * CLOCK_NS_A_SECOND)
 #define LOSS_UNCONFIRMED LOSS_ROUTE_CLOSED /* the message may have arrived nevertheless */
 
-/* After that, with <is_http>. False: the client sleeps until the owners of work queues have its messages, or
- * until <due_ns>; call it again then. Otherwise *loss says why one of them was lost since the last result, or is
- * LOSS_NONE. After LOSS_UNCONFIRMED, end the connection, since late results would count for its next messages. A client
- * with a subscription never waits, because it expects a reply. */
+/* Waits until work queues have taken the client's messages. Call it after client_confirm_messages(), and only with
+ * <is_http>.
+ *
+ * If it returns false, the client sleeps until the results are there, or until <due_ns>. Call it again then. Otherwise
+ * *loss says why a message was lost since the last result, or is LOSS_NONE. After LOSS_UNCONFIRMED, end the connection,
+ * since late results would count for its next messages. A client with a subscription never waits, because it expects a
+ * reply. */
 bool client_await_intakes(struct client *client, uint64_t due_ns, enum loss *loss);
 
 /* Counts a message of the client that the protocol could not pass on. */

@@ -1,3 +1,8 @@
+/* Implements api/feature.h and api/task.h, which have the contracts. Modules cannot see the broker's structs, so most
+ * functions here only copy fields into a view, or pass a call on.
+ *
+ * The last part lets a module talk to its counterpart on another node, on the home shard. It sends lines (MOD) and
+ * messages (MMSG) over the route, and session/route_session.c passes them to the module with the same name there. */
 #include "node/broker/api/feature.h"
 
 #include "lib/base/minmax.h"
@@ -45,6 +50,7 @@ void *module_state(const struct shard *shard, unsigned slot)
     return shard->broker->states[slot];
 }
 
+/* With this flag, turn_end() asks the modules whether they have work, and wakes the home shard if so. */
 void shard_wake_home(struct shard *shard)
 {
     shard->has_new_interest = true;
@@ -131,6 +137,7 @@ void account_charge(struct account *account, struct shard *holder, int64_t bytes
         holder->waiting_bytes += (uint64_t)bytes;
 }
 
+/* This and the next function are for node/config, which reads the options of accounts but cannot know the modules. */
 bool auth_can_store(void)
 {
     MODULES_WITH (entry, store)
@@ -236,7 +243,7 @@ bool link_send_line(struct link *link, unsigned slot, const char *words, struct 
     return !p->is_closing;
 }
 
-/* A module keeps its messages while so much waits for the link. */
+/* With more bytes queued for the link, link_send_message() asks the module to keep its message and try again later. */
 #define LINK_BUSY_BYTES ((size_t)1 << 20)
 
 enum status link_send_message(struct link *link, unsigned slot, struct account *account,
@@ -254,12 +261,14 @@ enum status link_send_message(struct link *link, unsigned slot, struct account *
     struct piece piece;
     char *text;
 
-    interest_sync_changes(route->cluster); /* the response may need it at once */
+    /* Send pending interest first, since the response may come back at once. */
+    interest_sync_changes(route->cluster);
     outbox = p->is_closing ? NULL : route_queue_outbox(&route->queue, p, account);
     if (outbox == NULL || outbox->pending > LINK_BUSY_BYTES ||
         outbox->pending > link_messages_max(link) / 2)
         return STATUS_MORE;
-    /* The other node may have closed the route while this one hung. */
+    /* If this process was suspended, the other node may have closed the route meanwhile. The message would be lost, so
+     * wait until the socket has been read. */
     if (keepalive_was_stopped(p->shard,
                               min_of(timers_next_due(&p->shard->timers), p->shard->now_ns),
                               p->shard->now_ns))

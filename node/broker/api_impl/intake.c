@@ -1,3 +1,9 @@
+/* Implements api/intake.h, which has the contracts. Work queues call it to take the messages of a queue group, and to
+ * give each one to a worker later.
+ *
+ * An open intake is an ordinary member of its queue group. Each subscription needs a peer, so the intake gets one
+ * without a connection, by which delivery recognizes it. A *note* carries a message from the feature to the shard of
+ * the worker that it has chosen. The worker may have left by then, so note_deliver() checks everything again. */
 #include "node/broker/api/intake.h"
 
 #include "lib/nats/subject.h"
@@ -57,6 +63,9 @@ static bool is_nats_server(struct peer *link)
            !(leaf_of(link) != NULL ? leaf_of(link)->is_natter : route_is_natter(route_of(link)));
 }
 
+/* Whether the group has a member that can take the message without causing a duplicate. Plain subscribers got the
+ * message when it was published. A nats-server that has both members and plain subscribers would give it to those
+ * again. */
 static bool may_pass_on(struct shard *home, const struct plan *p, struct bytes group)
 {
     const struct plan_queue *q = plan_find_queue(p, group);
@@ -111,6 +120,8 @@ bool client_send_ping(struct client *c)
     return true;
 }
 
+/* Lets the modules decide again whether to hide this member from other servers. A member that does not answer
+ * (client/silent_member.h) is also counted as silent, so it leaves that count during the change. */
 static bool review_member(struct interest_entry *entry, void *account)
 {
     struct subscription *sub = subscription_of(entry);
@@ -170,6 +181,7 @@ enum status note_deliver(struct shard *shard, const struct note *note)
         return STATUS_DENIED;
     if (peer_is_ending(&c->peer))
         return STATUS_PEER_CLOSED;
+    /* From now on the feature sees each message of this client, and so notices its responses. */
     c->peer.is_worker = c->is_checked = true;
     if (c->peer.allows_responses)
         permission_cache_allow_response(c->permission_cache, e->reply, shard->now_ns);

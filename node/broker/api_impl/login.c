@@ -1,3 +1,12 @@
+/* Implements the parts of api/login.h that are not in login/login.c. The module for operator mode and auth callout
+ * calls them.
+ *
+ * In operator mode, the options of an account come from its JWT, which can change at any time. That works like a reload
+ * of single accounts, and runs on the home shard:
+ *
+ *   account_load()     creates the account. Its struct account_load lists the account's connections.
+ *   account_apply()    gives it new options, and notes what has changed.
+ *   accounts_renew()   visits each shard, which checks its connections in these accounts against the new options. */
 #include "node/broker/api/login.h"
 
 #include "node/broker/client/client.h"
@@ -51,6 +60,7 @@ bool account_apply(struct shard *home, struct account_load *load,
     struct account *account = load->account;
     bool is_complete;
 
+    /* The casts turn -1, which means no limit, into the largest number. */
     load->has_fewer_subscriptions =
         (uint64_t)options->max_subscriptions < (uint64_t)account->max_subscriptions;
     load->has_other_max_connections = options->max_connections != account->max_connections;
@@ -64,18 +74,21 @@ bool account_apply(struct shard *home, struct account_load *load,
     return is_complete;
 }
 
+/* Applies the account's new options to one connection, which may be closed and freed. */
 static void check_peer(const struct account_load *load, struct peer *p)
 {
     struct client *c = client_of(p);
 
     if (c != NULL)
-        p->limits.payload_max = 0; /* as in nats-server, no INFO announces the new limit */
+        /* With 0 as the old limit, no INFO announces the new one. nats-server sends none either. */
+        p->limits.payload_max = 0;
     p->kind->options_changed(p);
     if (load->has_fewer_subscriptions && !p->is_closing && login_of(p)->is_admitted &&
         login_is_at_subscription_limit(p, c != NULL ? client_subscription_count(c)
                                                     : (uint32_t)link_interest_count(link_of(p))))
         peer_close(p, STATUS_NO_SUBSCRIPTIONS_LEFT);
-    if (p->is_closing && p->shard->free_peer != NULL) /* it may still point to the old imports */
+    /* Free a closing peer now, because it may still point to the old imports. */
+    if (p->is_closing && p->shard->free_peer != NULL)
         p->shard->free_peer(p);
 }
 

@@ -1,3 +1,16 @@
+/* Implements api/protocol.h, which has the contracts. It is the adapter between the broker and the modules for MQTT,
+ * Redis and HTTP, and works in both directions:
+ *
+ * - A module calls the client_*() functions. They apply the same rules as for a NATS client, mostly through
+ *   session/client_session.h.
+ * - The broker calls the protocol_*() functions, which call the module's struct protocol. make_kinds() puts them into a
+ *   copy of the callbacks of a NATS client.
+ *
+ * A client of a module is an ordinary struct client, followed in memory by the module's state.
+ *
+ * Delivery works on NATS text: a subject, and a *tail* with the reply subject, the sizes and the payload. If a module's
+ * input lacks that form, client_reserve_subject() and copy_tail() build it in a block of *copies*. Consecutive messages
+ * share that block, so they can still form a batch. */
 #include "node/broker/api_impl/protocol.h"
 
 #include "lib/base/log.h"
@@ -114,6 +127,7 @@ static struct warnings *warnings_of(struct account *account)
     return known;
 }
 
+/* Adds <name> to the account's set of warnings, without a lock. True if it is new, and there was room for it. */
 static bool is_first_warning(struct account *account, const char *name)
 {
     struct warnings *warnings = warnings_of(account);
@@ -177,7 +191,9 @@ bool client_note_unsupported(struct client *c, struct bytes what, enum harm harm
     return !is_refused;
 }
 
-/* Users of other protocols do not know that their subscription counts as a responder. */
+/* Warns once for each account about a subscription to all subjects, such as "#" in MQTT. It also receives every
+ * request, so requesters time out where they would have got No Responders. Users of other protocols do not expect
+ * that. */
 static void warn_of_all_subjects(struct client *c, struct bytes pattern)
 {
     if ((bytes_equal_str(pattern, ">") || bytes_equal_str(pattern, "*.>")) &&
@@ -236,6 +252,8 @@ static void protocol_info_changed(struct peer *p)
 
 /* --- login ------------------------------------------------------------------------------------ */
 
+/* Starts the check of credentials. If that is slow, the module calls client_login() again later, and <is_logging_in>
+ * keeps the check from starting twice. */
 static void begin_check(struct client *c, const struct login_request *request)
 {
     struct login *login = &c->login;
@@ -262,6 +280,7 @@ static void begin_check(struct client *c, const struct login_request *request)
         peer_refuse(&c->peer, st);
 }
 
+/* Returns the result of the check, or STATUS_MORE while it runs. A client that may try again keeps its former user. */
 static enum status end_check(struct client *c)
 {
     struct login *login = &c->login;
@@ -313,6 +332,7 @@ enum status client_login(struct client *c, const struct login_request *request)
 
 /* --- subscriptions ---------------------------------------------------------------------------- */
 
+/* The flags are in extra bytes behind the subscription's text, so NATS subscriptions need no room for them. */
 uint32_t subscription_flags(const struct subscription *sub)
 {
     uint32_t flags;
@@ -377,6 +397,7 @@ enum status client_subscribe(struct client *c, const struct subscribing *request
     return STATUS_OK;
 }
 
+/* Returns the subscription that is still sending its waiting messages after an unsubscribe, or NULL. */
 static struct subscription *find_unfinished(const struct client *c)
 {
     return c->waiting == NULL ? NULL : c->waiting->unsubscribed;
@@ -448,6 +469,7 @@ void client_backdate(struct client *c, uint64_t time_ns)
     c->peer.shard->delivery->dated_ns = time_ns;
 }
 
+/* Delivers the batch, which may point into the block of copies, and releases that block. */
 static void end_copies(struct shard *shard)
 {
     struct protocol_input *input = &shard->delivery->input;
@@ -525,6 +547,7 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
 
+/* Returns how long the client may be silent before it is stale, as with the keep alive of MQTT. 0: no limit. */
 static uint64_t silence_of(const struct client *c)
 {
     return c->is_logged_in && protocol_of(c)->silence_ns != NULL ? protocol_of(c)->silence_ns(c)
@@ -542,7 +565,8 @@ static struct ping_rules protocol_ping_rules(const struct peer *p)
     return rules;
 }
 
-/* Moves the timer before the next operation of a punctual client could come after it, so it never fires. */
+/* Moves the deadline for the client's silence on input, so the timer of a punctual client never fires. To save work, it
+ * does so only once a sixth of the time has passed. */
 static void renew_silence(struct client *c)
 {
     struct peer *p = &c->peer;
@@ -551,7 +575,8 @@ static void renew_silence(struct client *c)
     if (silence_ns == 0 || p->final_reads > 0 || p->ping_due_ns >= p->heard_ns + silence_ns / 6 * 5)
         return;
     keepalive_ping_at(p, p->heard_ns + silence_ns);
-    if (p->confirmed_msgs != p->out_msgs) /* otherwise the timer would do it */
+    /* The timer would ask TCP which messages have arrived, but it does not fire. */
+    if (p->confirmed_msgs != p->out_msgs)
         keepalive_ask_tcp(p);
 }
 
@@ -578,6 +603,7 @@ static size_t protocol_need(const struct peer *p, struct bytes rest)
     return protocol_of(c)->need == NULL ? rest.len + 1 : protocol_of(c)->need(c, rest);
 }
 
+/* STATUS_DENIED during a login means valid credentials of another user. client_login() returns that to the module. */
 static void protocol_send_error(struct peer *p, enum status st)
 {
     struct client *c = client_of(p);
@@ -620,6 +646,7 @@ static void protocol_resumed(struct peer *p)
     step_set_payer(p->shard, payer);
 }
 
+/* Starts the login timeout for a protocol with <logs_in_first>, even if the client is admitted as the default user. */
 static void expect_login(struct client *c)
 {
     if (protocol_of(c)->logs_in_first && !c->is_logged_in && !c->is_logging_in &&

@@ -1,4 +1,9 @@
-/* Lets modules look at subscriptions. */
+/* Implements the functions of api/feature.h with which modules look at subscriptions. For example, Redis answers PUBSUB
+ * CHANNELS and PUBSUB NUMSUB with account_search().
+ *
+ * The search visits the account's interest, which has the subscriptions of all shards and links. Only the subscriptions
+ * that clients have made themselves have a sid. A search for one pattern walks the circular list of its subscriptions.
+ * A search for all patterns takes several calls, so that the account is never locked for long. */
 #include "node/broker/api/feature.h"
 
 #include "node/broker/account/subscription.h"
@@ -23,7 +28,8 @@ struct subscription_view subscription_view(const struct subscription *sub)
     return view;
 }
 
-/* A route has one such subscription at most for a pattern. The others are for queue groups and leaf nodes. */
+/* Whether <sub> stands for the plain subscribers among another node's own clients. A route has at most one such
+ * subscription for a pattern. Its others are for queue groups, or have an <origin>: they come from leaf nodes. */
 static bool is_of_other_node(const struct subscription *sub)
 {
     return sub->peer != NULL && sub->peer->type == PEER_ROUTE && subscription_is_plain(sub) &&
