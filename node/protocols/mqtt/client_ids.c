@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Closes a holder on another shard, or announces a claim to other nodes. */
+/* Closes an owner on another shard, or announces a claim to other nodes. */
 struct client_id_task {
     struct task task; /* first */
     /* The claim whose owner is to be closed, or NULL if it was released meanwhile. The table's lock guards it. */
@@ -76,7 +76,7 @@ static bool has_key(const void *claim, const void *key)
     return memcmp(((const struct client_id_claim *)claim)->key, key, CLIENT_ID_KEY_BYTES) == 0;
 }
 
-/* --- closing the previous holder -------------------------------------------------------------- */
+/* --- closing the previous owner -------------------------------------------------------------- */
 
 static void free_task(struct task *task)
 {
@@ -85,30 +85,30 @@ static void free_task(struct task *task)
 
 static void close_here(struct shard *shard, const struct client_id_claim *claim)
 {
-    if (claim->alarm != NULL)
-        timers_set(shard_view(shard).timers, claim->alarm, shard_view(shard).now_ns);
+    if (claim->will_timer != NULL)
+        timers_set(shard_view(shard).timers, claim->will_timer, shard_view(shard).now_ns);
     else
-        client_close(claim->holder, STATUS_DUPLICATE_CLIENT_ID);
+        client_close(claim->owner, STATUS_DUPLICATE_CLIENT_ID);
 }
 
-/* The holder may have left meanwhile, or moved to another shard. */
-static void close_holder(struct task *task, struct shard *shard)
+/* The owner may have left meanwhile, or moved to another shard. */
+static void close_owner(struct task *task, struct shard *shard)
 {
     struct client_id_task *t = (struct client_id_task *)task;
-    struct client *holder;
+    struct client *owner;
     unsigned to;
 
     account_lock_write(&ids_of(shard)->lock);
-    holder = t->closed == NULL ? NULL : t->closed->holder;
-    to = holder == NULL ? shard_view(shard).index : client_shard_index(holder);
-    if (holder != NULL && to == shard_view(shard).index)
+    owner = t->closed == NULL ? NULL : t->closed->owner;
+    to = owner == NULL ? shard_view(shard).index : client_shard_index(owner);
+    if (owner != NULL && to == shard_view(shard).index)
         t->closed->closer = NULL;
     account_lock_write_end(&ids_of(shard)->lock);
     if (to != shard_view(shard).index) {
         task_send(shard, task, to);
         return;
     }
-    if (holder != NULL)
+    if (owner != NULL)
         close_here(shard, t->closed);
     free(t);
 }
@@ -132,16 +132,16 @@ static void unlock_and_close(struct shard *shard, struct client_id_claim *old, u
     if (old != NULL) {
         old->stamp = 0;
         old->is_replaced = old->user == new_user;
-        if (client_shard_index(old->holder) == shard_view(shard).index)
+        if (client_shard_index(old->owner) == shard_view(shard).index)
             here = old;
-        else if ((t = old->closer = new_task(close_holder)) != NULL)
+        else if ((t = old->closer = new_task(close_owner)) != NULL)
             t->closed = old;
     }
     account_lock_write_end(&ids_of(shard)->lock);
     if (here != NULL)
         close_here(shard, here);
     if (t != NULL)
-        close_holder(&t->task, shard);
+        close_owner(&t->task, shard);
 }
 
 /* --- other nodes ------------------------------------------------------------------------------ */
@@ -242,7 +242,7 @@ bool client_ids_claim(struct client *c, struct client_id_claim *claim, struct by
         free(t);
         return false;
     }
-    claim->holder = c;
+    claim->owner = c;
     claim->stamp = ids->last_stamp = wall_ns > ids->last_stamp ? wall_ns : ids->last_stamp + 1;
     if (age_ns != 0)
         claim->stamp = max_of(wall_ns - age_ns, old != NULL ? old->stamp + 1 : 1);
@@ -265,7 +265,7 @@ bool client_ids_takes_over(struct client *c, const struct user *user)
     make_key(user->account, user, bytes_of_str(session_view(c).name), claim.key);
     account_lock_write(&ids->lock);
     old = table_find(&ids->claims, hash_of(&claim), has_key, claim.key);
-    is_connected = old != NULL && old->alarm == NULL;
+    is_connected = old != NULL && old->will_timer == NULL;
     account_lock_write_end(&ids->lock);
     return is_connected;
 }
@@ -285,12 +285,12 @@ bool client_ids_release(struct client *c, struct client_id_claim *claim)
 {
     struct client_ids *ids = ids_of(client_view(c).shard);
 
-    if (claim->holder == NULL)
+    if (claim->owner == NULL)
         return claim->is_replaced;
     account_lock_write(&ids->lock);
     if (claim->stamp != 0)
         table_remove(&ids->claims, hash_of(claim), claim);
-    claim->holder = NULL;
+    claim->owner = NULL;
     if (claim->closer != NULL)
         claim->closer->closed = NULL;
     claim->closer = NULL;

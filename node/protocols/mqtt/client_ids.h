@@ -40,21 +40,21 @@ void client_ids_init(void *state, const struct lock_callbacks *locks);
 void client_ids_fini(void *state);
 void client_ids_link_opened(struct link *link);
 
-/* Begins as zeros. Only client_ids.c changes the fields, except that the holder sets <alarm>, under the lock. */
+/* Begins as zeros. Only client_ids.c changes the fields, except that the owner sets <will_timer>, under the lock. */
 struct client_id_claim {
     uint8_t key[CLIENT_ID_KEY_BYTES];
     uint64_t stamp;                /* 0: it is not in the table */
     uint64_t user;                 /* a hash of the user's origin and name */
     bool is_replaced;              /* a newer connection of the same user has taken the id */
-    struct client *holder;         /* NULL: it was never made, or has been released */
+    struct client *owner;          /* NULL: it was never made, or has been released */
     struct client_id_task *closer; /* the task that is on its way to close the owner, or NULL */
     /* The timer of the will, if the owner has disconnected and its will is delayed. Otherwise NULL. When another
      * connection takes the id, we fire this timer instead of closing the owner. */
-    struct timer *alarm;
+    struct timer *will_timer;
 };
 
 /* Gives <id>, which may be any bytes, to a client that has just logged in. Call it once, while no batch is pending. The
- * previous holder closes with STATUS_DUPLICATE_CLIENT_ID: at once on this shard, and soon elsewhere. Returns false,
+ * previous owner closes with STATUS_DUPLICATE_CLIENT_ID: at once on this shard, and soon elsewhere. Returns false,
  * without a change, if memory runs out.
  *
  * <age_ns> is how long the CONNECT may have lain unread while the node hung. The claim is backdated by that much. The

@@ -118,9 +118,9 @@ uint64_t mqtt_input_age_ns(struct shard *shard);
 
 /* The state of the module. */
 struct mqtt_node {
-    struct client_ids ids;  /* first; its lock also guards <held> */
-    struct mqtt_will *held; /* the wills that wait, on all shards */
-    _Atomic size_t held_bytes;
+    struct client_ids ids;           /* first; its lock also guards <delayed_wills> */
+    struct mqtt_will *delayed_wills; /* the wills that wait, on all shards */
+    _Atomic size_t delayed_bytes;
     /* The part of <delayed_bytes> that each user has, indexed by a hash of the account and the user. */
     _Atomic size_t share_bytes[MQTT_WILL_SHARES];
     /* Until then, monitoring reports that a will was published early for lack of memory. */

@@ -32,8 +32,8 @@
 #define PULSE_NS CLOCK_NS_A_SECOND
 /* How often a delayed will checks whether the node is shutting down. */
 #define LOOK_NS CLOCK_NS_A_SECOND
-#define HELD_BYTES_MAX ((size_t)64 << 20)
-#define HELD_CLIENT_BYTES 1024 /* the estimated memory of a lingering client */
+#define DELAYED_BYTES_MAX ((size_t)64 << 20)
+#define LINGERING_CLIENT_BYTES 1024 /* the estimated memory of a lingering client */
 #define PROBLEM_NS (60 * CLOCK_NS_A_SECOND)
 
 struct mqtt_will {
@@ -186,8 +186,8 @@ static bool keep_waiting(struct mqtt_client *m)
         due_ns = min_of(due_ns, view.release_by_ns);
     due_ns = min_of(due_ns, session_view(m->client).expires_ns);
     return due_ns > view.now_ns && !node_of(shard)->is_stopping &&
-           (m->claim.holder == NULL ? will->is_retained
-                                    : client_ids_is_newest(m->client, &m->claim)) &&
+           (m->claim.owner == NULL ? will->is_retained
+                                   : client_ids_is_newest(m->client, &m->claim)) &&
            timers_set(view.timers, &will->deadline.timer, min_of(due_ns, view.now_ns + LOOK_NS));
 }
 
@@ -243,8 +243,8 @@ static void end_wait(struct mqtt_will *will, bool publishes)
     LIST_REMOVE(will);
     account_lock_write_end(&node->ids.lock);
     timers_cancel(shard_view(shard).timers, &will->deadline.timer);
-    *share_of(client_state(c)) -= will_bytes(will) + HELD_CLIENT_BYTES;
-    node->held_bytes -= will_bytes(will) + HELD_CLIENT_BYTES;
+    *share_of(client_state(c)) -= will_bytes(will) + LINGERING_CLIENT_BYTES;
+    node->delayed_bytes -= will_bytes(will) + LINGERING_CLIENT_BYTES;
     /* Closing the connection has refunded all its charges, but mqtt_drop_will() refunds the will again. */
     client_charge(c, (int64_t)will_bytes(will));
     if (!publishes)
@@ -267,7 +267,7 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
     struct mqtt_node *node = node_of(shard);
     struct mqtt_will *will = m->will;
 
-    if (will->delay_s > 0 && node->held_bytes + *share_of(m) >= HELD_BYTES_MAX) {
+    if (will->delay_s > 0 && node->delayed_bytes + *share_of(m) >= DELAYED_BYTES_MAX) {
         log_ratelimited(LOG_WARN, "mqtt.will_not_delayed",
                         "account=\"%s\" name=\"%.100s\" reason=\"too many wills wait\"",
                         account_view(client_view(m->client).account).name,
@@ -279,11 +279,11 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
     if (!keep_waiting(m))
         return false;
     account_lock_write(&node->ids.lock);
-    LIST_ADD(&node->held, will);
-    m->claim.alarm = &will->deadline.timer;
+    LIST_ADD(&node->delayed_wills, will);
+    m->claim.will_timer = &will->deadline.timer;
     account_lock_write_end(&node->ids.lock);
-    *share_of(m) += will_bytes(will) + HELD_CLIENT_BYTES;
-    node->held_bytes += will_bytes(will) + HELD_CLIENT_BYTES;
+    *share_of(m) += will_bytes(will) + LINGERING_CLIENT_BYTES;
+    node->delayed_bytes += will_bytes(will) + LINGERING_CLIENT_BYTES;
     client_linger(m->client);
     return true;
 }
@@ -333,8 +333,8 @@ bool mqtt_wills_drain(struct shard *home, enum drain_stage stage)
 void mqtt_wills_stop(struct shard *home)
 {
     node_of(home)->is_stopping = true;
-    while (node_of(home)->held != NULL)
-        end_wait(node_of(home)->held, false);
+    while (node_of(home)->delayed_wills != NULL)
+        end_wait(node_of(home)->delayed_wills, false);
 }
 
 const char *mqtt_wills_problem(const struct shard *home)
