@@ -1,7 +1,10 @@
 /* http_client: the state of one HTTP connection, which has one request at a time.
  *
- *     HEAD --> LOGIN --> BEGIN --> BODY --> REPLY --> HEAD      only POST /request waits in REPLY
- *                              --> a stream, without an exchange; any phase can lead to OVER
+ *     HEAD --> LOGIN --> BEGIN --> BODY --> REPLY --> HEAD
+ *                              --> a stream, which needs no exchange any more
+ *
+ * BEGIN opens the stream, or the inbox of a request. In REPLY, the node waits for the reply of POST /request, or until
+ * work queues and other nodes have confirmed the messages. Any phase can lead to OVER, which closes the client.
  *
  * Logins     One for each client. Behind a proxy, the next request may be from another person, or ask for a WebSocket.
  *            Then a new client takes the connection: see client_hand_over().
@@ -58,11 +61,11 @@ enum http_stream_format { HTTP_FORMAT_JSON, HTTP_FORMAT_RAW, HTTP_FORMAT_NAMED }
 
 /* The parameters that matter only until a stream has begun. */
 struct http_stream_options {
-    uint64_t last;             /* UINT64_MAX: all */
+    uint64_t last;             /* how many messages of the history to send; UINT64_MAX: all */
     uint64_t lifetime_seconds; /* 0: none */
     uint8_t skips_values;
     bool is_checked;    /* its subjects are permitted, and the node has room for it */
-    uint8_t held_count; /* of its presences, so far */
+    uint8_t held_count; /* the presences that it already holds */
 };
 
 struct http_exchange {
@@ -80,12 +83,12 @@ struct http_exchange {
     enum http_phase phase;
     enum http_action action;
     int status;          /* of the response; 0: not known yet */
-    unsigned waits;      /* for the last response to be written */
+    unsigned waits;      /* how often await_output() has slept */
     uint64_t lines;      /* of the body so far */
     uint64_t timeout_ms; /* for a reply */
     uint64_t due_ns;     /* when the phase ends at the latest */
-    bool has_body;       /* all of it has arrived */
-    bool has_expired;    /* its token */
+    bool has_body;       /* the whole body has arrived */
+    bool has_expired;    /* the client's token has expired */
     bool has_no_responders;
     bool is_last; /* the connection closes after the response */
 };
@@ -98,6 +101,7 @@ struct http_client {
     char *reason;                   /* for the first error of this request or stream; or NULL */
     bool is_reader;                 /* its stream has begun, and has not ended */
     bool is_sse;                    /* server-sent events, and not lines of JSON */
+    /* The request has the parameter "until": the stream ends after the stored messages. */
     bool ends_when_live;
     uint8_t format; /* enum http_stream_format */
 };
@@ -123,7 +127,8 @@ void http_end(struct client *c, enum status why);
 
 bool http_header_mentions(const struct http_request *request, const char *name, const char *word);
 
-/* At an error, both set the status and the reason. The second concerns the messages since its last call. */
+/* At an error, both set the status and the reason of the response. http_fail_if_not_stored() fails with <status> if the
+ * store has refused one of the client's messages since the last call. */
 void http_subscribe(struct http_client *h, unsigned sid, struct subscribing request);
 void http_fail_if_not_stored(struct http_client *h, int status);
 
@@ -145,6 +150,8 @@ void http_open_stream(struct http_client *h, const struct http_request *request)
 /* Ends a stream with the event "closed", behind the messages so far. */
 void http_end_stream(struct http_client *h, const char *reason);
 
+/* http_follow_shard() moves the timer of the parameter "lifetime" to the client's new shard. http_end_lifetime() frees
+ * that timer. */
 void http_follow_shard(struct client *c);
 void http_end_lifetime(struct http_client *h);
 
@@ -180,8 +187,9 @@ void http_fail(struct http_client *h, int status, const char *reason);
 /* Sends the response with x->status. */
 void http_respond(struct http_client *h);
 
-/* Answers the request and closes the client, since the rest of a body may follow. <reason> NULL: the one so far.
- * Returns false. */
+/* Answers the request and closes the client, since an unread body may follow. It also serves for a final response with
+ * a status of success. With a NULL <reason>, the one that is already set is sent. Always returns false, so that a
+ * caller can return its result. */
 bool http_refuse(struct http_client *h, int status, const char *reason);
 
 int http_status_of(enum status why);

@@ -1,3 +1,6 @@
+/* http_module: the option websocket.http, and the tables through which the broker calls this module. It also reports a
+ * problem to monitoring while most requests are refused for their origin or a limit of connections. That usually means
+ * a mistake in the configuration. */
 #include "lib/nats/server_info.h"
 #include "lib/settings/program.h"
 #include "node/protocols/http/http_client.h"
@@ -7,9 +10,10 @@
 
 /* The state of the module. Two shards may overwrite each other's count, which only delays the problem. */
 struct http_node {
-    _Atomic unsigned refusals; /* less the admissions since; at most twice PROBLEM_REFUSALS */
-    _Atomic uint64_t until_ns; /* they are forgotten then */
-    _Atomic bool is_at_limit;  /* the reason for the last one */
+    /* Goes up with each refusal, to at most twice PROBLEM_REFUSALS, and down with each admitted request. */
+    _Atomic unsigned refusals;
+    _Atomic uint64_t until_ns; /* <refusals> counts as 0 from this time on */
+    _Atomic bool is_at_limit;  /* the last refusal was for a limit, not for an origin */
 };
 
 static const struct option option_rows[] = {

@@ -1,3 +1,10 @@
+/* http_publish: reads the body of a POST, and publishes it. The body is either one payload, or, for POST /publish
+ * without a subject, one message in each line:
+ *
+ *     {"subject":"a.b","data":"text"}
+ *
+ * Lines are published as they arrive, so such a body can have any length. http_request.c calls http_read_body(), and
+ * http_stream.c uses http_publish() for presence. http_client.h describes the functions. */
 #include "lib/json/read.h"
 #include "lib/json/scan.h"
 #include "lib/nats/subject.h"
@@ -8,7 +15,7 @@
 
 #define TOO_LARGE "too large; see max_payload, or limits.max_payload in authorization.tokens"
 
-/* Bytes in one line. Decoding more would delay other clients. */
+/* The limit for "headers" in one line, in bytes. Decoding more would delay other clients. */
 #define JSON_HEADERS_MAX ((size_t)64 << 10)
 
 /* --- one message ------------------------------------------------------------------------------ */
@@ -68,7 +75,8 @@ bool http_publish(struct http_client *h)
 
     if (x->subject.has_failed || x->reply.has_failed || x->message.has_failed)
         return http_refuse(h, 503, "out of memory");
-    /* This counts as no loss. Otherwise any page could make the node report a problem. */
+    /* Check the size here, since the broker would count a lost message. Any page could then make the node report a
+     * problem. */
     if (x->message.len > session_view(h->client).payload_max)
         return refuse_message(h, 413);
     room = client_reserve_subject(h->client, &e, x->subject.len);
@@ -92,7 +100,8 @@ bool http_publish(struct http_client *h)
 
 /* --- lines of JSON ---------------------------------------------------------------------------- */
 
-/* Decodes a JSON string. The text is valid until the next call with <holder>. A tree of other values could be huge. */
+/* Decodes a JSON string into *text, which points into *holder. The previous *holder is freed. Other JSON values are
+ * refused without parsing, since their tree could take a lot of memory. */
 static bool read_string(struct bytes json, json_t **holder, struct bytes *text)
 {
     json_decref(*holder);
@@ -121,7 +130,7 @@ static bool add_json_headers(struct http_exchange *x, struct bytes object)
     return is_valid;
 }
 
-/* False if <text> is invalid. */
+/* False if <text> is invalid. A lack of memory only marks <out> as failed, which http_publish() reports. */
 static bool decode_base64(struct bytes text, struct buffer *out)
 {
     unsigned char *room = (unsigned char *)buffer_reserve(out, text.len + 1);

@@ -1,4 +1,7 @@
-/* Functions here that return bool return false if the request cannot go on now: it waits, or was refused. */
+/* http_request: takes each request through the phases in http_client.h. The broker calls http_input(), which repeats
+ * take_step(). This file handles the path, CORS, the login, and the waits before the response.
+ *
+ * The functions of the phases return false if the request cannot go on now: it waits, or was refused. */
 #include "lib/base/random.h"
 #include "lib/nats/subject.h"
 #include "lib/net/http/login.h"
@@ -49,6 +52,7 @@ static bool read_publish(struct http_client *h, const struct http_request *reque
             !http_add_header(h->exchange, bytes_after(header.name, prefix_len), header.value))
             return http_refuse(h, 400, "invalid header");
     }
+    /* Tell a work queue how long the requester will wait, so that it does not start the job after that. */
     if (h->exchange->action == HTTP_REQUESTS &&
         !session_view(h->client).options->no_header_support) {
         char ttl[32];
@@ -87,7 +91,7 @@ static bool open_inbox(struct http_client *h)
     return true;
 }
 
-/* It needs no login, so the connection ends with it. */
+/* Serves /natter.js. That needs no login, and a client without a login must not stay, so the connection closes. */
 static bool send_script(struct http_client *h)
 {
     h->exchange->action = HTTP_GETS_SCRIPT;
@@ -163,6 +167,8 @@ static bool check_origin(struct http_client *h, const struct http_request *reque
     return http_refuse(h, 204, "");
 }
 
+/* True if at most <pending_max> bytes of earlier responses are unwritten. Otherwise the client sleeps, at first only
+ * until the next turn. */
 static bool await_output(struct http_client *h, size_t pending_max)
 {
     if (session_view(h->client).pending_bytes <= pending_max)
@@ -178,7 +184,9 @@ static void add_to_digest(crypto_generichash_state *state, struct bytes text)
         crypto_generichash_update(state, (const unsigned char *)text.data, text.len);
 }
 
-/* The first request logs in. Later ones must be from the same person and address, or they get another client. */
+/* The first request logs in. A proxy may send the requests of different people over one connection. So if the
+ * credentials or the forwarded address change, or the request is a WebSocket upgrade, a new client takes over the
+ * connection, and reads this request again. */
 static bool log_in(struct http_client *h, const struct http_request *request,
                    const struct http_login *login)
 {
@@ -241,7 +249,8 @@ static bool read_head(struct http_client *h, struct bytes *in, size_t head_len)
     struct http_request request;
     enum http_parse_result result = http_parse_head(x->parse, in, &request);
 
-    if (result == HTTP_PARSE_MORE && head_len <= 2 * HTTP_HEAD_BYTES_MAX) /* with empty lines */
+    /* <head_len> includes any empty lines before the request, so those cannot go on for ever. */
+    if (result == HTTP_PARSE_MORE && head_len <= 2 * HTTP_HEAD_BYTES_MAX)
         return false;
     client_begin_operation(h->client);
     x->phase = HTTP_IN_LOGIN;
@@ -348,6 +357,8 @@ static bool await_work_queues(struct http_client *h)
     return true;
 }
 
+/* Waits until the other nodes have the stored messages of this request. 202 replaces 204 if no other node has confirmed
+ * them. */
 static bool await_other_nodes(struct http_client *h)
 {
     char text[EVENT_ID_MAX];
@@ -365,7 +376,8 @@ static bool await_other_nodes(struct http_client *h)
     return true;
 }
 
-/* A reply, or the lack of responders, ends the sleep early. */
+/* Sends the response once its status is known. Until then a request sleeps. A reply, or the lack of responders, wakes
+ * it early: see take_reply() in http_response.c. */
 static bool await_reply(struct http_client *h)
 {
     struct http_exchange *x = h->exchange;
@@ -380,6 +392,7 @@ static bool await_reply(struct http_client *h)
     }
     if ((inbox != NULL && !client_unsubscribe(h->client, inbox)) || !await_other_nodes(h))
         return false;
+    /* This does nothing if the status is already set. */
     http_fail(h, 504, "no reply in time");
     http_respond(h);
     if (x->is_last) /* closing at once would not wait for client_confirm_messages() */
@@ -434,8 +447,10 @@ static void end_exchange(struct http_client *h)
     h->exchange = NULL;
 }
 
-/* A head stays in the input until its login is done, for client_hand_over(). In later phases one byte stays, so that
- * this runs again after each wait. The input of a reader is discarded. */
+/* Returns how many bytes the broker may discard, which can be fewer than were parsed:
+ * - The head stays until the login is done, since a new client must read it after client_hand_over().
+ * - In later phases one byte stays, since the broker only calls this again after a wait if there is input.
+ * x->parsed_len skips these bytes in the next call. The input of a reader is discarded. */
 size_t http_input(struct client *c, struct bytes in)
 {
     struct http_client *h = client_state(c);
@@ -459,7 +474,7 @@ size_t http_input(struct client *c, struct bytes in)
     x->parsed_len = in.len - rest.len - taken;
     if (h->is_reader)
         end_exchange(h);
-    else if (client_goes_on(c)) /* a client that sends byte by byte is never idle */
+    else if (client_goes_on(c)) /* check the deadline: a client that trickles bytes is never idle */
         http_notify(c, NOTICE_IDLE, bytes_of("", 0));
     return h->exchange == NULL ? in.len : taken;
 }

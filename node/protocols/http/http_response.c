@@ -1,3 +1,9 @@
+/* http_response: all that the node sends to an HTTP client: responses, the events of a stream, and errors. The broker
+ * renders messages through http_format, and reports other events through http_notify() and http_send_error(). A message
+ * looks like this:
+ *
+ *     data: {"subject":"a.b","data":"text"}      as a server-sent event, followed by an empty line
+ *     {"subject":"a.b","data":"text"}            as a line of JSON */
 #include "lib/base/random.h"
 #include "lib/json/put.h"
 #include "lib/net/http/render.h"
@@ -6,12 +12,16 @@
 #include <sodium.h>
 #include <stdlib.h>
 
-#define RETRY_MS_MIN 250 /* EventSource waits between this and the sum before it reconnects */
+/* EventSource waits this long before it reconnects, plus a random part of the spread, so that readers do not all return
+ * at once. */
+#define RETRY_MS_MIN 250
 #define RETRY_MS_SPREAD 2000
 #define RETRY_SOON "retry: 100\n"          /* if the node itself spreads the reconnects */
 #define REPLY_FIELDS_MAX ((size_t)8 << 10) /* bytes; further headers of a reply are left out */
 
-/* A variant has these flags besides its enum http_stream_format. Above them is the cid for an inbox. */
+/* The broker renders a message once for all subscriptions with the same variant. Ours is an enum http_stream_format
+ * plus these flags. An inbox adds cid * VARIANT_CID, which makes it unique, so that write_message() runs for each
+ * requester. */
 enum { VARIANT_SSE = 4, VARIANT_ONLY_STORED = 8, VARIANT_INBOX = 16, VARIANT_CID = 32 };
 
 bool http_put_header(struct buffer *out, const char *prefix, struct bytes name, struct bytes value)
@@ -57,7 +67,7 @@ static void put_head(struct http_exchange *x, struct http_head head, struct buff
 {
     char *fields;
 
-    if (head.status == 401) { /* browsers would remember Basic */
+    if (head.status == 401) { /* never offer Basic: browsers would remember the password */
         head.authenticate = x->has_expired ? BEARER_EXPIRED : "Bearer";
         buffer_put_str(&x->fields, "Access-Control-Expose-Headers: WWW-Authenticate\r\n");
     }
@@ -119,7 +129,9 @@ void http_respond(struct http_client *h)
     send_text(h, &out);
 }
 
-/* The prefix keeps a responder from setting cookies, the content type or anything else that a browser acts on. */
+/* Turns a reply into the response. Its headers get the prefix HTTP_MESSAGE_HEADER, so a responder cannot set cookies,
+ * the content type or anything else that a browser acts on. An empty reply with the status 503 comes from a work queue
+ * that has lost the job, or from another server that has no responders. */
 static void take_reply(struct http_client *h, const struct outgoing *m)
 {
     struct http_exchange *x = h->exchange;
@@ -190,7 +202,7 @@ static void end_event(bool is_sse, struct bytes id, struct buffer *out)
     buffer_put_str(out, is_sse ? "}\n\n" : "}\n");
 }
 
-/* <reason> may be empty. Each event has data, since libraries differ in what they do with others. */
+/* <reason> may be empty. Even then the event has data, since libraries differ in how they treat events without any. */
 static void send_event(struct http_client *h, const char *name, struct bytes id, const char *reason)
 {
     struct buffer out = {.max = SIZE_MAX / 2};
@@ -235,7 +247,8 @@ static void put_content(struct outgoing m, struct buffer *out)
     json_put_text_if(out, "reply", m.reply);
 }
 
-/* Whether a page would take an event with this name for one of the node, or of EventSource. */
+/* With format=named, the subject is the event's name. Returns true for a subject that must not be used so, because a
+ * page would mistake it for an event of the node or of EventSource. */
 static bool is_reserved_name(struct bytes name)
 {
     struct bytes rest = bytes_of_str("live reset gap id deleted closed open error");
@@ -247,7 +260,8 @@ static bool is_reserved_name(struct bytes name)
     return !bytes_is_word(name);
 }
 
-/* CR, LF and both together end a line of an event (HTML, 9.2.5). Each line gets the prefix, so none can be a field. */
+/* Writes the payload itself as the event's data. CR, LF and CR LF all end a line (HTML, 9.2.5). Each line gets the
+ * prefix "data: ", so a payload cannot inject fields such as "event:". */
 static void put_raw(const struct outgoing *m, struct buffer *out)
 {
     struct bytes rest = m->payload;
@@ -269,7 +283,9 @@ static void put_raw(const struct outgoing *m, struct buffer *out)
     buffer_put_str(out, "\n");
 }
 
-/* An empty message in a history may be a part of a text, unless it has removed that history. */
+/* Whether the message reports that a last value was deleted; *reason then says why. An empty message in a history (it
+ * has an id) is ordinary data, such as an empty piece of a streamed text, unless its rollup header has removed that
+ * history. */
 static bool find_deletion(const struct outgoing *m, struct bytes *reason)
 {
     struct bytes headers = m->headers;
@@ -311,7 +327,8 @@ static void write_message(const struct subscription *sub, const struct outgoing 
     end_event(is_sse, m->id, out);
 }
 
-/* An event can have seven times the size of its payload, so a stream gets one copy for all its subscriptions. */
+/* If subscriptions of a stream overlap, only the one with the lowest rank gets a message. An event can have seven times
+ * the size of its payload, so more copies would be costly. */
 static uint32_t rank_of(const struct subscription *sub)
 {
     uint64_t number = 0;
@@ -337,7 +354,7 @@ const struct message_format http_format = {
 
 static void notify_reader(struct http_client *h, enum notice notice, struct bytes id)
 {
-    if (notice == NOTICE_IDLE) { /* JSON may begin with blanks */
+    if (notice == NOTICE_IDLE) { /* a keep-alive: an SSE comment, or a blank before JSON */
         client_send(h->client, bytes_of_str(h->is_sse ? ":\n" : " "));
     } else if (notice == NOTICE_MOVE) {
         if (!h->ends_when_live)
@@ -389,7 +406,8 @@ int http_status_of(enum status why)
     return why < sizeof statuses / sizeof statuses[0] && statuses[why] != 0 ? statuses[why] : 503;
 }
 
-/* Answers the open request, or ends the stream. EventSource gives up for good after any status but 200. */
+/* Answers the open request, or ends the stream. EventSource gives up for good after any status but 200. So for a
+ * temporary refusal (429, 503) it gets a stream with only the event "closed", and tries again. */
 static void send_last(struct http_client *h, int status)
 {
     struct http_exchange *x = h->exchange;
@@ -419,7 +437,9 @@ bool http_refuse(struct http_client *h, int status, const char *reason)
     return false;
 }
 
-/* A reply that has arrived is still sent. A request without one may have run, which 503 would deny. */
+/* The broker closes the client. A reply that has already arrived is still sent. If the message is published but its
+ * result is unknown, the status is 504. A 503 would tell the caller that nothing has run, and that it is safe to
+ * retry. */
 void http_send_error(struct client *c, enum status why)
 {
     struct http_client *h = client_state(c);

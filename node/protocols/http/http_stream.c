@@ -1,5 +1,8 @@
-/* GET /subscribe: its parameters, its presence and subscriptions, and its lifetime. docs/reference/http.md has the
- * rules. Functions that return bool return false if the request cannot go on now: it waits, or was refused. */
+/* http_stream: opens the stream of GET /subscribe. http_request.c calls http_read_stream() before the login, which only
+ * checks the parameters, and http_open_stream() after it. That publishes the presence, subscribes, and starts the timer
+ * of the parameter "lifetime". http_response.c writes the events, and docs/reference/http.md describes the parameters.
+ *
+ * Unless their comment or name says otherwise, functions return false if the request waits, or was refused. */
 #include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "lib/settings/program.h"
@@ -87,6 +90,7 @@ static bool take_parameter(struct bytes *query, const char *name, char text[HTTP
     return false;
 }
 
+/* Refuses a parameter that looks like a misspelling of one of <names>. Other unknown parameters are ignored. */
 bool http_check_spelling(struct http_client *h, struct bytes query, const char *const *names)
 {
     char text[100];
@@ -170,7 +174,8 @@ static bool read_subjects(struct http_client *h, const struct http_request *requ
         return http_refuse(h, 400, "a stream can have presence at most 100 times");
     if (values > 1 && values != presences)
         return http_refuse(h, 400, "give presence_value once, or once for each presence");
-    /* Otherwise a link or an image could publish in the name of the person who sees it. */
+    /* A browser also sends cookies for <img src="/subscribe?presence=...">, which would publish in the name of whoever
+     * sees the image. A link or an image cannot set the Accept header. */
     if (presences > 0 && !h->is_sse && http_request_header(request, "Cookie", &cookie) &&
         !http_header_mentions(request, "Accept", "application/x-ndjson"))
         return http_refuse(h, 403, "with cookies, presence needs an Accept header for a stream");
@@ -208,7 +213,8 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
-/* A stream that follows another one finds its value in place, and tells nobody again. */
+/* Holds one presence, and publishes it if necessary. If a page reconnects, the value of its previous stream is still
+ * there, and subscribers are not told again. */
 static bool hold_presence(struct http_client *h, const char *subject, const char *value)
 {
     struct http_exchange *x = h->exchange;
@@ -224,7 +230,8 @@ static bool hold_presence(struct http_client *h, const char *subject, const char
     return x->status == 0 || http_refuse(h, x->status, NULL);
 }
 
-/* After a wait, it goes on where it was. */
+/* Holds all presences of the query. A single presence_value applies to all of them. After a wait, <held_count> skips
+ * those that are done. */
 static bool hold_presences(struct http_client *h, struct bytes query)
 {
     struct http_stream_options *o = &h->exchange->stream;
@@ -245,6 +252,8 @@ static bool hold_presences(struct http_client *h, struct bytes query)
     return true;
 }
 
+/* Tells the store where the reader's history begins and ends. An undecodable id becomes "-", which is no valid id, so
+ * that it is not mistaken for a first connection. */
 static void begin_reader(struct http_client *h, const struct http_request *request)
 {
     char text[HTTP_WORD_SIZE];
@@ -288,7 +297,8 @@ static bool subscribe_all(struct http_client *h, const struct http_request *requ
     return h->exchange->phase != HTTP_IS_OVER;
 }
 
-/* A stream that will be refused must not announce its person. The first presence is checked when it is published. */
+/* Checks the subscriptions and presences before any presence is published. Otherwise a person could appear online
+ * although the stream is refused. The first presence needs no check here, since publishing it is that check. */
 static bool check_before_presence(struct http_client *h, const struct http_request *request)
 {
     const struct permissions *p = client_view(h->client).permissions;

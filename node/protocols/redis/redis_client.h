@@ -42,7 +42,8 @@ struct redis_pubsub;
 struct redis_subscribing;
 struct redis_transaction;
 
-/* At most one of them at a time: MULTI refuses the other two, and they let the client wait. */
+/* A client has at most one unfinished command. A transaction refuses the other two kinds, and during those the client's
+ * input is not read. */
 enum redis_unfinished { REDIS_NOTHING, REDIS_TRANSACTION, REDIS_SUBSCRIBING, REDIS_PUBSUB };
 
 struct redis_client {
@@ -70,7 +71,8 @@ typedef bool redis_handler(struct redis_client *r, struct resp_command *command,
 /* Sends <out> now, and empties it. Closes the client if <out> has failed. */
 void redis_send(struct redis_client *r, struct buffer *out);
 
-/* Replaces *charge, the memory of an unfinished command, which begins as 0. Set it to 0 in the end. */
+/* Tells the broker that an unfinished command now uses <bytes> of memory. *charge remembers the previous amount, and
+ * begins as 0. Call it with 0 bytes when the command ends. */
 void redis_set_charge(struct redis_client *r, uint64_t *charge, uint64_t bytes);
 
 /* --- redis_session.c -------------------------------------------------------------------------- */
@@ -85,8 +87,8 @@ void redis_end(struct client *c, enum status why);
 
 redis_handler redis_auth, redis_hello;
 
-/* Call it before any other command of a client that is not logged in. It keeps the user that it has without
- * credentials, or logs in by its certificate. It may still not be admitted. Returns false as a redis_handler does. */
+/* Logs in a client that sends an ordinary command without AUTH: as the user for clients without credentials, or by its
+ * certificate. Returns false if the client waits or closes. True does not mean success, so check is_admitted. */
 bool redis_login_by_default(struct redis_client *r);
 
 /* The send_error() of struct protocol. */
@@ -104,7 +106,8 @@ void redis_set_name(struct redis_client *r, enum client_label label, struct byte
 
 #define REDIS_VERSION "7.2.0" /* clients choose their commands by it */
 
-/* Records a command that natter lacks, whose error is in <out>. If that closes the client, it gets another error. */
+/* Records for monitoring that the client has used a command that natter lacks. <out> already has the error. If
+ * refuse_unsupported closes the client, <out> is emptied, since redis_send_error() has answered instead. */
 void redis_note_command(struct redis_client *r, struct bytes name, struct buffer *out);
 
 /* Checks a name for a client. Returns false after an error. */

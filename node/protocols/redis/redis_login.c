@@ -18,7 +18,8 @@ void redis_send_error(struct client *c, enum status st)
 {
     const struct redis_client *r = client_state(c);
 
-    /* A client would take any other text for the answer to its next command. */
+    /* Redis has no unsolicited errors: a client takes any text for the answer to its next command. So for other reasons
+     * than these, the connection closes without a text. */
     if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL || st == STATUS_NODE_FULL)
         client_send(c, bytes_of_str("-ERR max number of clients reached\r\n"));
     else if (st == STATUS_UNSUPPORTED)

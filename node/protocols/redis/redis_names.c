@@ -4,6 +4,7 @@
 
 /* --- channels and subjects -------------------------------------------------------------------- */
 
+/* Swaps the separator and the dot. With ':', the channel "a:b.c" is the subject "a.b:c", and the reverse. */
 static char exchange(char c, char separator)
 {
     return (char)(c == separator ? '.' : c == '.' ? separator : c);
@@ -15,8 +16,9 @@ static bool needs_escape(char c, bool is_alone)
     return (unsigned char)c <= ' ' || c == 0x7f || (is_alone && (c == '*' || c == '>'));
 }
 
-/* Whether <text> begins with an escape that no byte of a channel leads to, such as the "~2E" in the name of a person.
- * It stays as it is. Any other '~' is doubled: "~7E" would turn the name of one person into that of another. */
+/* Whether <text> begins with an escape that this file never writes. For example, the user "a.b" of a token appears in
+ * subjects as "a~2Eb". Such an escape passes unchanged, so Redis clients can use the same name. Any other '~' is
+ * doubled. Escaping it as "~7E" instead would turn the name of one user into that of another. */
 static bool begins_with_foreign_escape(struct bytes text)
 {
     int byte = subject_read_escape(text);
@@ -45,7 +47,8 @@ bool redis_channel_is_subject(struct bytes channel, char separator)
     return !begins_token;
 }
 
-/* redis_pattern_to_subject() lets <channel> lie at the end of <out>: this writes at most 3 bytes for each one read. */
+/* <channel> may lie at the end of <out>, as in redis_pattern_to_subject(). This writes at most 3 bytes for each byte
+ * that it reads, so it never overwrites unread input. */
 struct bytes redis_channel_to_subject(struct bytes channel, char separator, char *out)
 {
     size_t len = 0;

@@ -4,6 +4,11 @@
  * docs/reference/redis.md has the rules. <separator> is '.', or the character that takes its place in channels,
  * such as ':'.
  *
+ * With the separator '.':
+ *
+ *     channel   "a.b"   "a b"     "a.*"     "a..b"    "50~"
+ *     subject   "a.b"   "a~20b"   "a.~2A"   "a.~.b"   "50~~"
+ *
  * Threads    Any. Allocates nothing. */
 #ifndef NATTER_NODE_PROTOCOLS_REDIS_REDIS_NAMES_H
 #define NATTER_NODE_PROTOCOLS_REDIS_REDIS_NAMES_H

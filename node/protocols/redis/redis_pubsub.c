@@ -4,8 +4,9 @@
  * SHARDCHANNELS and NUMPAT search the subscriptions of the account on this node, in steps (step.h). The client is
  * waiting meanwhile, so its answers keep their order. It still receives messages.
  *
- * The first two also list the subjects that other nodes have announced. These do not say which protocol a subscriber
- * speaks, or which pattern of Redis a wildcard stands for.
+ * CHANNELS and SHARDCHANNELS also list the subjects in which other nodes have interest. That may include NATS
+ * subscribers, since interest does not name a protocol. NUMPAT cannot count the patterns of other nodes, since many
+ * patterns share one wildcard subject.
  *
  * A client learns nothing about a subject to which it may neither publish nor subscribe.
  *
@@ -35,7 +36,8 @@ struct subcommand {
 /* An unfinished command. */
 struct redis_pubsub {
     struct subscriber_search search; /* first */
-    const struct user *user;         /* of the client, in the current part */
+    /* The client's; it is set again in each step, since a reload can replace it. */
+    const struct user *user;
     const struct subcommand *subcommand;
     struct resp_command arguments; /* their text follows */
     struct buffer out;             /* the elements of the answer so far */
@@ -75,6 +77,8 @@ static void on_counted(struct client *c, const struct count_question *question, 
     client_sleep(c, 0);
 }
 
+/* Appends the count of the previous channel, and begins to count the next. A question without an answer counts as one
+ * subscriber. Returns false after the last channel. */
 static bool count_next(struct redis_client *r)
 {
     struct redis_pubsub *s = r->pubsub;
@@ -173,7 +177,8 @@ static bool look_at(struct subscriber_search *search, const struct subscription 
     if (view.sid.data[0] != s->subcommand->kind)
         return true;
     note_if_matching(s, view.pattern, bytes_after(view.sid, 1));
-    /* A subject has only one channel, but many patterns. */
+    /* Whether to visit this subject's other subscriptions. They all have the same channel, but may have different
+     * patterns. */
     return s->subcommand->kind == REDIS_SID_PATTERN && !is_full(s);
 }
 

@@ -1,6 +1,7 @@
 /* redis_session: reads the commands of a Redis client, checks them, and runs them.
  *
- * docs/reference/redis.md lists the commands and the texts of errors.
+ * The broker calls redis_input() with the bytes that it has read. docs/reference/redis.md lists the commands and the
+ * texts of errors.
  *
  * Threads    The client's shard. */
 #include "node/protocols/redis/redis_client.h"
@@ -15,13 +16,17 @@
 #define TRANSACTION_BYTES_MAX (8u << 20)
 #define TRANSACTION_COMMANDS_MAX 65536
 
-/* The commands after MULTI stay in the client's input, where they count as an unfinished message. EXEC reads them a
- * second time. Their answers gather, since no message may stand between them. The input is consumed only at the end,
- * because the runtime would copy its rest in each pause. */
+/* A transaction is parsed twice. After MULTI, each command is only checked and answered with QUEUED. It is not copied,
+ * but stays in the client's input, where the broker's limits for unfinished messages apply. EXEC rewinds the input, and
+ * the commands run until the same EXEC is read again.
+ *
+ * The answers are collected in <answers>, since they form one array that no message may interrupt. The input is
+ * consumed only at the end. Otherwise the runtime would copy the rest of it whenever the client pauses. */
 struct redis_transaction {
-    size_t kept_bytes; /* of the input, before the next command */
+    size_t kept_bytes; /* the bytes from the end of MULTI to the next command to parse */
     uint32_t count;    /* of commands */
-    bool is_spoiled;   /* EXEC fails, so nothing is kept */
+    bool is_spoiled;   /* a command was refused, so EXEC will fail and no input is kept */
+    /* This is the second pass. */
     bool is_running;
     struct buffer answers;
     uint64_t charge; /* for <answers> */
@@ -29,8 +34,9 @@ struct redis_transaction {
 
 /* One call of redis_input(). */
 struct input {
-    struct bytes rest;           /* behind the commands that a transaction keeps */
-    struct session_view session; /* these two: as after the last command */
+    struct bytes rest; /* behind the commands that a transaction keeps */
+    /* Update_session() refreshes this and the next two fields after each command but PUBLISH. */
+    struct session_view session;
     struct resp_limits limits;
     char separator;
     struct buffer out;
@@ -184,6 +190,7 @@ static bool on_reset(struct redis_client *r, struct resp_command *command, struc
     return true;
 }
 
+/* In RESP2, messages look like answers, so a client with subscriptions may use only a few commands. */
 static bool is_in_subscribed_state(const struct redis_client *r)
 {
     return !r->is_resp3 && session_view(r->client).subscription_count > 0;
@@ -255,7 +262,8 @@ static const struct command_row *find_command(struct bytes name)
     return NULL;
 }
 
-/* Libraries send COMMAND and SENTINEL to learn the kind of server, and expect the error. */
+/* Answers an unknown command. COMMAND and SENTINEL are not reported as unsupported: libraries send them to learn the
+ * kind of server, and expect the error. */
 static void refuse_unknown(struct redis_client *r, struct bytes name, struct buffer *out)
 {
     struct client_view client = client_view(r->client);
@@ -406,19 +414,22 @@ static bool read_command(struct redis_client *r, struct input *in)
     } else if (result != RESP_MORE && !run_command(r, in, &command, result == RESP_TOO_LARGE)) {
         in->rest = bytes_of(command.begin, (size_t)(end - command.begin));
     }
+    /* The command may have begun or ended a transaction. In the second pass, count what has run. If EXEC has just begun
+     * that pass, rewind to the first command. In the first pass, limit the size. */
     t = transaction_of(r);
     if (t != NULL && was_running)
         t->kept_bytes += (size_t)(in->rest.data - begin);
     else if (t != NULL && t->is_running)
         in->rest = bytes_of(in->rest.data - t->kept_bytes, in->rest.len + t->kept_bytes);
-    else if (t != NULL) /* by empty lines, for example */
+    else if (t != NULL) /* empty lines never reach check_command() */
         t->is_spoiled |= t->kept_bytes > TRANSACTION_BYTES_MAX;
     if (t != NULL && !was_running && (t->is_running || t->is_spoiled))
         t->kept_bytes = 0;
     return result != RESP_MORE;
 }
 
-/* Handles the next command if it is an ordinary PUBLISH that passes check_command(). It halves the cost. */
+/* The fast path: handles the next command if it is an ordinary PUBLISH that check_command() would accept. It costs half
+ * as much as read_command(). */
 static bool read_usual_publish(struct redis_client *r, struct input *in)
 {
     struct resp_publish message;
@@ -448,7 +459,7 @@ size_t redis_input(struct client *c, struct bytes bytes)
     return bytes.len - in.rest.len - kept_bytes(r);
 }
 
-/* The end of a transaction is unknown. */
+/* Returns how many bytes the broker should collect before the next input. In a transaction that is unknown. */
 size_t redis_need(const struct client *c, struct bytes rest)
 {
     const struct redis_client *r = client_state(c);

@@ -17,10 +17,18 @@
 
 /* --- messages --------------------------------------------------------------------------------- */
 
-#define FILTER_STEPS_A_BYTE 8 /* that each pattern may take, whatever a few others have taken */
+/* The steps that a pattern may always take for each byte of pattern and subject, until all patterns together have taken
+ * FILTER_STEPS_OF_MANY. */
+#define FILTER_STEPS_A_BYTE 8
 #define FILTER_STEPS_OF_MANY (8 * FILTER_STEPS_MAX)
-#define FILTER_STEPS_A_LATE_PATTERN 512 /* after that, however long the subject is */
+#define FILTER_STEPS_A_LATE_PATTERN 512 /* from then on, whatever the lengths */
 
+/* Decides whether a subscription gets a subject. The pattern "news.s*" subscribes to "news.>", so "news.weather" must
+ * be filtered out here.
+ *
+ * Matching a glob can take quadratic time, so the work is limited. *steps counts the comparisons of all patterns for
+ * this subject, which share FILTER_STEPS_MAX. Beyond that, each still gets a small budget of its own, so that one
+ * costly pattern does not starve ordinary ones. A pattern that exceeds its budget is FILTER_UNDECIDED. */
 static enum filter_result filter(const struct options *options, const struct subscription *sub,
                                  struct bytes subject, uint64_t *steps)
 {
@@ -58,6 +66,8 @@ static char *put_string(char *at, struct bytes text)
     return mempcpy(at + text.len, "\r\n$", 3);
 }
 
+/* Writes a message up to the '$' before its payload. The broker appends "<size>CRLF<payload>CRLF", which is the same in
+ * NATS and in Redis. For a pattern, the channel is decoded behind room for its length, and then moved into place. */
 static size_t write_prefix(const struct subscription *sub, struct bytes subject, char *out)
 {
     struct subscription_view view = subscription_view(sub);
@@ -97,7 +107,7 @@ struct redis_subscribing {
     uint32_t count;       /* of <sids>; 0: it ends all subscriptions of its kind */
     uint32_t checked;     /* sids so far */
     uint32_t at;          /* the next sid; without any, a place in the client's table */
-    bool has_found;       /* since that place was 0 */
+    bool has_found;       /* the current walk of that table has ended a subscription */
     bool has_ended_any;   /* since the command began */
     struct table added;   /* those of the checked <sids> that are new */
     struct buffer buffer; /* for one subject or confirmation */
@@ -191,8 +201,8 @@ static void write_confirmation(struct redis_client *r, struct bytes name, uint32
         redis_put_confirmation(&s->buffer, r->is_resp3, s->action->name, name, count - ending);
 }
 
-/* Closes the client after an error, since other names may be confirmed already. A reload between two steps can cause
- * one. */
+/* Subscribes to a name that check_name() has accepted. That can still fail, for example after a reload between two
+ * steps. The client is then closed, because earlier names are confirmed, and it is too late to refuse the command. */
 static void add_name(struct redis_client *r, struct bytes sid)
 {
     bool exists = client_find_subscription(r->client, sid) != NULL;
@@ -208,14 +218,16 @@ static void add_name(struct redis_client *r, struct bytes sid)
     redis_send(r, &r->subscribing->buffer);
 }
 
-/* The confirmation follows the messages that wait. False if these need another step: the client is waiting. */
+/* Unsubscribes, and confirms that after the subscription's queued messages. Returns false if sending those needs
+ * another step: the client then waits, and the call must be repeated. */
 static bool remove_name(struct redis_client *r, struct bytes sid)
 {
     struct client *c = r->client;
     struct subscription *sub = client_find_subscription(c, sid);
     bool is_shard_channel = sid.data[0] == REDIS_SID_SHARD_CHANNEL;
 
-    write_confirmation(r, bytes_after(sid, 1), sub != NULL); /* <sid> may be a part of <sub> */
+    /* Write it first: <sid> may point into <sub>, which is about to be freed. */
+    write_confirmation(r, bytes_after(sid, 1), sub != NULL);
     if (sub != NULL) {
         if (!client_unsubscribe(c, sub))
             return false;

@@ -85,7 +85,8 @@ static enum resp_result broken(struct resp_command *command, const char *reason)
     return RESP_BROKEN;
 }
 
-/* Like read_array(), it leaves the name among the arguments, and returns RESP_COMMAND also for an empty one. */
+/* Reads a command that is a line of words. Like read_array(), it leaves the command's name among the arguments, and
+ * also returns RESP_COMMAND for an empty command. resp_next() deals with both. */
 static enum resp_result read_inline(struct resp_parser *parser, const struct resp_limits *limits,
                                     struct bytes *in, struct resp_command *command)
 {

@@ -46,7 +46,7 @@ struct resp_command {
 
 enum resp_result {
     RESP_COMMAND,   /* a command has been removed from *in */
-    RESP_MORE,      /* *in is empty, or holds only the beginning of a command */
+    RESP_MORE,      /* *in is empty, or has only the beginning of a command */
     RESP_TOO_LARGE, /* returned once, as soon as a length is known; later calls skip the rest */
     RESP_BROKEN,    /* send command->error, and close the connection */
     RESP_HTTP       /* "POST" or "Host:", perhaps from a web page: close without an answer */

@@ -21,7 +21,7 @@ struct count_question {
     unsigned shard;
     char kind;
     char account[AUTH_ACCOUNT_NAME_MAX + 1];
-    struct bytes subject; /* it follows <routes> */
+    struct bytes subject; /* its text is stored behind <routes> */
     uint64_t count;       /* so far */
     size_t route_count;
     uint64_t routes[]; /* the cids of those that have yet to answer */
@@ -65,13 +65,15 @@ static void count_here(struct shard *shard, struct account *account, char kind,
     tally->kind = kind;
     tally->count = tally->route_count = 0;
     account_search(account, &tally->search);
+    /* A search that was cut short must not claim that there is no subscriber. */
     tally->count += tally->search.visits == visits_max && tally->count == 0;
     shard_count_work(shard, tally->search.visits);
 }
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
-static char overdue; /* the state of a link that owes an answer */
+/* Only its address is used: as a link's state, it marks a node whose answer is overdue. */
+static char overdue;
 
 static struct redis_node *node_of(const struct shard *shard)
 {
@@ -98,6 +100,7 @@ static void report(struct task *task, struct shard *shard)
     free(q);
 }
 
+/* Sends the question back to the client's shard. Each node that has not answered counts as 1. */
 static void finish(struct count_question *q)
 {
     if (q->back != NULL) {

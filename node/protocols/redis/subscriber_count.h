@@ -8,13 +8,14 @@
  * begins with <kind>. So importers in other accounts do not count. Only nodes that have that port are asked, and only
  * if cluster.permissions let the subject pass.
  *
- * A node counts as 1 if it is silent for SUBSCRIBER_COUNT_NS. From then on it counts as 1 at once, until it answers. It
- * counts as 0 when its route closes.
+ * A node that does not answer within SUBSCRIBER_COUNT_NS counts as one subscriber, since it has announced interest.
+ * Until its answer arrives, later questions count it as 1 without asking. It counts as 0 when its route closes.
  *
  * Ownership  A question belongs to the shard that has it, and is freed after done().
  * Threads    Ask on the client's shard. The other functions are for the home shard.
- * Cost       A visit to each subscription to the subject, on each node. The account pays. While it is throttled, a node
- *            answers after SUBSCRIBER_COUNT_THROTTLED_VISITS, because it cannot pause the route for one account. */
+ * Cost       Each node visits each subscription to the subject, and charges that work to the account. If the account
+ *            is throttled, an asked node stops after SUBSCRIBER_COUNT_THROTTLED_VISITS, and may report too few.
+ *            It cannot wait instead, because the route also carries other accounts. */
 #ifndef NATTER_NODE_PROTOCOLS_REDIS_SUBSCRIBER_COUNT_H
 #define NATTER_NODE_PROTOCOLS_REDIS_SUBSCRIBER_COUNT_H
 
