@@ -12,7 +12,7 @@ struct account_links {
     struct deadline deadline; /* first; see on_links_due() */
     uint64_t pause_ns;        /* doubles each time */
     struct loaded_account *entry;
-    struct table exporters; /* struct loaded_account, each with a hold */
+    struct table exporters; /* struct loaded_account, each with a reference */
     struct table importers;
     struct account_links *next_found; /* see find_exporters() */
     bool is_found;
@@ -77,8 +77,9 @@ static void release_exporter(struct loaded_account *entry, struct loaded_account
     loaded_accounts_unref(exporter);
 }
 
-/* Adds the account <key> to <exporters>, and fetches it. If that fails, its imports stay inactive. Importers take turns
- * at the resolver like networks, so one with many unknown exporters delays the others little. */
+/* Adds the account <key> to the new table <exporters>, and fetches its token. If the old table has it, it is moved from
+ * there. On failure, the imports from that account stay inactive. The importer's hash serves as the network, so an
+ * account with many unknown exporters hardly delays the fetches of others. */
 static void ref_exporter(struct loaded_account *entry, const char *key, struct table *exporters)
 {
     struct loaded_account *exporter =
@@ -90,7 +91,7 @@ static void ref_exporter(struct loaded_account *entry, const char *key, struct t
     if (table_find(exporters, hash, is_entry, exporter) != NULL) {
         loaded_accounts_unref(exporter);
     } else if (table_remove(&entry->links->exporters, hash, exporter)) {
-        loaded_accounts_unref(exporter); /* the earlier hold */
+        loaded_accounts_unref(exporter); /* the reference of the old table */
         if (!table_add(exporters, hash, exporter))
             release_exporter(entry, exporter);
     } else if (take_links(exporter) == NULL ||
@@ -100,7 +101,7 @@ static void ref_exporter(struct loaded_account *entry, const char *key, struct t
     }
 }
 
-/* Holds the exporters that entry->claims names, and releases the others. */
+/* Takes a reference to each exporter that entry->claims names, and releases the others. */
 static void ref_exporters(struct loaded_account *entry)
 {
     size_t count = entry->claims == NULL ? 0 : entry->claims->import_count;
@@ -118,7 +119,8 @@ static void ref_exporters(struct loaded_account *entry)
     drop_links_if_empty(entry);
 }
 
-/* Appends all exporters of the list that begins with <first> to it, and theirs. All links in it have <is_found>. */
+/* Extends the list that begins with <first> by all direct and indirect exporters of its members. <is_found> marks the
+ * members: the caller sets it for the initial ones, and must clear it for all afterwards. */
 static void find_exporters(struct account_links *first)
 {
     for (struct account_links *links = first; links != NULL; links = links->next_found) {
@@ -166,7 +168,8 @@ static bool lacks_exporter(const struct account_links *links)
     return false;
 }
 
-/* Waits at most PAUSE_LAST_NS, because the wall clock may be set meanwhile. */
+/* Sets the timer if there is something to wait for. It fires after the current pause, or earlier if an activation token
+ * begins or ends. Even a distant end is polled like this, because somebody may set the wall clock. */
 static void set_links_deadline(struct account_links *links)
 {
     struct loaded_account *entry = links->entry;
@@ -184,7 +187,9 @@ static void set_links_deadline(struct account_links *links)
         entry->awaited = 0;
 }
 
-/* Ends the wait of logins, links again when an activation token begins or ends, and fetches unknown exporters. */
+/* The timer has three tasks. It lets the first logins go on when the exporters have arrived, or after about
+ * LINKS_WAIT_NS: the pauses double, so their sum is twice the last one. It links the account again when an activation
+ * token begins or ends. And it fetches unknown exporters again, once the pauses have reached a second. */
 static void on_links_due(struct deadline *deadline, uint64_t now_ns)
 {
     struct account_links *links = (struct account_links *)deadline;
@@ -233,7 +238,7 @@ static const struct account_claims *find_claims(void *arg, const char *key)
 
     if (exporter == entry)
         return entry->claims;
-    /* Without a link, nobody would tell the importer of a change. */
+    /* Ignore an exporter that ref_exporter() could not record. Its changes would not reach this importer. */
     return exporter != NULL && entry->links != NULL &&
                    table_find(&entry->links->exporters, hash_of(exporter), is_entry, exporter) !=
                        NULL
@@ -323,11 +328,13 @@ void account_links_sweep(struct shard *home)
         if (is_needed) {
             entry->links->is_found = false;
         } else if (entry->account != NULL && has_imports(entry)) {
-            entry->next_changed = unused; /* it is not changed, because that holds its account */
+            /* <next_changed> is free to use: an account with a pending change is not idle. */
+            entry->next_changed = unused;
             unused = entry;
         }
     }
-    /* Its account may not be freed this time. Without claims, the next login loads it and its exporters again. */
+    /* The broker might not free such an account in this sweep. Dropping its claims ensures that the next login loads it
+     * again, together with its exporters. */
     for (; unused != NULL; unused = unused->next_changed) {
         loaded_accounts_publish(unused, NULL);
         account_claims_unref(unused->claims);

@@ -1,7 +1,8 @@
 /* account_links: which loaded accounts import from which, in operator mode. Internal to this folder.
  *
- * An account with claims holds the entries of all accounts that its imports name, and so loads them. When the exports
- * of one of them change, only its importers are linked again (node/features/operator/claims/linked_account.h).
+ * An account's token names the accounts that it imports from: its exporters. It keeps a reference to the entry of each,
+ * which loads them. Each exporter also knows its importers. When its exports change, only those are linked again
+ * (claims/linked_account.h). loaded_accounts.c calls these functions.
  *
  * Ownership  An entry has links while it has imports or importers.
  * Threads    The home shard's.
@@ -20,12 +21,14 @@ void account_links_note_claims(struct loaded_account *entry, const struct accoun
 /* Fills entry->linked from <claims> and those of its exporters. False when out of memory: see linked_account_init(). */
 bool account_links_make(struct loaded_account *entry, struct account_claims *claims);
 
-/* Call it when account_configure() has set <has_new_streams>. Changes all accounts that import these streams, also
- * through others, and sets <passes_new_streams> in their entries. */
+/* Call it when the account's stream imports have changed (entry->load.has_new_streams). Imports form chains: if C
+ * imports from B, and B from A, then the subscriptions of C also depend on the imports of B. So this marks all direct
+ * and indirect importers of the account's streams as changed, and sets <passes_new_streams> in their entries. */
 void account_links_pass_on_streams(struct loaded_account *entry);
 
-/* For struct authority. Idle accounts keep their exporters only if an account in use imports from them, also through
- * others. The rest is unloaded, so accounts that import from each other are freed, too. */
+/* The broker calls this before it frees idle accounts. It marks the accounts in use and their direct and indirect
+ * exporters as needed. All other accounts with imports lose their claims and release their exporters. Reference counts
+ * alone would never free two accounts that import from each other. */
 void account_links_sweep(struct shard *home);
 
 /* Call the first function for each entry when the node stops, and the second before the entry is freed then. */

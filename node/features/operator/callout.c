@@ -22,10 +22,12 @@ enum stage { SIGNING, PUBLISHED, READING };
 struct callout {
     struct slow_task slow; /* first */
     struct deadline deadline;
-    struct callout *next; /* in its service, unless the thread has it */
+    /* In service->callouts, except while the thread for signatures has the login. */
+    struct callout *next;
     struct callout **back;
     struct service *service;
     const struct operator_state *node;
+    /* The user that the peer has so far, or NULL: see callout_begin(). */
     const struct user *shown;
     uint64_t cid;
     uint64_t number; /* of its request, in its service */
@@ -41,7 +43,7 @@ struct service {
     struct node_subscription inbox; /* first */
     char pattern[INBOX_LEN + 2];    /* "$SYS._INBOX.<random>.*", where the last token is a cid */
     struct callout *callouts;
-    uint32_t count;     /* also of those that the thread has */
+    uint32_t count;     /* all logins, including those on the thread for signatures */
     uint64_t published; /* requests so far */
     uint64_t answered;  /* the number of the request that was answered last */
     uint64_t answered_ns;
@@ -146,7 +148,8 @@ static void put_peer(struct buffer *out, struct peer *p, const struct user *show
     json_put_close(out, '}');
 }
 
-/* The claims are those of nats-server. Nobody has the secret half of "user_nkey". */
+/* Writes the claims of the request, as nats-server does. "user_nkey" is a random number in the form of a public key.
+ * The service must repeat it, which ties the answer to this one login. */
 static void write_claims(struct callout *c, struct peer *p, const struct callout_rules *rules)
 {
     char cluster[SERVER_INFO_NAME_MAX + 1];
@@ -210,8 +213,9 @@ static void send_to_thread(struct callout *c, enum stage stage, void (*work)(str
     LIST_REMOVE(c);
     c->stage = stage;
     c->slow.work = work;
-    c->slow.network =
-        ~(uint64_t)hash_of(c->service->inbox.account); /* not behind the tokens of a storm */
+    /* The service counts as a network of its own, so that a flood of new logins does not delay those that are under
+     * way. */
+    c->slow.network = ~(uint64_t)hash_of(c->service->inbox.account);
     task_work(shard, &c->slow);
 }
 
@@ -261,6 +265,8 @@ static void wait_until(struct callout *c, uint64_t due_ns)
         refuse_callout(c, STATUS_NOT_JUDGED, "out of memory");
 }
 
+/* A login times out, unless the service is merely behind: its last answer was recent, and was for an earlier request.
+ * When thousands of clients reconnect at once, refusing them would only add their retries to that backlog. */
 static void on_callout_due(struct deadline *deadline, uint64_t now_ns)
 {
     struct callout *c = (struct callout *)((char *)deadline - offsetof(struct callout, deadline));
@@ -305,6 +311,8 @@ static void read_answer(struct task *task)
                                     c->node->xkey_secret);
 }
 
+/* Without an operator, the answer completes the login. With one, its user token goes through operator_login.c, because
+ * the account that it names may have to be loaded first. */
 static void admit_answer(struct callout *c, struct peer *p, const struct account_claims *claims)
 {
     struct user_admission at = operator_login_admission(p, NULL, true);
@@ -353,6 +361,7 @@ static bool is_service_in(const void *item, const void *key)
     return ((const struct service *)item)->inbox.account == key;
 }
 
+/* Handles a message to the inbox, whose last token is the peer's cid. Late and repeated answers are ignored. */
 static bool receive_answer(struct node_subscription *inbox, const struct event *e)
 {
     struct service *s = (struct service *)inbox;

@@ -1,9 +1,10 @@
 /* callout: asks a service whether a client or leaf node may log in (auth callout, see docs/guides/auth-callout.md).
  *
- *     signed, on the thread --> published --> the answer is read, on the thread --> login_answer()
+ *     callout_begin() --> sign_request() --> publish_request() --> the service
+ *     login_answer()  <-- admit_answer() <-- read_answer() <-- receive_answer()
  *
- * A login waits for the timeout, and longer while the service still answers earlier requests. Without an answer, it
- * ends with STATUS_NOT_JUDGED.
+ * operator_login.c begins a callout. sign_request() and read_answer() run on the thread for signatures, and both return
+ * to the shard through on_callout_back(). Without an answer in time, the login ends with STATUS_NOT_JUDGED.
  *
  * Ownership  The shard has a subscription for each account with a service, while logins wait.
  * Threads    The peer's shard.

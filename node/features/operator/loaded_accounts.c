@@ -10,13 +10,15 @@
 
 /* An exporter may have thousands of importers. One turn links only so many of their imports again. */
 #define IMPORTS_A_TURN 512
+/* Linking any account costs about as much as so many imports. */
 #define IMPORTS_LIKE_AN_ACCOUNT 3
 
 #define NO_ROOM "the node has no room for the account"
 #define NODE_STOPS "the node stops"
 
 #define FETCH_AGAIN_NS CLOCK_NS_A_SECOND
-#define EXPIRY_LOOK_SECONDS 3600 /* the wall clock may be set meanwhile */
+/* Check an expiry at least this often, since somebody may set the wall clock. */
+#define EXPIRY_LOOK_SECONDS 3600
 
 /* --- entries ---------------------------------------------------------------------------------- */
 
@@ -59,7 +61,7 @@ static void send_task(struct loaded_accounts *all)
     all->is_task_sent = true;
 }
 
-/* The task frees the entry, so the callers' pointers stay valid. */
+/* Removes an entry that nothing refers to. on_changes_due() frees it later, so the callers' pointers stay valid. */
 static void remove_if_needless(struct loaded_account *entry)
 {
     struct loaded_accounts *all = entry->all;
@@ -183,8 +185,9 @@ static void finish_change(struct loaded_account *entry)
     end_use(entry);
 }
 
-/* Takes the next entry from the list at **link. Once <imports_left> is used up, it skips the accounts that only need
- * new links. That is safe unless their subscriptions point into imports that this step frees. */
+/* Takes the next entry from the list of changed ones; *link is the cursor. Once the budget <imports_left> is used up,
+ * accounts whose own token is unchanged stay in the list for a later turn. One with <passes_new_streams> cannot wait,
+ * because its subscriptions point into imports that this call of apply_changes() frees. */
 static struct loaded_account *take_changed(struct loaded_account ***link, int64_t *imports_left)
 {
     for (struct loaded_account *entry; (entry = **link) != NULL; *link = &entry->next_changed) {
@@ -201,7 +204,8 @@ static struct loaded_account *take_changed(struct loaded_account ***link, int64_
     return NULL;
 }
 
-/* Each shard is between two turns when it is visited, so afterwards none uses the old claims. */
+/* Configures the changed accounts, lets all shards check their connections, and then resumes the waiting logins.
+ * accounts_renew() visits each shard between two of its turns, so afterwards no shard uses the old claims. */
 static void apply_changes(struct loaded_accounts *all, int64_t imports_left)
 {
     struct loaded_account *first = NULL;
@@ -218,7 +222,8 @@ static void apply_changes(struct loaded_accounts *all, int64_t imports_left)
             entry->load.next = loads;
             loads = &entry->load;
         }
-        if (entry->passes_new_streams && !did_pass) /* its importers can no longer wait */
+        /* Start over: importers that were skipped can no longer wait. */
+        if (entry->passes_new_streams && !did_pass)
             link = &all->changed;
     }
     if (all->changed != NULL)
@@ -263,6 +268,8 @@ static struct account_claims *new_provisional(const struct loaded_account *entry
     if (entry->account != NULL || !auth_is_system_account(auth, entry->key) ||
         (type != RESOLVER_FULL && type != RESOLVER_CACHE))
         return NULL;
+    /* The array owns the two values that the claims need: [any trusted key as the issuer, {the account's key:
+     * true}]. */
     json = json_pack("[s{sb}]", json_object_iter_key(json_object_iter(trust_of(auth)->keys)),
                      entry->key, true);
     claims = json == NULL ? NULL : malloc(sizeof *claims);
@@ -282,6 +289,7 @@ static struct account_claims *new_provisional(const struct loaded_account *entry
     return claims;
 }
 
+/* Also true for provisional claims, whose token is empty. */
 static bool lacks_token(const struct loaded_account *entry)
 {
     return entry->claims == NULL || entry->claims->token[0] == '\0';
@@ -305,7 +313,8 @@ static void set_deadline(struct loaded_account *entry)
     timers_set(shard_view(home).timers, &entry->deadline.timer, shard_view(home).now_ns + wait_ns);
 }
 
-/* Gives the account other <claims>, or none. Returns NULL, or why it cannot have them. */
+/* Gives the account other <claims>, or none. Returns NULL, or why it cannot have them. <is_withdrawn> means that a
+ * reload has removed it from resolver_preload. Its clients are then closed as not authorized, instead of as expired. */
 static const char *set_claims(struct loaded_account *entry, struct account_claims *claims,
                               bool is_withdrawn)
 {
@@ -327,7 +336,8 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
     if (claims == NULL && entry->claims != NULL && entry->account != NULL)
         entry->ending = is_withdrawn ? STATUS_NOT_AUTHORIZED : STATUS_ACCOUNT_EXPIRED;
-    if (claims != NULL || before != NULL) /* anybody can cause a fetch that fails */
+    /* A failed fetch must cause no further work, since anybody can trigger one. */
+    if (claims != NULL || before != NULL)
         loaded_accounts_change(entry);
     entry->all->flawed_count += is_flawed(claims) - is_flawed(before);
     entry->claims = claims;
@@ -365,7 +375,7 @@ static void on_fetched(void *all, const char *key, struct account_claims *claims
     end_use(entry);
 }
 
-/* A push is answered afterwards, so its sender may rely on the change at once. */
+/* Applies a new token at once. The resolver answers a push only afterwards, so its sender can rely on the change. */
 static void on_changed(void *all, struct account_claims *claims)
 {
     struct loaded_account *entry = loaded_accounts_find(all, claims->key);
@@ -494,7 +504,7 @@ static void pin(struct loaded_accounts *all, const char *key)
         entry->is_pinned = true;
 }
 
-/* No login asks for these accounts. */
+/* Keeps the accounts loaded that the node itself needs, even if no login asks for them. */
 static void pin_configured(struct loaded_accounts *all)
 {
     const struct options *options = shard_view(all->home).options;
@@ -505,6 +515,7 @@ static void pin_configured(struct loaded_accounts *all)
         pin(all, options->leaf_remotes[i].account);
 }
 
+/* The task is a member of struct loaded_accounts, so there is nothing to free when the node discards it. */
 static void keep_task(struct task *task)
 {
     (void)task;
@@ -540,7 +551,7 @@ void loaded_accounts_reload(struct shard *home)
     resolver_reload(all->resolver);
     for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
         loaded_accounts_change(entry);
-        entry->uses -= entry->is_pinned; /* the change uses it, too */
+        entry->uses -= entry->is_pinned; /* drop the pin. The pending change keeps <uses> above 0 */
         entry->is_pinned = false;
     }
     pin_configured(all);

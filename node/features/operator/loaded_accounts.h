@@ -3,11 +3,15 @@
  *     loaded_accounts_need() --> resolver --> account_claims_read() --> a change --> the waiters
  *                                    a pushed, deleted or expired token --^   +--> the account's connections
  *
- * An account is only created when a trusted key has signed its token. A push applies at once, and other changes at
- * the end of the turn. Each shard checks the connections of the changed accounts as after a reload. Then the old claims
- * are freed. If an exporter has many importers, most of them follow in the next turns.
+ * An account is only created when a trusted key has signed its token. A new token is applied in three steps:
+ * 1. set_claims() puts it into entry->claims, and marks the entry as changed.
+ * 2. apply_changes() configures the account in the broker, and sets entry->current, which logins on all shards read.
+ *    That happens at once after a push, and otherwise at the end of the turn.
+ * 3. Each shard checks the account's connections, as after a reload. Only then are the old claims freed.
  *
- * Ownership  Owns an entry for each key that is fetched, held, or has an account. An entry has a reference to its
+ * If an exporter has many importers, most of them are linked again in the following turns.
+ *
+ * Ownership  Owns an entry for each key that is fetched, referenced, or has an account. An entry has a reference to its
  *            claims, and ends when its account is freed (account/accounts.h).
  * Threads    The home shard's. It waits for the other shards while they check the connections of changed accounts.
  * Limits     Those of resolver.h for fetches. */
@@ -38,8 +42,9 @@ struct loaded_accounts {
     struct account_resolver *resolver;
     struct table by_key;            /* struct loaded_account */
     struct loaded_account *changed; /* linked by <next_changed> */
-    struct loaded_account *removed; /* the same; they are no longer in <by_key> */
-    struct task task;               /* applies these changes, and frees these entries */
+    /* Entries that have left <by_key>, also linked by <next_changed>. */
+    struct loaded_account *removed;
+    struct task task; /* applies these changes, and frees these entries */
     bool is_task_sent;
     int flawed_count; /* entries whose claims have a <flaw> */
 };
@@ -52,16 +57,22 @@ struct loaded_account {
     struct account *account;       /* NULL until it has had claims */
     struct account_links *links;   /* its imports and importers; NULL: none */
     uint32_t refs;                 /* see loaded_accounts_ref() */
-    uint32_t awaited;              /* the waiters go on only while this is 0 */
+    /* 1 while the first logins wait for the tokens of the account's exporters, otherwise 0. */
+    uint32_t awaited;
     bool is_fetching;
     struct account_load load;
     /* The claims that apply to logins. Any shard may use them until its turn ends, or take a reference. */
     _Atomic(struct account_claims *) current;
-    _Atomic(enum status) ending; /* why it has lost them; STATUS_OK: it was idle, or has had none */
+    /* Why <current> has become NULL. STATUS_OK if the account was idle, or has never had claims. */
+    _Atomic(enum status) ending;
 
     /* for loaded_accounts.c */
-    uint32_t uses;    /* by waiters, a fetch, a change and the pin; these also hold <account> */
-    bool is_pinned;   /* the configuration names it */
+    /* Counts the waiters, a running fetch, a pending change and the pin. Unlike <refs>, uses also keep the broker from
+     * freeing <account>. */
+    uint32_t uses;
+    /* It stays loaded, because it is the system account or that of a leaf remote. This is not
+     * resolver_pinned_accounts. */
+    bool is_pinned;
     bool is_unloaded; /* it was deleted or idle, and gets no rules of last_value or work_queues */
     struct account_waiter *waiters;
     struct linked_account linked; /* <account> points into it */
@@ -70,6 +81,7 @@ struct loaded_account {
 
     /* while a change is applied */
     bool passes_new_streams; /* see account_links_pass_on_streams() */
+    /* The previous <linked>, until no shard uses it. */
     struct linked_account retired;
     struct loaded_account *next_applied;
 };
@@ -104,8 +116,8 @@ struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const ch
                                            uint64_t network);
 void loaded_accounts_unref(struct loaded_account *entry);
 
-/* Does the same, but keeps the entry and its account until it has called the <waiter>, which may be at once. <network>
- * is that of the peer. False in place of NULL. */
+/* Like loaded_accounts_ref(), but keeps the entry and its account only until it has called the <waiter>, which may be
+ * at once. <network> is that of the peer. Returns false if <key> is invalid or memory runs out. */
 bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t network,
                           struct account_waiter *waiter);
 

@@ -75,6 +75,8 @@ struct user_admission operator_login_admission(struct peer *p, const struct acco
                                    .wall_ns = shard_view(login.shard).wall_ns};
 }
 
+/* Ends the login, and frees <l>. If the account has an auth callout, a valid token is not enough: the login continues
+ * in callout.c, except for the service's own users and for tokens that the service has issued. */
 static void admit_to_account(struct operator_login *l, struct peer *p,
                              const struct account_claims *account)
 {
@@ -87,8 +89,9 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
     user = user_claims_admit(&l->claims, &at, &reason);
     if (user != NULL && !at.is_from_callout && callout != NULL &&
         !callout_is_service(callout, user)) {
-        if (l->source ==
-            TOKEN_OF_SENTINEL) { /* the service must not trust a token that has failed */
+        /* If the sentinel has replaced a bad token, remove that token from CONNECT. The service would assume that the
+         * node has verified it. */
+        if (l->source == TOKEN_OF_SENTINEL) {
             secret_free(login_view(p).connect->jwt);
             ((struct connect_options *)login_view(p).connect)->jwt = NULL;
         }
@@ -157,8 +160,9 @@ static void on_at_home(struct task *task, struct shard *home)
     task_send(home, task, l->shard);
 }
 
-/* Anybody can make a login wait, and then disconnect. So it keeps nothing whose size the peer chooses: the token in
- * CONNECT cannot change meanwhile, and is decoded again. */
+/* Sends the login to the home shard, which loads the account. An attacker could start many such logins with large
+ * tokens, and disconnect. So the login frees its copy of the peer's token first. on_back_from_home() decodes the one in
+ * CONNECT again, which cannot change meanwhile, and so needs no second check of its signature. */
 static void wait_for_account(struct operator_login *l, struct shard *shard)
 {
     nats_jwt_fini(&l->claims.jwt);
@@ -188,6 +192,8 @@ static void read_token(struct task *task)
 
 static enum status begin_login(struct peer *p, const char *token, enum token_source source);
 
+/* Continues on the peer's shard. An empty <key> means that the token is unreadable or badly signed. The login then
+ * starts over with the sentinel, if there is one. */
 static void on_token_read(struct task *task, struct shard *shard)
 {
     struct operator_login *l = (struct operator_login *)task;

@@ -57,6 +57,7 @@ static const struct unsupported_option unsupported[] = {
     {"resolver_tls.verify", .ignored = "the node verifies the server, unless insecure is set"},
     {0}};
 
+/* Refuses a reload that changes the operator or the resolver, and checks the options for leaf nodes. */
 static void check_operator(struct reading *r, struct options *o)
 {
     const struct auth *running = reading_running(r)->auth;
@@ -84,6 +85,8 @@ static void check_operator(struct reading *r, struct options *o)
     }
 }
 
+/* Creates the keys with which this process signs and encrypts callout requests. The public signing key becomes the
+ * server id, which a service names as the audience of its answer. */
 static bool make_keys(void *of_module, char id[NKEY_TEXT_LEN + 1])
 {
     struct operator_state *state = of_module;

@@ -11,6 +11,8 @@
 
 #define OUT_OF_MEMORY "out of memory"
 
+/* A token is read in parts, such as one export. require() and the JSON readers record what is wrong with the current
+ * part, and end_part() then says whether to keep it. */
 struct reading {
     struct account_claims *claims;
     char broken[400];        /* the rule that the current part breaks; or empty */
@@ -146,8 +148,9 @@ static void read_export(struct reading *r, const json_t *entry, struct export *e
             "account token position must match a * in \"%.100s\"", export->subject);
 }
 
-/* If one export covers another, both are unusable: either may be the private one. So are all, if there are too many to
- * compare. */
+/* If one export covers another, both are unusable. Suppose that "orders.>" is public and "orders.secret" is private:
+ * dropping only the second would open it to everybody. For the same reason, all exports are unusable if there are too
+ * many to compare. */
 static void read_exports(struct reading *r, const json_t *limits)
 {
     const json_t *list = nats_jwt_list(r->claims->nats, "exports", &r->undecodable);
@@ -245,7 +248,7 @@ static void read_import(struct reading *r, const json_t *entry, struct claimed_i
         check_local_subject(r, wanted);
     } else if (wanted->kind == IMPORT_STREAM) {
         wanted->prefix = old_to;
-    } else if (old_to != NULL) { /* it names the exporter's subject */
+    } else if (old_to != NULL) { /* a service's deprecated "to" is the exporter's subject */
         wanted->to = wanted->subject;
         wanted->subject = old_to;
     }
@@ -272,7 +275,8 @@ static char *new_local_pattern(struct reading *r, const json_t *entry,
     return buffer_finish(&text);
 }
 
-/* No service may take all requests to another one of the same exporter. */
+/* Checks the service import <last> against the earlier ones from the same exporter. Neither local subject may cover the
+ * other, as "a.*" covers "a.b". */
 static void check_overlaps(struct reading *r, char *const *patterns, size_t last)
 {
     const struct claimed_import *all = r->claims->imports;
@@ -289,8 +293,9 @@ static void check_overlaps(struct reading *r, char *const *patterns, size_t last
     }
 }
 
-/* Each beginning or end of an activation links the account again, and rebuilds its imported subscriptions. So many of
- * them take effect only at full minutes, within their own times. */
+/* Whenever an activation begins or ends, the node links the account again, and rebuilds its imported subscriptions. A
+ * token with many such times could cause that every second. In that case beginnings are rounded up, and ends down, to
+ * full minutes. */
 static void round_activation_times(struct claimed_import *all, size_t count)
 {
     size_t timed = 0;
@@ -440,7 +445,8 @@ static void read_body(struct reading *r)
 
     if (why != NULL)
         require(r, false, "%s", why);
-    nats_jwt_revocations(nats, &r->undecodable); /* its other entries apply in any case */
+    /* Only a check. If one entry is invalid, the others still apply. */
+    nats_jwt_revocations(nats, &r->undecodable);
     claims->revocations = nats_jwt_object(nats, "revocations", &r->undecodable);
     claims->default_permissions = nats_jwt_object(nats, "default_permissions", &r->undecodable);
     read_limits(r, limits);

@@ -2,9 +2,12 @@
  *
  * The rules are those of the library nats-io/jwt 2.8: absent numbers are 0, and -1 means no limit.
  *
- * A signed token always applies, because it may revoke somebody. An unusable part never allows more: an export, import,
- * signing key or entry of "allow" is left out, an entry of "deny" denies everything in its direction, and a mapping
- * drops its messages. With unusable revocations, limits or authorization, the account admits nobody.
+ * A correctly signed token applies even if a part of it is invalid ("unusable"). Refusing the token would keep the
+ * previous one in force, although the new one may revoke a user. An unusable part never allows more than intended:
+ * - An export, import, signing key or entry of "allow" is left out.
+ * - An entry of "deny" denies all publishing, or all subscribing.
+ * - A mapping drops its messages.
+ * - With unusable revocations, limits or authorization, the account admits nobody.
  *
  * Ownership  Counted references. All strings and JSON values belong to the claims.
  * Threads    Constant once read. Any thread may read them, and take or drop a reference.
@@ -21,7 +24,8 @@
 /* Exports of an account. The same goes for its imports, and for its mappings. */
 #define ACCOUNT_CLAIMS_ENTRIES_MAX 1024
 
-/* Tokens in all subjects of these three together. Checks compare each subject with each other. */
+/* The limit for the dot-separated tokens in all subjects of exports, imports and mappings together. It bounds the time
+ * for comparing each subject with each other one. */
 #define ACCOUNT_CLAIMS_TOKENS_MAX 32768
 
 /* If more activation tokens have "nbf" or "exp", they begin up to a minute late, and end up to a minute early. */

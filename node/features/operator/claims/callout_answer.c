@@ -13,6 +13,8 @@ static const char *read_response(struct callout_answer *a, struct bytes payload,
 
     if (payload.len == 0)
         return "the answer is empty";
+    /* A service may answer an encrypted request in plain text. A JWT begins with "eyJ", the base64 of its opening brace
+     * and quote. */
     a->is_sealed = a->xkey[0] != '\0' && !bytes_start_with(payload, bytes_of_str("eyJ"));
     buffer_init(&plain, NATS_JWT_BYTES_MAX);
     if (!a->is_sealed || xkey_open(&plain, payload, secret, a->xkey))
@@ -55,6 +57,7 @@ const char *callout_answer_judge(const struct callout_answer *a, const struct au
     bool is_signed = claims == NULL ? strcmp(a->response.issuer, rules->issuer) == 0
                                     : user_claims_is_signer(claims, a->response.issuer);
 
+    /* Only the owner of the service's X key can seal an answer, so the issuer of a sealed one is not checked. */
     if (!is_signed && !a->is_sealed)
         return "the answer has the wrong issuer";
     if (claims == NULL && strcmp(user->issuer, rules->issuer) != 0)

@@ -32,6 +32,7 @@ bool callout_decides(const struct auth *auth, const struct user *user, const cha
            (type & (CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET)) != 0;
 }
 
+/* callout_deny() appends <inboxes> as the last entry, so the address of that text shows whether it has run. */
 bool callout_is_exposed(const struct callout_rules *rules, const struct user *user)
 {
     const struct permissions *p = user->permissions;
@@ -134,7 +135,8 @@ static bool copy_list(struct permission_list *list)
     return shared.count == 0 || add_entries(list, shared.entries, shared.count);
 }
 
-/* Other users may share its permissions, so it gets a copy. */
+/* Applies callout_deny() to a configured user that needs it. Several users may share one struct permissions, so this
+ * user gets a copy. */
 static void deny_to_user(struct auth_reading *r, struct user *user)
 {
     struct permissions *p;

@@ -28,9 +28,10 @@ static inline bool callout_is_service(const struct callout_rules *rules, const s
     return callout_lists(rules->users, user->nkey[0] != '\0' ? user->nkey : user->name);
 }
 
-/* Whether the service decides about <user> of the configuration, or about a stranger (NULL) that has given this
- * <name> or nkey. As in nats-server, allowed_accounts spares no leaf node, and no user of the global account. <name>
- * may be NULL. */
+/* Whether the service decides about the login of <user> from the configuration. For an unknown user, <user> is NULL,
+ * and <name> is the name or nkey that it has sent, or NULL. The auth_users bypass the service. If allowed_accounts is
+ * set, so do the configured users of other accounts. As in nats-server, this second exception applies neither to leaf
+ * nodes nor to the global account. */
 bool callout_decides(const struct auth *auth, const struct user *user, const char *name,
                      enum connection_type type);
 

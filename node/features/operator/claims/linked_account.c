@@ -4,7 +4,7 @@
 #include "node/features/operator/claims/operator.h"
 #include "node/features/operator/claims/user_claims.h"
 
-/* An import that meets an export with token_req. */
+/* The arguments of is_activated(), which exports_find() calls for a private export (one with token_req). */
 struct activation {
     const struct claimed_import *import;
     const struct account_claims *exporter;
@@ -69,7 +69,8 @@ bool linked_account_init(struct linked_account *linked, struct account_claims *c
     for (size_t i = 0; i < claims->import_count; i++)
         link_import(linked, &claims->imports[i], with, &comparisons);
     operator_share_rules(with->auth, account);
-    /* A domain adds mappings, and the claims must not change. */
+    /* auth_give_jetstream() adds mappings for a JetStream domain. The claims are constant and shared, so it gets a
+     * copy. */
     if (account->mappings != NULL && (with->auth->js_domain != NULL ||
                                       auth_default_js_domain(with->auth, claims->key) != NULL)) {
         account->mappings = account_claims_copy_mappings(claims);

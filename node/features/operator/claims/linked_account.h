@@ -10,8 +10,9 @@
 
 #include "node/features/operator/claims/account_claims.h"
 
-/* Linking blocks a shard. An import counts the tokens of its subject once for each export of its exporter. Each 64
- * bytes count as one more token. Imports beyond this sum are inactive. */
+/* Linking blocks a shard, so its work is limited. An import costs the number of its exporter's exports, times the size
+ * of its subject: one for each token, and one for each 64 bytes. Once the sum exceeds this limit, the remaining imports
+ * are inactive. */
 #define LINKED_ACCOUNT_COMPARISONS_MAX ((size_t)4 << 20)
 
 struct linked_account {
@@ -35,7 +36,7 @@ bool linked_account_init(struct linked_account *linked, struct account_claims *c
 void linked_account_fini(
     struct linked_account *linked); /* accepts a zeroed struct, and leaves one */
 
-/* Whether importers get the same from both. Either may be NULL. */
+/* Whether two versions of an account's claims have the same exports and signing keys. Either may be NULL. */
 bool linked_account_has_same_exports(const struct account_claims *a,
                                      const struct account_claims *b);
 

@@ -41,7 +41,7 @@ static json_t *wrong_type(const char **error)
     return NULL;
 }
 
-/* JSON_TRUE stands for both flags. */
+/* Returns the member if it has this <type>. JSON_TRUE stands for any boolean. */
 static json_t *typed(const json_t *object, const char *name, json_type type, const char **error)
 {
     json_t *value = nats_jwt_member(object, name);
@@ -118,6 +118,8 @@ bool nats_jwt_is_revoked(const json_t *revocations, const char *subject, int64_t
 
 /* --- reading --------------------------------------------------------------------------------- */
 
+/* Version 1 (<is_old>) has "type", "tags" and "issuer_account" at the top level, while version 2 has them in "nats".
+ * The old "nats.type" of an activation has become "nats.kind". */
 static const char *read_claims(struct nats_jwt *jwt, enum nats_jwt_type expected)
 {
     const char *error = NULL;

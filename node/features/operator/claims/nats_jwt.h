@@ -16,7 +16,7 @@
 
 #define NATS_JWT_BYTES_MAX ((size_t)1 << 20)
 
-/* The claim "type", with the kinds of keys that "sub" and "iss" must have. */
+/* The claim "type". The comments give the kinds of keys: "U by A" means that "sub" is a user, and "iss" an account. */
 enum nats_jwt_type {
     NATS_JWT_OPERATOR,      /* O by O */
     NATS_JWT_ACCOUNT,       /* A by O or A */
@@ -27,7 +27,7 @@ enum nats_jwt_type {
     NATS_JWT_GENERIC        /* every other type; O by O, as in a request to delete accounts */
 };
 
-/* Absent texts are "", and absent numbers 0. Version 1 looks like version 2, also "kind" of an activation. */
+/* Absent texts are "", and absent numbers 0. A token of version 1 is converted to the layout of version 2. */
 struct nats_jwt {
     json_t *claims; /* the whole object */
     json_t *nats;   /* the claim "nats"; may be NULL */
@@ -62,9 +62,10 @@ static inline const char *nats_jwt_account(const struct nats_jwt *jwt)
     return jwt->issuer_account[0] != '\0' ? jwt->issuer_account : jwt->issuer;
 }
 
-/* Members of <object>, which may be NULL. Names match without case, and null counts as absent. An absent member gives
- * NULL, "", 0 or false. So does one of the wrong type, or an <object> that is none; that also sets *error, unless it is
- * set already. So read all members, and look at *error once. */
+/* These return a member of <object>, which may be NULL. Names are case-insensitive, as in Go, and null counts as
+ * absent. An absent member gives NULL, "", 0 or false. The result is the same if the member has the wrong type, or if
+ * <object> is no JSON object, but then *error is set, too. The first error stays, so a caller can read all members and
+ * check *error once. */
 json_t *nats_jwt_member(const json_t *object, const char *name); /* of any type */
 json_t *nats_jwt_object(const json_t *object, const char *name, const char **error);
 json_t *nats_jwt_list(const json_t *object, const char *name, const char **error);

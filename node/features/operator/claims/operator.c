@@ -123,7 +123,8 @@ static void read_resolver(struct auth_reading *r, const struct conf_value *value
     }
 }
 
-/* A reload runs on a shard, so it checks only the signatures of tokens that the <running> node does not have. */
+/* A reload blocks a shard, and signatures are slow. So tokens that the <running> configuration already has are not
+ * verified again. */
 static void read_preload(struct auth_reading *r, const struct conf_value *block,
                          const struct auth *running)
 {
@@ -177,7 +178,8 @@ static const char *read_operator_token(const struct conf_value *value, struct na
         }
         error = nats_jwt_read(jwt, token, NATS_JWT_OPERATOR);
     } else {
-        error = strerror(errno); /* without the name of the file, which may be a seed */
+        /* Do not quote the value: somebody may have put a secret seed there by mistake. */
+        error = strerror(errno);
     }
     free(room);
     return error;
@@ -240,6 +242,8 @@ static const char *read_operators(struct auth_reading *r, const struct operator_
     return system;
 }
 
+/* Sets the system account, from the option system_account (<configured>) and the operator's token (<named>). Either may
+ * be "". */
 static void choose_system_key(struct auth_reading *r, const struct auth_sources *sources,
                               const char *configured, const char *named)
 {
@@ -270,7 +274,8 @@ static void choose_system_key(struct auth_reading *r, const struct auth_sources 
 
 /* --- the other options ------------------------------------------------------------------------ */
 
-/* Only the account knows whether a key has a scope, so the login checks that. */
+/* The sentinel must be a bearer token, since clients do not have its private key. A token without any rights may get
+ * that flag from the scope of its signing key. Only the account's token has the scopes, so the login checks that. */
 static void read_sentinel(struct auth_reading *r, const struct conf_value *value)
 {
     struct user_rights rights;

@@ -49,7 +49,7 @@ struct operator_trust {
     json_t *preload;
     json_t *pinned_accounts;      /* an object with their keys; empty: all accounts */
     const char *name;             /* of the first operator, for display; "" with trusted_keys */
-    const char *key;              /* the same */
+    const char *key;              /* the public key of that operator; "" with trusted_keys */
     const char *default_sentinel; /* the user token of clients that send none; or NULL */
     struct resolver_options resolver;
 };

@@ -8,14 +8,18 @@
 #include <sodium.h>
 #include <stdlib.h>
 
-/* Has a reference to each JSON value and user. Any of them may be NULL. */
+/* A user that was made from a token. It is constant once it is shared, so renew_user() makes a copy if the account's
+ * default permissions or the node's settings change. The default permissions themselves are also kept in such a struct,
+ * which all users without permissions share.
+ *
+ * It has a reference to each JSON value and user in it. Any of them may be NULL. */
 struct claimed_user {
     struct user_owner owner; /* first */
     struct user user;
     struct user_labels facts;
     struct granted granted;
-    const struct user
-        *origin; /* of a copy: owns the texts, and permissions other than the defaults */
+    /* In a copy: the original user, which owns the texts, and any permissions other than the defaults. */
+    const struct user *origin;
     const struct user *settings; /* keeps the configuration that <user.slow_rules> point into */
     const struct user *defaults; /* that of its account, if it <uses_defaults> */
     json_t *digest; /* of its signing key's scope; in <defaults>, of the default_permissions */
@@ -47,8 +51,8 @@ static bool find_signer(const struct account_claims *account, const char *key,
     return signer != NULL;
 }
 
-/* Each open connection compares its scope and defaults with those of a new token. Digests make that quick. Returns NULL
- * when out of memory. */
+/* Returns the SHA-256 of a JSON value, or NULL when out of memory. When an account gets a new token, each of its
+ * connections checks whether its scope or the default permissions have changed. Comparing digests makes that quick. */
 static json_t *new_digest(const json_t *value)
 {
     char *text = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS);
@@ -134,14 +138,16 @@ const char *user_claims_read_account(struct account_claims *account)
     return error;
 }
 
-/* Tools in the system account need every event and answer. */
+/* Returns the node's rules for slow subscribers (auth->sole has the node-wide settings). They can drop messages, so
+ * they do not apply to the system account, whose tools need every event and answer. */
 static const struct slow_rule_list *slow_rules_for(const struct auth *auth, const struct user *user)
 {
     return auth_is_system_account(auth, user->account) ? NULL
                                                        : auth->sole.slow_rules.of[SLOW_OF_NODE];
 }
 
-/* Call it when <u> has its other permissions. */
+/* Denies the subjects of the auth callout to a user in the service's account, who could otherwise read the credentials
+ * of others. Call it when <u> has its other permissions. Shared default permissions are copied first. */
 static const char *hide_callout(struct claimed_user *u, const struct auth *auth,
                                 const struct account_claims *account)
 {
@@ -273,6 +279,7 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
         *reason = "missing or wrong signature of the nonce";
     if (*reason != NULL || (*reason = user_rights_check(&rights, at, &ends_s)) != NULL)
         return NULL;
+    /* Read the limits again: in a token from a callout, an absent limit means none, instead of 0. */
     if (at->is_from_callout && scope == NULL)
         user_rights_read(&rights, jwt->nats, -1);
     u = new_user(jwt, at);

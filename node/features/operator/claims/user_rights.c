@@ -10,8 +10,9 @@
 #define DAY_S 86400
 #define ENTRY_BYTES_MAX 4096
 #define CALLS_MAX 32 /* of functions in one entry */
-#define WORK_MAX                                                                                   \
-    (8 * USER_RIGHTS_BYTES_MAX) /* bytes looked at: tags multiply, also without a result */
+/* Limits the bytes that expanding templates may look at. Several tags with several values each give very many
+ * combinations, which take time even if none of them is a valid subject. */
+#define WORK_MAX (8 * USER_RIGHTS_BYTES_MAX)
 #define TOO_MANY "too many permissions"
 
 const char *user_rights_read(struct user_rights *r, const json_t *object, int64_t absent_limit)
@@ -109,6 +110,8 @@ static const char *check_times(const struct user_rights *r, int64_t now_s, int64
     for (size_t i = 0; i < json_array_size(r->times); i++) {
         int64_t start_s = read_time(json_array_get(r->times, i), "start");
         int64_t end_s = read_time(json_array_get(r->times, i), "end");
+        /* The seconds until the range next ends. We are inside it if that is at most its length, even across
+         * midnight. */
         int64_t until_s = (end_s - (now_s + offset_s) % DAY_S + DAY_S) % DAY_S;
 
         if (start_s < 0 || end_s < 0)
@@ -145,6 +148,7 @@ const char *user_rights_check(const struct user_rights *r, const struct user_adm
 struct granting {
     const struct nats_jwt *user; /* NULL: the entries are no templates */
     const struct account_claims *account;
+    /* The current list: publish allow, publish deny, subscribe allow, subscribe deny. So the odd ones deny. */
     int list;
     struct buffer entry; /* the one that is being made */
     struct buffer text;  /* the entries of one list after the other, each ended by NUL */
@@ -158,6 +162,8 @@ struct granting {
     const char *error;
 };
 
+/* Handles an entry that is no valid subject. Only an "allow" entry of a template may be left out silently, for example
+ * if the user lacks its tag. Leaving out a "deny" entry would allow more. */
 static void drop_entry(struct granting *g)
 {
     if (g->user == NULL)
@@ -181,7 +187,8 @@ static void add_entry(struct granting *g, struct bytes text)
         g->error = TOO_MANY;
 }
 
-/* Returns the value of "<key>:<value>", or NULL. Only the key of the template may have capitals. */
+/* Returns the value of a <tag> of the form "<key>:<value>", or NULL. <key> is converted to lower case, but the tag is
+ * not. */
 static const char *value_of_tag(const char *tag, struct bytes key)
 {
     for (size_t i = 0; i < key.len; i++) {
@@ -193,7 +200,8 @@ static const char *value_of_tag(const char *tag, struct bytes key)
 
 static void expand(struct granting *g, struct bytes rest, size_t depth);
 
-/* A blank in <value> would begin a queue group, and so weaken a deny entry. */
+/* Inserts <value> for a call, and expands the <rest>. A value with a blank is refused: "secret.a b" would mean the
+ * subject "secret.a" in the queue group "b", and a deny entry would then apply only to that group. */
 static void expand_with(struct granting *g, const char *value, struct bytes rest, size_t depth)
 {
     size_t len = g->entry.len;
@@ -245,7 +253,8 @@ static void expand_call(struct granting *g, struct bytes call, struct bytes rest
     }
 }
 
-/* Adds an entry for each way to continue g->entry with the <rest> of its template. */
+/* Expands the <rest> of a template behind g->entry, recursively. A "call" is a part such as {{tag(team)}}, and <depth>
+ * counts the calls so far. A tag can have several values, and each combination of values becomes an entry. */
 static void expand(struct granting *g, struct bytes rest, size_t depth)
 {
     const char *open = memmem(rest.data, rest.len, "{{", 2);
@@ -299,8 +308,8 @@ static void collect_list(struct granting *g, const struct user_rights *r)
         }
     }
     g->entry = (struct buffer){0};
-    /* An "allow" list that has lost all its entries allows nothing. As in nats-server, neither does an empty one beside
-     * entries of "deny", but only for publishing. */
+    /* An empty "allow" list would allow everything. So if the list has lost all its entries, deny ">". nats-server does
+     * the same for publishing if the token has an empty "allow" list and a "deny" list with entries. */
     if (g->list % 2 == 1 && r->lists[g->list - 1] != NULL && g->counts[g->list - 1] == 0 &&
         (json_array_size(r->lists[g->list - 1]) > 0 ||
          (g->list == PUBLISH_DENY && json_array_size(list) > 0)))

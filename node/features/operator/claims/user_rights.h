@@ -30,7 +30,8 @@ struct user_rights {
     bool is_bearer;
     bool needs_proxy;
     bool has_permissions;
-    bool is_empty; /* as a user of a scoped key must be */
+    /* It has no permissions or limits, as is required of a user whose signing key has a scope. */
+    bool is_empty;
 };
 
 /* Checks the types of the members of <object>, which may be NULL. Missing limits are <absent_limit>. */

@@ -16,13 +16,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Logins wait for one step at most. */
+/* Long jobs work in steps of this size, so the fetch for a login need not wait until they end. */
 #define FILES_A_STEP 128
 #define PACK_BYTES_A_STEP ((size_t)64 << 10)
 
 #define HASH_BYTES crypto_hash_sha256_BYTES
 #define NAME_SIZE (NKEY_TEXT_LEN + sizeof ".jwt.deleted")
 
+/* The table's record of one file. <is_verified>: the signature of the token with this <hash> has been checked. */
 struct stored {
     struct stored *older, *newer;
     int64_t expires_s; /* the last second of the token, or of a cache's ttl */
@@ -33,12 +34,12 @@ struct stored {
 
 struct account_files {
     int fd;
-    DIR *unread; /* NULL: all files are in the table */
+    DIR *unread; /* the scan of the directory; NULL once all files are in the table */
     const char *system_account;
     struct table by_key;
     struct stored *oldest, *newest; /* by their last use */
     int64_t expires_s;              /* none of them expires earlier */
-    unsigned char hash[HASH_BYTES]; /* the XOR of theirs, as in nats-server */
+    unsigned char hash[HASH_BYTES]; /* the XOR of the hashes of all tokens, as in nats-server */
     struct buffer text;             /* see load() */
 };
 
@@ -104,7 +105,7 @@ static void note_use(struct account_files *files, const struct resolver_job *job
         files->expires_s = stored->expires_s;
 }
 
-/* Notes that the file of job->key holds <text>. NULL when out of memory. */
+/* Records that the file of job->key contains <text>. NULL when out of memory. */
 static struct stored *remember(struct account_files *files, const struct resolver_job *job,
                                struct bytes text, int64_t expires_s)
 {
@@ -149,7 +150,9 @@ static bool read_file(struct account_files *files, const char *key)
     return len == 0;
 }
 
-/* Reads the token of job->key into files->text. NULL: there is no trusted one. Others may change the file. */
+/* Reads the token of job->key into files->text, and returns its record, or NULL if there is no trusted token. Another
+ * program may have changed the file, so the record is renewed if the hash differs. The signature is checked only with
+ * <verifies>. */
 static struct stored *load(struct account_files *files, struct resolver_job *job, bool verifies)
 {
     struct stored *stored = find(files, job->key);
@@ -240,6 +243,8 @@ static const char *write_file(struct account_files *files, const char *key, stru
 
 /* --- jobs -------------------------------------------------------------------------------------- */
 
+/* Applies the option limit before a token is stored. A cache evicts the least recently used tokens, while a full
+ * resolver returns false. */
 static bool make_room(struct account_files *files, const struct resolver_job *job)
 {
     const struct resolver_options *options = &job->trust->resolver;
@@ -274,7 +279,8 @@ static void store(struct account_files *files, struct resolver_job *job)
         stored->is_verified = true;
 }
 
-/* The rule of nats-server: a token replaces one with another "jti" that was not issued later. */
+/* Stores job->in if it is newer than the stored token. As in nats-server, that means that it has another id ("jti"),
+ * and was not issued earlier. */
 static void merge(struct account_files *files, struct resolver_job *job)
 {
     struct nats_jwt given;
@@ -307,7 +313,8 @@ static void fetch(struct account_files *files, struct resolver_job *job)
     note_use(files, job, stored);
 }
 
-/* A cache must not keep an old token of an account that is not loaded now. */
+/* Stores a pushed token. A cache skips accounts that are not in use, unless it has a file for the account. That file
+ * would otherwise give the next login an outdated token. */
 static void update(struct account_files *files, struct resolver_job *job)
 {
     if (!resolver_job_read(job, buffer_bytes(&job->in)))
@@ -369,7 +376,9 @@ static void list(const struct account_files *files, struct resolver_job *job)
     json_put_close(&job->out, ']');
 }
 
-/* An account may come twice, or be left out, if others are added or removed meanwhile. The next sync repairs that. */
+/* Writes the next part of the answer to PACK, or nothing if the requester's hash equals ours. It starts over if the
+ * table has been resized. An account may be sent twice, or be left out, if others are added or removed between two
+ * steps. The next sync repairs that. */
 static void pack(struct account_files *files, struct resolver_job *job)
 {
     const struct stored *stored;

@@ -3,9 +3,9 @@
  *     <dir>/<key>.jwt           the token as it was received
  *     <dir>/<key>.jwt.deleted   after a deletion, unless hard_delete is set
  *
- * A file is written under another name and then renamed, but not flushed. Files that hold no trusted token for their
- * key are ignored. The first jobs that need all accounts read the directory in steps; others do not wait for that. A
- * file's signature is verified once, before the first use.
+ * A file is written under another name and then renamed, but not flushed. Files without a trusted token for their key
+ * are ignored. The directory is scanned in steps, by the first job that needs all accounts. A fetch does not wait for
+ * that scan, and reads its file directly. A file's signature is verified once, before the first use.
  *
  * Threads   One at a time. It blocks while it uses the disk.
  * Memory    About 150 bytes for each account. The tokens stay on the disk. */

@@ -12,7 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SYNC_LOOK_NS (500 * CLOCK_NS_A_MS)     /* for new servers and expired tokens */
+/* How often to check for new servers and expired tokens. */
+#define SYNC_LOOK_NS (500 * CLOCK_NS_A_MS)
 #define SYNC_RETRY_NS (10 * CLOCK_NS_A_SECOND) /* after the last token of an incomplete sync */
 #define SYNC_LOOKUPS_MAX 64                    /* of RESOLVER_LOOKUPS_MAX */
 
@@ -27,7 +28,8 @@
 #define PACK_PAUSE_NS (8 * CLOCK_NS_A_MS)
 #define PACK_PAUSE_NS_A_BYTE 100
 
-/* These take turns on the thread, so a sync hardly delays logins. Each keeps its order. */
+/* Classes of jobs, which are stored in slow.network. The thread for the disk serves the classes in rotation, so a sync
+ * hardly delays logins. The jobs of one class keep their order. */
 enum { FOR_LOGINS, FOR_REQUESTS, FOR_SYNC };
 
 /* Sets of enum resolver_type. */
@@ -74,7 +76,7 @@ struct account_resolver {
     uint64_t failing_until_ns; /* see resolver_find_problem() */
     char problem[192];
     size_t backlog_bytes;
-    bool has_dropped; /* tokens of a sync */
+    bool has_dropped; /* the current sync may have missed tokens, and must be repeated */
 
     struct resolver_listener listener;
     struct job_queue asking;   /* fetches from other servers or the URL */
@@ -83,12 +85,13 @@ struct account_resolver {
     struct resolver_job *packs[RESOLVER_PACKS_MAX];
     uint64_t ready_ns;     /* see resolver_is_ready() */
     uint64_t sync_ns;      /* when the last sync began, or last brought a token */
-    bool is_synced;        /* it has ended, and is complete */
+    bool is_synced;        /* the last sync has ended, and has missed nothing */
     bool is_receiving;     /* the answer to PACK has begun, and not ended */
     uint64_t responders;   /* see sum_responders() */
     struct buffer missed;  /* the keys of tokens that came faster than the disk could take them */
-    uint32_t missed_asked; /* further ones, for which a job is under way */
-    /* MEMORY: the token of each account that was ever needed. A push must outlast the time when it is not loaded. */
+    uint32_t missed_asked; /* keys taken from <missed> whose lookup is under way */
+    /* Only with MEMORY, otherwise NULL: the latest token of each account that was ever needed. Without it, an account
+     * that is unloaded and loaded again would fall back from a pushed token to the preload. */
     json_t *used;
 };
 
@@ -99,6 +102,7 @@ static bool is_type(const struct account_resolver *r, unsigned types)
 
 /* --- the life of a job ------------------------------------------------------------------------- */
 
+/* Runs on the thread for the disk. on_worked() follows on the home shard. */
 static void work(struct task *task)
 {
     struct resolver_job *job = (struct resolver_job *)task;
@@ -190,6 +194,8 @@ static struct resolver_job *new_job(struct account_resolver *r, enum job_kind ki
                               .kind = kind,
                               .resolver = r,
                               .deadline.act = on_due};
+    /* A key that is too long is cut to one byte. It stays invalid then, while its first 56 bytes might be a valid
+     * key. */
     if (key.len > 0)
         snprintf(job->key, sizeof job->key, "%.*s", key.len > NKEY_TEXT_LEN ? 1 : (int)key.len,
                  key.data);
@@ -280,7 +286,8 @@ void resolver_job_answer(struct resolver_job *job, struct bytes token)
     send_job(job);
 }
 
-/* Only servers with a full resolver subscribe. Behind a leaf connection or a client there may be any number of them. */
+/* Asks the servers with a full resolver for the token. We know how many nodes will answer, but not how many servers are
+ * behind a leaf connection or a client. In that case only a token or the timeout ends the wait. */
 static void look_up(struct account_resolver *r, struct resolver_job *job)
 {
     char subject[SUBJECT_SIZE];
@@ -338,7 +345,8 @@ static void note_problem(struct account_resolver *r, const char *verb, const cha
              verb, key);
 }
 
-/* Each continue_...() returns true if the job goes on. */
+/* If the token was not found locally, queues the job to ask other servers or the URL, once. Otherwise tells the
+ * listener the result. Like the other continue_...() functions, it returns true if the job goes on. */
 static bool continue_fetch(struct account_resolver *r, struct resolver_job *job)
 {
     const char *reason = job->error != NULL ? job->error : "the resolver does not know the account";
@@ -379,7 +387,9 @@ bool resolver_fetch(struct account_resolver *r, struct bytes key, uint64_t netwo
 
 /* --- the exchange of all tokens ---------------------------------------------------------------- */
 
-/* An empty message ends the answer. A node that has to catch up gives none: its lookups would wait behind it. */
+/* Publishes the next tokens of an answer to PACK, and after the last one an empty message. <pending> is SIZE_MAX if the
+ * answer is abandoned. A node that still has <missed> tokens does not answer, since its own lookups would wait behind
+ * the answer on the route. */
 static bool continue_pack(struct account_resolver *r, struct resolver_job *job)
 {
     struct bytes rest = buffer_bytes(&job->out);
@@ -388,7 +398,8 @@ static bool continue_pack(struct account_resolver *r, struct resolver_job *job)
     while (rest.len > 0 && pending != SIZE_MAX && !job->out.has_failed)
         pending = publish(r, job->reply, "", bytes_take_until(&rest, '\0'));
     if (job->out.has_failed || job->error != NULL)
-        pending = SIZE_MAX; /* the receiver must not take a part for all */
+        /* Omit the empty message, or the receiver would think that it has all tokens. */
+        pending = SIZE_MAX;
     buffer_fini(&job->out);
     if (job->is_unfinished && pending != SIZE_MAX) {
         send_job_later(job, &r->pausing, PACK_PAUSE_NS + pending * PACK_PAUSE_NS_A_BYTE);
@@ -437,8 +448,9 @@ bool resolver_is_ready(struct account_resolver *r)
     return r == NULL || shard_view(r->home).now_ns >= r->ready_ns || sum_responders(r) == 0;
 }
 
-/* A nats-server sends its tokens at its own pace, and a second PACK would block its route again. So the node notes only
- * the keys of those that do not fit, and looks them up afterwards, at the pace of the disk. */
+/* Called for each token of a sync. Returns true if the backlog has no room for it. A nats-server sends its tokens at
+ * its own pace, and asking for all of them again would block its route again. So we keep only the key, and
+ * ask_for_missed() looks the token up later, at the pace of the disk. */
 static bool is_put_off(struct account_resolver *r, const struct resolver_job *job)
 {
     r->is_receiving = true;
@@ -468,6 +480,8 @@ static void ask_for_missed(struct account_resolver *r)
     }
 }
 
+/* The answer to PACK has ended. This job repeats until the missed tokens have been looked up. Only its first run clears
+ * <is_receiving>. */
 static bool continue_sync_end(struct account_resolver *r, struct resolver_job *job)
 {
     r->is_receiving &= job->has_asked;
@@ -488,8 +502,9 @@ static bool continue_sync_end(struct account_resolver *r, struct resolver_job *j
     return false;
 }
 
-/* Sends the hash to one other server after each interval, and whenever there are other servers than before. It waits
- * for the last answer, which a nats-server continues even over a new route. */
+/* Runs every SYNC_LOOK_NS, with our hash in job->out. Sends PACK after each interval, and when the set of other full
+ * resolvers has changed. It first waits for the previous answer to end, because a nats-server continues that answer
+ * even over a new route. */
 static bool continue_sync(struct account_resolver *r, struct resolver_job *job)
 {
     uint64_t responders = sum_responders(r);
@@ -645,7 +660,8 @@ static void begin_request(struct account_resolver *r, struct resolver_job *job)
     if (job->kind == JOB_UPDATE && !is_type(r, FULL)) {
         struct nats_jwt jwt = {0};
 
-        if (job->key[0] == '\0') /* the thread finds the same faults again */
+        /* Only to learn the key; the thread for the disk reports a bad token. */
+        if (job->key[0] == '\0')
             resolver_job_peek(job, buffer_bytes(&job->in), &jwt);
         nats_jwt_fini(&jwt);
         job->is_skipped = !r->listener.is_in_use(r->listener.arg, job->key);
@@ -671,6 +687,7 @@ static bool on_message(struct node_subscription *sub, const struct event *messag
     if (kind == JOB_ANSWER && is_type(r, FULL) && bytes_equal_str(key, "PACK")) {
         kind = in.len > 0 ? JOB_MERGE : JOB_SYNC_END;
         key = bytes_take_until(&in, '|');
+        /* Keep a fifth of the backlog for pushes and other requests. */
         room -= room / 5;
     } else if (kind == JOB_ANSWER) {
         take_answer(r, key, in);

@@ -2,8 +2,8 @@
  *
  *     MEMORY   resolver_preload
  *     URL      GET <url>/<key>
- *     full     a directory, then the other servers; it takes all pushes, and compares itself with the others
- *     cache    the same, but only for accounts that this node has needed
+ *     full     a directory, then the other servers; it stores all pushed tokens, and syncs with other full resolvers
+ *     cache    a directory, then the other servers; it stores only the tokens that this node has needed
  *
  * It also answers the requests of nsc and of other servers: docs/reference/resolver.md. Signatures and files are the
  * work of another thread: see resolver_job.h.
@@ -14,8 +14,8 @@
  * Threads   the home shard's.
  * Limits    RESOLVER_LOOKUPS_MAX accounts are looked up at other servers at a time, or RESOLVER_GETS_MAX at the URL.
  *           RESOLVER_FETCHES_MAX more wait for their turn, each for the resolver's timeout. Others count as unknown.
- *           Requests beyond RESOLVER_BACKLOG_BYTES_MAX are dropped and counted. A sync takes half of that. Of
- *           RESOLVER_MISSED_MAX further tokens it keeps the keys, to look them up; beyond that it is repeated.
+ *           Requests beyond RESOLVER_BACKLOG_BYTES_MAX are dropped and counted. A sync may use half of that memory.
+ *           Up to RESOLVER_MISSED_MAX tokens that do not fit are looked up later. With more, the sync is repeated.
  *           At most RESOLVER_PACKS_MAX answers to PACK are under way; further requests get none. */
 #ifndef NATTER_NODE_FEATURES_OPERATOR_RESOLVER_RESOLVER_H
 #define NATTER_NODE_FEATURES_OPERATOR_RESOLVER_RESOLVER_H
@@ -46,7 +46,7 @@ struct resolver_listener {
     void (*fetched)(void *arg, const char *key, struct account_claims *claims, const char *reason);
     /* An account has another token. Ignore it unless the account is in use. */
     void (*changed)(void *arg, struct account_claims *claims);
-    /* An account was deleted, or else is gone from the preload. It may not be in use. */
+    /* An account was deleted (<is_deleted>), or removed from the preload. The account need not be in use. */
     void (*removed)(void *arg, const char *key, bool is_deleted);
     /* Whether the account is loaded or being fetched. */
     bool (*is_in_use)(void *arg, const char *key);

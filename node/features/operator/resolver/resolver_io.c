@@ -29,6 +29,8 @@ struct http_get *resolver_io_get(const struct resolver_io *io, struct resolver_j
     return job->out.has_failed ? NULL : http_get_start(&request);
 }
 
+/* Prepares the requests, and checks that the URL answers. error->text is empty on success. request.resolver is for DNS,
+ * and has nothing to do with accounts. */
 static void open_url(struct resolver_io *io, struct ev_loop *loop, const struct options *options,
                      struct net_error *error)
 {

@@ -1,4 +1,4 @@
-/* resolver_io: the directory or the URL of the resolver in operator mode.
+/* resolver_io: opens the directory or the URL in which resolver.c finds tokens, and fetches from that URL.
  *
  * Threads    The main thread. The directory belongs to the thread for the disk. */
 #ifndef NATTER_NODE_FEATURES_OPERATOR_RESOLVER_RESOLVER_IO_H

@@ -10,8 +10,11 @@
  *     DELETE   the request       <key>: its signer; <out>: the keys of the accounts, one after another
  *     LOOKUP   key               <out>: the token
  *     LIST                       <out>: all keys, as a JSON list
- *     PACK     a hash?           <out>: some times "<key>|<token>" and a NUL
+ *     PACK     a hash?           <out>: the next tokens, each as "<key>|<token>" and a NUL
  *     SYNC                       removes expired tokens; <out>: the hash of all others
+ *
+ * "?" marks an optional input. A token, request or hash is in <in>. resolver_job.c has the checks of a token that
+ * resolver.c and account_files.c share.
  *
  * Ownership  The resolver owns its jobs, and a job its buffers and a reference to its claims.
  * Threads    One at a time has a job. */
@@ -37,8 +40,9 @@ enum job_kind {
 };
 
 struct resolver_job {
-    struct slow_task slow;              /* first */
-    const struct operator_trust *trust; /* without the preload and other texts than <key> */
+    struct slow_task slow; /* first */
+    /* The resolver's copy, in which only <keys>, <key> and <resolver> are set. */
+    const struct operator_trust *trust;
     enum job_kind kind;
     char key[NKEY_TEXT_LEN + 1];
     struct buffer in;
@@ -47,13 +51,15 @@ struct resolver_job {
     const char *error;  /* a constant text; NULL: none */
     uint32_t failures;  /* DELETE: accounts whose files have stayed */
     uint32_t at, slots; /* PACK: its place in the table of accounts */
-    bool
-        is_skipped; /* UPDATE: the account is not in use. A cache resets it if it has the account */
+    /* UPDATE: do not store the token, since the account is not in use. A cache clears this if it has a file for the
+     * account. */
+    bool is_skipped;
     bool is_answered;   /* FETCH: the URL or the other servers have said whether they know it */
     bool is_unfinished; /* work() needs the job again */
 
     /* for resolver.c */
-    bool has_asked; /* FETCH, MERGE: other servers or the URL. SYNC_END: it has been here before */
+    /* FETCH, MERGE: it has been queued to ask other servers or the URL. SYNC_END: this is not its first run. */
+    bool has_asked;
     uint32_t awaited;     /* servers that have not answered */
     struct http_get *get; /* a request to the URL; or NULL */
     size_t bytes;         /* its part of the backlog */
