@@ -34,7 +34,7 @@ bool stores_have_rules(const struct sim_node *node)
 {
     const struct store *store = sim_node_runs(node) ? find_store(node, 0) : NULL;
 
-    return store != NULL && store->digest != 0;
+    return store != NULL && store->rules_digest != 0;
 }
 
 bool stores_are_at_rest(const struct sim_node *node)
@@ -42,7 +42,7 @@ bool stores_are_at_rest(const struct sim_node *node)
     for (unsigned account = 0; account < SIM_ACCOUNTS; account++) {
         const struct store *store = find_store(node, account);
 
-        if (store == NULL || store->digest == 0)
+        if (store == NULL || store->rules_digest == 0)
             continue;
         if (exchange_is_fetching(store) || store->compare_ns != 0)
             return false;
@@ -50,8 +50,8 @@ bool stores_are_at_rest(const struct sim_node *node)
             if (x->is_sending || x->missed_ns != NEVER)
                 return false;
         }
-        for (uint32_t i = 0; i < store->runs.count; i++) {
-            if (store->runs.items[i].known_ns > store->runs.items[i].passed_ns)
+        for (uint32_t i = 0; i < store->sequences.count; i++) {
+            if (store->sequences.items[i].known_ns > store->sequences.items[i].settled_ns)
                 return false;
         }
     }
@@ -63,14 +63,14 @@ struct stores_figures stores_figures(const struct sim_node *node)
     struct stores_figures f = {0};
 
     for (const struct store *s = find_store(node, 0)->node->stores; s != NULL; s = s->next) {
-        f.bytes += s->figures.bytes + s->mark_bytes;
+        f.bytes += s->figures.bytes + s->tombstone_bytes;
         f.evicted += s->figures.evicted;
         f.refused += s->figures.refused;
         f.account_count = max_of(f.account_count, s->used.count);
         f.account_bytes = max_of(f.account_bytes, s->figures.bytes);
         for (const struct rule *rule = s->rules; rule != NULL; rule = rule->next) {
-            f.rule_count = max_of(f.rule_count, rule->shelves[MESSAGES].used.count);
-            f.rule_bytes = max_of(f.rule_bytes, rule->shelves[MESSAGES].used.bytes);
+            f.rule_count = max_of(f.rule_count, rule->sets[MESSAGES].used.count);
+            f.rule_bytes = max_of(f.rule_bytes, rule->sets[MESSAGES].used.bytes);
         }
     }
     return f;
@@ -121,10 +121,13 @@ bool stores_history_is_torn(const struct sim_node *node, unsigned account, const
     const struct entry *oldest =
         s == NULL ? NULL : entry_after(s->history, IN_HISTORY, entry_key_behind(0));
 
-    for (const struct mark *m = oldest == NULL ? NULL : s->marks; m != NULL; m = m->next) {
-        const struct run *run = runs_find(&find_store(node, account)->runs, m->run);
+    for (const struct tombstone *m = oldest == NULL ? NULL : s->tombstones; m != NULL;
+         m = m->next) {
+        const struct sequence *sequence =
+            sequences_find(&find_store(node, account)->sequences, m->sequence_id);
 
-        if (m->time_ns > oldest->time_ns && run != NULL && run->whole_ns < run->passed_ns)
+        if (m->time_ns > oldest->time_ns && sequence != NULL &&
+            sequence->complete_ns < sequence->settled_ns)
             return true;
     }
     return false;

@@ -21,7 +21,7 @@ bool stores_are_at_rest(const struct sim_node *node);
 
 /* Of all stores of a node with rules. */
 struct stores_figures {
-    uint64_t bytes; /* with marks */
+    uint64_t bytes; /* with tombstones */
     uint64_t evicted;
     uint64_t refused;
     uint64_t account_count; /* this and the rest: of the account or rule that has most */
@@ -47,8 +47,8 @@ unsigned stores_history(const struct sim_node *node, unsigned account, const cha
                         uint32_t numbers[STORES_KEEP_MAX]);
 
 /* Whether a message in the middle of the history was removed at its own node, which has then crashed with newer ones.
- * With keep: 3, it may send 1 and 2, replace 3 by 6, send 4, and crash. This node then has 1, 2 and 4, and a mark that
- * gives its readers a gap. It never fetches 3, although another node may still have that. */
+ * With keep: 3, it may send 1 and 2, replace 3 by 6, send 4, and crash. This node then has 1, 2 and 4, and a tombstone
+ * that gives its readers a gap. It never fetches 3, although another node may still have that. */
 bool stores_history_is_torn(const struct sim_node *node, unsigned account, const char *subject);
 
 /* Visits each stored subject of the account with this name. */

@@ -37,7 +37,7 @@ struct stamp {
     uint64_t version_ns; /* 0: the batch has no stamp */
     uint64_t time_ns;
     uint64_t previous_ns; /* the time of the message before it in its run */
-    uint32_t run;         /* 0: there is only a version */
+    uint32_t sequence_id; /* 0: there is only a version */
     uint64_t person;      /* a digest of the publisher, if that is a person; otherwise 0 */
 };
 
@@ -210,7 +210,7 @@ void delivery_publish_stored(struct shard *shard, struct account *account, unsig
 /* --- clients ---------------------------------------------------------------------------------- */
 
 /* A plain subscription, as its own account sees it, or one from which it imports. */
-struct feed {
+struct sub_interest {
     struct subscription *sub;
     struct account *account;
     struct bytes pattern;
@@ -218,18 +218,18 @@ struct feed {
     bool takes_retained;
 };
 
-/* Visits the feeds of <sub>, or of the whole client if that is NULL, until visit() returns true. Returns whether it
+/* Visits the interests of <sub>, or of the whole client if that is NULL, until visit() returns true. Returns whether it
  * has. Leaves out subscriptions that have had their maximum. Safe. */
-bool client_find_feed(struct client *client, struct subscription *sub,
-                      bool (*visit)(const struct feed *feed, void *arg), void *arg);
+bool client_find_interest(struct client *client, struct subscription *sub,
+                          bool (*visit)(const struct sub_interest *interest, void *arg), void *arg);
 
-/* Tells the feeds of one subscription apart, also after a reload. Safe. */
-uint64_t feed_id(const struct feed *feed);
+/* Tells the interests of one subscription apart, also after a reload. Safe. */
+uint64_t sub_interest_id(const struct sub_interest *interest);
 
 /* Returns <subject> as the client knows it, perhaps in <out>. It is empty if permissions or the client's filter reject
  * it. Adds the work of that filter to *visits. Safe. */
-struct bytes feed_subject(const struct feed *feed, struct bytes subject,
-                          char out[TRANSFORM_RESULT_MAX], uint64_t *visits);
+struct bytes sub_interest_subject(const struct sub_interest *interest, struct bytes subject,
+                                  char out[TRANSFORM_RESULT_MAX], uint64_t *visits);
 
 /* Lets the live messages of <sub> wait until as many releases. It never gets those of the changes up to <number>, which
  * may be on their way from another shard. False when out of memory. */

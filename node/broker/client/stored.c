@@ -56,68 +56,69 @@ void subscription_resume(struct subscription *sub)
     waiting_resume(client_of(sub->peer), sub);
 }
 
-/* --- feeds ------------------------------------------------------------------------------------ */
+/* --- interests -------------------------------------------------------------------------------- */
 
-struct feed_search {
-    struct feed feed;
-    bool (*visit)(const struct feed *feed, void *arg);
+struct interest_search {
+    struct sub_interest interest;
+    bool (*visit)(const struct sub_interest *interest, void *arg);
     void *arg;
 };
 
 static bool visit_import(const struct stream_import *imported, void *arg)
 {
-    struct feed_search *search = arg;
+    struct interest_search *search = arg;
 
-    search->feed.account = imported->account;
-    search->feed.pattern = subscription_pattern(imported->sub);
-    search->feed.imported = imported;
-    return search->visit(&search->feed, search->arg);
+    search->interest.account = imported->account;
+    search->interest.pattern = subscription_pattern(imported->sub);
+    search->interest.imported = imported;
+    return search->visit(&search->interest, search->arg);
 }
 
-static bool visit_feeds(struct client *c, struct subscription *sub, struct feed_search *search)
+static bool visit_interests(struct client *c, struct subscription *sub,
+                            struct interest_search *search)
 {
-    search->feed = (struct feed){.sub = sub,
-                                 .account = c->account,
-                                 .pattern = subscription_pattern(sub),
-                                 .takes_retained = takes_retained(&c->peer)};
+    search->interest = (struct sub_interest){.sub = sub,
+                                             .account = c->account,
+                                             .pattern = subscription_pattern(sub),
+                                             .takes_retained = takes_retained(&c->peer)};
     return subscription_is_plain(sub) && !subscription_is_exhausted(sub) &&
-           (search->visit(&search->feed, search->arg) ||
+           (search->visit(&search->interest, search->arg) ||
             stream_import_find(&c->stream_imports, sub, visit_import, search) != NULL);
 }
 
-bool client_find_feed(struct client *c, struct subscription *sub,
-                      bool (*visit)(const struct feed *feed, void *arg), void *arg)
+bool client_find_interest(struct client *c, struct subscription *sub,
+                          bool (*visit)(const struct sub_interest *interest, void *arg), void *arg)
 {
-    struct feed_search search = {.visit = visit, .arg = arg};
+    struct interest_search search = {.visit = visit, .arg = arg};
 
     if (sub != NULL)
-        return visit_feeds(c, sub, &search);
+        return visit_interests(c, sub, &search);
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;) {
-        if (visit_feeds(c, sub, &search))
+        if (visit_interests(c, sub, &search))
             return true;
     }
     return false;
 }
 
-uint64_t feed_id(const struct feed *feed)
+uint64_t sub_interest_id(const struct sub_interest *interest)
 {
-    return feed->imported == NULL ? 0 : stream_import_id(feed->imported);
+    return interest->imported == NULL ? 0 : stream_import_id(interest->imported);
 }
 
-struct bytes feed_subject(const struct feed *feed, struct bytes subject,
-                          char out[TRANSFORM_RESULT_MAX], uint64_t *visits)
+struct bytes sub_interest_subject(const struct sub_interest *interest, struct bytes subject,
+                                  char out[TRANSFORM_RESULT_MAX], uint64_t *visits)
 {
-    struct peer *p = feed->sub->peer;
+    struct peer *p = interest->sub->peer;
     const struct permissions *permissions = client_of(p)->login.permissions;
     const struct message_format *format = p->kind->format;
-    struct bytes name = stream_import_subject(feed->imported, subject, out);
+    struct bytes name = stream_import_subject(interest->imported, subject, out);
     uint64_t steps = 0;
 
     if (name.len > 0 && permissions != NULL &&
         !permissions_may_receive(permissions, name, bytes_of("", 0)))
         name.len = 0;
     if (name.len > 0 && format != NULL && format->filter != NULL &&
-        format->filter(p->shard->options, feed->sub, name, &steps) != FILTER_ACCEPTS)
+        format->filter(p->shard->options, interest->sub, name, &steps) != FILTER_ACCEPTS)
         name.len = 0;
     *visits += steps / FILTER_STEPS_A_VISIT;
     return name;

@@ -35,21 +35,21 @@ static enum status check_order(struct link *link, enum route_event_kind kind)
                : STATUS_PROTOCOL_ORDER;
 }
 
-/* Reads "count version [run previous time person]". Only nodes have runs. The stamp of the last message
+/* Reads "count version [sequence previous time person]". Only nodes have sequences. The stamp of the last message
  * must be valid too, since it may go on to other servers. */
 static enum status on_stamp(struct link *link, struct bytes words)
 {
-    enum { COUNT, VERSION, RUN, PREVIOUS, TIME, PERSON, NUMBERS };
+    enum { COUNT, VERSION, SEQUENCE, PREVIOUS, TIME, PERSON, NUMBERS };
     uint64_t n[NUMBERS] = {0};
 
-    for (int i = 0; i < (link->account == NULL ? NUMBERS : RUN); i++) {
+    for (int i = 0; i < (link->account == NULL ? NUMBERS : SEQUENCE); i++) {
         if (!bytes_take_u64(&words, STAMP_NS_MAX - n[COUNT], &n[i]))
             return STATUS_BAD_ARGUMENTS;
     }
     link->store.stamp = (struct stamp){.version_ns = n[VERSION],
                                        .time_ns = n[TIME],
                                        .previous_ns = n[PREVIOUS],
-                                       .run = (uint32_t)n[RUN],
+                                       .sequence_id = (uint32_t)n[SEQUENCE],
                                        .person = n[PERSON]};
     link->store.first_msg = link->peer.in_msgs + 1;
     link->store.stamped = n[COUNT];

@@ -1,32 +1,32 @@
 /* Stamps and stores live messages, and finds out whether their subscribers would end with another value than the
  * store. */
+#include "node/features/values/dispatch.h"
 #include "node/features/values/exchange.h"
-#include "node/features/values/guest.h"
-#include "node/features/values/news.h"
+#include "node/features/values/store_client.h"
 
 #include <sodium.h>
 
 /* The year 2106. A later time could push the following stamps beyond STAMP_NS_MAX. */
-#define BELIEVED_NS_MAX (STAMP_NS_MAX - STAMP_NS_MAX / 16)
+#define ACCEPTED_NS_MAX (STAMP_NS_MAX - STAMP_NS_MAX / 16)
 #define RENEWAL_PART 16 /* a holder publishes a value again after this part of max_age */
 
 /* The stamp of a node also identifies its message. If this node replaced it, a later fetch would store the message
  * again. So it believes nodes even if their clocks are wrong. */
-bool arrivals_believe(struct store *store, struct link *link, uint64_t time_ns)
+bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_ns)
 {
     struct store_link_view view;
 
-    if (time_ns <= store->wall_ns + LEAF_AHEAD_NS_MAX && !runs_are_ahead(store))
+    if (time_ns <= store->wall_ns + LEAF_AHEAD_NS_MAX && !sequences_are_ahead(store))
         return true;
     view = store_link_view(link);
     if (time_ns <= store->wall_ns + (view.is_trusted ? AHEAD_NS_MAX : LEAF_AHEAD_NS_MAX))
-        return view.account == NULL || !runs_are_ahead(store);
+        return view.account == NULL || !sequences_are_ahead(store);
     log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu", view.name,
                     (unsigned long long)((time_ns - store->wall_ns) / CLOCK_NS_A_SECOND));
     store_report(
         store, "Messages have times far ahead of this node's clock, so some clock is or was wrong. "
                "The first last_value.wrong_clock in the log names the other server. Use NTP.");
-    return view.account == NULL && time_ns < BELIEVED_NS_MAX;
+    return view.account == NULL && time_ns < ACCEPTED_NS_MAX;
 }
 
 /* The same at all nodes. People may choose their names, and must not find one that uses the share of another. */
@@ -44,7 +44,7 @@ static uint64_t digest_person(struct client *client)
     return digest[0] % (STAMP_NS_MAX / 2) + 1;
 }
 
-static uint32_t publisher_of(struct client *client)
+static uint32_t cid_of(struct client *client)
 {
     return client == NULL ? 0 : (uint32_t)client_view(client).cid;
 }
@@ -52,8 +52,8 @@ static uint32_t publisher_of(struct client *client)
 /* It compares the times of arrival at this node, so the clocks of other nodes do not matter. <s> may be NULL. */
 static bool has_overtaken(const struct subject *s, struct client *client, uint64_t time_ns)
 {
-    return s != NULL && s->value != NULL && s->publisher != publisher_of(client) &&
-           (int64_t)(s->value->born_ns - time_ns) > 0;
+    return s != NULL && s->value != NULL && s->publisher_cid != cid_of(client) &&
+           (int64_t)(s->value->created_ns - time_ns) > 0;
 }
 
 bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns)
@@ -91,13 +91,13 @@ static void complete_stamp(struct store *store, const struct rule *rule, struct 
     struct stamp *stamp = &arrival->stamp;
 
     if (stamp->version_ns == 0 || arrival->link == NULL ||
-        !arrivals_believe(store, arrival->link, max_of(stamp->version_ns, stamp->time_ns)))
+        !arrivals_accept_time(store, arrival->link, max_of(stamp->version_ns, stamp->time_ns)))
         *stamp = (struct stamp){.person = digest_person(arrival->client)};
     if (arrival->dated_ns != 0)
         stamp->version_ns = backdated_version(store, arrival);
-    if (stamp->run == 0 || stamp->time_ns < stamp->version_ns)
-        runs_stamp(store, rule_kind(rule) | (arrival->enters_cluster ? 0 : RUN_LOCAL),
-                   arrival->count, stamp);
+    if (stamp->sequence_id == 0 || stamp->time_ns < stamp->version_ns)
+        sequences_stamp(store, rule_kind(rule) | (arrival->enters_cluster ? 0 : SEQUENCE_LOCAL),
+                        arrival->count, stamp);
 }
 
 /* Each node gives the message of a nats-server a version of its own. So <value>, which may be NULL, can lose here and
@@ -105,29 +105,29 @@ static void complete_stamp(struct store *store, const struct rule *rule, struct 
 static bool may_have_crossed(const struct store *store, const struct entry *value,
                              const struct stamp *stamp)
 {
-    return entry_has_local_version(value) && (stamp->run & RUN_LOCAL) == 0 &&
+    return entry_has_local_version(value) && (stamp->sequence_id & SEQUENCE_LOCAL) == 0 &&
            entry_age_ns(value, store->now_ns) < LAG_NS;
 }
 
 /* At a node that stops, the new time would leave a hole. */
-void arrivals_mark_if_overdue(struct store *store, const struct stamp *added, bool is_refetched)
+void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bool is_refetched)
 {
-    const struct run *run = runs_find(&store->runs, added->run);
+    const struct sequence *sequence = sequences_find(&store->sequences, added->sequence_id);
     const struct entry *oldest;
     struct stamp stamp = {0};
 
-    if (run == NULL || !run_is_kept(run->id) || added->time_ns > run->released_ns ||
-        store->node->is_stopping)
+    if (sequence == NULL || !sequence_is_kept(sequence->id) ||
+        added->time_ns > sequence->released_ns || store->node->is_stopping)
         return;
     /* A message that was fetched again and trimmed at once has been here before. */
     oldest = entry_after(store->pinned->history, IN_HISTORY, entry_key_behind(0));
-    if (added->time_ns <= run->whole_ns &&
+    if (added->time_ns <= sequence->complete_ns &&
         (!is_refetched || oldest == NULL || oldest->time_ns > added->time_ns))
         return;
-    runs_stamp(store, RUN_KEPT, 1, &stamp);
-    runs_note_messages(store, &stamp, 1);
-    mark_add(store, store->pinned, stamp.run, stamp.time_ns);
-    news_add_message(store, NULL, &stamp);
+    sequences_stamp(store, SEQUENCE_KEPT, 1, &stamp);
+    sequences_note_messages(store, &stamp, 1);
+    tombstone_add(store, store->pinned, stamp.sequence_id, stamp.time_ns);
+    dispatch_queue_message(store, NULL, &stamp);
 }
 
 /* Without a history, only the last message counts. Returns whether that is the value. */
@@ -140,37 +140,38 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
     for (uint32_t i = arrival->is_kept ? 0 : arrival->count - 1; i < arrival->count; i++) {
         a = (struct addition){.message = delivery_message(shard, i),
                               .stamp = stamp_of_message(arrival->stamp, i),
-                              .publisher = publisher_of(arrival->client)};
-        if (run_is_kept(a.stamp.run))
-            news_add_message(store, arrival->is_kept ? &a.message : NULL, &a.stamp);
+                              .publisher_cid = cid_of(arrival->client)};
+        if (sequence_is_kept(a.stamp.sequence_id))
+            dispatch_queue_message(store, arrival->is_kept ? &a.message : NULL, &a.stamp);
         store_add(store, rule, &a);
         if (a.is_new && arrival->is_kept)
-            arrivals_mark_if_overdue(store, &a.stamp, false);
+            arrivals_add_gap_if_late(store, &a.stamp, false);
         if (a.refusal != NULL)
             arrival->refusal = a.refusal;
         has_hole |= a.is_missing;
     }
     if (has_hole)
-        runs_note_time(store, a.stamp.run, a.stamp.time_ns);
+        sequences_note_time(store, a.stamp.sequence_id, a.stamp.time_ns);
     else
-        runs_note_messages(store, &arrival->stamp, arrival->count);
+        sequences_note_messages(store, &arrival->stamp, arrival->count);
     return a.has_won;
 }
 
 /* The publisher holds the value, or will wait for the other nodes. */
 static void note_publisher(struct store *store, const struct rule *rule, struct arrival *arrival)
 {
-    struct member *m = arrival->client == NULL ? NULL : guest_join(arrival->client, store);
+    struct publisher *pub =
+        arrival->client == NULL ? NULL : store_client_get_publisher(arrival->client, store);
 
     if (rule->grace_ns > 0 && store->pinned != NULL && arrival->refusal == NULL &&
-        !presence_note_message(store, store->pinned, m == NULL ? NULL : &m->holder))
+        !presence_note_message(store, store->pinned, pub == NULL ? NULL : &pub->holder))
         arrival->refusal = "max_last_value_bytes";
-    if (m != NULL && arrival->refusal != NULL)
-        m->guest->refusal = arrival->refusal;
-    if (m == NULL || !arrival->is_awaited)
+    if (pub != NULL && arrival->refusal != NULL)
+        pub->owner->refusal = arrival->refusal;
+    if (pub == NULL || !arrival->is_awaited)
         return;
-    m->stored_ns = arrival->stamp.time_ns + arrival->count - 1;
-    m->has_kept |= arrival->is_kept;
+    pub->stored_ns = arrival->stamp.time_ns + arrival->count - 1;
+    pub->has_kept |= arrival->is_kept;
 }
 
 void arrivals_put(struct shard *shard, struct arrival *arrival)
@@ -190,7 +191,7 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
                 exchange_compare_later(store);
         }
         arrival->number = ++store->node->number;
-        arrival->is_kept = rule->keep > 0 && run_is_kept(arrival->stamp.run);
+        arrival->is_kept = rule->keep > 0 && sequence_is_kept(arrival->stamp.sequence_id);
         if (add_messages(store, shard, rule, arrival) && s != NULL) {
             s->number = arrival->number;
             atomic_store_explicit(&s->seen_shards, UINT64_C(1) << store->writer,
@@ -226,19 +227,19 @@ bool arrivals_hold(struct client *client, enum hold_request request, struct byte
 {
     struct client_view view = client_view(client);
     struct store *store = store_of(view.account);
-    struct member *m = store == NULL ? NULL : guest_join(client, store);
+    struct publisher *pub = store == NULL ? NULL : store_client_get_publisher(client, store);
     bool is_done = true;
     struct subject *s;
 
-    if (m == NULL)
+    if (pub == NULL)
         return false;
     store_write(store, view.shard);
     s = subject_find(store, subject);
     if (request != HOLD_END)
         is_done =
-            can_stay(store, s, request, body) && presence_hold(store, &m->holder, HOLDS_UP, s);
+            can_stay(store, s, request, body) && presence_hold(store, &pub->holder, HOLDS_UP, s);
     else if (s != NULL)
-        presence_release(store, m->holder, s, VALUE_CLIENT_GONE);
+        presence_release(store, pub->holder, s, VALUE_CLIENT_GONE);
     store_write_end(store, view.shard);
     return is_done;
 }

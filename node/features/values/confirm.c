@@ -1,35 +1,36 @@
 #include "node/features/values/confirm.h"
 
 #include "node/features/values/event_id.h"
-#include "node/features/values/guest.h"
+#include "node/features/values/store_client.h"
 
 /* --- clients ---------------------------------------------------------------------------------- */
 
 const char *confirm_take_refusal(struct client *client)
 {
-    struct guest *guest = guest_of(client);
-    const char *refusal = guest->refusal;
+    struct store_client *sc = store_client_of(client);
+    const char *refusal = sc->refusal;
 
-    guest->refusal = NULL;
+    sc->refusal = NULL;
     return refusal;
 }
 
-static bool is_confirmed(const struct member *m)
+static bool is_confirmed(const struct publisher *pub)
 {
-    return m->stored_ns <= m->store->confirmations.confirmed_ns;
+    return pub->stored_ns <= pub->store->confirmations.confirmed_ns;
 }
 
 /* The id covers no later message, so a page that starts there gets all that follows. */
-static void write_id(const struct member *m, struct buffer *out)
+static void write_id(const struct publisher *pub, struct buffer *out)
 {
-    struct store *store = m->store;
-    struct point points[RUNS_MAX];
+    struct store *store = pub->store;
+    struct vector_item items[SEQUENCES_MAX];
 
     account_lock_read(&store->lock);
-    for (uint32_t i = 0; i < store->runs.count; i++)
-        points[i].time_ns = min_of(store->runs.items[i].passed_ns, m->stored_ns);
-    event_id_write(store, &(struct position){store->runs.horizon_ns, points, store->runs.count},
-                   out);
+    for (uint32_t i = 0; i < store->sequences.count; i++)
+        items[i].time_ns = min_of(store->sequences.items[i].settled_ns, pub->stored_ns);
+    event_id_write(
+        store, &(struct version_vector){store->sequences.horizon_ns, items, store->sequences.count},
+        out);
     account_lock_read_end(&store->lock);
 }
 
@@ -38,28 +39,29 @@ enum confirmation confirm_await(struct client *client, struct buffer *id)
     struct shard *shard = client_view(client).shard;
     struct values *node = module_state(shard, values_slot);
     struct shard_view view = shard_view(shard);
-    struct guest *guest = guest_of(client);
+    struct store_client *sc = store_client_of(client);
     bool is_alone = false;
 
-    if (guest->back != NULL)
-        LIST_REMOVE(guest);
-    guest->back = NULL;
-    for (const struct member *m = guest->members; m != NULL && view.has_routes; m = m->other) {
-        if (is_confirmed(m))
+    if (sc->back != NULL)
+        LIST_REMOVE(sc);
+    sc->back = NULL;
+    for (const struct publisher *pub = sc->publishers; pub != NULL && view.has_routes;
+         pub = pub->sibling) {
+        if (is_confirmed(pub))
             continue;
-        m->store->confirmations.is_wanted = true;
-        store_wake(m->store, shard);
-        LIST_ADD(&node->waiters[view.index], guest);
+        pub->store->confirmations.is_wanted = true;
+        store_wake(pub->store, shard);
+        LIST_ADD(&node->waiters[view.index], sc);
         client_sleep(client, 2 * CONFIRM_NS);
         return CONFIRMATION_PENDING;
     }
-    for (struct member *m = guest->members; m != NULL; m = m->other) {
-        if (m->stored_ns != 0)
-            is_alone |= view.has_routes ? m->store->confirmations.is_alone : view.misses_nodes;
-        if (m->has_kept && id != NULL)
-            write_id(m, id);
-        m->stored_ns = 0;
-        m->has_kept = false;
+    for (struct publisher *pub = sc->publishers; pub != NULL; pub = pub->sibling) {
+        if (pub->stored_ns != 0)
+            is_alone |= view.has_routes ? pub->store->confirmations.is_alone : view.misses_nodes;
+        if (pub->has_kept && id != NULL)
+            write_id(pub, id);
+        pub->stored_ns = 0;
+        pub->has_kept = false;
     }
     if (!is_alone)
         return CONFIRMATION_DONE;
@@ -69,11 +71,11 @@ enum confirmation confirm_await(struct client *client, struct buffer *id)
 
 static void wake_waiters(const struct store *store, unsigned shard_index)
 {
-    for (const struct guest *guest = store->node->waiters[shard_index]; guest != NULL;
-         guest = guest->next) {
-        for (const struct member *m = guest->members; m != NULL; m = m->other) {
-            if (m->store == store && is_confirmed(m))
-                client_wake(guest->client);
+    for (const struct store_client *sc = store->node->waiters[shard_index]; sc != NULL;
+         sc = sc->next) {
+        for (const struct publisher *pub = sc->publishers; pub != NULL; pub = pub->sibling) {
+            if (pub->store == store && is_confirmed(pub))
+                client_wake(sc->client);
         }
     }
 }
@@ -97,16 +99,17 @@ void confirm_repeat_check(struct exchange *x)
     struct store *store = x->store;
     struct buffer line = {0};
 
-    if (x->checked_ns == 0)
+    if (x->sent_check == 0)
         return;
     exchange_begin_line(x, "CHECK ", &line);
-    buffer_put_u64(&line, x->checked_ns);
+    buffer_put_u64(&line, x->sent_check);
     account_lock_read(&store->lock);
-    for (uint32_t kind = RUN_VALUES; kind <= RUN_RETAINED; kind++) {
-        const struct run *run = runs_find(&store->runs, store->runs.own | kind);
+    for (uint32_t kind = SEQUENCE_VALUES; kind <= SEQUENCE_RETAINED; kind++) {
+        const struct sequence *sequence =
+            sequences_find(&store->sequences, store->sequences.node_id | kind);
 
-        if (run != NULL)
-            row_write(row_of(run), &line);
+        if (sequence != NULL)
+            progress_write(progress_of(sequence), &line);
     }
     account_lock_read_end(&store->lock);
     exchange_send_line(x, &line);
@@ -117,13 +120,13 @@ static void begin_check(struct store *store, struct shard *home)
     struct confirmations *c = &store->confirmations;
 
     store_write(store, home);
-    c->checked_ns = ++store->runs.clock_ns;
+    c->checked_ns = ++store->sequences.clock_ns;
     c->due_ns = store->now_ns + CONFIRM_NS;
     c->is_answered = false;
     store_write_end(store, home);
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        if (exchange_is_route(x) && x->checked_ns == 0) {
-            x->checked_ns = c->checked_ns;
+        if (exchange_is_route(x) && x->sent_check == 0) {
+            x->sent_check = c->checked_ns;
             confirm_repeat_check(x);
         }
     }
@@ -138,12 +141,12 @@ static bool end_check(struct store *store, struct shard *home)
 
     store_write(store, home);
     for (const struct exchange *x = store->exchanges; x != NULL && !waits; x = x->next) {
-        misses_nodes |= x->checked_ns > CHECK_OF_JOINING && x->partner->link != NULL;
-        if (x->checked_ns != c->checked_ns || x->partner->link == NULL)
+        misses_nodes |= x->sent_check > CHECK_OF_JOINING && x->partner->link != NULL;
+        if (x->sent_check != c->checked_ns || x->partner->link == NULL)
             continue;
         waits = store->now_ns < c->due_ns;
         if (waits) {
-            store_tend_in(store, c->due_ns - store->now_ns);
+            store_maintain_in(store, c->due_ns - store->now_ns);
         } else {
             store->node->skipped_nodes++;
             log_ratelimited(LOG_WARN, "last_value.node_late", "account=\"%s\" peer=\"%s\"",
@@ -175,33 +178,38 @@ enum status confirm_on_line(struct exchange *x, struct bytes words)
     if (!bytes_take_u64(&words, UINT64_MAX, &number))
         return STATUS_BAD_ARGUMENTS;
     if (!is_check) {
-        if (number == x->store->confirmations.checked_ns && x->digest != 0)
+        if (number == x->store->confirmations.checked_ns && x->rules_digest != 0)
             x->store->confirmations.is_answered = true;
-        x->checked_ns = number == x->checked_ns ? 0 : x->checked_ns;
+        x->sent_check = number == x->sent_check ? 0 : x->sent_check;
         return STATUS_OK;
     }
     store_write(x->store, home);
     x->check_stage = CHECK_AWAITS_MESSAGES;
     x->check_number = number;
     x->may_lack_values = false;
-    for (struct row *row = x->check_rows; row < x->check_rows + CHECK_ROWS; row++) {
-        const struct run *run = row_take(&words, row) ? exchange_accept_row(x, row) : NULL;
+    for (struct progress *progress = x->check_progress;
+         progress < x->check_progress + CHECK_SEQUENCES; progress++) {
+        const struct sequence *sequence =
+            progress_parse(&words, progress) ? exchange_accept_progress(x, progress) : NULL;
 
-        if (run == NULL || shard_view(home).is_joining)
-            *row = (struct row){0};
-        else if (row->passed_ns > run->passed_ns && x->has_heard && !exchange_is_equal(x))
+        if (sequence == NULL || shard_view(home).is_joining)
+            *progress = (struct progress){0};
+        else if (progress->settled_ns > sequence->settled_ns && x->has_greeting &&
+                 !exchange_is_equal(x))
             x->must_ask = true; /* the messages may be for subjects that this node does not store */
     }
     store_write_end(x->store, home);
     return STATUS_OK;
 }
 
-static bool has_checked_rows(const struct exchange *x)
+static bool has_checked_messages(const struct exchange *x)
 {
-    for (const struct row *row = x->check_rows; row < x->check_rows + CHECK_ROWS; row++) {
-        const struct run *run = runs_find(&x->store->runs, (uint32_t)row->id);
+    for (const struct progress *progress = x->check_progress;
+         progress < x->check_progress + CHECK_SEQUENCES; progress++) {
+        const struct sequence *sequence =
+            sequences_find(&x->store->sequences, (uint32_t)progress->id);
 
-        if (run != NULL && run->passed_ns < row->passed_ns)
+        if (sequence != NULL && sequence->settled_ns < progress->settled_ns)
             return false;
     }
     return true;
@@ -231,7 +239,7 @@ static void flush_shards(struct store *store, struct shard *home)
     store_write(store, home);
     c->awaits_messages = false;
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        if (x->check_stage == CHECK_AWAITS_MESSAGES && has_checked_rows(x)) {
+        if (x->check_stage == CHECK_AWAITS_MESSAGES && has_checked_messages(x)) {
             x->check_stage = CHECK_AWAITS_SHARDS;
             shards = shard_view(home).used_shards & ~(UINT64_C(1) << SHARD_HOME);
         }
@@ -242,7 +250,7 @@ static void flush_shards(struct store *store, struct shard *home)
     store_send_notes(store, home, shards, (struct note){.kind = NOTE_FLUSH});
 }
 
-void confirm_tend(struct store *store, struct shard *home)
+void confirm_maintain(struct store *store, struct shard *home)
 {
     struct confirmations *c = &store->confirmations;
 

@@ -1,7 +1,7 @@
 /* confirm: lets a publisher wait until the other nodes have its messages.
  *
  *     this node                      each other node
- *     CHECK number rows  ------->    waits until it has these runs, and until its shards have delivered them
+ *     CHECK number rows  ------->    waits until it has these sequences, and until its shards have delivered them
  *                        <-------    GOT number
  *
  * A message that enters any of them afterwards gets a later time, and follows at each subscriber. All clients of an
@@ -30,6 +30,6 @@ void confirm_repeat_check(struct exchange *x);
 void confirm_on_note(struct store *store, struct shard *shard, const struct note *note);
 
 /* Ends and begins this node's check, and answers those of the others. */
-void confirm_tend(struct store *store, struct shard *home);
+void confirm_maintain(struct store *store, struct shard *home);
 
 #endif

@@ -1,12 +1,12 @@
-/* Keeps the subjects, entries and marks of a store in their trees, and counts them: see store.h. */
+/* Keeps the subjects, entries and tombstones of a store in their trees, and counts them: see store.h. */
 #include "node/features/values/store.h"
 
 #include <stdlib.h>
 
-#define MARK_BYTES (80 + SUBJECT_BYTES)
+#define TOMBSTONE_BYTES (80 + SUBJECT_BYTES)
 
 struct share {
-    struct shelf shelf; /* first */
+    struct entry_set set; /* first */
     uint64_t person;
 };
 
@@ -16,8 +16,8 @@ int entry_key_compare(struct entry_key a, struct entry_key b)
 {
     if (a.time_ns != b.time_ns)
         return a.time_ns < b.time_ns ? -1 : 1;
-    if (a.run != b.run)
-        return a.run < b.run ? -1 : 1;
+    if (a.sequence_id != b.sequence_id)
+        return a.sequence_id < b.sequence_id ? -1 : 1;
     return a.subject < b.subject ? -1 : a.subject > b.subject;
 }
 
@@ -61,7 +61,7 @@ static void link_entry(struct tree_node **root, enum order order, struct entry *
 /* An entry may have ended before the clock began. */
 static int64_t end_of_entry(const struct entry *e)
 {
-    return (int64_t)(e->born_ns + entry_expiry_ns(e));
+    return (int64_t)(e->created_ns + entry_expiry_ns(e));
 }
 
 /* The key is an entry, or NULL for the place before all. */
@@ -182,7 +182,7 @@ void subject_release(struct store *store, struct subject *s)
 {
     struct bytes name = subject_name(s);
 
-    if (s == store->pinned || s->value != NULL || s->history != NULL || s->marks != NULL ||
+    if (s == store->pinned || s->value != NULL || s->history != NULL || s->tombstones != NULL ||
         s->held != NULL)
         return;
     table_remove(&store->by_name, bytes_hash(name), s);
@@ -190,11 +190,11 @@ void subject_release(struct store *store, struct subject *s)
     free(s);
 }
 
-/* --- shelves and shares ----------------------------------------------------------------------- */
+/* --- sets and shares -------------------------------------------------------------------------- */
 
-struct shelf *entry_shelf(const struct entry *e)
+struct entry_set *entry_set_of(const struct entry *e)
 {
-    return &e->subject->rule->shelves[e->is_kept || entry_body(e).len > 0 ? MESSAGES : DELETIONS];
+    return &e->subject->rule->sets[e->is_kept || entry_body(e).len > 0 ? MESSAGES : DELETIONS];
 }
 
 /* The value pays for its subject. */
@@ -214,27 +214,27 @@ static uint32_t hash_person(uint64_t person)
     return bytes_hash(bytes_of((const char *)&person, sizeof person));
 }
 
-struct shelf *share_find(const struct table *shares, uint64_t person)
+struct entry_set *share_find(const struct table *shares, uint64_t person)
 {
     return person == 0 ? NULL : table_find(shares, hash_person(person), is_share_of, &person);
 }
 
-struct shelf *share_get(struct table *shares, uint64_t person)
+struct entry_set *share_get(struct table *shares, uint64_t person)
 {
     struct share *share = (struct share *)share_find(shares, person);
 
     if (share != NULL || person == 0)
-        return (struct shelf *)share;
+        return (struct entry_set *)share;
     share = calloc(1, sizeof *share);
     if (share == NULL || !table_add(shares, hash_person(person), share)) {
         free(share);
         return NULL;
     }
     share->person = person;
-    return &share->shelf;
+    return &share->set;
 }
 
-void share_release(struct table *shares, struct shelf *share)
+void share_release(struct table *shares, struct entry_set *share)
 {
     if (share->used.bytes > 0)
         return;
@@ -261,15 +261,15 @@ static void add_amount(struct amount *sum, uint64_t count, uint64_t bytes)
 static void count_entry(struct store *store, const struct entry *e, int sign)
 {
     struct rule *rule = e->subject->rule;
-    struct shelf *share = share_find(&rule->shares, e->person);
+    struct entry_set *share = share_find(&rule->shares, e->person);
     uint64_t one = (uint64_t)(int64_t)sign;
     uint64_t bytes = one * entry_bytes(e);
 
-    add_amount(&entry_shelf(e)->used, one, bytes);
+    add_amount(&entry_set_of(e)->used, one, bytes);
     if (share != NULL)
         add_amount(&share->used, one, bytes);
     if (!rule->is_retained)
-        add_amount(&store->used, entry_shelf(e) == &rule->shelves[MESSAGES] ? one : 0, bytes);
+        add_amount(&store->used, entry_set_of(e) == &rule->sets[MESSAGES] ? one : 0, bytes);
     store->figures.bytes += bytes;
     rule->kept_count += e->is_kept ? one : 0;
     store->figures.kept += e->is_kept ? one : 0;
@@ -278,35 +278,35 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
 }
 
 /* The same for the trees of its rule, too. */
-static void shelve(struct store *store, struct entry *e, int sign)
+static void index_entry(struct store *store, struct entry *e, int sign)
 {
     struct rule *rule = e->subject->rule;
-    struct shelf *share = share_get(&rule->shares, e->person);
+    struct entry_set *share = share_get(&rule->shares, e->person);
 
     if (share == NULL)
         e->person = 0;
     count_entry(store, e, sign);
-    link_entry(&entry_shelf(e)->entries, IN_RULE, e, sign);
+    link_entry(&entry_set_of(e)->entries, IN_RULE, e, sign);
     if (share == NULL)
         return;
     link_entry(&share->entries, IN_SHARE, e, sign);
     share_release(&rule->shares, share);
 }
 
-static void shelve_subject(struct store *store, struct subject *s, int sign)
+static void index_subject(struct store *store, struct subject *s, int sign)
 {
     for (struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(0)); e != NULL;
          e = entry_after(s->history, IN_HISTORY, entry_key_of(e)))
-        shelve(store, e, sign);
+        index_entry(store, e, sign);
     if (s->value != NULL && !s->value->is_kept)
-        shelve(store, s->value, sign);
+        index_entry(store, s->value, sign);
 }
 
 void subject_move(struct store *store, struct subject *s, struct rule *rule)
 {
-    shelve_subject(store, s, -1);
+    index_subject(store, s, -1);
     s->rule = rule;
-    shelve_subject(store, s, 1);
+    index_subject(store, s, 1);
 }
 
 /* --- entries ---------------------------------------------------------------------------------- */
@@ -332,7 +332,7 @@ void entry_add(struct store *store, struct entry *e, bool is_value)
         subject_drop_value(store, s);
         s->value = e;
     }
-    shelve(store, e, 1);
+    index_entry(store, e, 1);
     if (e->is_kept) {
         link_entry(&s->history, IN_HISTORY, e, 1);
         s->kept_count++;
@@ -345,13 +345,13 @@ void entry_remove(struct store *store, struct entry *e)
 {
     struct subject *s = e->subject;
 
-    shelve(store, e, -1);
+    index_entry(store, e, -1);
     if (s->value == e)
         s->value = NULL;
     if (e->is_kept) {
         link_entry(&s->history, IN_HISTORY, e, -1);
         s->kept_count--;
-        mark_add(store, s, e->run, e->time_ns);
+        tombstone_add(store, s, e->sequence_id, e->time_ns);
     } else if (e->expiry_s > 0) {
         tree_remove(&store->expiring, compare_ends, e);
     }
@@ -371,9 +371,10 @@ void entries_free(struct store *store)
             link_entry(&s->history, IN_HISTORY, e, -1);
             free(e);
         }
-        for (struct mark *mark = s->marks, *next; mark != NULL; mark = next) {
-            next = mark->next;
-            free(mark);
+        for (struct tombstone *tombstone = s->tombstones, *next; tombstone != NULL;
+             tombstone = next) {
+            next = tombstone->next;
+            free(tombstone);
         }
         free(s->held);
         free(s);
@@ -381,65 +382,66 @@ void entries_free(struct store *store)
     table_fini(&store->by_name);
 }
 
-/* --- marks ------------------------------------------------------------------------------------ */
+/* --- tombstones ------------------------------------------------------------------------------- */
 
-static int compare_mark(const void *key, const struct tree_node *node)
+static int compare_tombstone(const void *key, const struct tree_node *node)
 {
     uint64_t change = *(const uint64_t *)key;
-    const struct mark *mark = (const struct mark *)node;
+    const struct tombstone *tombstone = (const struct tombstone *)node;
 
-    return change < mark->change ? -1 : change > mark->change;
+    return change < tombstone->change ? -1 : change > tombstone->change;
 }
 
-struct mark *mark_after(const struct store *store, uint64_t change)
+struct tombstone *tombstone_after(const struct store *store, uint64_t change)
 {
-    return (struct mark *)tree_after(store->marks, compare_mark, &change);
+    return (struct tombstone *)tree_after(store->tombstones, compare_tombstone, &change);
 }
 
 static void forget_subject(struct store *store, uint32_t id, uint64_t time_ns, uint64_t change)
 {
-    struct run *run = runs_find(&store->runs, id);
+    struct sequence *sequence = sequences_find(&store->sequences, id);
 
-    if (run != NULL)
-        runs_note_forgotten(run, time_ns, change);
+    if (sequence != NULL)
+        sequences_note_forgotten(sequence, time_ns, change);
 }
 
-void mark_add(struct store *store, struct subject *s, uint32_t run, uint64_t time_ns)
+void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id, uint64_t time_ns)
 {
-    struct mark *mark = s == NULL ? NULL : s->marks;
-    struct run *known = runs_find(&store->runs, run);
-    uint64_t *marked_ns = known != NULL ? &known->marked_ns : &store->runs.marked_ns;
+    struct tombstone *tombstone = s == NULL ? NULL : s->tombstones;
+    struct sequence *known = sequences_find(&store->sequences, sequence_id);
+    uint64_t *tombstone_ns = known != NULL ? &known->tombstone_ns : &store->sequences.tombstone_ns;
 
-    *marked_ns = max_of(*marked_ns, time_ns);
-    while (mark != NULL && mark->run != run)
-        mark = mark->next;
-    if (mark != NULL) {
-        tree_remove(&store->marks, compare_mark, &mark->change);
-    } else if (s != NULL && (mark = malloc(sizeof *mark)) != NULL) {
-        *mark = (struct mark){.next = s->marks, .subject = s, .run = run};
-        s->marks = mark;
-        store->mark_bytes += (uint64_t)MARK_BYTES + s->len;
+    *tombstone_ns = max_of(*tombstone_ns, time_ns);
+    while (tombstone != NULL && tombstone->sequence_id != sequence_id)
+        tombstone = tombstone->next;
+    if (tombstone != NULL) {
+        tree_remove(&store->tombstones, compare_tombstone, &tombstone->change);
+    } else if (s != NULL && (tombstone = malloc(sizeof *tombstone)) != NULL) {
+        *tombstone =
+            (struct tombstone){.next = s->tombstones, .subject = s, .sequence_id = sequence_id};
+        s->tombstones = tombstone;
+        store->tombstone_bytes += (uint64_t)TOMBSTONE_BYTES + s->len;
     } else {
-        forget_subject(store, run, time_ns, ++store->change);
+        forget_subject(store, sequence_id, time_ns, ++store->change);
         return;
     }
-    mark->time_ns = max_of(mark->time_ns, time_ns);
-    mark->made_ns = store->now_ns;
-    mark->change = ++store->change;
-    tree_add(&store->marks, &mark->node, compare_mark, &mark->change);
+    tombstone->time_ns = max_of(tombstone->time_ns, time_ns);
+    tombstone->updated_ns = store->now_ns;
+    tombstone->change = ++store->change;
+    tree_add(&store->tombstones, &tombstone->node, compare_tombstone, &tombstone->change);
 }
 
-void mark_forget(struct store *store, struct mark *mark)
+void tombstone_forget(struct store *store, struct tombstone *tombstone)
 {
-    struct subject *s = mark->subject;
-    struct mark **at = &s->marks;
+    struct subject *s = tombstone->subject;
+    struct tombstone **at = &s->tombstones;
 
-    while (*at != mark)
+    while (*at != tombstone)
         at = &(*at)->next;
-    *at = mark->next;
-    forget_subject(store, mark->run, mark->time_ns, mark->change);
-    tree_remove(&store->marks, compare_mark, &mark->change);
-    store->mark_bytes -= (uint64_t)MARK_BYTES + s->len;
-    free(mark);
+    *at = tombstone->next;
+    forget_subject(store, tombstone->sequence_id, tombstone->time_ns, tombstone->change);
+    tree_remove(&store->tombstones, compare_tombstone, &tombstone->change);
+    store->tombstone_bytes -= (uint64_t)TOMBSTONE_BYTES + s->len;
+    free(tombstone);
     subject_release(store, s);
 }

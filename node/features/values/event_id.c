@@ -2,11 +2,11 @@
 
 #include "node/features/values/exchange.h"
 
-#define QUIET_NS (600 * CLOCK_NS_A_SECOND) /* then the run of a node that is gone has ended */
-/* The digest covers this time before the floor. Nodes may have forgotten earlier runs. */
+#define QUIET_NS (600 * CLOCK_NS_A_SECOND) /* then the sequence of a node that is gone has ended */
+/* The digest covers this time before the floor. Nodes may have forgotten earlier sequences. */
 #define DIGESTED_NS (CLOCK_NS_A_SECOND * 24 * 3600)
 
-enum { ACCOUNT_LEN = 3, COUNT_LEN = 2, RUN_LEN = 5, TIME_LEN = 11, DIGEST_LEN = 6 };
+enum { ACCOUNT_LEN = 3, COUNT_LEN = 2, SEQUENCE_LEN = 5, TIME_LEN = 11, DIGEST_LEN = 6 };
 enum { COUNT_MASK = 63, HAS_FLOOR = 64, IS_CUT = 128 };
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -14,12 +14,12 @@ static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 /* The part for one account. */
 struct id {
     uint64_t account;
-    uint64_t all_ns;
+    uint64_t default_ns;
     uint64_t floor_ns;
     uint32_t digest;
     uint32_t count;
     bool is_cut;
-    struct point listed[EVENT_ID_RUNS_MAX];
+    struct vector_item listed[EVENT_ID_SEQUENCES_MAX];
 };
 
 static uint64_t digest_account(const struct store *store)
@@ -27,11 +27,11 @@ static uint64_t digest_account(const struct store *store)
     return bytes_digest(bytes_of_str(store->name), 0) >> (64 - 6 * ACCOUNT_LEN);
 }
 
-static uint32_t digest_end(const struct run *run, const struct id *id)
+static uint32_t digest_end(const struct sequence *sequence, const struct id *id)
 {
-    return run->passed_ns <= id->all_ns || (run->id & RUN_LOCAL) != 0
+    return sequence->settled_ns <= id->default_ns || (sequence->id & SEQUENCE_LOCAL) != 0
                ? 0
-               : (uint32_t)bytes_digest(bytes_of("", 0), run->passed_ns ^ run->id);
+               : (uint32_t)bytes_digest(bytes_of("", 0), sequence->settled_ns ^ sequence->id);
 }
 
 /* --- writing ---------------------------------------------------------------------------------- */
@@ -45,87 +45,90 @@ static char *put_digits(char *out, uint64_t number, int len)
 
 static void write_id(const struct id *id, struct buffer *out)
 {
-    bool has_floor = id->floor_ns != 0 || id->all_ns != 0;
+    bool has_floor = id->floor_ns != 0 || id->default_ns != 0;
     char text[EVENT_ID_MAX];
     char *at = put_digits(text, id->account, ACCOUNT_LEN);
 
     at = put_digits(at, id->count | (has_floor ? HAS_FLOOR : 0) | (id->is_cut ? IS_CUT : 0),
                     COUNT_LEN);
     if (has_floor) {
-        at = put_digits(at, id->all_ns, TIME_LEN);
+        at = put_digits(at, id->default_ns, TIME_LEN);
         at = put_digits(at, id->floor_ns, TIME_LEN);
         at = put_digits(at, id->digest, DIGEST_LEN);
     }
     for (uint32_t i = 0; i < id->count; i++) {
-        at = put_digits(at, id->listed[i].run >> 2, RUN_LEN); /* without its kind */
+        at = put_digits(at, id->listed[i].sequence_id >> 2, SEQUENCE_LEN); /* without its kind */
         at = put_digits(at, id->listed[i].time_ns, TIME_LEN);
     }
     buffer_put(out, bytes_of(text, (size_t)(at - text)));
 }
 
-static uint64_t reached_ns(const struct runs *runs, const struct position *position, uint32_t i)
+static uint64_t reached_ns(const struct sequences *sequences, const struct version_vector *position,
+                           uint32_t i)
 {
-    return position == NULL ? runs->items[i].released_ns : position->points[i].time_ns;
+    return position == NULL ? sequences->items[i].released_ns : position->items[i].time_ns;
 }
 
-/* Other nodes have stamped their copies of the messages in a local run by their own clocks. */
-static uint64_t folded_end_ns(const struct run *run)
+/* Other nodes have stamped their copies of the messages in a local sequence by their own clocks. */
+static uint64_t folded_end_ns(const struct sequence *sequence)
 {
-    return run->passed_ns + ((run->id & RUN_LOCAL) != 0 ? AHEAD_NS_MAX : 0);
+    return sequence->settled_ns + ((sequence->id & SEQUENCE_LOCAL) != 0 ? AHEAD_NS_MAX : 0);
 }
 
-void event_id_write(const struct store *store, const struct position *position, struct buffer *out)
+void event_id_write(const struct store *store, const struct version_vector *position,
+                    struct buffer *out)
 {
-    const struct runs *runs = &store->runs;
+    const struct sequences *sequences = &store->sequences;
     struct id id = {.account = digest_account(store),
-                    .all_ns = position == NULL ? runs->horizon_ns : position->all_ns};
+                    .default_ns = position == NULL ? sequences->horizon_ns : position->default_ns};
 
-    for (uint32_t i = 0; i < runs->count; i++) {
-        if (runs->items[i].is_folded && reached_ns(runs, position, i) >= runs->items[i].passed_ns)
-            id.floor_ns = max_of(id.floor_ns, folded_end_ns(&runs->items[i]));
+    for (uint32_t i = 0; i < sequences->count; i++) {
+        if (sequences->items[i].is_folded &&
+            reached_ns(sequences, position, i) >= sequences->items[i].settled_ns)
+            id.floor_ns = max_of(id.floor_ns, folded_end_ns(&sequences->items[i]));
     }
-    id.all_ns = max_of(id.all_ns, id.floor_ns - min_of(id.floor_ns, DIGESTED_NS));
-    for (uint32_t i = 0; i < runs->count; i++) {
-        const struct run *run = &runs->items[i];
-        uint64_t time_ns = reached_ns(runs, position, i);
+    id.default_ns = max_of(id.default_ns, id.floor_ns - min_of(id.floor_ns, DIGESTED_NS));
+    for (uint32_t i = 0; i < sequences->count; i++) {
+        const struct sequence *sequence = &sequences->items[i];
+        uint64_t time_ns = reached_ns(sequences, position, i);
 
-        if (!run_is_kept(run->id) || run->first_ns > max_of(time_ns, id.floor_ns))
+        if (!sequence_is_kept(sequence->id) || sequence->first_ns > max_of(time_ns, id.floor_ns))
             continue;
-        if (run->is_folded && time_ns >= run->passed_ns)
-            id.digest += digest_end(run, &id);
-        else if (id.count < EVENT_ID_RUNS_MAX)
-            id.listed[id.count++] = (struct point){time_ns, run->id};
+        if (sequence->is_folded && time_ns >= sequence->settled_ns)
+            id.digest += digest_end(sequence, &id);
+        else if (id.count < EVENT_ID_SEQUENCES_MAX)
+            id.listed[id.count++] = (struct vector_item){time_ns, sequence->id};
         else
             id.is_cut = true;
     }
     write_id(&id, out);
 }
 
-void event_id_fold_runs(struct store *store)
+void event_id_fold_sequences(struct store *store)
 {
-    struct run *quietest = NULL;
+    struct sequence *quietest = NULL;
     uint32_t listed = 0;
 
-    for (uint32_t i = 0; i < store->runs.count; i++) {
-        struct run *run = &store->runs.items[i];
-        bool is_local = (run->id & RUN_LOCAL) != 0;
+    for (uint32_t i = 0; i < store->sequences.count; i++) {
+        struct sequence *sequence = &store->sequences.items[i];
+        bool is_local = (sequence->id & SEQUENCE_LOCAL) != 0;
 
-        if (!run_is_kept(run->id) || run->is_folded)
+        if (!sequence_is_kept(sequence->id) || sequence->is_folded)
             continue;
         listed++;
-        if (run->known_ns > run->passed_ns)
+        if (sequence->known_ns > sequence->settled_ns)
             continue;
-        if (run->passed_ns + QUIET_NS < store->wall_ns &&
-            (is_local || !exchange_knows_node(store, run->id))) {
-            run->is_folded = true;
+        if (sequence->settled_ns + QUIET_NS < store->wall_ns &&
+            (is_local || !exchange_knows_node(store, sequence->id))) {
+            sequence->is_folded = true;
             listed--;
-        } else if (!is_local && (quietest == NULL || run->passed_ns < quietest->passed_ns)) {
-            quietest = run;
+        } else if (!is_local && (quietest == NULL || sequence->settled_ns < quietest->settled_ns)) {
+            quietest = sequence;
         }
     }
-    if (listed >= EVENT_ID_RUNS_MAX && quietest != NULL) {
+    if (listed >= EVENT_ID_SEQUENCES_MAX && quietest != NULL) {
         quietest->is_folded = true;
-        store_tend_in(store, 0);
+        store_maintain_in(store, 0);
     }
 }
 
@@ -158,68 +161,72 @@ static bool take_id(struct bytes *text, struct id *id)
 
     *id = (struct id){
         .account = account, .count = count & COUNT_MASK, .is_cut = (count & IS_CUT) != 0};
-    if (id->count > EVENT_ID_RUNS_MAX)
+    if (id->count > EVENT_ID_SEQUENCES_MAX)
         return false;
     if ((count & HAS_FLOOR) != 0) {
-        id->all_ns = take_digits(text, TIME_LEN, &is_valid);
+        id->default_ns = take_digits(text, TIME_LEN, &is_valid);
         id->floor_ns = take_digits(text, TIME_LEN, &is_valid);
         id->digest = (uint32_t)take_digits(text, DIGEST_LEN, &is_valid);
     }
     for (uint32_t i = 0; i < id->count; i++) {
-        id->listed[i].run = take_digits(text, RUN_LEN, &is_valid) << 2 | RUN_KEPT;
+        id->listed[i].sequence_id = take_digits(text, SEQUENCE_LEN, &is_valid) << 2 | SEQUENCE_KEPT;
         id->listed[i].time_ns = take_digits(text, TIME_LEN, &is_valid);
     }
     return is_valid;
 }
 
-/* Sets *is_foreign if it names a local run of another node. */
-static enum id_result check_listed(const struct runs *runs, const struct id *id, bool *is_foreign)
+/* Sets *is_foreign if it names a local sequence of another node. */
+static enum id_result check_listed(const struct sequences *sequences, const struct id *id,
+                                   bool *is_foreign)
 {
     enum id_result result = id->is_cut ? ID_WAS_TOO_LONG : ID_IS_KNOWN;
 
     for (uint32_t i = 0; i < id->count; i++) {
-        const struct run *run = runs_find(runs, (uint32_t)id->listed[i].run);
+        const struct sequence *sequence =
+            sequences_find(sequences, (uint32_t)id->listed[i].sequence_id);
 
-        if (run == NULL && (id->listed[i].run & RUN_LOCAL) != 0)
+        if (sequence == NULL && (id->listed[i].sequence_id & SEQUENCE_LOCAL) != 0)
             *is_foreign = true;
-        else if (id->listed[i].time_ns > (run == NULL ? runs->horizon_ns : run->passed_ns))
+        else if (id->listed[i].time_ns >
+                 (sequence == NULL ? sequences->horizon_ns : sequence->settled_ns))
             result = ID_IS_AHEAD;
-        else if (run != NULL && id->listed[i].time_ns > run->released_ns && result == ID_IS_KNOWN)
+        else if (sequence != NULL && id->listed[i].time_ns > sequence->released_ns &&
+                 result == ID_IS_KNOWN)
             result = ID_IS_EARLY;
     }
     return result == ID_IS_KNOWN && *is_foreign ? ID_IS_FOREIGN : result;
 }
 
 enum id_result event_id_read(const struct store *store, struct bytes text,
-                             struct position *position)
+                             struct version_vector *position)
 {
-    const struct runs *runs = &store->runs;
+    const struct sequences *sequences = &store->sequences;
     bool is_foreign = false;
     enum id_result result;
-    struct position listed;
+    struct version_vector listed;
     struct id id;
 
     do {
         if (!take_id(&text, &id))
             return ID_IS_FOREIGN;
     } while (id.account != digest_account(store));
-    result = check_listed(runs, &id, &is_foreign);
-    listed = (struct position){NEVER, id.listed, id.count};
-    position->all_ns = min_of(id.all_ns, runs->horizon_ns);
-    for (uint32_t i = 0; i < runs->count; i++) {
-        const struct run *run = &runs->items[i];
-        uint64_t time_ns = position_time(&listed, run->id);
+    result = check_listed(sequences, &id, &is_foreign);
+    listed = (struct version_vector){NEVER, id.listed, id.count};
+    position->default_ns = min_of(id.default_ns, sequences->horizon_ns);
+    for (uint32_t i = 0; i < sequences->count; i++) {
+        const struct sequence *sequence = &sequences->items[i];
+        uint64_t time_ns = version_vector_time(&listed, sequence->id);
 
-        if (time_ns == NEVER && (run->id & RUN_LOCAL) != 0) {
+        if (time_ns == NEVER && (sequence->id & SEQUENCE_LOCAL) != 0) {
             time_ns = is_foreign ? NEVER : id.floor_ns; /* it has had the other copies */
-        } else if (time_ns == NEVER && run->passed_ns > id.floor_ns) {
-            time_ns = id.all_ns;
-        } else if (time_ns == NEVER && run_is_kept(run->id)) {
-            id.digest -= digest_end(run, &id);
+        } else if (time_ns == NEVER && sequence->settled_ns > id.floor_ns) {
+            time_ns = id.default_ns;
+        } else if (time_ns == NEVER && sequence_is_kept(sequence->id)) {
+            id.digest -= digest_end(sequence, &id);
         }
-        position->points[i].time_ns = min_of(time_ns, run->released_ns);
+        position->items[i].time_ns = min_of(time_ns, sequence->released_ns);
     }
     if (result != ID_IS_KNOWN || id.digest == 0)
         return result;
-    return id.count + 1 >= EVENT_ID_RUNS_MAX ? ID_WAS_TOO_LONG : ID_IS_AHEAD;
+    return id.count + 1 >= EVENT_ID_SEQUENCES_MAX ? ID_WAS_TOO_LONG : ID_IS_AHEAD;
 }

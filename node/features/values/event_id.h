@@ -1,36 +1,39 @@
-/* event_id: a position (runs.h) as a short text that every node of the cluster understands.
+/* event_id: a position (sequences.h) as a short text that every node of the cluster understands.
  *
- *     account count [all floor digest] (run time)...       for each account; six bits in a character
+ *     account count [all floor digest] (sequence time)...       for each account; six bits in a character
  *
- * It lists the time up to which the reader has each kept run. Runs that have ended are *folded*: the id only says that
- * the reader has all runs that end by the floor, and has a digest of these ends. So a node notices if it knows more.
+ * It lists the time up to which the reader has each kept sequence. Sequences that have ended are *folded*: the id only
+ * says that the reader has all sequences that end by the floor, and has a digest of these ends. So a node notices if it
+ * knows more.
  *
  * Threads    The store must be locked.
- * Limits     EVENT_ID_RUNS_MAX listed runs. An id that would need more causes a gap. */
+ * Limits     EVENT_ID_SEQUENCES_MAX listed sequences. An id that would need more causes a gap. */
 #ifndef NATTER_NODE_FEATURES_VALUES_EVENT_ID_H
 #define NATTER_NODE_FEATURES_VALUES_EVENT_ID_H
 
 #include "node/features/values/store.h"
 
-#define EVENT_ID_RUNS_MAX 32
+#define EVENT_ID_SEQUENCES_MAX 32
 
 enum id_result {
     ID_IS_KNOWN,
-    ID_IS_EARLY,   /* it names messages that this node is about to release */
-    ID_IS_AHEAD,   /* it names messages that this node lacks */
-    ID_IS_FOREIGN, /* it is invalid, is for other accounts, or names a local run of another node */
+    ID_IS_EARLY, /* it names messages that this node is about to release */
+    ID_IS_AHEAD, /* it names messages that this node lacks */
+    ID_IS_FOREIGN, /* it is invalid, is for other accounts, or names a local sequence of another node */
     ID_WAS_TOO_LONG
 };
 
 /* Appends the part for the store's account, or nothing if it does not fit. <position> is aligned; NULL stands for all
  * that was released. */
-void event_id_write(const struct store *store, const struct position *position, struct buffer *out);
+void event_id_write(const struct store *store, const struct version_vector *position,
+                    struct buffer *out);
 
 /* Accepts any bytes. Sets the times of an aligned position, also if the result means a gap. */
 enum id_result event_id_read(const struct store *store, struct bytes text,
-                             struct position *position);
+                             struct version_vector *position);
 
-/* Folds quiet runs that are local or whose node is gone, and the quietest if there are too many. The home shard. */
-void event_id_fold_runs(struct store *store);
+/* Folds quiet sequences that are local or whose node is gone, and the quietest if there are too many. The home
+ * shard. */
+void event_id_fold_sequences(struct store *store);
 
 #endif

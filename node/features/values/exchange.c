@@ -2,16 +2,16 @@
 
 #include "node/config/auth.h"
 #include "node/features/values/confirm.h"
-#include "node/features/values/guest.h"
+#include "node/features/values/store_client.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#define TELL_NS CLOCK_NS_A_SECOND /* a store that has changed tells one node so often */
+#define ANNOUNCE_NS CLOCK_NS_A_SECOND /* a store that has changed tells one node so often */
 /* A node that has not loaded the account is told so often. */
 #define REMIND_NS (10 * CLOCK_NS_A_SECOND)
 #define SILENT_NS CLOCK_NS_A_SECOND        /* then the next node is asked, too */
-#define COMPARE_NS (2 * CLOCK_NS_A_SECOND) /* after a server without runs has come or gone */
+#define COMPARE_NS (2 * CLOCK_NS_A_SECOND) /* after a server without sequences has come or gone */
 #define PAUSE_NS CLOCK_NS_A_SECOND         /* before a link makes up for a loss */
 #define DOUBLINGS_MAX 6
 /* Instead of more, a leaf connection wants all values. */
@@ -35,31 +35,32 @@ void exchange_send_line(const struct exchange *x, struct buffer *line)
     buffer_fini(line);
 }
 
-/* Leaves out the run <except>. */
-static void write_rows(const struct store *store, uint64_t change, uint32_t except,
-                       struct buffer *out)
+/* Leaves out the sequence <except>. */
+static void write_progress(const struct store *store, uint64_t change, uint32_t except,
+                           struct buffer *out)
 {
-    for (uint32_t i = 0; i < store->runs.count; i++) {
-        if (store->runs.items[i].change > change && store->runs.items[i].id != except)
-            row_write(row_of(&store->runs.items[i]), out);
+    for (uint32_t i = 0; i < store->sequences.count; i++) {
+        if (store->sequences.items[i].change > change && store->sequences.items[i].id != except)
+            progress_write(progress_of(&store->sequences.items[i]), out);
     }
 }
 
-/* Names the runs that have grown since the last time. A leaf connection learns only whether there are rules. */
+/* Names the sequences that have grown since the last time. A leaf connection learns only whether there are rules. */
 static void write_have(struct exchange *x, const char *word, struct buffer *out)
 {
     const struct store *store = x->store;
 
     exchange_begin_line(x, word, out);
-    if (exchange_is_route(x) && store->digest != 0) {
-        buffer_printf(out, " %llu %u", (unsigned long long)store->digest, store->runs.own);
-        write_rows(store, x->told, 0, out);
+    if (exchange_is_route(x) && store->rules_digest != 0) {
+        buffer_printf(out, " %llu %u", (unsigned long long)store->rules_digest,
+                      store->sequences.node_id);
+        write_progress(store, x->announced, 0, out);
     } else {
-        buffer_printf(out, " %d 0", store->digest != 0);
+        buffer_printf(out, " %d 0", store->rules_digest != 0);
     }
-    x->told = store->change;
-    x->told_ns = store->now_ns;
-    x->must_tell = false;
+    x->announced = store->change;
+    x->announced_ns = store->now_ns;
+    x->must_announce = false;
 }
 
 static void write_want(struct exchange *x, struct buffer *out)
@@ -72,12 +73,12 @@ static void write_want(struct exchange *x, struct buffer *out)
     exchange_begin_line(x, "WANT", out);
     if (exchange_is_route(x)) {
         buffer_printf(out, " %s %llu", x->wants_values ? "all" : "new",
-                      x->wants_history ? 0 : (unsigned long long)store->runs.horizon_ns);
-        write_rows(store, x->wants_history ? NEVER : 0, x->wanted_run, out);
+                      x->wants_history ? 0 : (unsigned long long)store->sequences.horizon_ns);
+        write_progress(store, x->wants_history ? NEVER : 0, x->wanted_sequence_id, out);
         buffer_put_str(out, store->retains ? " retained" : "");
         buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
         x->wants_values = false;
-        x->wanted_run = 0;
+        x->wanted_sequence_id = 0;
         return;
     }
     for (const struct rule *rule = store->rules; rule != NULL && !rule->is_retired;
@@ -86,15 +87,15 @@ static void write_want(struct exchange *x, struct buffer *out)
 }
 
 /* After a greeting, both sides begin anew. */
-static void begin_anew(struct exchange *x)
+static void reset_exchange(struct exchange *x)
 {
     transfer_end(&x->transfer);
     free(x->patterns);
     x->patterns = NULL;
     x->missed_ns = NEVER;
     x->holds = (struct hold_cursor){0};
-    x->told = 0;
-    x->has_heard = x->must_ask = x->is_asked = false;
+    x->announced = 0;
+    x->has_greeting = x->must_ask = x->is_asked = false;
     x->check_stage = CHECK_NONE;
 }
 
@@ -102,40 +103,41 @@ static void begin_anew(struct exchange *x)
 
 bool exchange_is_equal(const struct exchange *x)
 {
-    return x->digest == x->store->digest && x->partner->link != NULL &&
+    return x->rules_digest == x->store->rules_digest && x->partner->link != NULL &&
            !store_link_view(x->partner->link).is_restricted;
 }
 
 static bool has_rules(const struct exchange *x)
 {
-    return x->has_heard && x->digest != 0 && x->store->digest != 0;
+    return x->has_greeting && x->rules_digest != 0 && x->store->rules_digest != 0;
 }
 
-bool exchange_knows_node(const struct store *store, uint32_t run)
+bool exchange_knows_node(const struct store *store, uint32_t sequence_id)
 {
     for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        if (x->node == (run & RUN_NODE_MASK))
+        if (x->node_id == (sequence_id & SEQUENCE_NODE_MASK))
             return true;
     }
-    return store->runs.own == (run & RUN_NODE_MASK);
+    return store->sequences.node_id == (sequence_id & SEQUENCE_NODE_MASK);
 }
 
-/* A node with other rules may lack a part of a run. It stands in only for nodes that are gone. */
-struct run *exchange_accept_row(const struct exchange *x, const struct row *row)
+/* A node with other rules may lack a part of a sequence. It stands in only for nodes that are gone. */
+struct sequence *exchange_accept_progress(const struct exchange *x, const struct progress *progress)
 {
     struct store *store = x->store;
-    uint32_t id = (uint32_t)row->id;
+    uint32_t id = (uint32_t)progress->id;
 
-    if (!arrivals_believe(store, x->partner->link, row->passed_ns))
+    if (!arrivals_accept_time(store, x->partner->link, progress->settled_ns))
         return NULL;
     /* The next message of a nats-server must beat the earlier ones, also at a node whose clock is ahead. */
-    store->runs.clock_ns = max_of(store->runs.clock_ns, row->passed_ns);
-    if ((id & RUN_LOCAL) != 0 || ((id & RUN_KIND_MASK) == RUN_RETAINED && !store->retains) ||
-        ((id & RUN_NODE_MASK) != x->node && !exchange_is_equal(x) &&
+    store->sequences.clock_ns = max_of(store->sequences.clock_ns, progress->settled_ns);
+    if ((id & SEQUENCE_LOCAL) != 0 ||
+        ((id & SEQUENCE_KIND_MASK) == SEQUENCE_RETAINED && !store->retains) ||
+        ((id & SEQUENCE_NODE_MASK) != x->node_id && !exchange_is_equal(x) &&
          exchange_knows_node(store, id)))
         return NULL;
-    x->partner->has_missed_line |= !runs_reserve(store, id, row->passed_ns);
-    return runs_note_time(store, id, row->passed_ns);
+    x->partner->has_missed_line |= !sequences_reserve(store, id, progress->settled_ns);
+    return sequences_note_time(store, id, progress->settled_ns);
 }
 
 void exchange_offer(struct exchange *x, uint64_t time_ns)
@@ -145,7 +147,7 @@ void exchange_offer(struct exchange *x, uint64_t time_ns)
     if (x->missed_ns == NEVER)
         x->offer_ns = x->store->now_ns + PAUSE_NS;
     x->missed_ns = min_of(x->missed_ns, time_ns);
-    store_tend_in(x->store, PAUSE_NS);
+    store_maintain_in(x->store, PAUSE_NS);
 }
 
 /* Each further drop delays WANT, so an overloaded leaf node gets no additional work. */
@@ -160,23 +162,24 @@ void exchange_ask_later(struct exchange *x)
     }
     x->must_ask = has_rules(x);
     x->ask_ns = store->now_ns + (PAUSE_NS << x->doublings);
-    store_tend_in(store, PAUSE_NS);
+    store_maintain_in(store, PAUSE_NS);
 }
 
 void exchange_compare_later(struct store *store)
 {
     store->compare_ns = store->now_ns + COMPARE_NS;
     store->compares_again = true;
-    store_tend_in(store, COMPARE_NS);
+    store_maintain_in(store, COMPARE_NS);
 }
 
 /* --- what is due ------------------------------------------------------------------------------ */
 
 bool exchange_is_fetching(const struct store *store)
 {
-    for (const struct exchange *x = store->exchanges; x != NULL && store->digest != 0;
+    for (const struct exchange *x = store->exchanges; x != NULL && store->rules_digest != 0;
          x = x->next) {
-        if (exchange_is_route(x) && (x->must_greet || !x->has_heard || x->must_ask || x->is_asked))
+        if (exchange_is_route(x) &&
+            (x->must_greet || !x->has_greeting || x->must_ask || x->is_asked))
             return true;
     }
     return false;
@@ -190,34 +193,34 @@ static void ask_all_nodes(struct store *store, bool for_values)
     }
 }
 
-/* A hole that stays is asked of all nodes. If none of them moves the run, its messages are lost. */
-static void seek_holes(struct store *store)
+/* A hole that stays is asked of all nodes. If none of them moves the sequence, its messages are lost. */
+static void request_missing(struct store *store)
 {
-    for (uint32_t i = 0; i < store->runs.count && store->digest != 0; i++) {
-        struct run *run = &store->runs.items[i];
+    for (uint32_t i = 0; i < store->sequences.count && store->rules_digest != 0; i++) {
+        struct sequence *sequence = &store->sequences.items[i];
 
-        if (run->known_ns > run->passed_ns)
-            store_tend_in(store, TICK_NS);
-        if (!run_is_stuck(run, store->now_ns))
+        if (sequence->known_ns > sequence->settled_ns)
+            store_maintain_in(store, TICK_NS);
+        if (!sequence_is_stuck(sequence, store->now_ns))
             continue;
-        if (!run->is_sought) {
-            run->is_sought = true;
+        if (!sequence->is_requested) {
+            sequence->is_requested = true;
             ask_all_nodes(store, false);
         } else if (!exchange_is_fetching(store)) {
             log_ratelimited(LOG_WARN, "last_value.hole", "account=\"%s\" reason=\"%s\"",
                             store->name, "no connected node has some stored messages");
-            if (run_is_kept(run->id))
+            if (sequence_is_kept(sequence->id))
                 store_report(store, "Kept messages are missing, and no connected node has them. "
                                     "Readers have got a gap. Look for a lost node or route.");
-            runs_skip_holes(store, run);
+            sequences_skip_holes(store, sequence);
         }
     }
     if (store->compare_ns > store->now_ns) {
-        store_tend_in(store, store->compare_ns - store->now_ns);
+        store_maintain_in(store, store->compare_ns - store->now_ns);
     } else if (store->compare_ns != 0) {
         store->compare_ns = store->compares_again ? store->now_ns + LAG_NS : 0;
         store->compares_again = false;
-        store_tend_in(store, LAG_NS);
+        store_maintain_in(store, LAG_NS);
         ask_all_nodes(store, true);
     }
 }
@@ -237,33 +240,35 @@ static const struct exchange *choose_node_to_ask(struct store *store)
     return chosen;
 }
 
-/* All nodes learn of a new run at once. Otherwise the one that has waited longest is told. */
-static void choose_nodes_to_tell(struct store *store, bool has_operator)
+/* All nodes learn of a new sequence at once. Otherwise the one that has waited longest is told. */
+static void choose_nodes_to_announce(struct store *store, bool has_operator)
 {
     struct exchange *chosen = NULL;
     uint64_t change = 0;
 
-    for (uint32_t i = 0; i < store->runs.count; i++)
-        change = max_of(change, store->runs.items[i].change);
-    for (struct exchange *x = store->exchanges; x != NULL && store->digest != 0; x = x->next) {
-        if (exchange_is_route(x) && has_operator && x->digest == 0 && store->subjects != NULL) {
-            x->told = store->now_ns >= x->told_ns + REMIND_NS ? 0 : x->told;
-            store_tend_in(store, REMIND_NS);
+    for (uint32_t i = 0; i < store->sequences.count; i++)
+        change = max_of(change, store->sequences.items[i].change);
+    for (struct exchange *x = store->exchanges; x != NULL && store->rules_digest != 0;
+         x = x->next) {
+        if (exchange_is_route(x) && has_operator && x->rules_digest == 0 &&
+            store->subjects != NULL) {
+            x->announced = store->now_ns >= x->announced_ns + REMIND_NS ? 0 : x->announced;
+            store_maintain_in(store, REMIND_NS);
         }
-        if (!exchange_is_route(x) || x->told >= change)
+        if (!exchange_is_route(x) || x->announced >= change)
             continue;
-        x->must_tell |= store->told_count != store->runs.count;
-        if (chosen == NULL || x->told_ns < chosen->told_ns)
+        x->must_announce |= store->announced_count != store->sequences.count;
+        if (chosen == NULL || x->announced_ns < chosen->announced_ns)
             chosen = x;
     }
-    store->told_count = store->runs.count;
+    store->announced_count = store->sequences.count;
     if (chosen == NULL)
         return;
-    if (store->now_ns >= store->tell_ns) {
-        chosen->must_tell = true;
-        store->tell_ns = store->now_ns + TELL_NS;
+    if (store->now_ns >= store->announce_ns) {
+        chosen->must_announce = true;
+        store->announce_ns = store->now_ns + ANNOUNCE_NS;
     }
-    store_tend_in(store, store->tell_ns - store->now_ns);
+    store_maintain_in(store, store->announce_ns - store->now_ns);
 }
 
 /* Sends the next line that is due. Returns true if there was one. */
@@ -277,9 +282,9 @@ static bool send_due_line(struct exchange *x, bool is_chosen)
     store_write(store, partner->home);
     if (x->must_greet || presence_has_outrun(store, partner->outward, &x->holds)) {
         x->must_greet = false;
-        begin_anew(x);
+        reset_exchange(x);
         write_have(x, "HAVE first", &line);
-    } else if (x->must_tell) {
+    } else if (x->must_announce) {
         write_have(x, "HAVE more", &line);
     } else if (x->must_ask &&
                (exchange_is_route(x) ? is_chosen
@@ -288,7 +293,7 @@ static bool send_due_line(struct exchange *x, bool is_chosen)
         write_want(x, &line);
     } else {
         has_line = false;
-        store_tend_in(store, x->must_ask ? TICK_NS : NEVER);
+        store_maintain_in(store, x->must_ask ? TICK_NS : NEVER);
         if (has_rules(x) && transfer_prepare(x) && !x->is_sending) {
             x->is_sending = true;
             QUEUE_ADD(partner, x);
@@ -300,7 +305,7 @@ static bool send_due_line(struct exchange *x, bool is_chosen)
     return has_line;
 }
 
-void exchange_tend(struct store *store, struct shard *home)
+void exchange_maintain(struct store *store, struct shard *home)
 {
     const struct exchange *asked;
 
@@ -309,8 +314,8 @@ void exchange_tend(struct store *store, struct shard *home)
          x = x->next)
         exchange_offer(x, store->offered_ns);
     store->offered_ns = NEVER;
-    seek_holes(store);
-    choose_nodes_to_tell(store, auth_is_external(shard_view(home).options->auth));
+    request_missing(store);
+    choose_nodes_to_announce(store, auth_is_external(shard_view(home).options->auth));
     asked = choose_node_to_ask(store);
     store_write_end(store, home);
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
@@ -332,44 +337,45 @@ static enum status on_have(struct exchange *x, struct bytes words)
     struct store *store = x->store;
     struct buffer reply = {0};
     bool is_new;
-    struct row row;
+    struct progress progress;
     uint64_t node;
 
     if ((!is_first && !is_reply && !bytes_skip(&words, "more")) ||
-        !bytes_take_u64(&words, UINT64_MAX, &x->digest) ||
+        !bytes_take_u64(&words, UINT64_MAX, &x->rules_digest) ||
         !bytes_take_u64(&words, UINT32_MAX, &node))
         return STATUS_BAD_ARGUMENTS;
     store_write(store, x->partner->home);
-    x->node = exchange_is_route(x) ? (uint32_t)node : 0;
-    if (is_first || x->digest == 0) {
-        begin_anew(x);
+    x->node_id = exchange_is_route(x) ? (uint32_t)node : 0;
+    if (is_first || x->rules_digest == 0) {
+        reset_exchange(x);
         presence_leave(store, &x->holder, VALUE_NODE_LOST);
     }
     if (is_first)
         write_have(x, "HAVE reply", &reply);
-    else if (x->digest == 0)
-        x->told = store->change;
-    is_new = !x->has_heard && (is_first || is_reply || x->digest == 0);
-    x->has_heard |= is_new;
+    else if (x->rules_digest == 0)
+        x->announced = store->change;
+    is_new = !x->has_greeting && (is_first || is_reply || x->rules_digest == 0);
+    x->has_greeting |= is_new;
     x->may_lack_values = false;
     if (is_new && has_rules(x)) {
         x->must_ask = words.len > 0 || !exchange_is_route(x);
         x->wants_values = true;
-        x->wants_history |= store->is_in_doubt && exchange_is_equal(x);
+        x->wants_history |= store->needs_full_sync && exchange_is_equal(x);
     }
     /* Its messages may have no stamps. */
     if (is_new && exchange_is_route(x) && !exchange_is_equal(x))
         exchange_compare_later(store);
-    while (exchange_is_route(x) && has_rules(x) && row_take(&words, &row)) {
-        struct run *run = exchange_accept_row(x, &row);
+    while (exchange_is_route(x) && has_rules(x) && progress_parse(&words, &progress)) {
+        struct sequence *sequence = exchange_accept_progress(x, &progress);
 
-        if (run != NULL && is_new) {
-            run->is_sought |= row.passed_ns > run->passed_ns;
-            run->is_folded &= (run->id & RUN_NODE_MASK) != x->node; /* it has not ended after all */
+        if (sequence != NULL && is_new) {
+            sequence->is_requested |= progress.settled_ns > sequence->settled_ns;
+            sequence->is_folded &=
+                (sequence->id & SEQUENCE_NODE_MASK) != x->node_id; /* it has not ended after all */
         }
         /* It can fill a hole that the others could not. */
-        if (run != NULL && row.whole_ns > run->whole_ns)
-            x->must_ask |= run->whole_ns < run->passed_ns || run->is_sought;
+        if (sequence != NULL && progress.complete_ns > sequence->complete_ns)
+            x->must_ask |= sequence->complete_ns < sequence->settled_ns || sequence->is_requested;
     }
     store_write_end(store, x->partner->home);
     exchange_send_line(x, &reply);
@@ -379,9 +385,9 @@ static enum status on_have(struct exchange *x, struct bytes words)
 }
 
 /* From now on, each node with equal rules is asked once for everything. */
-static void begin_doubt(struct store *store)
+static void begin_full_sync(struct store *store)
 {
-    store->is_in_doubt = true;
+    store->needs_full_sync = true;
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
         if (exchange_is_route(x) && has_rules(x) && exchange_is_equal(x))
             x->must_ask = x->wants_history = true;
@@ -392,7 +398,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
 {
     struct store *store = x->store;
     uint64_t horizon_ns;
-    struct row row;
+    struct progress progress;
 
     if (!bytes_take_u64(&words, STAMP_NS_MAX, &horizon_ns))
         return STATUS_BAD_ARGUMENTS;
@@ -403,23 +409,24 @@ static enum status on_done(struct exchange *x, struct bytes words)
         return STATUS_OK;
     }
     store_write(store, x->partner->home);
-    while (row_take(&words, &row)) {
-        struct run *run = exchange_accept_row(x, &row);
+    while (progress_parse(&words, &progress)) {
+        struct sequence *sequence = exchange_accept_progress(x, &progress);
 
-        if (run == NULL)
+        if (sequence == NULL)
             continue;
-        if (row.whole_ns > run->whole_ns && (run->id & RUN_NODE_MASK) != x->node &&
-            !exchange_is_equal(x))
-            begin_doubt(store);
-        if (run->whole_ns == run->passed_ns && row.passed_ns > max_of(row.whole_ns, run->passed_ns))
+        if (progress.complete_ns > sequence->complete_ns &&
+            (sequence->id & SEQUENCE_NODE_MASK) != x->node_id && !exchange_is_equal(x))
+            begin_full_sync(store);
+        if (sequence->complete_ns == sequence->settled_ns &&
+            progress.settled_ns > max_of(progress.complete_ns, sequence->settled_ns))
             ask_all_nodes(store, true); /* another one may have a part of that hole */
-        runs_adopt(store, run, &row);
+        sequences_adopt(store, sequence, &progress);
     }
     for (struct exchange *other = store->exchanges; other != NULL && x->wants_history;
          other = other->next)
-        other->told = 0; /* this node has not called its runs whole meanwhile */
-    if (horizon_ns > store->runs.horizon_ns && horizon_ns <= store->runs.clock_ns)
-        runs_adopt_horizon(store, horizon_ns);
+        other->announced = 0; /* this node has not called its sequences whole meanwhile */
+    if (horizon_ns > store->sequences.horizon_ns && horizon_ns <= store->sequences.clock_ns)
+        sequences_adopt_horizon(store, horizon_ns);
     store_write_end(store, x->partner->home);
     if (x->taken > 0) {
         log_ratelimited(LOG_INFO, "last_values.received", "account=%s count=%llu peer=\"%s\"",
@@ -433,7 +440,8 @@ static enum status on_done(struct exchange *x, struct bytes words)
     return STATUS_OK;
 }
 
-/* Answers for an account without rules. With an operator, a node loads each account in which another one has runs. */
+/* Answers for an account without rules. With an operator, a node loads each account in which another one has
+ * sequences. */
 static void answer_without_rules(struct partner *partner, struct bytes account, struct bytes words)
 {
     struct values *node = module_state(partner->home, values_slot);
@@ -477,7 +485,7 @@ static struct exchange *find_named(const struct partner *partner, struct bytes n
     const struct store *store = store_of(
         partner->account != NULL ? partner->account : shard_find_account(partner->home, name));
 
-    return store == NULL || store->digest == 0 ? NULL : find_exchange(partner, store);
+    return store == NULL || store->rules_digest == 0 ? NULL : find_exchange(partner, store);
 }
 
 enum status exchange_on_line(struct link *link, struct bytes account, struct bytes words)
@@ -498,7 +506,7 @@ enum status exchange_on_line(struct link *link, struct bytes account, struct byt
         return on_have(x, words);
     if (bytes_skip(&words, "HOLD "))
         transfer_on_hold(x, words);
-    else if (x->has_heard && bytes_skip(&words, "WANT"))
+    else if (x->has_greeting && bytes_skip(&words, "WANT"))
         return transfer_on_want(x, words);
     else if (x->is_asked && bytes_skip(&words, "DONE "))
         return on_done(x, words);
@@ -539,7 +547,7 @@ static struct exchange *open_exchange(struct partner *partner, struct store *sto
 /* Needs the lock. */
 static void free_exchange(struct exchange *x)
 {
-    begin_anew(x);
+    reset_exchange(x);
     presence_leave(x->store, &x->holder, VALUE_NODE_LOST);
     if (x->is_sending)
         QUEUE_REMOVE(x->partner, x);
@@ -575,16 +583,16 @@ static void close_exchange(struct exchange *x)
     struct store *store = x->store;
 
     store_write(store, home);
-    if (exchange_is_route(x) && x->digest != store->digest)
+    if (exchange_is_route(x) && x->rules_digest != store->rules_digest)
         exchange_compare_later(store);
     if (is_unfinished)
         ask_all_nodes(store, true);
     for (struct exchange *other = store->exchanges; other != NULL && exchange_is_route(x);
          other = other->next) {
-        other->must_tell |= exchange_is_route(other) && other->told < store->change;
+        other->must_announce |= exchange_is_route(other) && other->announced < store->change;
         other->wants_history |= is_unfinished && x->wants_history;
         if (is_unfinished)
-            other->wanted_run = x->node | RUN_VALUES;
+            other->wanted_sequence_id = x->node_id | SEQUENCE_VALUES;
         if (!exchange_is_route(other) && other->partner->outward == HOLDS_UP)
             exchange_ask_later(other);
     }
@@ -624,7 +632,7 @@ static void follow_link(struct store *store, struct partner *partner, struct sha
             exchange_ask_later(x);
         store_write_end(store, home);
     } else if (partner->link != NULL) {
-        store->is_in_doubt |= event == LINK_HAS_PERMISSIONS && partner->account == NULL;
+        store->needs_full_sync |= event == LINK_HAS_PERMISSIONS && partner->account == NULL;
         x = open_exchange(partner, store);
         /* At once, so that a new node knows all accounts before it is admitted. */
         if (x != NULL)

@@ -1,13 +1,13 @@
 /* exchange: keeps a store equal to that of another server. docs/internals/values.md explains the lines.
  *
- *     HAVE first|reply|more rules node rows      how far the sender has its runs
+ *     HAVE first|reply|more rules node rows      how far the sender has its sequences
  *     WANT all|new horizon rows flags            asks a node for the rest; on a leaf connection: WANT patterns
- *     LVAL ...                                   one entry or mark
- *     DONE horizon rows                          the receiver now has these runs, too
+ *     LVAL ...                                   one entry or tombstone
+ *     DONE horizon rows                          the receiver now has these sequences, too
  *     HOLD subject yes|reason                    see presence.h
  *     CHECK number rows, GOT number              see confirm.h
  *
- * A leaf connection carries no runs. After WANT it gets all last values, and later those that it may have missed.
+ * A leaf connection carries no sequences. After WANT it gets all last values, and later those that it may have missed.
  *
  * Ownership  A partner owns its exchanges: one for each store that its link carries.
  * Threads    The home shard. The functions take the store's lock, unless noted.
@@ -17,7 +17,7 @@
 
 #include "node/features/values/presence.h"
 
-#define UNSURE_NS CLOCK_NS_A_SECOND     /* a message may be on its way for so long */
+#define IN_FLIGHT_NS CLOCK_NS_A_SECOND  /* a message may be on its way for so long */
 #define LAG_NS (10 * CLOCK_NS_A_SECOND) /* the route of a nats-server may be so far behind */
 
 /* The other side of a route or a leaf connection. */
@@ -38,17 +38,17 @@ struct partner {
 /* The entries that the other side gets now. */
 struct transfer {
     bool is_running;
-    struct position has;    /* what a node needs no more */
-    struct entry_key after; /* the last entry that was looked at */
-    uint64_t until_ns;      /* later ones arrive live */
-    uint64_t marked;        /* the change of the last mark that was looked at */
-    uint64_t mark_count;
+    struct version_vector has; /* what a node needs no more */
+    struct entry_key after;    /* the last entry that was looked at */
+    uint64_t until_ns;         /* later ones arrive live */
+    uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
+    uint64_t tombstone_count;
     char *done; /* the words of the last line for a node */
 };
 
 /* A node that joins counts as late until it has answered this check, which follows its transfer. */
 #define CHECK_OF_JOINING 1
-#define CHECK_ROWS 3 /* one for each kind of run */
+#define CHECK_SEQUENCES 3 /* one for each kind of sequence */
 
 enum check_stage { CHECK_NONE, CHECK_AWAITS_MESSAGES, CHECK_AWAITS_SHARDS };
 
@@ -61,14 +61,14 @@ struct exchange {
     struct store *store;
     bool is_sending;
     bool must_greet;
-    bool must_tell;
-    bool has_heard;  /* a greeting or its reply, since this node's last greeting */
-    uint64_t digest; /* of the other side's rules; 0: it has none */
-    uint32_t node;   /* its part of the ids of runs */
+    bool must_announce;
+    bool has_greeting;     /* a greeting or its reply, since this node's last greeting */
+    uint64_t rules_digest; /* of the other side's rules; 0: it has none */
+    uint32_t node_id;      /* its part of the ids of sequences */
 
     /* what it gets */
-    uint64_t told; /* the store's change at the last HAVE */
-    uint64_t told_ns;
+    uint64_t announced; /* the store's change at the last HAVE */
+    uint64_t announced_ns;
     struct hold_cursor holds;
     struct transfer transfer;
     char *patterns;     /* that a leaf connection wants; NULL: it has not asked */
@@ -78,10 +78,10 @@ struct exchange {
     /* what it sends */
     struct holder *holder;
     bool must_ask;
-    bool wants_history;    /* also what this node's runs cover */
-    bool wants_values;     /* also the values of its local runs */
-    uint32_t wanted_run;   /* also all of this run; 0: none */
-    bool may_lack_values;  /* that changed during its transfer; it has named no runs since */
+    bool wants_history;          /* also what this node's sequences cover */
+    bool wants_values;           /* also the values of its local sequences */
+    uint32_t wanted_sequence_id; /* also all of this sequence; 0: none */
+    bool may_lack_values;  /* that changed during its transfer; it has named no sequences since */
     bool is_asked;         /* DONE is due */
     bool has_missed_entry; /* since it was asked, for lack of memory */
     /* Asked: when it last sent something. Otherwise it is not asked before this time. */
@@ -90,10 +90,10 @@ struct exchange {
     uint64_t taken;     /* entries since it was asked */
 
     /* see confirm.h */
-    uint64_t checked_ns; /* of this node's check that it has not answered; 0: none */
+    uint64_t sent_check; /* of this node's check that it has not answered; 0: none */
     enum check_stage check_stage;
     uint64_t check_number;
-    struct row check_rows[CHECK_ROWS];
+    struct progress check_progress[CHECK_SEQUENCES];
 };
 
 static inline bool exchange_is_route(const struct exchange *x)
@@ -111,7 +111,7 @@ enum status exchange_on_entry(struct link *link, struct bytes account, const str
 bool exchange_follow_rules(struct store *store);
 
 /* Sends what is due, and asks for holes. */
-void exchange_tend(struct store *store, struct shard *home);
+void exchange_maintain(struct store *store, struct shard *home);
 
 /* Whether a node has yet to answer, or to send what it was asked for. */
 bool exchange_is_fetching(const struct store *store);
@@ -128,14 +128,15 @@ void exchange_send_line(const struct exchange *x, struct buffer *line);
 
 /* The rest needs the lock. */
 
-/* Asks all nodes for the values of their local runs: in a while, and once more after LAG_NS. */
+/* Asks all nodes for the values of their local sequences: in a while, and once more after LAG_NS. */
 void exchange_compare_later(struct store *store);
 
-/* Whether this run is of this node, or of one that it has a route to. */
-bool exchange_knows_node(const struct store *store, uint32_t run);
+/* Whether this sequence is of this node, or of one that it has a route to. */
+bool exchange_knows_node(const struct store *store, uint32_t sequence_id);
 
-/* Returns the run of a row from the other side, or NULL if this node does not follow it there. */
-struct run *exchange_accept_row(const struct exchange *x, const struct row *row);
+/* Returns the sequence of a row from the other side, or NULL if this node does not follow it there. */
+struct sequence *exchange_accept_progress(const struct exchange *x,
+                                          const struct progress *progress);
 
 /* Whether the other side stores and may send the same subjects. */
 bool exchange_is_equal(const struct exchange *x);

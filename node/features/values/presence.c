@@ -20,7 +20,7 @@ struct held {
     struct place changed[HOLD_DIRECTIONS]; /* first */
     struct place due;
     struct subject *subject;
-    struct shelf *share; /* of the person whose value has begun it, or NULL */
+    struct entry_set *share; /* of the person whose value has begun it, or NULL */
     uint32_t holders[HOLD_DIRECTIONS];
     enum value_end why;
     bool lingers; /* its grace time is over */
@@ -87,7 +87,7 @@ static void begin_wait(struct store *store, struct held *h, bool lingers)
 
     h->lingers = lingers;
     take_place(store, &store->presence->due, &h->due, store->now_ns + wait_ns);
-    store_tend_in(store, wait_ns);
+    store_maintain_in(store, wait_ns);
 }
 
 static uint64_t room_of(const struct store *store)
@@ -96,7 +96,7 @@ static uint64_t room_of(const struct store *store)
 }
 
 /* <share> may be NULL. */
-static bool has_room(const struct store *store, const struct shelf *share)
+static bool has_room(const struct store *store, const struct entry_set *share)
 {
     return store->presence->bytes < room_of(store) &&
            (share == NULL || share->used.bytes < room_of(store) / SHARE_PART);
@@ -116,7 +116,7 @@ static struct held *get_held(struct store *store, struct subject *s)
 {
     uint64_t person = s->value == NULL ? 0 : s->value->person;
     struct presence *p = store->presence;
-    struct shelf *share;
+    struct entry_set *share;
 
     if (p == NULL)
         p = store->presence = calloc(1, sizeof *p);
@@ -186,7 +186,7 @@ static void count_hold(struct store *store, const struct holder *holder, struct 
         if (is_held ? h->holders[d]++ > 0 : --h->holders[d] > 0)
             continue;
         take_place(store, &p->changed[d], &h->changed[d], 0);
-        store_tend_in(store, 0);
+        store_maintain_in(store, 0);
     }
     if (is_held)
         leave_place(&p->due, &h->due);
@@ -237,7 +237,7 @@ void presence_leave(struct store *store, struct holder **holder, enum value_end 
     (*holder)->next = store->presence->left;
     store->presence->left = *holder;
     *holder = NULL;
-    store_tend_in(store, 0);
+    store_maintain_in(store, 0);
 }
 
 bool presence_note_message(struct store *store, struct subject *s, struct holder **holder)
@@ -266,7 +266,7 @@ static void free_left_holder(struct presence *p)
     free(holder);
 }
 
-bool presence_tend(struct store *store)
+bool presence_maintain(struct store *store)
 {
     struct presence *p = store->presence;
     struct place *due = p == NULL ? NULL : place_after(p->due, 0);
@@ -283,7 +283,7 @@ bool presence_tend(struct store *store)
     if (due == NULL)
         return false;
     if (due->time_ns > store->now_ns) {
-        store_tend_in(store, due->time_ns - store->now_ns);
+        store_maintain_in(store, due->time_ns - store->now_ns);
         return false;
     }
     end_wait(store, (struct held *)(due - HOLD_DIRECTIONS));
@@ -305,17 +305,18 @@ void presence_free(struct store *store)
 bool presence_read(const struct store *store, enum hold_direction direction,
                    struct hold_cursor *cursor, struct hold_change *change)
 {
-    const struct place *next = store->presence == NULL
-                                   ? NULL
-                                   : place_after(store->presence->changed[direction], cursor->told);
+    const struct place *next =
+        store->presence == NULL
+            ? NULL
+            : place_after(store->presence->changed[direction], cursor->announced);
     const struct held *h;
 
     if (next == NULL)
         return false;
     h = (const struct held *)(next - direction);
-    if (cursor->told == 0)
+    if (cursor->announced == 0)
         cursor->begun = store->change;
-    cursor->told = next->change;
+    cursor->announced = next->change;
     *change = (struct hold_change){h->subject, h->holders[direction] > 0, h->why};
     return true;
 }
@@ -323,6 +324,6 @@ bool presence_read(const struct store *store, enum hold_direction direction,
 bool presence_has_outrun(const struct store *store, enum hold_direction direction,
                          const struct hold_cursor *cursor)
 {
-    return cursor->told != 0 &&
-           store->presence->forgotten[direction] > max_of(cursor->told, cursor->begun);
+    return cursor->announced != 0 &&
+           store->presence->forgotten[direction] > max_of(cursor->announced, cursor->begun);
 }

@@ -44,12 +44,12 @@ bool presence_note_message(struct store *store, struct subject *s, struct holder
 bool presence_is_held(const struct subject *s);
 
 /* Releases one hold, or ends one grace time. False if nothing is due. */
-bool presence_tend(struct store *store);
+bool presence_maintain(struct store *store);
 
 /* How far a link has been told. It begins as zeros. */
 struct hold_cursor {
-    uint64_t told;  /* the number of a change */
-    uint64_t begun; /* the last change when it began */
+    uint64_t announced; /* the number of a change */
+    uint64_t begun;     /* the last change when it began */
 };
 
 /* A subject that has got its first holder, or has lost its last one. */

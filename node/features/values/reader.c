@@ -1,21 +1,21 @@
 #include "node/features/values/reader.h"
 
+#include "node/features/values/dispatch.h"
 #include "node/features/values/event_id.h"
-#include "node/features/values/news.h"
 #include "node/features/values/scan.h"
 
 #include <stdlib.h>
 
 #define VISITS_MAX 1000                       /* of one refill */
-#define PLACING_NS (3 * CLOCK_NS_A_SECOND)    /* a reader waits so long for its node to catch up */
-#define PLACING_PAUSE_NS (20 * CLOCK_NS_A_MS) /* and looks so often */
+#define SEEKING_NS (3 * CLOCK_NS_A_SECOND)    /* a reader waits so long for its node to catch up */
+#define SEEKING_PAUSE_NS (20 * CLOCK_NS_A_MS) /* and looks so often */
 #define PING_NS CLOCK_NS_A_SECOND             /* a library that reconnects may send none */
 #define NO_GAP GAP_CAUSES
 
 /* The part of one history that a reader wants. */
 struct window {
-    struct position end;    /* without points: all that was released */
-    struct entry_key first; /* the search for its beginning has gone back to here */
+    struct version_vector end; /* without points: all that was released */
+    struct entry_key first;    /* the search for its beginning has gone back to here */
     uint64_t missing; /* messages that this search has yet to find; NEVER: there is no search */
 };
 
@@ -27,18 +27,18 @@ struct range {
 
 static struct shard *shard_of(const struct reader *reader)
 {
-    return client_view(reader->guest->client).shard;
+    return client_view(reader->owner->client).shard;
 }
 
-static bool find_feed(const struct reader *reader,
-                      bool (*visit)(const struct feed *feed, void *arg), void *arg)
+static bool find_interest(const struct reader *reader,
+                          bool (*visit)(const struct sub_interest *interest, void *arg), void *arg)
 {
-    return client_find_feed(reader->guest->client, reader->sub, visit, arg);
+    return client_find_interest(reader->owner->client, reader->sub, visit, arg);
 }
 
 static void notify(const struct reader *reader, enum notice notice, struct bytes id)
 {
-    client_notify(reader->guest->client, bytes_of(reader->sid, reader->sid_len), notice, id);
+    client_notify(reader->owner->client, bytes_of(reader->sid, reader->sid_len), notice, id);
 }
 
 static void send_gap(const struct reader *reader, enum gap_cause cause)
@@ -54,19 +54,19 @@ static void send_gap(const struct reader *reader, enum gap_cause cause)
 static void end_range(struct reader *reader)
 {
     for (int i = 0; i < READER_ACCOUNTS_MAX && reader->range != NULL; i++)
-        position_clear(&reader->range->windows[i].end);
+        version_vector_clear(&reader->range->windows[i].end);
     free(reader->range);
     reader->range = NULL;
 }
 
-static void leave_stores(struct reader *reader)
+static void free_cursors(struct reader *reader)
 {
     for (struct cursor *c; (c = reader->cursors) != NULL;) {
-        reader->cursors = c->other;
+        reader->cursors = c->sibling;
         store_write(c->store, shard_of(reader));
         c->store->reader_count--;
         store_write_end(c->store, shard_of(reader));
-        position_clear(&c->position);
+        version_vector_clear(&c->position);
         search_drop(c->store, &c->search);
         LIST_REMOVE(c);
         account_unref(c->store->account);
@@ -85,22 +85,22 @@ static bool is_reader_of(const void *item, const void *sub)
     return ((const struct reader *)item)->sub == sub;
 }
 
-struct reader *reader_find(const struct guest *guest, const struct subscription *sub)
+struct reader *reader_find(const struct store_client *sc, const struct subscription *sub)
 {
     struct reader *own;
 
-    if (guest == NULL)
+    if (sc == NULL)
         return NULL;
-    own = table_find(&guest->readers, hash_of(sub), is_reader_of, sub);
-    return own != NULL ? own : guest->reader;
+    own = table_find(&sc->readers, hash_of(sub), is_reader_of, sub);
+    return own != NULL ? own : sc->reader;
 }
 
-/* The caller removes it from the guest's table. */
+/* The caller removes it from the store_client's table. */
 static void free_reader(struct reader *reader)
 {
     if (reader->state != READER_LIVE)
-        QUEUE_REMOVE(&reader->guest->busy, reader);
-    leave_stores(reader);
+        QUEUE_REMOVE(&reader->owner->reader_queue, reader);
+    free_cursors(reader);
     end_range(reader);
     free(reader->last_id);
     free(reader);
@@ -112,29 +112,29 @@ static void end_reader(struct reader *reader)
     if (reader == NULL)
         return;
     if (reader->sub == NULL)
-        reader->guest->reader = NULL;
+        reader->owner->reader = NULL;
     else
-        table_remove(&reader->guest->readers, hash_of(reader->sub), reader);
+        table_remove(&reader->owner->readers, hash_of(reader->sub), reader);
     free_reader(reader);
 }
 
-void readers_forget(struct guest *guest, const struct subscription *sub)
+void readers_forget(struct store_client *sc, const struct subscription *sub)
 {
     struct reader *reader;
 
     if (sub != NULL) {
-        end_reader(table_find(&guest->readers, hash_of(sub), is_reader_of, sub));
+        end_reader(table_find(&sc->readers, hash_of(sub), is_reader_of, sub));
         return;
     }
-    for (uint32_t at = 0; (reader = table_next(&guest->readers, &at)) != NULL;)
+    for (uint32_t at = 0; (reader = table_next(&sc->readers, &at)) != NULL;)
         free_reader(reader);
-    table_fini(&guest->readers);
-    end_reader(guest->reader);
+    table_fini(&sc->readers);
+    end_reader(sc->reader);
 }
 
 void reader_end_sid(struct client *client, struct bytes sid)
 {
-    struct reader *reader = guest_of(client)->reader;
+    struct reader *reader = store_client_of(client)->reader;
 
     if (reader != NULL && bytes_equal(sid, bytes_of(reader->sid, reader->sid_len)))
         end_reader(reader);
@@ -142,19 +142,19 @@ void reader_end_sid(struct client *client, struct bytes sid)
 
 static void follow_client(const struct reader *reader)
 {
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->other) {
+    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
         LIST_REMOVE(c);
-        LIST_ADD(&c->store->readers[client_shard_index(reader->guest->client)], c);
+        LIST_ADD(&c->store->readers[client_shard_index(reader->owner->client)], c);
     }
 }
 
-void readers_follow_client(struct guest *guest)
+void readers_follow_client(struct store_client *sc)
 {
     struct reader *reader;
 
-    if (guest->reader != NULL)
-        follow_client(guest->reader);
-    for (uint32_t at = 0; (reader = table_next(&guest->readers, &at)) != NULL;)
+    if (sc->reader != NULL)
+        follow_client(sc->reader);
+    for (uint32_t at = 0; (reader = table_next(&sc->readers, &at)) != NULL;)
         follow_client(reader);
 }
 
@@ -162,23 +162,23 @@ void readers_follow_client(struct guest *guest)
 static struct reader *add_reader(struct client *client, struct subscription *sub,
                                  const struct bytes *last_id, struct bytes sid)
 {
-    struct guest *guest = guest_get(client);
-    struct reader *reader = guest == NULL ? NULL : malloc(sizeof *reader + sid.len);
+    struct store_client *sc = store_client_get(client);
+    struct reader *reader = sc == NULL ? NULL : malloc(sizeof *reader + sid.len);
 
-    if (reader == NULL || (sub != NULL && !table_add(&guest->readers, hash_of(sub), reader))) {
+    if (reader == NULL || (sub != NULL && !table_add(&sc->readers, hash_of(sub), reader))) {
         free(reader);
         return NULL;
     }
-    *reader = (struct reader){.guest = guest,
+    *reader = (struct reader){.owner = sc,
                               .sub = sub,
                               .sid_len = (uint16_t)sid.len,
                               .last_id = last_id == NULL ? NULL : bytes_dup(*last_id)};
     memcpy(reader->sid, sid.data, sid.len);
-    reader->placed_ns = shard_view(shard_of(reader)).now_ns + PING_NS;
-    QUEUE_ADD(&guest->busy, reader);
+    reader->deadline_ns = shard_view(shard_of(reader)).now_ns + PING_NS;
+    QUEUE_ADD(&sc->reader_queue, reader);
     if (sub == NULL) {
-        end_reader(guest->reader);
-        guest->reader = reader;
+        end_reader(sc->reader);
+        sc->reader = reader;
     }
     return last_id != NULL && reader->last_id == NULL ? NULL : reader;
 }
@@ -197,7 +197,7 @@ static bool set_range(struct reader *reader, uint64_t last, const char *until)
     reader->range = calloc(1, sizeof *reader->range + text.len + 1);
     if (reader->range == NULL)
         return false;
-    reader->wants_nothing_live = until != NULL;
+    reader->is_snapshot = until != NULL;
     reader->range->asked_ns = shard_view(shard_of(reader)).now_ns;
     memcpy(reader->range->until, text.data, text.len);
     for (int i = 0; i < READER_ACCOUNTS_MAX; i++)
@@ -208,7 +208,8 @@ static bool set_range(struct reader *reader, uint64_t last, const char *until)
 
 bool reader_limit(struct client *client, uint64_t last, const char *until)
 {
-    return guest_of(client)->reader != NULL && set_range(guest_of(client)->reader, last, until);
+    return store_client_of(client)->reader != NULL &&
+           set_range(store_client_of(client)->reader, last, until);
 }
 
 void reader_announce_values(struct reader *reader)
@@ -219,23 +220,23 @@ void reader_announce_values(struct reader *reader)
     }
 }
 
-/* An id without any run would fit a cluster that has restarted. So the node begins its own, without a message. */
-static void begin_run(struct store *store)
+/* An id without any sequence would fit a cluster that has restarted. So the node begins its own, without a message. */
+static void begin_sequence(struct store *store)
 {
     struct stamp stamp = {0};
 
-    for (uint32_t i = 0; i < store->runs.count; i++) {
-        if (run_is_kept(store->runs.items[i].id))
+    for (uint32_t i = 0; i < store->sequences.count; i++) {
+        if (sequence_is_kept(store->sequences.items[i].id))
             return;
     }
-    runs_stamp(store, RUN_KEPT, 1, &stamp);
-    news_add_message(store, NULL, &stamp);
-    runs_note_messages(store, &stamp, 1);
+    sequences_stamp(store, SEQUENCE_KEPT, 1, &stamp);
+    dispatch_queue_message(store, NULL, &stamp);
+    sequences_note_messages(store, &stamp, 1);
 }
 
 static struct cursor *find_cursor(const struct reader *reader, const struct account *account)
 {
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->other) {
+    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
         if (c->store->account == account)
             return c;
     }
@@ -243,47 +244,47 @@ static struct cursor *find_cursor(const struct reader *reader, const struct acco
 }
 
 /* True if the reader has too many accounts. */
-static bool join_store(const struct feed *feed, void *arg)
+static bool add_cursor(const struct sub_interest *interest, void *arg)
 {
-    struct store *store = store_of(feed->account);
+    struct store *store = store_of(interest->account);
     struct reader *reader = arg;
     struct cursor *c;
 
-    if ((rules_overlapped(store, feed->pattern) & 1U << RUN_KEPT) == 0 ||
-        find_cursor(reader, feed->account) != NULL)
+    if ((rules_overlapped(store, interest->pattern) & 1U << SEQUENCE_KEPT) == 0 ||
+        find_cursor(reader, interest->account) != NULL)
         return false;
     c = malloc(sizeof *c);
     if (c == NULL) {
-        client_close(reader->guest->client, STATUS_OUT_OF_MEMORY);
+        client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
         return false;
     }
     *c = (struct cursor){
-        .other = reader->cursors,
+        .sibling = reader->cursors,
         .store = store,
         .reader = reader,
         .index = reader->cursor_count,
-        .refresh_turn = (uint8_t)(client_view(reader->guest->client).cid % NEWS_REFRESH_TURNS)};
+        .refresh_turn = (uint8_t)(client_view(reader->owner->client).cid % DISPATCH_REFRESH_TURNS)};
     reader->cursors = c;
     account_ref(store->account);
-    LIST_ADD(&store->readers[client_shard_index(reader->guest->client)], c);
+    LIST_ADD(&store->readers[client_shard_index(reader->owner->client)], c);
     store_write(store, shard_of(reader));
-    begin_run(store);
+    begin_sequence(store);
     if (store->reader_count++ == 0)
-        news_release_all(store);
+        dispatch_release_all(store);
     store_write_end(store, shard_of(reader));
     return ++reader->cursor_count > READER_ACCOUNTS_MAX;
 }
 
-static bool is_feed_too_many(const struct feed *feed, void *count)
+static bool count_interest(const struct sub_interest *interest, void *count)
 {
-    (void)feed;
-    return ++*(uint32_t *)count > READER_FEEDS_MAX;
+    (void)interest;
+    return ++*(uint32_t *)count > READER_INTERESTS_MAX;
 }
 
-static bool has_too_many_feeds(const struct reader *reader)
+static bool has_too_many_interests(const struct reader *reader)
 {
     uint32_t count = 0;
-    bool are_too_many = find_feed(reader, is_feed_too_many, &count);
+    bool are_too_many = find_interest(reader, count_interest, &count);
 
     shard_count_work(shard_of(reader), count);
     return are_too_many;
@@ -295,15 +296,15 @@ static void start_reader(struct reader *reader)
     bool is_clustered =
         view.has_routes || view.options->seeds.count + view.options->lookupds.count > 0;
 
-    reader->state = READER_PLACING;
-    reader->placed_ns = view.now_ns + (is_clustered ? PLACING_NS : 0);
-    if (!has_too_many_feeds(reader))
-        find_feed(reader, join_store, reader);
+    reader->state = READER_SEEKING;
+    reader->deadline_ns = view.now_ns + (is_clustered ? SEEKING_NS : 0);
+    if (!has_too_many_interests(reader))
+        find_interest(reader, add_cursor, reader);
 }
 
 void reader_start(struct client *client)
 {
-    struct reader *reader = guest_of(client)->reader;
+    struct reader *reader = store_client_of(client)->reader;
 
     if (reader != NULL && reader->state == READER_SUBSCRIBING)
         start_reader(reader);
@@ -326,8 +327,9 @@ bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, 
 
 static bool has_hole(const struct store *store, uint64_t now_ns)
 {
-    for (uint32_t i = 0; i < store->runs.count; i++) {
-        if (run_is_kept(store->runs.items[i].id) && run_is_stuck(&store->runs.items[i], now_ns))
+    for (uint32_t i = 0; i < store->sequences.count; i++) {
+        if (sequence_is_kept(store->sequences.items[i].id) &&
+            sequence_is_stuck(&store->sequences.items[i], now_ns))
             return true;
     }
     return false;
@@ -340,63 +342,63 @@ static struct window *window_of(const struct cursor *c)
 }
 
 /* Fixes the end of its window: at the given id, or at the present. */
-static enum id_result place_end(const struct cursor *c)
+static enum id_result seek_end(const struct cursor *c)
 {
-    const struct runs *runs = &c->store->runs;
-    struct position *end = &c->reader->range->windows[c->index].end;
+    const struct sequences *sequences = &c->store->sequences;
+    struct version_vector *end = &c->reader->range->windows[c->index].end;
     enum id_result result;
 
-    if (!position_align(end, runs))
+    if (!version_vector_align(end, sequences))
         return ID_IS_FOREIGN;
-    for (uint32_t i = 0; i < runs->count; i++)
-        end->points[i].time_ns = runs->items[i].released_ns;
+    for (uint32_t i = 0; i < sequences->count; i++)
+        end->items[i].time_ns = sequences->items[i].released_ns;
     result = event_id_read(c->store, bytes_of_str(c->reader->range->until), end);
     return result == ID_IS_FOREIGN ? ID_IS_KNOWN : result;
 }
 
 /* Sets the position. *waits: the cause may pass soon. */
-static enum gap_cause place_cursor(struct cursor *c, uint64_t now_ns, bool *waits)
+static enum gap_cause seek_cursor(struct cursor *c, uint64_t now_ns, bool *waits)
 {
     const struct store *store = c->store;
     const char *id = c->reader->last_id;
-    enum id_result of_end = c->reader->wants_nothing_live ? place_end(c) : ID_IS_KNOWN;
+    enum id_result of_end = c->reader->is_snapshot ? seek_end(c) : ID_IS_KNOWN;
     enum id_result result = ID_IS_KNOWN;
 
-    position_clear(&c->position);
+    version_vector_clear(&c->position);
     /* A new reader does not count on what is gone, nor does one after a gap. */
     c->checked = store->change;
     if (id == NULL && of_end == ID_IS_KNOWN) {
-        *waits = now_ns < c->reader->placed_ns;
+        *waits = now_ns < c->reader->deadline_ns;
         return has_hole(store, now_ns) ? GAP_HOLE : NO_GAP;
     }
     if (id != NULL) {
-        result = position_align(&c->position, &store->runs)
+        result = version_vector_align(&c->position, &store->sequences)
                      ? event_id_read(store, bytes_of_str(id), &c->position)
                      : ID_IS_FOREIGN;
     }
     result = result == ID_IS_KNOWN ? of_end : result;
-    *waits = result == ID_IS_EARLY || (result == ID_IS_AHEAD && now_ns < c->reader->placed_ns);
+    *waits = result == ID_IS_EARLY || (result == ID_IS_AHEAD && now_ns < c->reader->deadline_ns);
     if (result != ID_IS_KNOWN)
         return result == ID_WAS_TOO_LONG ? GAP_ID_TOO_LONG : GAP_UNKNOWN_ID;
-    if (c->position.all_ns < store->runs.horizon_ns)
+    if (c->position.default_ns < store->sequences.horizon_ns)
         return GAP_FORGOTTEN;
     c->checked = 0;
     return NO_GAP;
 }
 
 /* False if it has to wait. */
-static bool place_reader(struct reader *reader)
+static bool seek_reader(struct reader *reader)
 {
     uint64_t now_ns = shard_view(shard_of(reader)).now_ns;
     enum gap_cause gap =
         reader->cursor_count == 0 && reader->last_id != NULL ? GAP_UNKNOWN_ID : NO_GAP;
 
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->other) {
+    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
         enum gap_cause cause;
         bool waits;
 
         account_lock_read(&c->store->lock);
-        cause = place_cursor(c, now_ns, &waits);
+        cause = seek_cursor(c, now_ns, &waits);
         account_lock_read_end(&c->store->lock);
         if (cause != NO_GAP && waits)
             return false;
@@ -425,91 +427,96 @@ struct portion {
     struct scan scan;
 };
 
-static bool add_feed_to_scan(const struct feed *feed, void *arg)
+static bool add_interest_to_scan(const struct sub_interest *interest, void *arg)
 {
     struct portion *p = arg;
 
-    if (feed->account == p->cursor->store->account)
-        scan_add_pattern(&p->scan, feed->pattern);
+    if (interest->account == p->cursor->store->account)
+        scan_add_pattern(&p->scan, interest->pattern);
     return false;
 }
 
-static bool feed_wants(const struct feed *feed, void *arg)
+static bool interest_wants(const struct sub_interest *interest, void *arg)
 {
     struct portion *p = arg;
 
     p->visits++;
-    if (feed->account != p->cursor->store->account ||
-        !subject_matches(feed->pattern, subject_name(p->subject)) ||
-        reader_find(p->cursor->reader->guest, feed->sub) != p->cursor->reader)
+    if (interest->account != p->cursor->store->account ||
+        !subject_matches(interest->pattern, subject_name(p->subject)) ||
+        reader_find(p->cursor->reader->owner, interest->sub) != p->cursor->reader)
         return false;
-    p->name = feed_subject(feed, subject_name(p->subject), p->room, &p->visits);
-    p->sub = p->name.len > 0 ? feed->sub : NULL;
+    p->name = sub_interest_subject(interest, subject_name(p->subject), p->room, &p->visits);
+    p->sub = p->name.len > 0 ? interest->sub : NULL;
     return p->sub != NULL;
 }
 
 /* Whether the reader lacks this message, and would receive it. */
-static bool lacks(struct portion *p, const struct subject *s, uint32_t run, uint64_t time_ns)
+static bool lacks(struct portion *p, const struct subject *s, uint32_t sequence_id,
+                  uint64_t time_ns)
 {
-    if (time_ns <= position_time(&p->cursor->position, run))
+    if (time_ns <= version_vector_time(&p->cursor->position, sequence_id))
         return false;
     if (s != p->subject) {
         p->subject = s;
         p->sub = NULL;
-        find_feed(p->cursor->reader, feed_wants, p);
+        find_interest(p->cursor->reader, interest_wants, p);
     }
     p->scan.hits += p->sub != NULL;
     return p->sub != NULL;
 }
 
 /* Whether the reader has had each message that was removed, whatever its subject. */
-static bool is_past_all_marks(const struct cursor *c)
+static bool is_past_all_tombstones(const struct cursor *c)
 {
-    const struct runs *runs = &c->store->runs;
+    const struct sequences *sequences = &c->store->sequences;
 
-    for (uint32_t i = 0; i < runs->count; i++) {
-        if (run_is_kept(runs->items[i].id) &&
-            max_of(runs->items[i].marked_ns, runs->marked_ns) > c->position.points[i].time_ns)
+    for (uint32_t i = 0; i < sequences->count; i++) {
+        if (sequence_is_kept(sequences->items[i].id) &&
+            max_of(sequences->items[i].tombstone_ns, sequences->tombstone_ns) >
+                c->position.items[i].time_ns)
             return false;
     }
-    return max_of(runs->marked_ns, runs->horizon_ns) <= c->position.all_ns;
+    return max_of(sequences->tombstone_ns, sequences->horizon_ns) <= c->position.default_ns;
 }
 
-/* Looks at the removals since the last time. Its visits may run out before it has seen all. */
+/* Looks at the removals since the last time. Its visits may sequence out before it has seen all. */
 static enum gap_cause find_gap(struct portion *p)
 {
     struct cursor *c = p->cursor;
     const struct store *store = c->store;
     struct search *search = p->scan.search;
-    const struct mark *mark;
+    const struct tombstone *tombstone;
 
-    for (uint32_t i = 0; i < store->runs.count; i++) {
-        const struct run *run = &store->runs.items[i];
+    for (uint32_t i = 0; i < store->sequences.count; i++) {
+        const struct sequence *sequence = &store->sequences.items[i];
 
-        if (run_is_kept(run->id) && run->forgotten_change > c->checked &&
-            run->forgotten_ns > c->position.points[i].time_ns)
-            return run->whole_ns < run->passed_ns ? GAP_HOLE : GAP_FORGOTTEN;
+        if (sequence_is_kept(sequence->id) && sequence->forgotten_change > c->checked &&
+            sequence->forgotten_ns > c->position.items[i].time_ns)
+            return sequence->complete_ns < sequence->settled_ns ? GAP_HOLE : GAP_FORGOTTEN;
     }
-    if (is_past_all_marks(c))
+    if (is_past_all_tombstones(c))
         c->checked = store->change;
-    while (!p->scan.is_wide && c->checked < search->change &&
+    while (!p->scan.is_full_scan && c->checked < search->change &&
            search->checked_count < search->count) {
         const struct subject *s;
 
         if (search->is_long && ++p->visits > VISITS_MAX)
             return NO_GAP;
         s = scan_subject(&p->scan, search->checked_count++);
-        for (mark = s == NULL ? NULL : s->marks; mark != NULL; mark = mark->next) {
-            if (mark->change > c->checked && lacks(p, mark->subject, mark->run, mark->time_ns))
+        for (tombstone = s == NULL ? NULL : s->tombstones; tombstone != NULL;
+             tombstone = tombstone->next) {
+            if (tombstone->change > c->checked &&
+                lacks(p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
                 return GAP_REMOVED;
         }
     }
-    if (!p->scan.is_wide)
+    if (!p->scan.is_full_scan)
         c->checked = max_of(c->checked, search->change);
-    for (; (mark = mark_after(store, c->checked)) != NULL; c->checked = mark->change) {
+    for (; (tombstone = tombstone_after(store, c->checked)) != NULL;
+         c->checked = tombstone->change) {
         if (++p->visits > VISITS_MAX)
             return NO_GAP;
-        if (lacks(p, mark->subject, mark->run, mark->time_ns))
+        if (lacks(p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
             return GAP_REMOVED;
     }
     c->checked = store->change;
@@ -517,55 +524,56 @@ static enum gap_cause find_gap(struct portion *p)
 }
 
 /* Returns NULL if the reader wants all that was released. */
-static const struct position *end_of(const struct portion *p)
+static const struct version_vector *end_of(const struct portion *p)
 {
     if (scan_is_partial(&p->scan))
         return &p->scan.search->end;
-    return p->cursor->reader->wants_nothing_live ? &window_of(p->cursor)->end : NULL;
+    return p->cursor->reader->is_snapshot ? &window_of(p->cursor)->end : NULL;
 }
 
 /* Prepares the scan. A long search covers the messages that were released when it began. */
 static void open_scan(struct portion *p)
 {
     struct cursor *c = p->cursor;
-    const struct runs *runs = &c->store->runs;
+    const struct sequences *sequences = &c->store->sequences;
     struct search *search;
 
-    scan_init(&p->scan, c->store, SCAN_HISTORY, c->is_wide ? NULL : &c->search);
-    find_feed(c->reader, add_feed_to_scan, p);
+    scan_init(&p->scan, c->store, SCAN_HISTORY, c->is_full_scan ? NULL : &c->search);
+    find_interest(c->reader, add_interest_to_scan, p);
     scan_choose(&p->scan);
     search = p->scan.search;
-    if (search == NULL || !search->is_long || search->end.points != NULL)
+    if (search == NULL || !search->is_long || search->end.items != NULL)
         return;
-    if (!position_align(&search->end, runs)) {
+    if (!version_vector_align(&search->end, sequences)) {
         search_drop(c->store, &p->scan.search);
         return;
     }
-    for (uint32_t i = 0; i < runs->count; i++)
-        search->end.points[i].time_ns = run_end_ns(&runs->items[i], end_of(p));
+    for (uint32_t i = 0; i < sequences->count; i++)
+        search->end.items[i].time_ns = sequence_end_ns(&sequences->items[i], end_of(p));
 }
 
 static bool wants_entry(struct portion *p, const struct entry *e)
 {
-    const struct run *run = runs_find(&p->cursor->store->runs, e->run);
+    const struct sequence *sequence = sequences_find(&p->cursor->store->sequences, e->sequence_id);
 
-    return e->is_kept && (run == NULL || e->time_ns <= run_end_ns(run, end_of(p))) &&
-           lacks(p, e->subject, e->run, e->time_ns);
+    return e->is_kept && (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, end_of(p))) &&
+           lacks(p, e->subject, e->sequence_id, e->time_ns);
 }
 
 /* The reader has all that it wants up to this key. */
 static void advance(struct portion *p, struct entry_key key)
 {
     struct cursor *c = p->cursor;
-    const struct runs *runs = &c->store->runs;
+    const struct sequences *sequences = &c->store->sequences;
 
-    for (uint32_t i = 0; i < runs->count; i++) {
-        uint64_t time_ns = min_of(key.time_ns - (runs->items[i].id > key.run),
-                                  run_end_ns(&runs->items[i], end_of(p)));
+    for (uint32_t i = 0; i < sequences->count; i++) {
+        uint64_t time_ns = min_of(key.time_ns - (sequences->items[i].id > key.sequence_id),
+                                  sequence_end_ns(&sequences->items[i], end_of(p)));
 
-        c->position.points[i].time_ns = max_of(c->position.points[i].time_ns, time_ns);
+        c->position.items[i].time_ns = max_of(c->position.items[i].time_ns, time_ns);
     }
-    c->position.all_ns = max_of(c->position.all_ns, min_of(key.time_ns, runs->horizon_ns));
+    c->position.default_ns =
+        max_of(c->position.default_ns, min_of(key.time_ns, sequences->horizon_ns));
 }
 
 /* Goes back from the newest message, and lets the reader skip those before its window. False if it has to go on. */
@@ -579,7 +587,7 @@ static bool find_beginning(struct portion *p)
         return true;
     scan_begin(&p->scan, w->first, SCAN_BACKWARD);
     for (; (e = scan_next(&p->scan)) != NULL; w->first = entry_key_of(e)) {
-        bool is_old = (int64_t)(e->born_ns - c->reader->range->asked_ns) <= 0;
+        bool is_old = (int64_t)(e->created_ns - c->reader->range->asked_ns) <= 0;
 
         if (is_old && w->missing == 0)
             break;
@@ -589,9 +597,9 @@ static bool find_beginning(struct portion *p)
     }
     if (p->scan.is_paused)
         return false;
-    /* With a lower run, the key comes just before the first message. */
+    /* With a lower sequence, the key comes just before the first message. */
     if (e != NULL)
-        advance(p, (struct entry_key){w->first.time_ns, w->first.run - 1, 0});
+        advance(p, (struct entry_key){w->first.time_ns, w->first.sequence_id - 1, 0});
     c->checked = c->store->change;
     w->missing = NEVER;
     return true;
@@ -603,18 +611,18 @@ static void send_entry(struct portion *p, const struct entry *e)
 
     advance(p, entry_key_of(e));
     event_id_write(p->cursor->store, &p->cursor->position, &reply);
-    guest_send(p->sub, (struct outgoing){.subject = p->name, .reply = buffer_bytes(&reply)}, e,
-               p->now_ns,
-               (struct headers_field){entry_body(e).len == 0 ? LAST_VALUE_DELETED_HEADER : NULL,
-                                      bytes_of_str(LAST_VALUE_DELETED)});
+    store_client_send_entry(
+        p->sub, (struct outgoing){.subject = p->name, .reply = buffer_bytes(&reply)}, e, p->now_ns,
+        (struct headers_field){entry_body(e).len == 0 ? LAST_VALUE_DELETED_HEADER : NULL,
+                               bytes_of_str(LAST_VALUE_DELETED)});
 }
 
 /* Returns true if the reader has all that was released. */
 static bool send_entries(struct portion *p)
 {
     struct cursor *c = p->cursor;
-    const struct runs *runs = &c->store->runs;
-    uint64_t start_ns = position_start(&c->position, runs, true, end_of(p));
+    const struct sequences *sequences = &c->store->sequences;
+    uint64_t start_ns = version_vector_start(&c->position, sequences, true, end_of(p));
     const struct entry *e;
 
     scan_begin(&p->scan, entry_key_behind(start_ns), SCAN_FORWARD);
@@ -622,15 +630,15 @@ static bool send_entries(struct portion *p)
         if (wants_entry(p, e))
             send_entry(p, e);
         if ((++p->visits > VISITS_MAX && e->time_ns > start_ns + 1) ||
-            !client_has_room(c->reader->guest->client)) {
+            !client_has_room(c->reader->owner->client)) {
             advance(p, entry_key_of(e));
             return false;
         }
     }
     advance(p, p->scan.is_paused ? p->scan.key : entry_key_behind(NEVER));
     if (scan_is_partial(&p->scan)) {
-        /* A wide scan reads what has arrived meanwhile. Further searches might never catch up. */
-        c->is_wide = !p->scan.is_paused;
+        /* A full scan reads what has arrived meanwhile. Further searches might never catch up. */
+        c->is_full_scan = !p->scan.is_paused;
         return false;
     }
     c->released = c->store->released;
@@ -640,11 +648,11 @@ static bool send_entries(struct portion *p)
 /* Appends the id of all cursors but one, which may be NULL. */
 static void write_id(struct reader *reader, const struct cursor *except, struct buffer *out)
 {
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->other) {
+    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
         if (c == except)
             continue;
         account_lock_read(&c->store->lock);
-        if (position_align(&c->position, &c->store->runs))
+        if (version_vector_align(&c->position, &c->store->sequences))
             event_id_write(c->store, &c->position, out);
         account_lock_read_end(&c->store->lock);
     }
@@ -673,7 +681,7 @@ static bool read_store(struct cursor *c)
         account_lock_read(&store->lock);
         p.subject = NULL;
         open_scan(&p);
-        is_aligned = position_align(&c->position, &store->runs);
+        is_aligned = version_vector_align(&c->position, &store->sequences);
         if (round > 0) /* the gap stands for all removals so far */
             c->checked = store->change;
         has_begun = is_aligned && find_beginning(&p);
@@ -682,14 +690,14 @@ static bool read_store(struct cursor *c)
         c->search = scan_end(&p.scan);
         account_lock_read_end(&store->lock);
         if (!is_aligned)
-            client_close(reader->guest->client, STATUS_OUT_OF_MEMORY);
+            client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
         if (gap != NO_GAP)
             send_gap(reader, gap);
     }
     shard_count_work(shard_of(reader), min_of(p.visits + p.scan.visits, VISITS_MAX));
-    if (is_done || c->is_wide)
+    if (is_done || c->is_full_scan)
         search_drop(store, &c->search);
-    c->is_wide &= !is_done;
+    c->is_full_scan &= !is_done;
     return is_done;
 }
 
@@ -701,14 +709,14 @@ static void go_live(struct reader *reader)
     write_id(reader, NULL, &id);
     if (!reader->was_live || reader->needs_id)
         notify(reader, reader->was_live ? NOTICE_ID : NOTICE_LIVE, buffer_bytes(&id));
-    QUEUE_REMOVE(&reader->guest->busy, reader);
+    QUEUE_REMOVE(&reader->owner->reader_queue, reader);
     reader->state = READER_LIVE;
     reader->was_live = true;
     reader->needs_id = false;
     end_range(reader);
     if (reader->cursor_count == 1)
-        position_clear(&reader->cursors->position);
-    if (reader->cursor_count == 0 || reader->wants_nothing_live)
+        version_vector_clear(&reader->cursors->position);
+    if (reader->cursor_count == 0 || reader->is_snapshot)
         end_reader(reader);
 }
 
@@ -718,21 +726,21 @@ static uint64_t refill_reader(struct reader *reader)
     uint64_t now_ns = shard_view(shard_of(reader)).now_ns;
 
     if (reader->state == READER_SUBSCRIBING && reader->sid_len > 0) {
-        if (now_ns < reader->placed_ns)
-            return reader->placed_ns - now_ns;
+        if (now_ns < reader->deadline_ns)
+            return reader->deadline_ns - now_ns;
         start_reader(reader);
     }
     if (reader->state == READER_SUBSCRIBING)
         return NEVER;
-    if (!client_has_room(reader->guest->client))
+    if (!client_has_room(reader->owner->client))
         return 0;
-    if (reader->cursor_count > READER_ACCOUNTS_MAX || has_too_many_feeds(reader)) {
-        leave_stores(reader);
+    if (reader->cursor_count > READER_ACCOUNTS_MAX || has_too_many_interests(reader)) {
+        free_cursors(reader);
         send_gap(reader, GAP_ID_TOO_LONG);
-    } else if (reader->state == READER_PLACING && !place_reader(reader)) {
-        return PLACING_PAUSE_NS;
+    } else if (reader->state == READER_SEEKING && !seek_reader(reader)) {
+        return SEEKING_PAUSE_NS;
     }
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->other) {
+    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
         if (!read_store(c))
             return 0;
     }
@@ -740,22 +748,22 @@ static uint64_t refill_reader(struct reader *reader)
     return NEVER;
 }
 
-uint64_t readers_refill(struct guest *guest)
+uint64_t readers_refill(struct store_client *sc)
 {
-    struct shard *shard = client_view(guest->client).shard;
-    const struct reader *last = guest->busy.newest;
+    struct shard *shard = client_view(sc->client).shard;
+    const struct reader *last = sc->reader_queue.newest;
     uint64_t wait_ns = NEVER;
 
     for (bool goes_on = last != NULL; goes_on;) {
-        struct reader *reader = guest->busy.oldest;
+        struct reader *reader = sc->reader_queue.oldest;
 
         goes_on = reader != last;
-        QUEUE_REMOVE(&guest->busy, reader);
-        QUEUE_ADD(&guest->busy, reader);
-        if (!replay_is_running(guest, reader->sub))
+        QUEUE_REMOVE(&sc->reader_queue, reader);
+        QUEUE_ADD(&sc->reader_queue, reader);
+        if (!replay_is_running(sc, reader->sub))
             wait_ns = min_of(wait_ns, refill_reader(reader));
         if (goes_on &&
-            (shard_count_work(shard, STEP_VISITS_AN_OPERATION) || !client_has_room(guest->client)))
+            (shard_count_work(shard, STEP_VISITS_AN_OPERATION) || !client_has_room(sc->client)))
             return 0;
     }
     return wait_ns;
@@ -766,7 +774,7 @@ uint64_t readers_refill(struct guest *guest)
 bool reader_reads(struct client *client, const struct subscription *sub,
                   const struct account *account)
 {
-    const struct reader *reader = reader_find(guest_of(client), sub);
+    const struct reader *reader = reader_find(store_client_of(client), sub);
 
     return reader != NULL &&
            (reader->state == READER_SUBSCRIBING || find_cursor(reader, account) != NULL);
@@ -775,14 +783,14 @@ bool reader_reads(struct client *client, const struct subscription *sub,
 static void fall_behind(struct reader *reader, enum reader_state state)
 {
     reader->state = state;
-    QUEUE_ADD(&reader->guest->busy, reader);
-    client_ask_for_refill(reader->guest->client);
+    QUEUE_ADD(&reader->owner->reader_queue, reader);
+    client_ask_for_refill(reader->owner->client);
 }
 
 bool reader_takes(struct client *client, const struct subscription *sub,
                   const struct account *account, uint64_t number, struct bytes reply, bool is_slow)
 {
-    struct reader *reader = reader_find(guest_of(client), sub);
+    struct reader *reader = reader_find(store_client_of(client), sub);
     struct cursor *c =
         reader != NULL && reader->state == READER_LIVE ? find_cursor(reader, account) : NULL;
 
@@ -795,29 +803,29 @@ bool reader_takes(struct client *client, const struct subscription *sub,
     c->released = number;
     if (is_slow &&
         (reader->last_id = bytes_dup(bytes_after(reply, sizeof CATCH_UP_PREFIX - 1))) != NULL)
-        fall_behind(reader, READER_PLACING);
+        fall_behind(reader, READER_SEEKING);
     return true;
 }
 
 /* Gives a reader of one store the position from before a rewind. */
 static void take_position(struct cursor *c, const struct note *note)
 {
-    struct bytes points = note->message.payload;
+    struct bytes items = note->message.payload;
 
     c->checked = 0;
-    c->position = (struct position){.all_ns = note->cid, .points = malloc(points.len)};
-    if (c->position.points == NULL) {
-        client_close(c->reader->guest->client, STATUS_OUT_OF_MEMORY);
+    c->position = (struct version_vector){.default_ns = note->cid, .items = malloc(items.len)};
+    if (c->position.items == NULL) {
+        client_close(c->reader->owner->client, STATUS_OUT_OF_MEMORY);
         return;
     }
-    memcpy(c->position.points, points.data, points.len);
-    c->position.count = (uint32_t)(points.len / sizeof(struct point));
+    memcpy(c->position.items, items.data, items.len);
+    c->position.count = (uint32_t)(items.len / sizeof(struct vector_item));
 }
 
 static bool has_refresh_turn(const struct cursor *c, uint64_t turn)
 {
     return c->refresh_turn == turn ||
-           (c->refresh_turn % NEWS_CONNECTION_TURNS == turn % NEWS_CONNECTION_TURNS &&
+           (c->refresh_turn % DISPATCH_CONNECTION_TURNS == turn % DISPATCH_CONNECTION_TURNS &&
             c->reader->sub == NULL);
 }
 

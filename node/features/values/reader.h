@@ -4,39 +4,39 @@
  * begins later does not disturb the rest. It has a *cursor* in each store whose kept subjects it may match.
  *
  * A reader that is behind reads from the store, up to what was released. Then it is live, and takes the messages that
- * the home shard releases for all readers (news.h). The id of a reader of several accounts is its own, so that one
+ * the home shard releases for all readers (dispatch.h). The id of a reader of several accounts is its own, so that one
  * always reads from the stores.
  *
- * Ownership  The guest owns its readers. A reader without cursors is freed when it is live. A cursor holds its account.
- * Threads    The client's shard. The functions take the locks that they need. */
+ * Ownership  The store_client owns its readers. A reader without cursors is freed when it is live. A cursor holds its
+ * account. Threads    The client's shard. The functions take the locks that they need. */
 #ifndef NATTER_NODE_FEATURES_VALUES_READER_H
 #define NATTER_NODE_FEATURES_VALUES_READER_H
 
-#include "node/features/values/guest.h"
+#include "node/features/values/store_client.h"
 
 #define READER_ACCOUNTS_MAX 8
-#define READER_FEEDS_MAX 1000 /* with more of either, each start is a gap */
+#define READER_INTERESTS_MAX 1000 /* with more of either, each start is a gap */
 
 struct cursor {
-    struct cursor *other; /* of the same reader */
+    struct cursor *sibling; /* of the same reader */
     struct store *store;
     uint64_t released; /* it has the messages up to this number */
     struct reader *reader;
     struct cursor *next; /* in the store's <readers> */
     struct cursor **back;
-    struct search *search;    /* see scan.h */
-    uint64_t checked;         /* removals up to this change of the store mean no further gap */
-    struct position position; /* unless it is READER_LIVE in only one store */
-    bool is_wide;             /* it needs no search until it is live */
-    uint8_t index;            /* among those of its reader */
-    uint8_t refresh_turn;     /* see news_refresh_ids() */
+    struct search *search; /* see scan.h */
+    uint64_t checked;      /* removals up to this change of the store mean no further gap */
+    struct version_vector position; /* unless it is READER_LIVE in only one store */
+    bool is_full_scan;              /* it needs no search until it is live */
+    uint8_t index;                  /* among those of its reader */
+    uint8_t refresh_turn;           /* see dispatch_refresh_ids() */
 };
 
 enum reader_state {
     READER_SUBSCRIBING,
-    READER_PLACING, /* the node may have to catch up first */
+    READER_SEEKING, /* the node may have to catch up first */
     READER_BEHIND,  /* it reads from the store */
-    READER_LIVE     /* see news.h */
+    READER_LIVE     /* see dispatch.h */
 };
 
 struct reader {
@@ -44,19 +44,19 @@ struct reader {
     struct cursor *cursors;
     enum reader_state state;
     uint8_t cursor_count;
-    bool wants_nothing_live;
+    bool is_snapshot;
     bool has_values; /* its subscriptions may match values outside a history */
     bool was_reset;  /* it has had NOTICE_RESET */
     bool was_live;   /* it has had NOTICE_LIVE */
     bool needs_id;   /* it gets NOTICE_ID when it is live again */
     uint16_t sid_len;
-    struct guest *guest;
-    struct reader *older; /* in the guest's <busy>, unless it is live */
+    struct store_client *owner;
+    struct reader *older; /* in the store_client's <busy>, unless it is live */
     struct reader *newer;
-    uint64_t placed_ns;  /* it waits no longer than this for its PING, or its place */
-    char *last_id;       /* while it has no place; NULL: it is new */
-    struct range *range; /* the part of the history that it wants, until it is live; or NULL */
-    char sid[];          /* for notices; empty unless the client speaks NATS */
+    uint64_t deadline_ns; /* it waits no longer than this for its PING, or its place */
+    char *last_id;        /* while it has no place; NULL: it is new */
+    struct range *range;  /* the part of the history that it wants, until it is live; or NULL */
+    char sid[];           /* for notices; empty unless the client speaks NATS */
 };
 
 /* For struct store_callbacks. */
@@ -70,20 +70,21 @@ bool reader_reads(struct client *client, const struct subscription *sub,
 bool reader_takes(struct client *client, const struct subscription *sub,
                   const struct account *account, uint64_t number, struct bytes reply, bool is_slow);
 
-/* Returns the reader that covers <sub>, or NULL. <guest> may be NULL. */
-struct reader *reader_find(const struct guest *guest, const struct subscription *sub);
+/* Returns the reader that covers <sub>, or NULL. <sc> may be NULL. */
+struct reader *reader_find(const struct store_client *sc, const struct subscription *sub);
 
 /* Sends NOTICE_RESET once, if last values may follow. Accepts NULL. */
 void reader_announce_values(struct reader *reader);
 
-/* Lets the readers that are not live take turns, each after its last values. Returns the same as guest_refill(). */
-uint64_t readers_refill(struct guest *guest);
+/* Lets the readers that are not live take turns, each after its last values. Returns the same as
+ * store_client_refill(). */
+uint64_t readers_refill(struct store_client *sc);
 
 /* Ends the reader of exactly this subscription, if it has one; or all readers if <sub> is NULL. */
-void readers_forget(struct guest *guest, const struct subscription *sub);
+void readers_forget(struct store_client *sc, const struct subscription *sub);
 
 /* The client may have another shard now. */
-void readers_follow_client(struct guest *guest);
+void readers_follow_client(struct store_client *sc);
 
 /* Handles NOTE_REWIND and NOTE_ID. */
 void reader_on_note(struct store *store, struct shard *shard, const struct note *note);

@@ -17,7 +17,7 @@
 #define TOO_MANY STATUS_LINE("429 Too Many Requests")
 
 #define VISITS_MAX 500 /* values that one refill looks at */
-#define VISITS_A_TURN 4
+#define VISITS_A_REPLAY 4
 
 struct request {
     struct subject_key from;
@@ -26,25 +26,25 @@ struct request {
     char text[];
 };
 
-/* The values of one store for one feed or request. */
+/* The values of one store for one interest or request. */
 struct replay {
     struct replay *older;
     struct replay *newer;
     struct subscription *sub;
     struct store *store;     /* it holds the account */
     struct request *request; /* NULL: it is for a new subscription, whose live messages follow */
-    uint64_t feed_id;
+    uint64_t interest_id;
     uint64_t number_max; /* later changes arrive live */
-    uint64_t until_ns;   /* of the newest entry at its first turn; 0: it has had none */
+    uint64_t until_ns;   /* of the newest entry at its first portion; 0: it has had none */
     struct entry_key after;
     struct search *search; /* see scan.h */
 };
 
-/* One turn of a replay. */
-struct turn {
-    struct guest *guest;
+/* One portion of a replay. */
+struct portion {
+    struct store_client *owner;
     struct replay *replay;
-    struct feed feed;
+    struct sub_interest interest;
     uint64_t now_ns;
     uint64_t visits;
     uint64_t matches; /* of values with the pattern */
@@ -72,19 +72,19 @@ static size_t bytes_of_replay(const struct replay *r)
 /* Adds a copy of <model>. False when out of memory. */
 static bool add_replay(const struct replay *model)
 {
-    struct guest *guest = guest_get(subscription_view(model->sub).client);
-    struct replay *r = guest == NULL ? NULL : malloc(sizeof *r);
+    struct store_client *sc = store_client_get(subscription_view(model->sub).client);
+    struct replay *r = sc == NULL ? NULL : malloc(sizeof *r);
 
-    if (r == NULL || !table_add(&guest->replays, hash_of(model->sub), r)) {
+    if (r == NULL || !table_add(&sc->replays, hash_of(model->sub), r)) {
         free(r);
         return false;
     }
     *r = *model;
     account_ref(r->store->account);
-    QUEUE_ADD(guest, r);
+    QUEUE_ADD(sc, r);
     if (r->request != NULL)
-        guest->request_count++;
-    guest->replay_bytes += (uint32_t)bytes_of_replay(r);
+        sc->request_count++;
+    sc->replay_bytes += (uint32_t)bytes_of_replay(r);
     return true;
 }
 
@@ -105,160 +105,166 @@ static bool add_request(struct replay model, struct bytes pattern, struct bytes 
     return false;
 }
 
-static void remove_replay(struct guest *guest, struct replay *r)
+static void remove_replay(struct store_client *sc, struct replay *r)
 {
-    QUEUE_REMOVE(guest, r);
-    table_remove(&guest->replays, hash_of(r->sub), r);
+    QUEUE_REMOVE(sc, r);
+    table_remove(&sc->replays, hash_of(r->sub), r);
     if (r->request != NULL)
-        guest->request_count--;
-    guest->replay_bytes -= (uint32_t)bytes_of_replay(r);
+        sc->request_count--;
+    sc->replay_bytes -= (uint32_t)bytes_of_replay(r);
     search_drop(r->store, &r->search);
     account_unref(r->store->account);
     free(r->request);
     free(r);
 }
 
-static struct replay *find_replay(const struct guest *guest, const struct subscription *sub)
+static struct replay *find_replay(const struct store_client *sc, const struct subscription *sub)
 {
-    return sub == NULL ? guest->oldest
-                       : table_find(&guest->replays, hash_of(sub), is_replay_to, sub);
+    return sub == NULL ? sc->oldest : table_find(&sc->replays, hash_of(sub), is_replay_to, sub);
 }
 
-bool replay_is_running(const struct guest *guest, const struct subscription *sub)
+bool replay_is_running(const struct store_client *sc, const struct subscription *sub)
 {
-    return find_replay(guest, sub) != NULL;
+    return find_replay(sc, sub) != NULL;
 }
 
-void replay_forget(struct guest *guest, const struct subscription *sub)
+void replay_forget(struct store_client *sc, const struct subscription *sub)
 {
-    for (struct replay *r; (r = find_replay(guest, sub)) != NULL;)
-        remove_replay(guest, r);
+    for (struct replay *r; (r = find_replay(sc, sub)) != NULL;)
+        remove_replay(sc, r);
 }
 
 /* --- a new subscription ----------------------------------------------------------------------- */
 
-struct beginning {
+struct replay_start {
     uint64_t number; /* 0: not taken yet */
     bool is_repeated;
 };
 
 /* True when out of memory. */
-static bool begin_feed(const struct feed *feed, void *arg)
+static bool begin_for_interest(const struct sub_interest *interest, void *arg)
 {
-    struct beginning *b = arg;
-    struct store *store = store_of(feed->account);
-    unsigned kinds =
-        rules_overlapped(store, feed->pattern) & ~(feed->takes_retained ? 0 : 1U << RUN_RETAINED);
-    struct reader *reader = reader_find(guest_of(subscription_view(feed->sub).client), feed->sub);
-    struct replay model = {.sub = feed->sub, .store = store, .feed_id = feed_id(feed)};
+    struct replay_start *b = arg;
+    struct store *store = store_of(interest->account);
+    unsigned kinds = rules_overlapped(store, interest->pattern) &
+                     ~(interest->takes_retained ? 0 : 1U << SEQUENCE_RETAINED);
+    struct reader *reader =
+        reader_find(store_client_of(subscription_view(interest->sub).client), interest->sub);
+    struct replay model = {
+        .sub = interest->sub, .store = store, .interest_id = sub_interest_id(interest)};
 
     if (store == NULL || kinds == 0)
         return false;
-    if (reader != NULL && reader->state == READER_SUBSCRIBING && (kinds & 1U << RUN_VALUES) != 0)
+    if (reader != NULL && reader->state == READER_SUBSCRIBING &&
+        (kinds & 1U << SEQUENCE_VALUES) != 0)
         reader->has_values = true;
-    if (reader != NULL && reader->wants_nothing_live)
-        return !add_request(model, feed->pattern, bytes_of("", 0));
+    if (reader != NULL && reader->is_snapshot)
+        return !add_request(model, interest->pattern, bytes_of("", 0));
     /* It is in the interest by now, so it gets the messages of all higher numbers. */
     if (b->number == 0)
         b->number = ++store->node->number;
     model.number_max = b->number;
-    return !subscription_pause(feed->sub, b->is_repeated ? 0 : b->number) || !add_replay(&model);
+    return !subscription_pause(interest->sub, b->is_repeated ? 0 : b->number) ||
+           !add_replay(&model);
 }
 
 bool replay_begin(struct subscription *sub, bool is_repeated)
 {
     struct client *client = subscription_view(sub).client;
-    struct guest *guest = guest_of(client);
+    struct store_client *sc = store_client_of(client);
 
-    for (struct replay *r; guest != NULL && (r = find_replay(guest, sub)) != NULL;) {
-        remove_replay(guest, r);
+    for (struct replay *r; sc != NULL && (r = find_replay(sc, sub)) != NULL;) {
+        remove_replay(sc, r);
         subscription_resume(sub);
     }
-    return !client_find_feed(client, sub, begin_feed,
-                             &(struct beginning){.is_repeated = is_repeated});
+    return !client_find_interest(client, sub, begin_for_interest,
+                                 &(struct replay_start){.is_repeated = is_repeated});
 }
 
-static bool goes_on(struct turn *turn)
+static bool count_visit(struct portion *portion)
 {
-    return turn->visits++ < VISITS_MAX && client_has_room(turn->guest->client);
+    return portion->visits++ < VISITS_MAX && client_has_room(portion->owner->client);
 }
 
 /* Whether it has a value that is not just waiting to be freed. */
-static bool is_visible(const struct turn *turn, const struct subject *s)
+static bool is_visible(const struct portion *portion, const struct subject *s)
 {
     const struct rule *rule = subject_has_value(s) ? s->rule : NULL;
 
-    if (rule != NULL && turn->replay->store->reviewed != NULL)
-        rule = rules_find(turn->replay->store, subject_name(s));
+    if (rule != NULL && portion->replay->store->reviewed != NULL)
+        rule = rules_find(portion->replay->store, subject_name(s));
     return rule != NULL &&
-           entry_age_ns(s->value, turn->now_ns) <
+           entry_age_ns(s->value, portion->now_ns) <
                min_of(rule->max_age_ns, entry_expiry_ns(s->value)) &&
-           (!rule->is_retained || (turn->feed.takes_retained && rule == s->rule));
+           (!rule->is_retained || (portion->interest.takes_retained && rule == s->rule));
 }
 
 /* A reader gets kept values with the history. */
-static bool gets_history(const struct turn *turn)
+static bool gets_history(const struct portion *portion)
 {
-    return reader_reads(turn->guest->client, turn->feed.sub, turn->replay->store->account) &&
-           !reader_find(turn->guest, turn->feed.sub)->was_live;
+    return reader_reads(portion->owner->client, portion->interest.sub,
+                        portion->replay->store->account) &&
+           !reader_find(portion->owner, portion->interest.sub)->was_live;
 }
 
-static bool history_has_all_values(const struct turn *turn)
+static bool history_has_all_values(const struct portion *portion)
 {
-    for (const struct rule *rule = turn->replay->store->rules; rule != NULL; rule = rule->next) {
-        if (rule->shelves[MESSAGES].used.count > (rule->keep > 0 ? rule->kept_count : 0) &&
-            (rule->is_retained ? turn->feed.takes_retained || turn->replay->store->reviewed != NULL
-                               : subject_overlap(rule->pattern, turn->feed.pattern)))
+    for (const struct rule *rule = portion->replay->store->rules; rule != NULL; rule = rule->next) {
+        if (rule->sets[MESSAGES].used.count > (rule->keep > 0 ? rule->kept_count : 0) &&
+            (rule->is_retained
+                 ? portion->interest.takes_retained || portion->replay->store->reviewed != NULL
+                 : subject_overlap(rule->pattern, portion->interest.pattern)))
             return false;
     }
     return true;
 }
 
 /* False if <s>, which may be NULL, has no value for this replay. */
-static bool send_value(struct turn *turn, const struct subject *s)
+static bool send_value(struct portion *portion, const struct subject *s)
 {
-    const struct request *request = turn->replay->request;
+    const struct request *request = portion->replay->request;
     bool is_answer = request != NULL && request->reply.len > 0;
     char room[TRANSFORM_RESULT_MAX];
     struct bytes name;
 
-    if (!is_visible(turn, s) || !subject_matches(turn->feed.pattern, subject_name(s)))
+    if (!is_visible(portion, s) || !subject_matches(portion->interest.pattern, subject_name(s)))
         return false;
-    turn->matches++;
-    if (!is_answer && s->value->is_kept && s->rule->keep > 0 && gets_history(turn))
+    portion->matches++;
+    if (!is_answer && s->value->is_kept && s->rule->keep > 0 && gets_history(portion))
         return false;
-    name = feed_subject(&turn->feed, subject_name(s), room, &turn->visits);
+    name = sub_interest_subject(&portion->interest, subject_name(s), room, &portion->visits);
     if (name.len > 0) {
-        guest_send(turn->feed.sub, (struct outgoing){.subject = is_answer ? request->reply : name},
-                   s->value, turn->now_ns,
-                   (struct headers_field){is_answer ? LAST_VALUE_SUBJECT_HEADER : NULL, name});
+        store_client_send_entry(
+            portion->interest.sub, (struct outgoing){.subject = is_answer ? request->reply : name},
+            s->value, portion->now_ns,
+            (struct headers_field){is_answer ? LAST_VALUE_SUBJECT_HEADER : NULL, name});
     }
     return name.len > 0;
 }
 
 /* Returns true at the end. */
-static bool send_by_time(struct turn *turn)
+static bool send_by_time(struct portion *portion)
 {
-    struct replay *r = turn->replay;
+    struct replay *r = portion->replay;
     const struct entry *e;
     struct scan scan;
 
-    if (gets_history(turn) && history_has_all_values(turn))
+    if (gets_history(portion) && history_has_all_values(portion))
         return true;
     if (r->until_ns == 0)
-        r->until_ns = r->store->runs.newest_ns;
+        r->until_ns = r->store->sequences.newest_ns;
     scan_init(&scan, r->store, SCAN_VALUES, &r->search);
-    scan_add_pattern(&scan, turn->feed.pattern);
+    scan_add_pattern(&scan, portion->interest.pattern);
     scan_choose(&scan);
-    turn->matches = 0;
+    portion->matches = 0;
     scan_begin(&scan, r->after, SCAN_FORWARD);
-    while ((e = scan_next(&scan)) != NULL && e->time_ns <= r->until_ns && goes_on(turn)) {
+    while ((e = scan_next(&scan)) != NULL && e->time_ns <= r->until_ns && count_visit(portion)) {
         r->after = entry_key_of(e);
         if (e == e->subject->value && e->subject->number < r->number_max)
-            send_value(turn, e->subject);
+            send_value(portion, e->subject);
     }
-    turn->visits += scan.visits;
-    scan.hits = turn->matches;
+    portion->visits += scan.visits;
+    scan.hits = portion->matches;
     r->search = scan_end(&scan);
     return e == NULL ? !scan.is_paused : e->time_ns > r->until_ns;
 }
@@ -279,17 +285,17 @@ static const char *last_status(struct bytes pattern)
 
 static const char *find_refusal(struct client *client, struct store *store, struct bytes pattern)
 {
-    const struct guest *guest = guest_of(client);
+    const struct store_client *sc = store_client_of(client);
 
     if (pattern.len > session_view(client).control_line_max || !bytes_is_word(pattern) ||
         subject_check_subscription(pattern) != STATUS_OK)
         return BAD_PATTERN;
     if (!may_subscribe(client, pattern))
         return DENIED;
-    if (store == NULL || (rules_overlapped(store, pattern) & ~(1U << RUN_RETAINED)) == 0 ||
+    if (store == NULL || (rules_overlapped(store, pattern) & ~(1U << SEQUENCE_RETAINED)) == 0 ||
         pattern.len > LAST_VALUE_SUBJECT_MAX)
         return last_status(pattern);
-    return guest != NULL && guest->request_count == REPLAY_REQUESTS_MAX ? TOO_MANY : NULL;
+    return sc != NULL && sc->request_count == REPLAY_REQUESTS_MAX ? TOO_MANY : NULL;
 }
 
 bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes pattern)
@@ -307,24 +313,24 @@ bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes
 }
 
 /* Returns true at the end. The order of subjects is the only one that new values do not change. */
-static bool send_by_subject(struct turn *turn)
+static bool send_by_subject(struct portion *portion)
 {
-    struct replay *r = turn->replay;
-    struct bytes pattern = turn->feed.pattern = r->request->pattern;
+    struct replay *r = portion->replay;
+    struct bytes pattern = portion->interest.pattern = r->request->pattern;
     struct bytes prefix = subject_literal_prefix(pattern);
     /* A reload may have changed the permissions. */
-    bool is_allowed = r->request->reply.len == 0 || may_subscribe(turn->guest->client, pattern);
+    bool is_allowed = r->request->reply.len == 0 || may_subscribe(portion->owner->client, pattern);
     const struct subject *s;
 
-    if (r->request->reply.len == 0 && gets_history(turn) && history_has_all_values(turn))
+    if (r->request->reply.len == 0 && gets_history(portion) && history_has_all_values(portion))
         return true;
     if (is_allowed && prefix.len == pattern.len &&
-        send_value(turn, subject_find(r->store, pattern)))
+        send_value(portion, subject_find(r->store, pattern)))
         return true;
     while (is_allowed && prefix.len < pattern.len &&
            (s = subject_seek(r->store, pattern, &r->request->from)) != NULL) {
-        send_value(turn, s);
-        if (!goes_on(turn))
+        send_value(portion, s);
+        if (!count_visit(portion))
             return false;
     }
     if (r->request->reply.len == 0)
@@ -338,35 +344,37 @@ static bool send_by_subject(struct turn *turn)
 
 /* --- turns ------------------------------------------------------------------------------------ */
 
-static bool is_feed_of_turn(const struct feed *feed, void *arg)
+static bool is_interest_of_replay(const struct sub_interest *interest, void *arg)
 {
-    struct turn *turn = arg;
+    struct portion *portion = arg;
 
-    turn->feed = *feed;
-    return feed->account == turn->replay->store->account && feed_id(feed) == turn->replay->feed_id;
+    portion->interest = *interest;
+    return interest->account == portion->replay->store->account &&
+           sub_interest_id(interest) == portion->replay->interest_id;
 }
 
-void replay_refill(struct guest *guest)
+void replay_refill(struct store_client *sc)
 {
-    struct shard *shard = client_view(guest->client).shard;
-    struct turn turn = {.guest = guest, .now_ns = shard_view(shard).now_ns};
+    struct shard *shard = client_view(sc->client).shard;
+    struct portion portion = {.owner = sc, .now_ns = shard_view(shard).now_ns};
 
-    for (struct replay *r; (r = turn.replay = guest->oldest) != NULL && goes_on(&turn);
-         turn.visits += VISITS_A_TURN) {
+    for (struct replay *r; (r = portion.replay = sc->oldest) != NULL && count_visit(&portion);
+         portion.visits += VISITS_A_REPLAY) {
         /* A reload may end an import. */
-        bool is_done = !client_find_feed(guest->client, r->sub, is_feed_of_turn, &turn);
+        bool is_done = !client_find_interest(sc->client, r->sub, is_interest_of_replay, &portion);
 
         account_lock_read(&r->store->lock);
-        is_done = is_done || (r->request == NULL ? send_by_time(&turn) : send_by_subject(&turn));
+        is_done =
+            is_done || (r->request == NULL ? send_by_time(&portion) : send_by_subject(&portion));
         account_lock_read_end(&r->store->lock);
         if (is_done && r->request == NULL)
             subscription_resume(r->sub);
         if (is_done) {
-            remove_replay(guest, r);
+            remove_replay(sc, r);
         } else {
-            QUEUE_REMOVE(guest, r);
-            QUEUE_ADD(guest, r);
+            QUEUE_REMOVE(sc, r);
+            QUEUE_ADD(sc, r);
         }
     }
-    shard_count_work(shard, min_of(turn.visits, VISITS_MAX));
+    shard_count_work(shard, min_of(portion.visits, VISITS_MAX));
 }

@@ -27,7 +27,7 @@ unsigned rules_overlapped(struct store *store, struct bytes pattern)
     account_lock_read(&store->lock);
     for (const struct rule *rule = store->rules; rule != NULL && !rule->is_retired;
          rule = rule->next) {
-        if (rule->is_retained ? rule->shelves[MESSAGES].entries != NULL
+        if (rule->is_retained ? rule->sets[MESSAGES].entries != NULL
                               : subject_overlap(rule->pattern, pattern))
             kinds |= 1U << rule_kind(rule) | (rule->grace_ns > 0 ? RULES_WITH_PRESENCE : 0);
     }
@@ -97,7 +97,7 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
     struct rule **end = &first;
     bool is_complete = true;
 
-    store->digest = count > 0;
+    store->rules_digest = count > 0;
     store->retains = false;
     for (uint32_t i = 0; i < count; i++) {
         struct rule *rule = take_rule(store, patterns[i]);
@@ -108,9 +108,10 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
         set_limits(rule, i < option->rule_count ? &option->rules[i] : &for_retained, option);
         store->retains |= rule->is_retained;
         if (!rule->is_retained) {
-            store->digest = bytes_digest(rule->pattern, store->digest + 2 * (uint64_t)rule->keep +
-                                                            (rule->grace_ns > 0)) |
-                            1;
+            store->rules_digest =
+                bytes_digest(rule->pattern, store->rules_digest + 2 * (uint64_t)rule->keep +
+                                                (rule->grace_ns > 0)) |
+                1;
         }
         *end = rule;
         end = &rule->next;
@@ -128,7 +129,7 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
 {
     struct subject_key *reviewed = calloc(1, sizeof *reviewed);
     struct bytes patterns[RULES_MAX];
-    uint64_t digest = store->digest;
+    uint64_t digest = store->rules_digest;
     bool has_retained = store->retains;
     uint32_t count = 0;
     bool is_complete;
@@ -146,7 +147,7 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
     while (rules_review_next(store))
         continue;
     is_complete = replace_rules(store, option, patterns, count);
-    *has_changed = store->digest != digest || store->retains != has_retained;
+    *has_changed = store->rules_digest != digest || store->retains != has_retained;
     free(*has_changed ? store->reviewed : reviewed);
     if (*has_changed)
         store->reviewed = reviewed;

@@ -8,7 +8,7 @@
 #define SHORT_VISITS_MAX 256
 #define VISITS_A_PATTERN 4   /* in addition */
 #define LONG_VISITS_MAX 2048 /* of one portion */
-#define HITS_PART 4          /* of the entries; if the caller wants more, a wide scan is cheaper */
+#define HITS_PART 4          /* of the entries; if the caller wants more, a full scan is cheaper */
 #define SEARCHES_PART 4      /* of a store's bytes */
 
 /* --- the search for subjects ------------------------------------------------------------------ */
@@ -25,7 +25,7 @@ void search_drop(struct store *store, struct search **search)
     if (*search == NULL)
         return;
     charge_search(store, *search, 0);
-    position_clear(&(*search)->end);
+    version_vector_clear(&(*search)->end);
     free((*search)->sources);
     free(*search);
     *search = NULL;
@@ -33,12 +33,12 @@ void search_drop(struct store *store, struct search **search)
 
 void scan_init(struct scan *scan, struct store *store, enum scan_goal goal, struct search **search)
 {
-    memset(scan, 0, offsetof(struct scan, shelves));
+    memset(scan, 0, offsetof(struct scan, sets));
     scan->store = store;
     scan->goal = goal;
-    scan->is_wide = true;
+    scan->is_full_scan = true;
     scan->pattern = bytes_of_str(">");
-    scan->digest = store->runs.horizon_ns;
+    scan->digest = store->sequences.horizon_ns;
     if (search != NULL)
         scan->search = *search != NULL ? *search : calloc(1, sizeof **search);
 }
@@ -51,7 +51,7 @@ static bool list_subject(struct search *search, struct bytes pattern, const stru
     if (!array_grow(&search->sources, &search->cap, search->count + 1, sizeof *search->sources))
         return false;
     search->sources[search->count++] =
-        (struct source){.hash = bytes_hash(subject_name(s)), .item = s};
+        (struct scan_source){.hash = bytes_hash(subject_name(s)), .item = s};
     return true;
 }
 
@@ -64,7 +64,7 @@ void scan_add_pattern(struct scan *scan, struct bytes pattern)
 
     scan->pattern = index == 0 ? pattern : bytes_of_str(">");
     scan->digest = bytes_digest(pattern, scan->digest + pattern.len);
-    while (search != NULL && !search->is_resting && search->done_count == index &&
+    while (search != NULL && !search->is_suspended && search->done_count == index &&
            scan->visits++ < (search->is_long ? LONG_VISITS_MAX : visits_max)) {
         const struct subject *s = is_literal ? subject_find(scan->store, pattern)
                                              : subject_seek(scan->store, pattern, &search->from);
@@ -88,8 +88,8 @@ void scan_choose(struct scan *scan)
     if (!search->is_long)
         search->change = scan->store->change;
     search->digest = scan->digest;
-    scan->is_wide = search->done_count < scan->pattern_count;
-    search->is_long |= scan->is_wide;
+    scan->is_full_scan = search->done_count < scan->pattern_count;
+    search->is_long |= scan->is_full_scan;
 }
 
 struct search *scan_end(struct scan *scan)
@@ -101,7 +101,7 @@ struct search *scan_end(struct scan *scan)
         uint64_t bytes = sizeof *search + search->cap * sizeof *search->sources;
         bool has_grown = bytes > search->charged_bytes;
 
-        search->is_resting = scan->hits * HITS_PART > scan->given;
+        search->is_suspended = scan->hits * HITS_PART > scan->given;
         charge_search(store, search, bytes);
         if (!has_grown || store->search_bytes <= store->charged_bytes / SEARCHES_PART)
             return search;
@@ -117,14 +117,15 @@ static bool is_same_item(const void *item, const void *wanted)
 
 const struct subject *scan_subject(const struct scan *scan, uint32_t index)
 {
-    const struct source *source = &scan->search->sources[index];
+    const struct scan_source *source = &scan->search->sources[index];
 
     return table_find(&scan->store->by_name, source->hash, is_same_item, source->item);
 }
 
 /* --- the heap of sources ---------------------------------------------------------------------- */
 
-static bool comes_first(const struct scan *scan, const struct source *a, const struct source *b)
+static bool comes_first(const struct scan *scan, const struct scan_source *a,
+                        const struct scan_source *b)
 {
     return scan->direction * entry_key_compare(a->key, b->key) < 0;
 }
@@ -132,7 +133,7 @@ static bool comes_first(const struct scan *scan, const struct source *a, const s
 /* Moves the first source to its place. Returns false if it stays first. */
 static bool sift_down(struct scan *scan)
 {
-    struct source source = scan->heap[0];
+    struct scan_source source = scan->heap[0];
     uint32_t at = 0;
 
     for (uint32_t child; (child = 2 * at + 1) < scan->heap_count; at = child) {
@@ -171,14 +172,14 @@ void scan_begin(struct scan *scan, struct entry_key after, enum scan_direction d
 {
     scan->key = after;
     scan->direction = direction;
-    scan->heap = scan->is_wide ? scan->shelves : scan->search->sources;
-    scan->heap_count = scan->is_wide ? 0 : scan->search->count;
-    if (scan->is_wide) {
+    scan->heap = scan->is_full_scan ? scan->sets : scan->search->sources;
+    scan->heap_count = scan->is_full_scan ? 0 : scan->search->count;
+    if (scan->is_full_scan) {
         for (const struct rule *rule = scan->store->rules; rule != NULL; rule = rule->next) {
             if (needs_rule(scan, rule))
-                scan->heap[scan->heap_count++].item = &rule->shelves[MESSAGES];
+                scan->heap[scan->heap_count++].item = &rule->sets[MESSAGES];
             if (scan->goal == SCAN_ALL)
-                scan->heap[scan->heap_count++].item = &rule->shelves[DELETIONS];
+                scan->heap[scan->heap_count++].item = &rule->sets[DELETIONS];
         }
     } else if (scan->search->direction == direction) {
         return;
@@ -196,8 +197,8 @@ struct entry *scan_next(struct scan *scan)
 
     while (scan->heap_count > 0 && scan->heap->key.time_ns != end.time_ns && !scan->is_paused) {
         struct entry *e =
-            scan->is_wide
-                ? next_in(scan, ((const struct shelf *)scan->heap->item)->entries, IN_RULE)
+            scan->is_full_scan
+                ? next_in(scan, ((const struct entry_set *)scan->heap->item)->entries, IN_RULE)
                 : next_of_subject(scan, scan_subject(scan, 0));
 
         scan->heap->key = e == NULL ? end : entry_key_of(e);

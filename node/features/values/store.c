@@ -1,17 +1,17 @@
 /* Decides what a store takes, and what has to go: see store.h. */
 #include "node/features/values/store.h"
 
-#include "node/features/values/news.h"
+#include "node/features/values/dispatch.h"
 
 #include <stdlib.h>
 
-#define MARK_BYTES_MAX (UINT64_C(16) << 20) /* about 80,000 marks */
-#define MARK_NS (CLOCK_NS_A_SECOND * 24 * 3600)
+#define TOMBSTONE_BYTES_MAX (UINT64_C(16) << 20) /* about 80,000 tombstones */
+#define TOMBSTONE_NS (CLOCK_NS_A_SECOND * 24 * 3600)
 /* Deletions may take this part of a full rule or store. Without it, deleted values would return after a partition. With
  * more, anybody could evict all values by deleting subjects that have never had one. */
 #define DELETIONS_PART 8
-#define MARKS_PART 16 /* of a full store that its marks may take */
-#define SLACK_PART 32 /* of the node's memory: see must_evict_now() */
+#define TOMBSTONES_PART 16 /* of a full store that its tombstones may take */
+#define SLACK_PART 32      /* of the node's memory: see must_evict_now() */
 /* New values of known subjects may exceed max_retained_bytes by this part. So may fetched ones, or a new node
  * could not take all that the others have. */
 #define REPLACING_PART 8
@@ -32,12 +32,12 @@ void store_wake(struct store *store, struct shard *shard)
         shard_wake_home(shard);
 }
 
-void store_tend_in(struct store *store, uint64_t wait_ns)
+void store_maintain_in(struct store *store, uint64_t wait_ns)
 {
     if (wait_ns == NEVER || store->now_ns + wait_ns >= store->due_ns)
         return;
     store->due_ns = store->now_ns + wait_ns;
-    store->must_wake |= !store->is_tended;
+    store->must_wake |= !store->is_in_maintenance;
 }
 
 void store_write(struct store *store, struct shard *shard)
@@ -50,12 +50,12 @@ void store_write(struct store *store, struct shard *shard)
     store->now_ns += elapsed_ns;
     store->wall_ns = view.wall_ns;
     store->writer = view.index;
-    runs_follow_clock(store, view.server_id, elapsed_ns);
+    sequences_follow_clock(store, view.server_id, elapsed_ns);
 }
 
 void store_write_end(struct store *store, struct shard *shard)
 {
-    uint64_t growth = store->figures.bytes + store->mark_bytes - store->charged_bytes;
+    uint64_t growth = store->figures.bytes + store->tombstone_bytes - store->charged_bytes;
     struct subject *pinned = store->pinned;
     bool must_wake = store->must_wake;
 
@@ -104,9 +104,9 @@ uint64_t values_excess_bytes(const struct values *node)
 
 /* --- removals --------------------------------------------------------------------------------- */
 
-static struct entry *oldest_of(const struct shelf *shelf, enum order order)
+static struct entry *oldest_of(const struct entry_set *set, enum order order)
 {
-    return entry_after(shelf->entries, order, entry_key_behind(0));
+    return entry_after(set->entries, order, entry_key_behind(0));
 }
 
 void store_end(struct store *store, struct entry *e, enum value_end why)
@@ -114,7 +114,7 @@ void store_end(struct store *store, struct entry *e, enum value_end why)
     struct subject *s = e->subject;
 
     if (s->value == e && subject_has_value(s) && !s->rule->is_retained && !s->rule->is_retired)
-        news_add_notice(store, subject_name(s), why);
+        dispatch_queue_notice(store, subject_name(s), why);
     entry_remove(store, e);
 }
 
@@ -198,21 +198,21 @@ static bool evict(struct store *store, struct entry *e, const char *limit)
 /* The rules that share an exceeded limit. */
 struct candidates {
     bool is_count; /* the limit is a number of messages, to which deletions do not count */
-    uint64_t bytes[SHELVES];
-    struct shelf largest[SHELVES];
+    uint64_t bytes[ENTRY_SETS];
+    struct entry_set largest[ENTRY_SETS];
 };
 
 /* Values that end with their clients are never evicted. */
 static void add_candidate(struct candidates *c, const struct rule *rule)
 {
-    for (int i = 0; i < SHELVES; i++) {
-        struct amount used = rule->shelves[i].used;
+    for (int i = 0; i < ENTRY_SETS; i++) {
+        struct amount used = rule->sets[i].used;
         struct amount most = c->largest[i].used;
         bool may_go = i == MESSAGES ? rule->grace_ns == 0 : !c->is_count;
 
         c->bytes[i] += used.bytes;
         if (may_go && (c->is_count ? used.count > most.count : used.bytes > most.bytes))
-            c->largest[i] = rule->shelves[i];
+            c->largest[i] = rule->sets[i];
     }
 }
 
@@ -241,12 +241,12 @@ static struct entry *victim_in_store(const struct store *store)
  * evicts only deletions. */
 static bool make_room_in_rule(struct store *store, const struct rule *rule)
 {
-    struct amount used = rule->shelves[MESSAGES].used;
+    struct amount used = rule->sets[MESSAGES].used;
     struct candidates own = {.is_count = used.count > rule->max.count};
     const char *limit;
     struct entry *e;
 
-    used.bytes += rule->shelves[DELETIONS].used.bytes;
+    used.bytes += rule->sets[DELETIONS].used.bytes;
     limit = exceeded_in_rule(rule, used);
     if (limit == NULL)
         return false;
@@ -269,13 +269,13 @@ static bool make_room_in_account(struct store *store)
     return evict(store, choose_victim(&all), limit);
 }
 
-bool store_give_way(struct store *store)
+bool store_evict_for_memory(struct store *store)
 {
-    struct mark *mark = mark_after(store, 0);
+    struct tombstone *tombstone = tombstone_after(store, 0);
 
-    if (mark == NULL || store->mark_bytes < store->figures.bytes / MARKS_PART)
+    if (tombstone == NULL || store->tombstone_bytes < store->figures.bytes / TOMBSTONES_PART)
         return evict(store, victim_in_store(store), "max_memory");
-    mark_forget(store, mark);
+    tombstone_forget(store, tombstone);
     return true;
 }
 
@@ -284,7 +284,7 @@ bool store_give_way(struct store *store)
 static bool must_evict_now(const struct store *store)
 {
     uint64_t slack = values_memory(store->node, SLACK_PART);
-    uint64_t bytes = store->figures.bytes + store->mark_bytes;
+    uint64_t bytes = store->figures.bytes + store->tombstone_bytes;
 
     return bytes > slack && bytes >= store->charged_bytes &&
            values_excess_bytes(store->node) > slack;
@@ -293,12 +293,12 @@ static bool must_evict_now(const struct store *store)
 /* Removes one thing for the narrowest limit that is exceeded. False if there is no need, or nothing that may go. */
 static bool make_room(struct store *store, const struct rule *rule, uint64_t person)
 {
-    const struct shelf *share = rule->grace_ns > 0 ? NULL : share_find(&rule->shares, person);
+    const struct entry_set *share = rule->grace_ns > 0 ? NULL : share_find(&rule->shares, person);
 
     if (share != NULL && exceeded_in_share(rule, share->used) != NULL)
         return evict(store, oldest_of(share, IN_SHARE), share_limit);
-    if (store->mark_bytes > MARK_BYTES_MAX) {
-        mark_forget(store, mark_after(store, 0));
+    if (store->tombstone_bytes > TOMBSTONE_BYTES_MAX) {
+        tombstone_forget(store, tombstone_after(store, 0));
         return true;
     }
     return make_room_in_rule(store, rule) || make_room_in_account(store);
@@ -309,11 +309,11 @@ static const char *find_refusal(const struct store *store, const struct entry *e
 {
     const struct rule *rule = e->subject->rule;
     const struct entry *old = e->is_kept ? NULL : e->subject->value;
-    const struct shelf *share = share_find(&rule->shares, e->person);
+    const struct entry_set *share = share_find(&rule->shares, e->person);
     struct amount size = {1, entry_bytes(e) + SUBJECT_BYTES + e->subject->len};
-    bool replaces = old != NULL && entry_shelf(old) == entry_shelf(e);
+    bool replaces = old != NULL && entry_set_of(old) == entry_set_of(e);
     struct amount growth = replaces ? (struct amount){0, size.bytes - entry_bytes(old)} : size;
-    struct amount in_rule = sum_of(entry_shelf(e)->used, growth);
+    struct amount in_rule = sum_of(entry_set_of(e)->used, growth);
     struct amount in_account = size;
     struct amount in_share = size;
     const char *limit;
@@ -337,19 +337,18 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     }
     if (entry_body(e).len > 0 && exceeded_in_account(store, sum_of(store->used, size)) != NULL) {
         for (const struct rule *r = store->rules; r != NULL; r = r->next)
-            in_account =
-                r->grace_ns == 0 ? in_account : sum_of(in_account, r->shelves[MESSAGES].used);
+            in_account = r->grace_ns == 0 ? in_account : sum_of(in_account, r->sets[MESSAGES].used);
     }
     limit = e->person == 0 ? NULL : exceeded_in_share(rule, in_share);
     limit = limit != NULL ? limit : exceeded_in_rule(rule, in_rule);
     return limit != NULL ? limit : exceeded_in_account(store, in_account);
 }
 
-/* Whether something of this age has expired. Otherwise the store is tended when it does. */
+/* Whether something of this age has expired. Otherwise the store is maintained when it does. */
 static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
 {
     if (age_ns < max_ns && max_ns != NEVER)
-        store_tend_in(store, max_of(max_ns - age_ns, TICK_NS));
+        store_maintain_in(store, max_of(max_ns - age_ns, TICK_NS));
     return age_ns >= max_ns;
 }
 
@@ -363,8 +362,8 @@ static void expire_early(struct store *store, struct entry *e)
         *deletion = (struct entry){.subject = e->subject,
                                    .time_ns = e->time_ns,
                                    .version_ns = e->version_ns,
-                                   .born_ns = e->born_ns,
-                                   .run = e->run};
+                                   .created_ns = e->created_ns,
+                                   .sequence_id = e->sequence_id};
         store->pinned = e->subject;
     }
     store_end(store, e, VALUE_EXPIRED);
@@ -375,7 +374,7 @@ static void expire_early(struct store *store, struct entry *e)
 
 bool store_clean(struct store *store)
 {
-    struct mark *mark = mark_after(store, 0);
+    struct tombstone *tombstone = tombstone_after(store, 0);
     struct entry *next = entry_next_to_expire(store);
 
     if (next != NULL &&
@@ -384,8 +383,8 @@ bool store_clean(struct store *store)
         return true;
     }
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
-        for (int i = 0; i < SHELVES; i++) {
-            struct entry *e = oldest_of(&rule->shelves[i], IN_RULE);
+        for (int i = 0; i < ENTRY_SETS; i++) {
+            struct entry *e = oldest_of(&rule->sets[i], IN_RULE);
 
             if (e != NULL && has_expired(store, entry_age_ns(e, store->now_ns),
                                          i == MESSAGES ? rule->max_age_ns : DELETION_NS)) {
@@ -396,10 +395,10 @@ bool store_clean(struct store *store)
         if (make_room(store, rule, 0))
             return true;
     }
-    if (mark == NULL ||
-        !has_expired(store, store->now_ns - mark->made_ns, store->digest == 0 ? 0 : MARK_NS))
+    if (tombstone == NULL || !has_expired(store, store->now_ns - tombstone->updated_ns,
+                                          store->rules_digest == 0 ? 0 : TOMBSTONE_NS))
         return false;
-    mark_forget(store, mark);
+    tombstone_forget(store, tombstone);
     return true;
 }
 
@@ -477,12 +476,12 @@ static struct entry *new_entry(const struct store *store, const struct addition 
         *e = (struct entry){.subject = store->pinned,
                             .time_ns = a->stamp.time_ns,
                             .version_ns = a->stamp.version_ns,
-                            .born_ns = store->now_ns - a->age_ns,
-                            .run = a->stamp.run,
+                            .created_ns = store->now_ns - a->age_ns,
+                            .sequence_id = a->stamp.sequence_id,
                             .person = is_bare ? 0 : a->stamp.person,
                             .size = (uint32_t)(headers.len + body.len),
                             .header_len = headers.len & (UINT32_MAX >> 3),
-                            .may_have_replaced = store->pinned->value != NULL || a->via != 0,
+                            .may_have_replaced = store->pinned->value != NULL || a->link_cid != 0,
                             .expiry_s = read_expiry_s(headers),
                             .is_kept = is_kept,
                             .is_rollup = is_kept && asks_for_rollup(headers)};
@@ -501,8 +500,8 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     struct bytes name = a->message.subject;
     bool ends_value = rule->grace_ns == 0 && a->has_won && a->refusal != share_limit;
 
-    a->is_missing =
-        a->refusal == out_of_memory && (a->stamp.run & RUN_NODE_MASK) != store->runs.own;
+    a->is_missing = a->refusal == out_of_memory &&
+                    (a->stamp.sequence_id & SEQUENCE_NODE_MASK) != store->sequences.node_id;
     store->figures.refused++;
     log_ratelimited(LOG_WARN, "last_value.refused",
                     "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->name,
@@ -510,11 +509,12 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     if (a->refusal != share_limit && (s != NULL || a->stamp.person == 0))
         store_report(store, "Messages were delivered, but not stored. Raise the limit that "
                             "last_value.refused in the log names.");
-    if (run_is_kept(a->stamp.run) && name.len <= LAST_VALUE_SUBJECT_MAX && !a->is_missing)
-        mark_add(store, s, a->stamp.run, a->stamp.time_ns);
+    if (sequence_is_kept(a->stamp.sequence_id) && name.len <= LAST_VALUE_SUBJECT_MAX &&
+        !a->is_missing)
+        tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
     /* Otherwise subscribers would show a value that the store does not have. */
     if (subject_has_value(s) ? ends_value && !rule->is_retained : rule->grace_ns > 0)
-        news_add_notice(store, name, VALUE_EVICTED);
+        dispatch_queue_notice(store, name, VALUE_EVICTED);
     if (ends_value && s != NULL)
         subject_drop_value(store, s);
     a->has_won = false;
@@ -524,7 +524,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
 static struct entry *find_same(const struct subject *s, struct entry_key key)
 {
     struct entry *e =
-        entry_after(s->history, IN_HISTORY, (struct entry_key){key.time_ns, key.run, 0});
+        entry_after(s->history, IN_HISTORY, (struct entry_key){key.time_ns, key.sequence_id, 0});
 
     if (e != NULL && entry_key_compare(entry_key_of(e), key) == 0)
         return e;
@@ -535,8 +535,8 @@ static struct entry *find_same(const struct subject *s, struct entry_key key)
 void store_add(struct store *store, const struct rule *rule, struct addition *a)
 {
     struct subject *s = store->pinned;
-    struct entry_key key = {a->stamp.time_ns, a->stamp.run, (uintptr_t)s};
-    bool is_kept = rule->keep > 0 && run_is_kept(key.run);
+    struct entry_key key = {a->stamp.time_ns, a->stamp.sequence_id, (uintptr_t)s};
+    bool is_kept = rule->keep > 0 && sequence_is_kept(key.sequence_id);
     int order = store_compare(s, a->stamp.version_ns,
                               bytes_after(a->message.payload, a->message.header_len));
     uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
@@ -548,16 +548,18 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         refuse_addition(store, rule, a);
         return;
     }
-    if (run_is_kept(key.run) && !is_kept) /* a reader may come from a node with other rules */
-        mark_add(store, s, key.run, key.time_ns);
+    if (sequence_is_kept(key.sequence_id) &&
+        !is_kept) /* a reader may come from a node with other rules */
+        tombstone_add(store, s, key.sequence_id, key.time_ns);
     e = find_same(s, key);
     a->has_won = e != NULL ? e == s->value
                            : order > 0 || (order == 0 && s->value != NULL &&
                                            entry_key_compare(key, entry_key_of(s->value)) > 0);
     if (e != NULL || (!a->has_won && !is_kept))
         return;
-    e = runs_reserve(store, key.run, key.time_ns) ? new_entry(store, a, is_kept) : NULL;
-    a->refusal = e == NULL ? out_of_memory : find_refusal(store, e, a->via != 0);
+    e = sequences_reserve(store, key.sequence_id, key.time_ns) ? new_entry(store, a, is_kept)
+                                                               : NULL;
+    a->refusal = e == NULL ? out_of_memory : find_refusal(store, e, a->link_cid != 0);
     if (a->refusal != NULL) {
         free(e);
         refuse_addition(store, rule, a);
@@ -565,15 +567,15 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     }
     a->is_new = true;
     if (a->has_won) {
-        s->via = a->via;
-        s->publisher = a->publisher;
+        s->link_cid = a->link_cid;
+        s->publisher_cid = a->publisher_cid;
     }
     entry_add(store, e, a->has_won);
     if (is_kept)
         roll_up(store, e);
     store_trim(store, s);
     while (evictions-- > 0 && (make_room(store, rule, a->stamp.person) ||
-                               (must_evict_now(store) && store_give_way(store))))
+                               (must_evict_now(store) && store_evict_for_memory(store))))
         continue;
-    store_tend_in(store, TICK_NS);
+    store_maintain_in(store, TICK_NS);
 }

@@ -1,8 +1,8 @@
 /* store: the last values, kept messages and holds of one account. docs/internals/values.md has the design.
  *
  *     store --> rules --> entries, by time          for expiry, eviction, and patterns that match much
- *           --> subjects --> value, history, marks  for messages, and patterns that match little
- *           --> runs                                how far this node has the messages of each node
+ *           --> subjects --> value, history, tombstones  for messages, and patterns that match little
+ *           --> sequences                                how far this node has the messages of each node
  *
  * Ownership  The account owns its store, and the store all of the above.
  * Threads    Any shard. All needs the store's lock, unless it is atomic or says otherwise. Nothing may send, publish or
@@ -21,13 +21,13 @@
 #include "node/broker/api/intake.h"
 #include "node/broker/api/store.h"
 #include "node/config/last_value_option.h"
-#include "node/features/values/runs.h"
+#include "node/features/values/sequences.h"
 
 #define ENTRY_BYTES 112
 #define SUBJECT_BYTES 104
 /* So long no other node can bring a deleted value back. */
 #define DELETION_NS (3600 * CLOCK_NS_A_SECOND)
-#define TICK_NS (100 * CLOCK_NS_A_MS) /* a store that changes is tended so often */
+#define TICK_NS (100 * CLOCK_NS_A_MS) /* a store that changes is maintained so often */
 #define NEVER UINT64_MAX
 
 /* A time that is further ahead of the wall clock shows a wrong clock. Times from a leaf node have a lower limit. */
@@ -48,12 +48,12 @@ enum order { IN_RULE, IN_HISTORY, IN_SHARE, ORDERS };
 struct entry {
     struct tree_node nodes[ORDERS]; /* first */
     struct subject *subject;
-    uint64_t time_ns; /* its place in its run, and in each history */
+    uint64_t time_ns; /* its place in its sequence, and in each history */
     /* Decides which value wins; its time, unless it comes from another cluster. */
     uint64_t version_ns;
-    uint64_t born_ns; /* for its age, on the monotonic clock; it may have wrapped around */
-    uint64_t person;  /* whose share it uses; 0: nobody's */
-    uint32_t run;
+    uint64_t created_ns; /* for its age, on the monotonic clock; it may have wrapped around */
+    uint64_t person;     /* whose share it uses; 0: nobody's */
+    uint32_t sequence_id;
     uint32_t size;
     uint32_t expiry_s; /* from MESSAGE_EXPIRY_HEADER; 0: none */
     unsigned header_len : 29;
@@ -66,49 +66,49 @@ struct entry {
 
 struct entry_key {
     uint64_t time_ns;
-    uint32_t run;
+    uint32_t sequence_id;
     uintptr_t subject; /* in case another node gives two messages one stamp */
 };
 
-/* Says that kept messages of one subject and run are gone, up to a time. */
-struct mark {
-    struct tree_node node; /* first; in the order of <change> */
-    struct mark *next;     /* of its subject */
+/* Says that kept messages of one subject and sequence are gone, up to a time. */
+struct tombstone {
+    struct tree_node node;  /* first; in the order of <change> */
+    struct tombstone *next; /* of its subject */
     struct subject *subject;
     uint64_t change;
     uint64_t time_ns;
-    uint64_t made_ns;
-    uint32_t run;
+    uint64_t updated_ns;
+    uint32_t sequence_id;
 };
 
-/* It exists while it has an entry, a mark or a holder. */
+/* It exists while it has an entry, a tombstone or a holder. */
 struct subject {
     struct tree_node node; /* first; in the order of names */
     struct rule *rule;     /* NULL: it has none any more, and no entries */
     struct entry *value;   /* the one with the highest version, or NULL */
     struct tree_node *history;
-    struct mark *marks;
+    struct tombstone *tombstones;
     struct held *held;            /* see presence.h */
     uint64_t number;              /* of the last change of <value>: see struct arrival */
     _Atomic uint64_t seen_shards; /* that have delivered this change */
     uint32_t kept_count;
-    uint32_t via;       /* the low half of the cid of the link that has brought <value>, or 0 */
-    uint32_t publisher; /* the same for a client of this node */
+    uint32_t link_cid;      /* the low half of the cid of the link that has brought <value>, or 0 */
+    uint32_t publisher_cid; /* the same for a client of this node */
     uint16_t len;
     char name[];
 };
 
-/* Deletions outside a history have a shelf of their own, since they expire and are evicted in another order. */
-enum { MESSAGES, DELETIONS, SHELVES };
+/* Deletions outside a history have a set of their own, since they expire and are evicted in another order. */
+enum { MESSAGES, DELETIONS, ENTRY_SETS };
 
-struct shelf {
+struct entry_set {
     struct tree_node *entries;
     struct amount used;
 };
 
 struct rule {
     struct rule *next; /* the first that matches applies; retired ones come last */
-    struct shelf shelves[SHELVES];
+    struct entry_set sets[ENTRY_SETS];
     struct table shares; /* of people */
     struct amount max;
     struct amount share_max;
@@ -157,7 +157,7 @@ struct confirmations {
     _Atomic uint64_t confirmed_ns; /* the other nodes have this node's messages up to this time */
     _Atomic bool awaits_messages;  /* for the check of another node */
     _Atomic bool is_alone; /* no node has answered the last check, although some should have */
-    uint64_t checked_ns;   /* <confirmed_ns> for the running check; 0: none runs */
+    uint64_t checked_ns;   /* <confirmed_ns> for the running check; 0: none sequences */
     bool is_answered;      /* that check, by a node with rules */
     uint64_t due_ns;
     uint32_t unflushed_shards;
@@ -176,14 +176,14 @@ struct store {
     struct account_lock lock;
     uint64_t now_ns; /* these two as the last writer has seen them */
     uint64_t wall_ns;
-    unsigned writer; /* the index of its shard */
-    uint64_t due_ns; /* of the next tending; only store_tend_in() lowers it */
-    bool is_tended;  /* right now; the home shard reads <due_ns> afterwards */
-    bool must_wake;  /* it was lowered */
-    uint64_t change; /* numbers the changes of runs, marks and holds */
+    unsigned writer;        /* the index of its shard */
+    uint64_t due_ns;        /* of the next maintenance; only store_maintain_in() lowers it */
+    bool is_in_maintenance; /* right now; the home shard reads <due_ns> afterwards */
+    bool must_wake;         /* it was lowered */
+    uint64_t change;        /* numbers the changes of sequences, tombstones and holds */
 
     struct rule *rules;
-    uint64_t digest; /* equal at nodes with equal rules; 0: it has none */
+    uint64_t rules_digest; /* equal at nodes with equal rules; 0: it has none */
     bool retains;
     struct subject_key *reviewed; /* later subjects may have an outdated rule; NULL: none has */
     struct amount max;
@@ -197,15 +197,15 @@ struct store {
     struct subject *pinned; /* is not freed */
     /* Entries with an expiry, by their end. They are in no history, so the tree uses that node. */
     struct tree_node *expiring;
-    struct tree_node *marks;
-    uint64_t mark_bytes;
-    struct runs runs;
+    struct tree_node *tombstones;
+    uint64_t tombstone_bytes;
+    struct sequences sequences;
     struct presence *presence; /* NULL until a subject is held */
 
-    /* see news.h */
-    struct news *notices;
-    struct news **notices_end;
-    uint64_t news_bytes;
+    /* see dispatch.h */
+    struct queued_message *notices;
+    struct queued_message **notices_end;
+    uint64_t queued_bytes;
     uint64_t ended[SHARDS_MAX]; /* the latest change without a value that each shard has seen */
     uint64_t released;          /* the number of the last message for readers */
     uint64_t refreshed_ns;      /* when readers last got a newer id */
@@ -216,13 +216,13 @@ struct store {
 
     /* see exchange.h; the home shard's */
     struct exchange *exchanges;
-    uint64_t tell_ns;    /* when to tell the next node */
-    uint64_t compare_ns; /* when to compare the values of local runs; 0: that is not due */
-    bool compares_again; /* after LAG_NS */
+    uint64_t announce_ns; /* when to tell the next node */
+    uint64_t compare_ns;  /* when to compare the values of local sequences; 0: that is not due */
+    bool compares_again;  /* after LAG_NS */
     uint64_t offered_ns; /* the earliest value that leaf connections may have missed; NEVER: none */
-    uint32_t told_count; /* of runs, when all nodes were last told */
-    /* Its runs may cover messages that it has not stored, because rules have differed. */
-    bool is_in_doubt;
+    uint32_t announced_count; /* of sequences, when all nodes were last told */
+    /* Its sequences may cover messages that it has not stored, because rules have differed. */
+    bool needs_full_sync;
     struct confirmations confirmations;
     _Atomic(const char *) problem; /* see store_report() */
     _Atomic uint64_t problem_ns;
@@ -244,8 +244,8 @@ struct values {
     _Atomic(struct store *) woken;
     char problem[384];
     _Atomic uint64_t gaps[GAP_CAUSES];
-    struct guest *waiters[SHARDS_MAX]; /* see confirm.h; each list belongs to its shard */
-    _Atomic uint64_t number;           /* see struct arrival */
+    struct store_client *waiters[SHARDS_MAX]; /* see confirm.h; each list belongs to its shard */
+    _Atomic uint64_t number;                  /* see struct arrival */
 };
 
 enum note_kind { NOTE_REWIND, NOTE_ID, NOTE_FLUSH, NOTE_FLUSHED, NOTE_CONFIRMED };
@@ -259,15 +259,15 @@ static inline struct store *store_of(const struct account *account)
 /* Sends the note to each shard in the bit set. */
 void store_send_notes(struct store *store, struct shard *shard, uint64_t shards, struct note note);
 
-/* Lets the home shard tend the store at the end of its turn. <shard> is the caller's, or NULL on the home shard. */
+/* Lets the home shard maintain the store at the end of its turn. <shard> is the caller's, or NULL on the home shard. */
 void store_wake(struct store *store, struct shard *shard);
 
 /* Lock the store for writing, and unlock it. */
 void store_write(struct store *store, struct shard *shard);
 void store_write_end(struct store *store, struct shard *shard);
 
-/* Lets the home shard tend it within this time. */
-void store_tend_in(struct store *store, uint64_t wait_ns);
+/* Lets the home shard maintain it within this time. */
+void store_maintain_in(struct store *store, uint64_t wait_ns);
 
 /* Reports a constant text in /problems, with the name of the account, for a minute. */
 void store_report(struct store *store, const char *problem);
@@ -299,13 +299,13 @@ static inline bool subject_has_value(const struct subject *s)
 /* Whether other nodes have other versions for this message, as for one from a nats-server. Accepts NULL. */
 static inline bool entry_has_local_version(const struct entry *e)
 {
-    return e != NULL && (e->run & RUN_LOCAL) != 0 && e->version_ns == e->time_ns;
+    return e != NULL && (e->sequence_id & SEQUENCE_LOCAL) != 0 && e->version_ns == e->time_ns;
 }
 
 /* The clocks of shards differ a little. */
 static inline uint64_t entry_age_ns(const struct entry *e, uint64_t now_ns)
 {
-    return (int64_t)(now_ns - e->born_ns) < 0 ? 0 : now_ns - e->born_ns;
+    return (int64_t)(now_ns - e->created_ns) < 0 ? 0 : now_ns - e->created_ns;
 }
 
 /* The age at which it ends, whatever its rule allows. */
@@ -316,7 +316,7 @@ static inline uint64_t entry_expiry_ns(const struct entry *e)
 
 static inline struct entry_key entry_key_of(const struct entry *e)
 {
-    return (struct entry_key){e->time_ns, e->run, (uintptr_t)e->subject};
+    return (struct entry_key){e->time_ns, e->sequence_id, (uintptr_t)e->subject};
 }
 
 /* The key behind all entries up to this time. */
@@ -332,7 +332,7 @@ struct entry *entry_after(struct tree_node *root, enum order order, struct entry
 struct entry *entry_before(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_next_to_expire(const struct store *store);
 struct subject *subject_find(const struct store *store, struct bytes name);
-struct mark *mark_after(const struct store *store, uint64_t change);
+struct tombstone *tombstone_after(const struct store *store, uint64_t change);
 
 /* Returns the subject after *key, and moves *key there. */
 struct subject *subject_next(const struct store *store, struct subject_key *key);
@@ -343,7 +343,7 @@ struct subject *subject_next(const struct store *store, struct subject_key *key)
 struct subject *subject_seek(const struct store *store, struct bytes pattern,
                              struct subject_key *from);
 
-/* Adds a subject that has nothing yet. NULL if its name is too long, or memory runs out. */
+/* Adds a subject that has nothing yet. NULL if its name is too long, or memory sequences out. */
 struct subject *subject_add(struct store *store, struct bytes name, struct rule *rule);
 
 /* Frees it, unless it is pinned or has anything. */
@@ -352,15 +352,15 @@ void subject_release(struct store *store, struct subject *s);
 /* Moves its entries to another rule. */
 void subject_move(struct store *store, struct subject *s, struct rule *rule);
 
-struct shelf *entry_shelf(const struct entry *e);
+struct entry_set *entry_set_of(const struct entry *e);
 uint64_t entry_bytes(const struct entry *e);
 
 /* Both return the share of a person, or NULL for person 0. The second adds a missing one if memory allows. */
-struct shelf *share_find(const struct table *shares, uint64_t person);
-struct shelf *share_get(struct table *shares, uint64_t person);
+struct entry_set *share_find(const struct table *shares, uint64_t person);
+struct entry_set *share_get(struct table *shares, uint64_t person);
 
 /* Free one share if it is unused, and all of them. */
-void share_release(struct table *shares, struct shelf *share);
+void share_release(struct table *shares, struct entry_set *share);
 void shares_free(struct table *shares);
 
 /* A pinned subject then has no value. That entry is freed, unless it is kept. */
@@ -369,16 +369,16 @@ void subject_drop_value(struct store *store, struct subject *s);
 /* Adds an entry to the pinned subject. It is kept, or the new value, or both. */
 void entry_add(struct store *store, struct entry *e, bool is_value);
 
-/* Frees <e>, and perhaps its subject. A kept one leaves a mark. Subscribers learn nothing. */
+/* Frees <e>, and perhaps its subject. A kept one leaves a tombstone. Subscribers learn nothing. */
 void entry_remove(struct store *store, struct entry *e);
 
 /* Remembers that kept messages are gone. Without a subject or memory, that concerns the readers of all subjects. */
-void mark_add(struct store *store, struct subject *s, uint32_t run, uint64_t time_ns);
+void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id, uint64_t time_ns);
 
-/* Forgets the subject of a mark, and frees the mark. */
-void mark_forget(struct store *store, struct mark *mark);
+/* Forgets the subject of a tombstone, and frees the tombstone. */
+void tombstone_forget(struct store *store, struct tombstone *tombstone);
 
-/* Frees all subjects, entries and marks. */
+/* Frees all subjects, entries and tombstones. */
 void entries_free(struct store *store);
 
 /* --- changes and limits: store.c -------------------------------------------------------------- */
@@ -387,13 +387,14 @@ struct addition {
     struct event message;
     struct stamp stamp;
     uint64_t age_ns;
-    uint32_t via; /* these two: see struct subject */
-    uint32_t publisher;
+    uint32_t link_cid; /* these two: see struct subject */
+    uint32_t publisher_cid;
     /* results */
     bool has_won;        /* it is the subject's value, perhaps since an earlier call */
     bool is_new;         /* it was added now */
     const char *refusal; /* the limit that has kept it out, or NULL */
-    /* An allocation has failed, and another node has the message. Its run must keep a hole, so it is fetched later. */
+    /* An allocation has failed, and another node has the message. Its sequence must keep a hole, so it is fetched
+     * later. */
     bool is_missing;
 };
 
@@ -414,7 +415,7 @@ void store_trim(struct store *store, struct subject *s);
 void store_end(struct store *store, struct entry *e, enum value_end why);
 
 /* Evicts one entry for the sake of the node's memory. False if it has none that may go. */
-bool store_give_way(struct store *store);
+bool store_evict_for_memory(struct store *store);
 
 /* Removes one thing that has expired or exceeds a limit. False if there is none. */
 bool store_clean(struct store *store);
@@ -428,7 +429,8 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
 /* Returns NULL if no rule matches. */
 struct rule *rules_find(const struct store *store, struct bytes subject);
 
-/* Returns the kinds (1 << enum run_kind) of the rules that <pattern> overlaps. Takes the lock itself. Accepts NULL. */
+/* Returns the kinds (1 << enum sequence_kind) of the rules that <pattern> overlaps. Takes the lock itself. Accepts
+ * NULL. */
 unsigned rules_overlapped(struct store *store, struct bytes pattern);
 #define RULES_WITH_PRESENCE (1U << 8) /* in that result: one of the rules has ends_with_client */
 
@@ -438,9 +440,9 @@ bool rules_review_next(struct store *store);
 
 void rules_free(struct rule *first);
 
-static inline enum run_kind rule_kind(const struct rule *rule)
+static inline enum sequence_kind rule_kind(const struct rule *rule)
 {
-    return rule->is_retained ? RUN_RETAINED : rule->keep > 0 ? RUN_KEPT : RUN_VALUES;
+    return rule->is_retained ? SEQUENCE_RETAINED : rule->keep > 0 ? SEQUENCE_KEPT : SEQUENCE_VALUES;
 }
 
 #endif

@@ -1,19 +1,19 @@
-/* Sends entries, marks and holds to another server, and takes those of that server: see exchange.h.
+/* Sends entries, tombstones and holds to another server, and takes those of that server: see exchange.h.
  *
- *     LVAL account subject kind version age run time person header-size size
+ *     LVAL account subject kind version age sequence time person header-size size
  *
- * The kind is "message", "retained", or "gone" for a mark. The run is 0 for a value that is only compared: one of a
- * local run, or any on a leaf connection. If it wins, it gets a new stamp. */
+ * The kind is "message", "retained", or "gone" for a tombstone. The sequence is 0 for a value that is only compared:
+ * one of a local sequence, or any on a leaf connection. If it wins, it gets a new stamp. */
+#include "node/features/values/dispatch.h"
 #include "node/features/values/exchange.h"
-#include "node/features/values/guest.h"
-#include "node/features/values/news.h"
 #include "node/features/values/scan.h"
+#include "node/features/values/store_client.h"
 
 #include <stdlib.h>
 
 #define VISITS_MAX 1000 /* of one portion */
-/* If a transfer meets more marks, they change faster than they are sent. */
-#define MARKS_MAX 250000
+/* If a transfer meets more tombstones, they change faster than they are sent. */
+#define TOMBSTONES_MAX 250000
 #define WANT_BYTES_MAX ((size_t)16 << 10) /* on a leaf connection */
 
 struct portion {
@@ -26,7 +26,7 @@ struct portion {
 
 void transfer_end(struct transfer *transfer)
 {
-    position_clear(&transfer->has);
+    version_vector_clear(&transfer->has);
     free(transfer->done);
     *transfer = (struct transfer){0};
 }
@@ -35,61 +35,62 @@ static void begin_transfer(struct exchange *x, uint64_t start_ns)
 {
     x->transfer.is_running = true;
     x->transfer.after = entry_key_behind(start_ns);
-    x->transfer.until_ns = x->store->runs.newest_ns;
-    x->transfer.marked = exchange_is_route(x) && start_ns != NEVER ? 0 : NEVER;
+    x->transfer.until_ns = x->store->sequences.newest_ns;
+    x->transfer.tombstone_change = exchange_is_route(x) && start_ns != NEVER ? 0 : NEVER;
 }
 
-/* Whether the runs may cover messages that this node has yet to fetch, because its rules have changed. */
+/* Whether the sequences may cover messages that this node has yet to fetch, because its rules have changed. */
 static bool is_refetching(const struct store *store)
 {
     for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
         if (exchange_is_route(x) && x->wants_history &&
-            (!x->has_heard || x->must_ask || x->is_asked))
+            (!x->has_greeting || x->must_ask || x->is_asked))
             return true;
     }
     return false;
 }
 
-/* The last line has the runs as they are now, since entries that arrive later may be left out. */
+/* The last line has the sequences as they are now, since entries that arrive later may be left out. */
 static enum status begin_for_node(struct exchange *x, struct bytes words)
 {
     bool wants_retained = headers_mention(words, "retained");
     bool wants_values = bytes_skip(&words, " all");
-    const struct runs *runs = &x->store->runs;
-    struct position *has = &x->transfer.has;
+    const struct sequences *sequences = &x->store->sequences;
+    struct version_vector *has = &x->transfer.has;
     bool is_unsure = is_refetching(x->store);
     struct buffer done = {.max = SIZE_MAX / 2};
-    struct row row;
+    struct progress progress;
 
     if ((!wants_values && !bytes_skip(&words, " new")) ||
-        !bytes_take_u64(&words, STAMP_NS_MAX, &has->all_ns))
+        !bytes_take_u64(&words, STAMP_NS_MAX, &has->default_ns))
         return STATUS_BAD_ARGUMENTS;
     if (headers_mention(words, "joining"))
-        x->checked_ns = CHECK_OF_JOINING;
-    if (!position_align(has, runs))
+        x->sent_check = CHECK_OF_JOINING;
+    if (!version_vector_align(has, sequences))
         return STATUS_OUT_OF_MEMORY;
-    while (row_take(&words, &row)) {
-        const struct run *run = runs_find(runs, (uint32_t)row.id);
+    while (progress_parse(&words, &progress)) {
+        const struct sequence *sequence = sequences_find(sequences, (uint32_t)progress.id);
 
-        if (run != NULL)
-            has->points[run - runs->items].time_ns =
-                wants_values || run->whole_ns > row.whole_ns ? row.whole_ns : row.passed_ns;
+        if (sequence != NULL)
+            has->items[sequence - sequences->items].time_ns =
+                wants_values || sequence->complete_ns > progress.complete_ns ? progress.complete_ns
+                                                                             : progress.settled_ns;
     }
-    buffer_put_u64(&done, runs->horizon_ns);
-    for (uint32_t i = 0; i < runs->count; i++) {
-        struct run run = runs->items[i];
+    buffer_put_u64(&done, sequences->horizon_ns);
+    for (uint32_t i = 0; i < sequences->count; i++) {
+        struct sequence sequence = sequences->items[i];
 
-        run.whole_ns = is_unsure ? 0 : run.whole_ns;
-        if (((run.id & RUN_LOCAL) != 0 && !wants_values) ||
-            ((run.id & RUN_KIND_MASK) == RUN_RETAINED && !wants_retained))
-            has->points[i].time_ns = NEVER;
+        sequence.complete_ns = is_unsure ? 0 : sequence.complete_ns;
+        if (((sequence.id & SEQUENCE_LOCAL) != 0 && !wants_values) ||
+            ((sequence.id & SEQUENCE_KIND_MASK) == SEQUENCE_RETAINED && !wants_retained))
+            has->items[i].time_ns = NEVER;
         else
-            row_write(row_of(&run), &done);
+            progress_write(progress_of(&sequence), &done);
     }
     x->transfer.done = buffer_finish(&done);
     if (x->transfer.done == NULL)
         return STATUS_OUT_OF_MEMORY;
-    begin_transfer(x, position_start(has, runs, false, NULL));
+    begin_transfer(x, version_vector_start(has, sequences, false, NULL));
     return STATUS_OK;
 }
 
@@ -105,7 +106,7 @@ static enum status begin_for_leaf(struct exchange *x, struct bytes patterns)
     if (x->patterns == NULL)
         return STATUS_OUT_OF_MEMORY;
     begin_transfer(x, 0);
-    exchange_offer(x, wall_ns - min_of(wall_ns, UNSURE_NS));
+    exchange_offer(x, wall_ns - min_of(wall_ns, IN_FLIGHT_NS));
     return STATUS_OK;
 }
 
@@ -127,7 +128,7 @@ bool transfer_prepare(struct exchange *x)
     struct hold_change change;
 
     if (x->missed_ns != NEVER && (x->transfer.is_running || store->now_ns < x->offer_ns)) {
-        store_tend_in(store, TICK_NS);
+        store_maintain_in(store, TICK_NS);
     } else if (x->missed_ns != NEVER) {
         begin_transfer(x, x->missed_ns - min_of(x->missed_ns, 1));
         x->missed_ns = NEVER;
@@ -142,7 +143,7 @@ static bool has_room(struct portion *p)
     return p->out.len < p->link.portion_bytes && p->visits++ < VISITS_MAX;
 }
 
-enum { VERSION, AGE, RUN, TIME, PERSON, WORDS, HEADER_SIZE = WORDS, SIZE, NUMBERS };
+enum { VERSION, AGE, SEQUENCE, TIME, PERSON, WORDS, HEADER_SIZE = WORDS, SIZE, NUMBERS };
 
 static void write_line(const struct exchange *x, struct portion *p, const struct subject *s,
                        const char *kind, const uint64_t numbers[NUMBERS], struct bytes payload)
@@ -158,11 +159,12 @@ static void write_line(const struct exchange *x, struct portion *p, const struct
     BUFFER_FORMAT(&p->out, "\r\n%\r\n", payload);
 }
 
-static void write_mark(const struct exchange *x, struct portion *p, const struct subject *s,
-                       uint32_t run, uint64_t time_ns)
+static void write_tombstone(const struct exchange *x, struct portion *p, const struct subject *s,
+                            uint32_t sequence_id, uint64_t time_ns)
 {
-    if (exchange_is_route(x) && (run & RUN_LOCAL) == 0)
-        write_line(x, p, s, "gone", (const uint64_t[NUMBERS]){[RUN] = run, [TIME] = time_ns},
+    if (exchange_is_route(x) && (sequence_id & SEQUENCE_LOCAL) == 0)
+        write_line(x, p, s, "gone",
+                   (const uint64_t[NUMBERS]){[SEQUENCE] = sequence_id, [TIME] = time_ns},
                    bytes_of("", 0));
 }
 
@@ -175,8 +177,8 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
         [HEADER_SIZE] = payload.len - entry_body(e).len,
         [SIZE] = payload.len};
 
-    if (exchange_is_route(x) && (e->run & RUN_LOCAL) == 0) {
-        numbers[RUN] = e->run;
+    if (exchange_is_route(x) && (e->sequence_id & SEQUENCE_LOCAL) == 0) {
+        numbers[SEQUENCE] = e->sequence_id;
         numbers[TIME] = e->time_ns;
         numbers[PERSON] = e->person;
     } else if (e != e->subject->value) {
@@ -186,7 +188,7 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
         write_line(x, p, e->subject, e->subject->rule->is_retained ? "retained" : "message",
                    numbers, payload);
     } else if (e->is_kept) {
-        write_mark(x, p, e->subject, e->run, e->time_ns);
+        write_tombstone(x, p, e->subject, e->sequence_id, e->time_ns);
     }
 }
 
@@ -216,9 +218,9 @@ static bool is_wanted(const struct exchange *x, struct portion *p, const struct 
     struct bytes pattern;
 
     if (exchange_is_route(x))
-        return e->time_ns > position_time(&x->transfer.has, e->run);
+        return e->time_ns > version_vector_time(&x->transfer.has, e->sequence_id);
     for (struct bytes rest = bytes_of_str(x->patterns);
-         s->via != (uint32_t)p->link.cid && bytes_take_word(&rest, &pattern); p->visits++) {
+         s->link_cid != (uint32_t)p->link.cid && bytes_take_word(&rest, &pattern); p->visits++) {
         if (interest_is_for_retained(pattern) ? s->rule->is_retained
                                               : subject_matches(pattern, subject_name(s)))
             return true;
@@ -244,49 +246,52 @@ static bool write_entries(struct exchange *x, struct portion *p)
     return true;
 }
 
-/* Marks come last, so they include the entries that were removed before their turn. */
-static bool write_marks(struct exchange *x, struct portion *p)
+/* Tombstones come last, so they include the entries that were removed before their turn. */
+static bool write_tombstones(struct exchange *x, struct portion *p)
 {
     struct transfer *t = &x->transfer;
 
-    for (const struct mark *mark; (mark = mark_after(x->store, t->marked)) != NULL;
-         t->marked = mark->change) {
+    for (const struct tombstone *tombstone;
+         (tombstone = tombstone_after(x->store, t->tombstone_change)) != NULL;
+         t->tombstone_change = tombstone->change) {
         if (!has_room(p))
             return false;
-        if (++t->mark_count > MARKS_MAX)
+        if (++t->tombstone_count > TOMBSTONES_MAX)
             break;
-        if (mark->time_ns > position_time(&t->has, mark->run))
-            write_mark(x, p, mark->subject, mark->run, mark->time_ns);
+        if (tombstone->time_ns > version_vector_time(&t->has, tombstone->sequence_id))
+            write_tombstone(x, p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns);
     }
     return true;
 }
 
-/* Marks that were not sent count as forgotten. */
+/* Tombstones that were not sent count as forgotten. */
 static void write_done(const struct exchange *x, struct portion *p)
 {
     struct bytes words = bytes_of_str(x->transfer.done);
 
     exchange_begin_line(x, "DONE ", &p->out);
     buffer_put(&p->out, bytes_take_until(&words, ' '));
-    for (struct row row; row_take(&words, &row);) {
-        const struct run *run = runs_find(&x->store->runs, (uint32_t)row.id);
-        bool has_all = run != NULL && x->transfer.mark_count <= MARKS_MAX;
+    for (struct progress progress; progress_parse(&words, &progress);) {
+        const struct sequence *sequence =
+            sequences_find(&x->store->sequences, (uint32_t)progress.id);
+        bool has_all = sequence != NULL && x->transfer.tombstone_count <= TOMBSTONES_MAX;
 
-        row.forgotten_ns = min_of(row.passed_ns, has_all ? run->forgotten_ns : NEVER);
-        row_write(row, &p->out);
+        progress.forgotten_ns =
+            min_of(progress.settled_ns, has_all ? sequence->forgotten_ns : NEVER);
+        progress_write(progress, &p->out);
     }
     buffer_put_str(&p->out, "\r\n");
-    if (x->checked_ns == CHECK_OF_JOINING)
+    if (x->sent_check == CHECK_OF_JOINING)
         buffer_printf(&p->out, "LVSYNC %s CHECK %d\r\n", x->store->name, CHECK_OF_JOINING);
 }
 
 /* The other side takes a value that ends with its client only after the hold. */
 static bool write_exchange(struct exchange *x, struct portion *p)
 {
-    if (!x->has_heard || x->digest == 0)
+    if (!x->has_greeting || x->rules_digest == 0)
         return true;
     if (!write_holds(x, p) ||
-        (x->transfer.is_running && !(write_entries(x, p) && write_marks(x, p))))
+        (x->transfer.is_running && !(write_entries(x, p) && write_tombstones(x, p))))
         return false;
     if (x->transfer.done != NULL)
         write_done(x, p);
@@ -347,7 +352,7 @@ void transfer_on_hold(struct exchange *x, struct bytes words)
     store_write_end(store, x->partner->home);
 }
 
-/* Whether a value without a run beats that of the pinned subject.
+/* Whether a value without a sequence beats that of the pinned subject.
  *
  * Each node gives the message of a nats-server a version of its own. So between nodes, an equal body is the same
  * message, and a value that has just arrived live is at least as good as any other. */
@@ -364,7 +369,7 @@ static bool wins_comparison(const struct exchange *x, const struct addition *a)
     if (bytes_equal(body, entry_body(s->value)))
         return false;
     exchange_compare_later(store); /* the other node may just be behind */
-    return s->via != 0 || entry_age_ns(s->value, store->now_ns) >= UNSURE_NS;
+    return s->link_cid != 0 || entry_age_ns(s->value, store->now_ns) >= IN_FLIGHT_NS;
 }
 
 /* Stamps such a value. Readers get a gap, since the messages before it are unknown. */
@@ -373,29 +378,30 @@ static void enter_value(const struct exchange *x, const struct rule *rule, struc
     struct store *store = x->store;
     uint64_t version_ns = a->stamp.version_ns;
 
-    runs_stamp(store, rule_kind(rule) | (x->partner->outward == HOLDS_UP ? RUN_LOCAL : 0), 2,
-               &a->stamp);
-    runs_note_messages(store, &a->stamp, 2);
+    sequences_stamp(store, rule_kind(rule) | (x->partner->outward == HOLDS_UP ? SEQUENCE_LOCAL : 0),
+                    2, &a->stamp);
+    sequences_note_messages(store, &a->stamp, 2);
     if (rule->keep > 0)
-        mark_add(store, store->pinned, a->stamp.run, a->stamp.time_ns);
+        tombstone_add(store, store->pinned, a->stamp.sequence_id, a->stamp.time_ns);
     a->stamp.time_ns++;
     a->stamp.version_ns = version_ns;
     if (rule->keep > 0)
-        news_add_message(store, NULL, &a->stamp);
+        dispatch_queue_message(store, NULL, &a->stamp);
 }
 
 /* Whether this node would have removed the entry by now, or has done so. */
 static bool is_obsolete(const struct store *store, const struct rule *rule,
                         const struct addition *a)
 {
-    const struct run *run = runs_find(&store->runs, a->stamp.run);
+    const struct sequence *sequence = sequences_find(&store->sequences, a->stamp.sequence_id);
 
     if (a->message.payload.len == a->message.header_len && rule->keep == 0)
         return a->age_ns >= DELETION_NS;
     if (rule->grace_ns > 0 && !presence_is_held(store->pinned))
         return true;
     if (a->stamp.version_ns <= rule->evicted_ns &&
-        (run == NULL ? !subject_has_value(store->pinned) : a->stamp.time_ns <= run->whole_ns))
+        (sequence == NULL ? !subject_has_value(store->pinned)
+                          : a->stamp.time_ns <= sequence->complete_ns))
         return true;
     /* An expired value must still end an older one. */
     return a->age_ns >= rule->max_age_ns && !subject_has_value(store->pinned);
@@ -403,29 +409,29 @@ static bool is_obsolete(const struct store *store, const struct rule *rule,
 
 /* Returns whether subscribers must get the subject's value. */
 static bool take_entry(struct exchange *x, const struct rule *rule, struct addition *a,
-                       bool is_mark)
+                       bool is_tombstone)
 {
     struct store *store = x->store;
     struct subject *s = store->pinned;
     bool had_value = subject_has_value(s);
-    bool may_cross = a->stamp.run != 0 && s != NULL && entry_has_local_version(s->value);
+    bool may_cross = a->stamp.sequence_id != 0 && s != NULL && entry_has_local_version(s->value);
 
-    if (a->stamp.run != 0)
-        runs_note_time(store, a->stamp.run, a->stamp.time_ns);
-    if (is_mark || is_obsolete(store, rule, a)) {
-        if (run_is_kept(a->stamp.run))
-            mark_add(store, s, a->stamp.run, a->stamp.time_ns);
+    if (a->stamp.sequence_id != 0)
+        sequences_note_time(store, a->stamp.sequence_id, a->stamp.time_ns);
+    if (is_tombstone || is_obsolete(store, rule, a)) {
+        if (sequence_is_kept(a->stamp.sequence_id))
+            tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
         return false;
     }
-    if (a->stamp.run == 0 && !wins_comparison(x, a))
+    if (a->stamp.sequence_id == 0 && !wins_comparison(x, a))
         return false;
-    if (a->stamp.run == 0)
+    if (a->stamp.sequence_id == 0)
         enter_value(x, rule, a);
     store_add(store, rule, a);
     x->has_missed_entry |= a->is_missing;
     x->partner->has_missed_line |= a->is_missing && rule->grace_ns > 0;
     if (a->is_new && a->age_ns < rule->max_age_ns)
-        arrivals_mark_if_overdue(store, &a->stamp, x->wants_history);
+        arrivals_add_gap_if_late(store, &a->stamp, x->wants_history);
     x->taken += a->is_new;
     store->figures.fetched += a->is_new;
     if (!a->is_new || !a->has_won || (s->value != NULL && a->age_ns >= entry_expiry_ns(s->value)))
@@ -465,13 +471,14 @@ static void check_stamp(const struct exchange *x, struct addition *a)
     struct store *store = x->store;
 
     store_write(store, x->partner->home);
-    if (!arrivals_believe(store, x->partner->link, max_of(a->stamp.version_ns, a->stamp.time_ns))) {
+    if (!arrivals_accept_time(store, x->partner->link,
+                              max_of(a->stamp.version_ns, a->stamp.time_ns))) {
         const struct subject *s = subject_find(store, a->message.subject);
 
         a->stamp =
             (struct stamp){.version_ns = store->wall_ns - min_of(store->wall_ns, a->age_ns) + 1};
         if (s != NULL && s->value != NULL &&
-            a->age_ns + UNSURE_NS < entry_age_ns(s->value, store->now_ns))
+            a->age_ns + IN_FLIGHT_NS < entry_age_ns(s->value, store->now_ns))
             a->stamp.version_ns = max_of(a->stamp.version_ns, s->value->version_ns + 1);
     }
     store_write_end(store, x->partner->home);
@@ -479,22 +486,24 @@ static void check_stamp(const struct exchange *x, struct addition *a)
 
 enum status transfer_on_entry(struct exchange *x, const struct event *entry)
 {
-    struct addition a = {.message = *entry, .via = (uint32_t)store_link_view(x->partner->link).cid};
+    struct addition a = {.message = *entry,
+                         .link_cid = (uint32_t)store_link_view(x->partner->link).cid};
     struct bytes words = bytes_trim(entry->args);
     struct bytes kind = bytes_take_until(&words, ' ');
     struct shard *home = x->partner->home;
     struct store *store = x->store;
     const struct rule *rule;
     uint64_t n[WORDS];
-    bool is_news;
+    bool must_publish;
 
     for (int i = 0; i < WORDS; i++) {
-        if (!bytes_take_u64(&words, i == RUN ? UINT32_MAX : STAMP_NS_MAX, &n[i]))
+        if (!bytes_take_u64(&words, i == SEQUENCE ? UINT32_MAX : STAMP_NS_MAX, &n[i]))
             return STATUS_BAD_ARGUMENTS;
     }
     a.age_ns = n[AGE];
     if (exchange_is_route(x) && n[TIME] > 0 && n[TIME] >= n[VERSION])
-        a.stamp = (struct stamp){.time_ns = n[TIME], .run = (uint32_t)n[RUN], .person = n[PERSON]};
+        a.stamp = (struct stamp){
+            .time_ns = n[TIME], .sequence_id = (uint32_t)n[SEQUENCE], .person = n[PERSON]};
     a.stamp.version_ns = max_of(n[VERSION], 1);
     if (!may_take(x, entry->subject))
         return STATUS_OK;
@@ -505,9 +514,9 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     if (x->is_asked)
         x->ask_ns = store->now_ns;
     rule = store_open_subject(store, entry->subject, bytes_equal_str(kind, "retained"));
-    is_news = rule != NULL && take_entry(x, rule, &a, bytes_equal_str(kind, "gone"));
+    must_publish = rule != NULL && take_entry(x, rule, &a, bytes_equal_str(kind, "gone"));
     store_write_end(store, home);
-    if (is_news)
-        news_publish_value(store, home, entry->subject, 0);
+    if (must_publish)
+        dispatch_publish_value(store, home, entry->subject, 0);
     return x->partner->has_missed_line ? STATUS_OUT_OF_MEMORY : STATUS_OK;
 }

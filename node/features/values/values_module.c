@@ -3,8 +3,8 @@
 #include "lib/json/page.h"
 #include "node/config/auth.h"
 #include "node/features/values/confirm.h"
+#include "node/features/values/dispatch.h"
 #include "node/features/values/event_id.h"
-#include "node/features/values/news.h"
 #include "node/features/values/reader.h"
 
 #include <stdio.h>
@@ -54,7 +54,7 @@ static bool configure_store(void *state, struct store_settings *settings, struct
     if (is_new && (store = new_store(node, account)) == NULL)
         return false;
     is_complete = rules_apply(store, option, retains, &has_changed);
-    store->is_in_doubt |= has_changed && !is_new;
+    store->needs_full_sync |= has_changed && !is_new;
     store_wake(store, NULL);
     return (!has_changed || exchange_follow_rules(store)) && is_complete;
 }
@@ -80,7 +80,7 @@ static enum account_use find_use(const void *state)
     account_lock_read_end(&store->lock);
     if (!is_empty)
         return ACCOUNT_IN_USE;
-    return store->digest != 0 ? ACCOUNT_HAS_RULES : ACCOUNT_UNUSED;
+    return store->rules_digest != 0 ? ACCOUNT_HAS_RULES : ACCOUNT_UNUSED;
 }
 
 static void free_store(void *state)
@@ -97,8 +97,8 @@ static void free_store(void *state)
     presence_free(store);
     entries_free(store);
     rules_free(store->rules);
-    runs_free(store);
-    news_free(store->notices);
+    sequences_free(store);
+    dispatch_free(store->notices);
     LIST_REMOVE(store);
     account_view(store->account).states[values_slot] = NULL;
     free(store->reviewed);
@@ -117,29 +117,29 @@ static void free_node(void *state)
 /* --- work without traffic --------------------------------------------------------------------- */
 
 /* Each part says when it needs the next turn. Values end only as fast as their notices go out. */
-static void tend_store(struct store *store, struct shard *home)
+static void maintain_store(struct store *store, struct shard *home)
 {
     store_write(store, home);
     store->due_ns = NEVER;
-    store->is_tended = true;
-    while (rules_review_next(store) || presence_tend(store) || store_clean(store)) {
+    store->is_in_maintenance = true;
+    while (rules_review_next(store) || presence_maintain(store) || store_clean(store)) {
         if (shard_count_work(home, STEP_VISITS_AN_OPERATION) ||
-            (store->notices != NULL && store->news_bytes > NEWS_BYTES_MAX / 2)) {
-            store_tend_in(store, CLOCK_NS_A_MS);
+            (store->notices != NULL && store->queued_bytes > DISPATCH_BYTES_MAX / 2)) {
+            store_maintain_in(store, CLOCK_NS_A_MS);
             break;
         }
     }
-    event_id_fold_runs(store);
+    event_id_fold_sequences(store);
     store_write_end(store, home);
 
     shard_begin_step(home, NULL);
-    exchange_tend(store, home);
-    news_publish(store, home, true);
-    news_refresh_ids(store, home);
-    confirm_tend(store, home);
+    exchange_maintain(store, home);
+    dispatch_publish(store, home, true);
+    dispatch_refresh_ids(store, home);
+    confirm_maintain(store, home);
 
     store_write(store, home);
-    store->is_tended = false;
+    store->is_in_maintenance = false;
     timers_set(&store->node->timers, &store->timer, max_of(store->due_ns, store->now_ns + 1));
     store_write_end(store, home);
 }
@@ -161,8 +161,8 @@ static void limit_memory(struct values *node, struct shard *home)
     for (struct store *store = largest; store != NULL; store = store->next)
         largest = store->charged_bytes > largest->charged_bytes ? store : largest;
     store_write(largest, home);
-    while (largest->figures.bytes + largest->mark_bytes + excess > largest->charged_bytes &&
-           store_give_way(largest) && !shard_count_work(home, STEP_VISITS_AN_OPERATION))
+    while (largest->figures.bytes + largest->tombstone_bytes + excess > largest->charged_bytes &&
+           store_evict_for_memory(largest) && !shard_count_work(home, STEP_VISITS_AN_OPERATION))
         continue;
     store_write_end(largest, home);
 }
@@ -178,7 +178,7 @@ static uint64_t find_due_ns(const struct shard *shard, bool is_home)
 
 #define STORES_A_TURN 32
 
-static void tend_stores(struct shard *home)
+static void maintain_stores(struct shard *home)
 {
     struct values *node = module_state(home, values_slot);
     uint64_t now_ns;
@@ -194,7 +194,7 @@ static void tend_stores(struct shard *home)
     limit_memory(node, home);
     take_woken(node, now_ns);
     for (int i = 0; i < STORES_A_TURN && timers_next_due(&node->timers) <= now_ns; i++) {
-        tend_store((struct store *)node->timers.heap[0], home);
+        maintain_store((struct store *)node->timers.heap[0], home);
         if (shard_count_work(home, STEP_VISITS_AN_OPERATION))
             break;
     }
@@ -241,7 +241,7 @@ static bool hand_over(struct shard *home, enum drain_stage stage)
     for (struct store *store = node->stores; store != NULL; store = store->next) {
         if (!node->is_stopping && store->charged_bytes > 0) {
             store->confirmations.is_wanted = true;
-            confirm_tend(store, home);
+            confirm_maintain(store, home);
         }
         is_done &= !store->confirmations.is_wanted && store->confirmations.checked_ns == 0;
     }
@@ -333,7 +333,7 @@ static void put_metrics(const struct shard *home, struct buffer *out)
     for (const struct figure *f = figures; f < figures + FIGURES; f++) {
         metrics_put_head(out, f->metric.name, f->metric.type, f->metric.help);
         for (struct store *store = node->stores; store != NULL; store = store->next) {
-            if (store->digest == 0)
+            if (store->rules_digest == 0)
                 continue;
             buffer_put_str(out, f->metric.name);
             metrics_put_label(out, "{account=", store->name);
@@ -358,7 +358,7 @@ static void put_metrics(const struct shard *home, struct buffer *out)
 
 static bool overlaps(const struct account *account, struct bytes pattern)
 {
-    return (rules_overlapped(store_of(account), pattern) & ~(1U << RUN_RETAINED)) != 0;
+    return (rules_overlapped(store_of(account), pattern) & ~(1U << SEQUENCE_RETAINED)) != 0;
 }
 
 static bool is_presence(const struct account *account, struct bytes subject)
@@ -368,12 +368,12 @@ static bool is_presence(const struct account *account, struct bytes subject)
 
 static void repeat_value(struct shard *shard, struct account *account, struct bytes subject)
 {
-    news_publish_value(store_of(account), shard, subject, STORED_ON_THIS_SHARD);
+    dispatch_publish_value(store_of(account), shard, subject, STORED_ON_THIS_SHARD);
 }
 
-static void flush_news(struct shard *home, struct account *account)
+static void flush_kept(struct shard *home, struct account *account)
 {
-    news_publish(store_of(account), home, false);
+    dispatch_publish(store_of(account), home, false);
 }
 
 static void on_note(struct shard *shard, const struct note *note)
@@ -392,7 +392,7 @@ static const struct store_callbacks callbacks = {
     .put = arrivals_put,
     .check = arrivals_check,
     .repeat = repeat_value,
-    .flush = flush_news,
+    .flush = flush_kept,
     .subscribed = replay_begin,
     .request = replay_request,
     .begin_reader = reader_begin,
@@ -403,10 +403,10 @@ static const struct store_callbacks callbacks = {
     .end_reader = reader_end_sid,
     .is_reader = reader_reads,
     .reader_takes = reader_takes,
-    .refill = guest_refill,
-    .forget = guest_forget,
-    .moved = guest_moved,
-    .client_bytes = guest_bytes,
+    .refill = store_client_refill,
+    .forget = store_client_forget,
+    .moved = store_client_moved,
+    .client_bytes = store_client_bytes,
     .take_refusal = confirm_take_refusal,
     .is_overtaken = arrivals_is_overtaken,
     .await = confirm_await,
@@ -419,11 +419,11 @@ static const struct store_callbacks callbacks = {
 const struct module values_module = {
     .state_bytes = sizeof(struct values),
     .fini = free_node,
-    .turn_end = tend_stores,
+    .turn_end = maintain_stores,
     .due_ns = find_due_ns,
     .account_use = find_use,
     .account_freed = free_store,
-    .client_freed = guest_free,
+    .client_freed = store_client_free,
     .on_note = on_note,
     .store = &callbacks,
     .unready = find_unreadiness,

@@ -62,7 +62,7 @@ static inline void probe_count_subject(const struct subject *s, struct figures *
     struct entry_key key = entry_key_behind(0);
     uint32_t kept = 0;
 
-    assert(s->value != NULL || s->history != NULL || s->marks != NULL || s->held != NULL);
+    assert(s->value != NULL || s->history != NULL || s->tombstones != NULL || s->held != NULL);
     for (const struct entry *e; (e = entry_after(s->history, IN_HISTORY, key)) != NULL;
          key = entry_key_of(e)) {
         assert(e->is_kept && e->subject == s);
@@ -77,18 +77,18 @@ static inline void probe_count_subject(const struct subject *s, struct figures *
     }
 }
 
-/* Returns the bytes on the shelf. */
-static inline uint64_t probe_check_shelf(const struct shelf *shelf)
+/* Returns the bytes on the set. */
+static inline uint64_t probe_check_set(const struct entry_set *set)
 {
     struct entry_key key = entry_key_behind(0);
     struct amount sum = {0};
 
-    for (const struct entry *e; (e = entry_after(shelf->entries, IN_RULE, key)) != NULL;
+    for (const struct entry *e; (e = entry_after(set->entries, IN_RULE, key)) != NULL;
          key = entry_key_of(e)) {
-        assert(entry_shelf(e) == shelf);
+        assert(entry_set_of(e) == set);
         sum = (struct amount){sum.count + 1, sum.bytes + entry_bytes(e)};
     }
-    assert(sum.count == shelf->used.count && sum.bytes == shelf->used.bytes);
+    assert(sum.count == set->used.count && sum.bytes == set->used.bytes);
     return sum.bytes;
 }
 
@@ -98,7 +98,7 @@ static inline void probe_check(const struct account *account)
     const struct store *store = store_of(account);
     struct subject_key key = {0};
     struct figures sum = {0};
-    uint64_t shelved_bytes = 0;
+    uint64_t indexed_bytes = 0;
 
     if (store == NULL)
         return;
@@ -107,12 +107,12 @@ static inline void probe_check(const struct account *account)
         probe_count_subject(s, &sum);
     }
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
-        for (int i = 0; i < SHELVES; i++)
-            shelved_bytes += probe_check_shelf(&rule->shelves[i]);
+        for (int i = 0; i < ENTRY_SETS; i++)
+            indexed_bytes += probe_check_set(&rule->sets[i]);
     }
     assert(sum.values == store->figures.values && sum.deletions == store->figures.deletions);
     assert(sum.kept == store->figures.kept);
-    assert(sum.bytes == store->figures.bytes && sum.bytes == shelved_bytes);
+    assert(sum.bytes == store->figures.bytes && sum.bytes == indexed_bytes);
 }
 
 #endif

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #define CHAT "last_value: [ { subject: \"c.>\", keep: 3, max_age: 1m }, \"p.>\" ]\n"
-#define OF_B (1280u | RUN_KEPT) /* a run of another node */
+#define OF_B (1280u | SEQUENCE_KEPT) /* a sequence of another node */
 
 static struct client *feed;
 static char id[sizeof CATCH_UP_PREFIX + EVENT_ID_MAX]; /* the last one that events() has seen */
@@ -104,19 +104,20 @@ static void arrive(struct fake_route *n, unsigned at, char letter)
 }
 
 /* Sets the id that another node gives to that message. */
-static void set_id_in_run(uint32_t run_id, unsigned at)
+static void set_id_in_sequence(uint32_t sequence_id, unsigned at)
 {
-    struct run run = {.id = run_id, .released_ns = start_ns + at};
+    struct sequence sequence = {.id = sequence_id, .released_ns = start_ns + at};
     struct buffer text = buffer_over(id, sizeof id - 1);
 
     buffer_put_str(&text, CATCH_UP_PREFIX);
-    event_id_write(&(struct store){.name = "$G", .runs = {.items = &run, .count = 1}}, NULL, &text);
+    event_id_write(&(struct store){.name = "$G", .sequences = {.items = &sequence, .count = 1}},
+                   NULL, &text);
     id[text.len] = '\0';
 }
 
 static void set_id(unsigned at)
 {
-    set_id_in_run(OF_B, at);
+    set_id_in_sequence(OF_B, at);
 }
 
 static const char *events_after(struct client *c, double seconds)
@@ -280,7 +281,7 @@ Test(catch_up, messages_of_a_nats_server_have_ids_for_this_node_only)
     cr_assert_str_eq(visit("c.*"), "3 live ");
     set_id(1);
     cr_assert_str_eq(visit("c.*"), "2 3 live ");
-    set_id_in_run(OF_B | RUN_LOCAL, 1);
+    set_id_in_sequence(OF_B | SEQUENCE_LOCAL, 1);
     cr_assert_str_eq(visit("c.*"), "gap 1 live ");
 }
 
@@ -305,11 +306,11 @@ Test(catch_up, id_stays_short_while_nodes_come_and_go)
 
     begin(CHAT);
     b = keeping_node();
-    for (unsigned i = 1; i < 2 * RUNS_MAX; i++) {
+    for (unsigned i = 1; i < 2 * SEQUENCES_MAX; i++) {
         unsigned long long time_ns = start_ns + i;
 
         fake_route_sayf(b, "LVER 1 %llu %u 0 %llu 0\r\nRMSG $G c.a 1\r\nx\r\n", time_ns,
-                        i << 3 | RUN_KEPT, time_ns);
+                        i << 3 | SEQUENCE_KEPT, time_ns);
     }
     fake_route_leaves(b);
     leave(feed);
@@ -386,7 +387,7 @@ Test(catch_up, reader_with_too_many_subscriptions_gets_a_gap_and_plain_messages)
     begin(CHAT);
     c = join_as(1, "bob");
     say(c, "SUB " CATCH_UP_SUBJECT " a\r\n");
-    for (int i = 0; i <= READER_FEEDS_MAX; i++)
+    for (int i = 0; i <= READER_INTERESTS_MAX; i++)
         sayf(c, "SUB c.%d %d\r\n", i, i);
     say(c, "PING\r\n");
     publish("c.1", "1");
@@ -437,11 +438,11 @@ Test(catch_up, start_does_not_look_at_too_many_subscriptions)
 
     begin(CHAT);
     c = join_as(1, "bob");
-    for (int i = 0; i < 3 * READER_FEEDS_MAX; i++)
+    for (int i = 0; i < 3 * READER_INTERESTS_MAX; i++)
         sayf(c, "SUB x.%d %d\r\n", i, i);
     visits = step_visits(&c->peer.shard->step);
     say(c, "SUB " CATCH_UP_SUBJECT " a\r\nPING\r\n");
-    cr_assert_lt(step_visits(&c->peer.shard->step) - visits, 3 * READER_FEEDS_MAX);
+    cr_assert_lt(step_visits(&c->peer.shard->step) - visits, 3 * READER_INTERESTS_MAX);
     cr_assert_str_eq(events(c), "gap live ");
 }
 
@@ -464,7 +465,7 @@ Test(catch_up, idle_reader_of_one_account_needs_at_most_320_bytes)
     publish("c.a", "a");
     c = resume("c.>");
     cr_expect_str_eq(events(c), "a live ");
-    cr_expect_leq(guest_bytes(c), 320);
+    cr_expect_leq(store_client_bytes(c), 320);
 }
 
 Test(catch_up, reset_begins_a_complete_list_of_values)
@@ -584,7 +585,7 @@ Test(catch_up, subject_that_is_too_long_gives_other_readers_no_gap)
 /* HTTP confirms a message with such an id. */
 Test(catch_up, id_that_the_home_shard_has_yet_to_release_gives_no_gap)
 {
-    const struct run *run;
+    const struct sequence *sequence;
     struct client *c;
 
     begin(CHAT);
@@ -593,9 +594,9 @@ Test(catch_up, id_that_the_home_shard_has_yet_to_release_gives_no_gap)
     c = join_as(1, "bob");
     fixture.is_still = true;
     publish("c.a", "a");
-    run = &store_of(feed->account)->runs.items[0];
-    cr_assert_lt(run->released_ns, run->passed_ns);
-    set_id_in_run(run->id, (unsigned)(run->passed_ns - start_ns));
+    sequence = &store_of(feed->account)->sequences.items[0];
+    cr_assert_lt(sequence->released_ns, sequence->settled_ns);
+    set_id_in_sequence(sequence->id, (unsigned)(sequence->settled_ns - start_ns));
     sayf(c, "SUB %s 0\r\nSUB c.a 1\r\nPING\r\n", id);
     fixture.is_still = false;
     pass(0.1);

@@ -121,7 +121,7 @@ static uint64_t largest_step(int ms)
 
 TestSuite(last_values, .fini = fixture_close);
 
-/* --- storing --------------------------------------------------------------------------------- */
+/* --- storing ---------------------------------------------------------------------------------- */
 
 Test(last_values, keeps_the_newest_message_of_named_subjects_in_the_order_of_age)
 {
@@ -157,7 +157,7 @@ Test(last_values, lack_of_memory_leaves_no_older_value)
     cr_expect_eq(stats().bytes, 0);
 }
 
-/* --- limits ---------------------------------------------------------------------------------- */
+/* --- limits ----------------------------------------------------------------------------------- */
 
 Test(last_values, limit_of_values_evicts_the_oldest_and_counts_no_deletions)
 {
@@ -175,7 +175,7 @@ Test(last_values, limit_of_values_evicts_the_oldest_and_counts_no_deletions)
     cr_expect_eq(stats().deletions, 2);
 }
 
-Test(last_values, deletions_keep_an_eighth_of_a_full_store_and_the_oldest_gives_way)
+Test(last_values, deletions_keep_an_eighth_of_a_full_store_and_the_oldest_is_evicted)
 {
     begin(LIMITS("max_last_value_bytes: 100k"));
     put("p.first", "");
@@ -215,7 +215,7 @@ Test(last_values, limits_of_a_rule_evict_only_its_own_messages)
     cr_expect_eq(stats().evicted, 7);
 }
 
-Test(last_values, rule_that_uses_most_gives_way_at_the_limit_of_the_account)
+Test(last_values, rule_that_uses_most_evicts_at_the_limit_of_the_account)
 {
     begin("last_value: [ \"*\", \"p.>\" ], authorization { limits { max_last_values: 4 } }");
     put("a", "1");
@@ -267,7 +267,7 @@ Test(last_values, refusal_shows_in_the_trace_the_log_and_the_problems)
     cr_expect_null(values_module.problem(fixture.shards[0]));
 }
 
-Test(last_values, largest_store_gives_way_at_a_quarter_of_the_nodes_memory)
+Test(last_values, largest_store_evicts_at_a_quarter_of_the_nodes_memory)
 {
     begin("accounts { A { users: [ {user: ann, password: x} ], " PRICES
           "}, B { users: [ {user: bob, password: x} ], " PRICES "} }");
@@ -370,7 +370,7 @@ Test(last_values, narrow_patterns_need_no_further_steps_and_all_keep_the_order_o
     }
 }
 
-/* --- the node's subscriptions, and reloads ------------------------------------------------------ */
+/* --- the node's subscriptions, and reloads ---------------------------------------------------- */
 
 Test(last_values, other_servers_learn_of_the_subjects_and_a_reload_leaves_no_gap)
 {
@@ -447,7 +447,7 @@ Test(last_values, reload_without_memory_keeps_the_values_of_rules_that_stay)
     }
 }
 
-/* --- retained values ------------------------------------------------------------------------- */
+/* --- retained values -------------------------------------------------------------------------- */
 
 static void begin_retaining(const char *configuration, int64_t bytes_max)
 {

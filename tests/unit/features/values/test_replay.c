@@ -3,7 +3,7 @@
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
-#include "node/features/values/guest.h"
+#include "node/features/values/store_client.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 #include "tests/unit/features/values/store_probe.h"

@@ -55,8 +55,8 @@ static struct bytes heard_to_the_end(struct client *c)
 {
     const char *text = heard(c);
 
-    while (guest_of(c) != NULL &&
-           (guest_of(c)->busy.oldest != NULL || guest_of(c)->oldest != NULL)) {
+    while (store_client_of(c) != NULL && (store_client_of(c)->reader_queue.oldest != NULL ||
+                                          store_client_of(c)->oldest != NULL)) {
         pass(1e-6);
         text = text_of("%s%s", text, heard(c));
     }
@@ -121,7 +121,7 @@ Test(scan, page_does_not_read_the_messages_of_others)
     EXPECT_VISIT(reading("user.u7.>"), "0-22 live ", 2000);
 }
 
-Test(scan, resuming_does_not_walk_old_marks_or_those_of_others)
+Test(scan, resuming_does_not_walk_old_tombstones_or_those_of_others)
 {
     const char *of_user;
 
@@ -211,7 +211,7 @@ Test(scan, large_reader_gets_a_gap_when_its_subjects_go)
     cr_expect_not_null(strstr(summary(c), " gap live "));
 }
 
-Test(scan, large_reader_finds_its_mark_behind_those_of_others)
+Test(scan, large_reader_finds_its_tombstone_behind_those_of_others)
 {
     publish("user.own.", OWN, 0);
     visit(reading("user.own.>"));

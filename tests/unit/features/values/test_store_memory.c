@@ -4,7 +4,7 @@
 
 #define RULES                                                                                      \
     "last_value: [ {subject: \"c.>\", keep: 1000}, {subject: \"p.>\", ends_with_client: true} ]\n"
-#define OF_B run_of("b", RUN_KEPT)
+#define OF_B sequence_of("b", SEQUENCE_KEPT)
 #define MEMORY_BYTES 400000
 /* A quarter, the slack of a 32nd, and a few messages. */
 #define STORED_BYTES_MAX (MEMORY_BYTES / 4 + MEMORY_BYTES / 32 + 5000)
@@ -47,7 +47,7 @@ static const char *live_message(void)
 
 static const char *check_line(void)
 {
-    return text_of("LVSYNC $G CHECK 7%s\r\n", row(OF_B, time_ns));
+    return text_of("LVSYNC $G CHECK 7%s\r\n", progress(OF_B, time_ns));
 }
 
 static const char *heard_after(double seconds)
@@ -60,7 +60,7 @@ static const char *heard_after(double seconds)
 static void expect_confirmation_after_transfer(void)
 {
     fake_route_say(b, entry_in(OF_B, "c.a", time_ns, "1"));
-    done(b, row(OF_B, time_ns));
+    done(b, progress(OF_B, time_ns));
     cr_expect_eq(count_of(fake_route_heard(b), "GOT 7"), 1);
     cr_expect_str_eq(probe_history(&fixture.broker.global, "c.a"), "1 ");
 }
@@ -87,7 +87,7 @@ Test(store_memory, transfer_with_a_failed_entry_is_repeated_after_a_pause)
         cr_assert_eq(count_of(heard_after(0.3), " WANT "), 1);
         cr_assert(receive_without_memory(nth, false, entry_in(OF_B, "c.a", time_ns, "1")));
     }
-    done(b, row(OF_B, time_ns));
+    done(b, progress(OF_B, time_ns));
     text = heard_after(0.5);
     cr_assert_eq(count_of(text, "GOT") + count_of(text, " WANT "), 0, "%s", text);
     text = heard_after(0.7);
@@ -95,7 +95,7 @@ Test(store_memory, transfer_with_a_failed_entry_is_repeated_after_a_pause)
     expect_confirmation_after_transfer();
 }
 
-Test(store_memory, check_of_a_run_that_cannot_be_added_is_not_confirmed)
+Test(store_memory, check_of_a_sequence_that_cannot_be_added_is_not_confirmed)
 {
     bool has_failed = true;
 
@@ -107,7 +107,7 @@ Test(store_memory, check_of_a_run_that_cannot_be_added_is_not_confirmed)
     }
 }
 
-Test(store_memory, value_is_not_stored_without_the_run_that_transfers_need)
+Test(store_memory, value_is_not_stored_without_the_sequence_that_transfers_need)
 {
     bool has_failed = true;
 

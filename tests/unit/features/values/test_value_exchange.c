@@ -160,7 +160,7 @@ Test(value_exchange, values_and_deletions_are_sent_with_stamps_and_ages)
     unsigned long long value_ns, deletion_ns;
     struct fake_route *b;
     const char *text;
-    unsigned run;
+    unsigned sequence;
 
     begin(1, PRICES);
     b = met_node("b");
@@ -170,12 +170,13 @@ Test(value_exchange, values_and_deletions_are_sent_with_stamps_and_ages)
     pass(0.2);
     fake_route_heard(b);
     text = fetch(b, "");
-    run = (unsigned)number_after(text, "DONE 0 ", 0);
+    sequence = (unsigned)number_after(text, "DONE 0 ", 0);
     cr_expect_str_eq(
         text,
         text_of("LVAL $G p.a message %llu 200000000 %u %llu 0 0 1\r\n1\r\n"
                 "LVAL $G p.b message %llu 200000000 %u %llu 0 0 0\r\n\r\nLVSYNC $G DONE 0%s\r\n",
-                value_ns, run, value_ns, deletion_ns, run, deletion_ns, row(run, deletion_ns)));
+                value_ns, sequence, value_ns, deletion_ns, sequence, deletion_ns,
+                progress(sequence, deletion_ns)));
 }
 
 Test(value_exchange, expired_value_that_has_replaced_another_leaves_a_deletion)
@@ -245,18 +246,18 @@ Test(value_exchange, route_permissions_hold_in_both_directions)
 Test(value_exchange, values_come_from_one_node_after_another_and_known_ones_are_left_out)
 {
     struct fake_route *b, *c;
-    const char *rows;
+    const char *vector;
 
     begin(1, PRICES);
-    rows = row(run_of("b", RUN_VALUES), in(0));
-    b = answer_greeting(new_node("b"), rows);
-    c = answer_greeting(new_node("c"), rows);
+    vector = progress(sequence_of("b", SEQUENCE_VALUES), in(0));
+    b = answer_greeting(new_node("b"), vector);
+    c = answer_greeting(new_node("c"), vector);
     cr_expect(is_asked(b));
     fake_route_say(b, entry("p.a", in(0), "1"));
     cr_expect_not(is_asked(c));
-    done(b, rows);
-    cr_expect_eq(count_of(fake_route_heard(c), text_of("WANT all 0%s\r\n", rows)), 1);
-    cr_expect_eq(count_of(fetch(c, rows), "LVAL"), 0);
+    done(b, vector);
+    cr_expect_eq(count_of(fake_route_heard(c), text_of("WANT all 0%s\r\n", vector)), 1);
+    cr_expect_eq(count_of(fetch(c, vector), "LVAL"), 0);
     cr_expect_eq(count_of(fetch(c, ""), "LVAL"), 1);
 }
 
@@ -269,7 +270,7 @@ Test(value_exchange, value_of_a_nats_server_is_compared_a_while_after_it_has_lef
     fake_route_say(stock, "RMSG $G p.a 1\r\n1\r\n");
     pass(3);
     b = met_node("b");
-    cr_expect_eq(number_after(fetch(b, ""), "LVAL $G p.a message ", 2), 0, "it has no run");
+    cr_expect_eq(number_after(fetch(b, ""), "LVAL $G p.a message ", 2), 0, "it has no sequence");
     fake_route_leaves(stock);
     pass(2.1);
     cr_expect_eq(count_of(fake_route_heard(b), "WANT all"), 1);
@@ -339,13 +340,14 @@ Test(value_exchange, new_node_is_ready_when_it_has_the_values)
     settle();
     pass(0.5);
     cr_expect_not(test_cluster.admission.is_ready);
-    answer_greeting(b, row(run_of("b", RUN_VALUES), in(0)));
+    answer_greeting(b, progress(sequence_of("b", SEQUENCE_VALUES), in(0)));
     pass(1);
     cr_expect_not(test_cluster.admission.is_ready);
-    fake_route_sayf(b, "LVSYNC $G CHECK 7%s\r\n", row(run_of("b", RUN_VALUES), in(0)));
+    fake_route_sayf(b, "LVSYNC $G CHECK 7%s\r\n",
+                    progress(sequence_of("b", SEQUENCE_VALUES), in(0)));
     settle();
     cr_expect_eq(count_of(fake_route_heard(b), "GOT 7\r\n"), 1, "no publisher waits for it");
-    done(b, row(run_of("b", RUN_VALUES), in(0)));
+    done(b, progress(sequence_of("b", SEQUENCE_VALUES), in(0)));
     cr_expect(test_cluster.admission.is_ready);
 }
 
@@ -397,7 +399,7 @@ Test(value_exchange, new_route_permissions_begin_the_exchange_again)
     before = fixture.options; /* the node compares the new options with these */
     test_cluster.dial_targets.options = &before;
     configure(PRICES);
-    answer_greeting(b, row(run_of("b", RUN_VALUES), in(0)));
+    answer_greeting(b, progress(sequence_of("b", SEQUENCE_VALUES), in(0)));
     cr_expect_eq(count_of(fake_route_heard(b), "WANT all 0\r\n"), 1);
 }
 
@@ -500,7 +502,7 @@ static struct fake_route *begin_retaining(void)
 static void overtake_retained(struct fake_route *b)
 {
     fake_route_say(b, text_of("LVAL $G r.a retained %llu 0 %u %llu 0 0 1\r\n2\r\n", in(2),
-                              run_of("b", RUN_VALUES), in(2)));
+                              sequence_of("b", SEQUENCE_VALUES), in(2)));
     fake_route_say(b, lver(in(1), 3));
     for (int i = 1; i <= 3; i++)
         fake_route_sayf(b, "RMSG $G r.a | _sys_.* g0 g1 1\r\n%d\r\n", i);

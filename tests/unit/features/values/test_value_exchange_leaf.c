@@ -57,12 +57,12 @@ static void leaf_publishes(struct leaf *leaf, unsigned long long time_ns)
     fake_leaf_say(leaf, text_of("%sLMSG p.a 1\r\n1\r\n", lver(time_ns, 1)));
 }
 
-/* Otherwise it could hide the holes of that run, or make readers wait. */
-Test(value_exchange_leaf, leaf_node_can_neither_name_nor_learn_a_run)
+/* Otherwise it could hide the holes of that sequence, or make readers wait. */
+Test(value_exchange_leaf, leaf_node_can_neither_name_nor_learn_a_sequence)
 {
     struct fake_route *b;
     struct leaf *leaf;
-    const char *text, *rows;
+    const char *text, *vector;
 
     begin(1, PRICES);
     b = met_node("b");
@@ -71,16 +71,16 @@ Test(value_exchange_leaf, leaf_node_can_neither_name_nor_learn_a_run)
     leaf_publishes(leaf, in(0));
     fake_leaf_say(leaf, entry("p.b", in(0), "1"));
     fake_leaf_heard(leaf);
-    rows = row(run_of("b", RUN_VALUES), in(0));
+    vector = progress(sequence_of("b", SEQUENCE_VALUES), in(0));
     fake_leaf_say(
         leaf, text_of("LVSYNC - HAVE first 1 8%s\r\nLVSYNC - DONE 5%s\r\nLVSYNC - CHECK 1%s\r\n",
-                      rows, rows, rows));
+                      vector, vector, vector));
     text = fetch(b, "");
     cr_expect(count_of(text, "LVER ") == 1 && count_of(text, "LVAL ") == 2 &&
                   count_of(text, "DONE 0 ") == 1,
               "%s", text);
-    cr_expect_eq(count_of(text, text_of(" %u ", run_of("b", RUN_VALUES))), 0, "%s", text);
-    cr_expect_eq(count_of(text, text_of(" %u:", run_of("b", RUN_VALUES))), 0, "%s", text);
+    cr_expect_eq(count_of(text, text_of(" %u ", sequence_of("b", SEQUENCE_VALUES))), 0, "%s", text);
+    cr_expect_eq(count_of(text, text_of(" %u:", sequence_of("b", SEQUENCE_VALUES))), 0, "%s", text);
     cr_expect_str_eq(fake_leaf_heard(leaf), "LVSYNC - HAVE reply 1 0\r\nLVSYNC - WANT p.>\r\n");
 }
 
@@ -114,7 +114,7 @@ Test(value_exchange_leaf, highest_version_from_a_leaf_node_closes_no_route)
     cr_expect_eq(fake_route_status(b), STATUS_OK);
 }
 
-Test(value_exchange_leaf, value_that_returns_from_a_leaf_node_is_no_news)
+Test(value_exchange_leaf, value_that_returns_from_a_leaf_node_is_not_delivered_again)
 {
     struct client *c;
 
@@ -146,7 +146,7 @@ Test(value_exchange_leaf, leaf_node_that_calls_itself_a_hub_delays_no_exchange)
 
     begin(1, PRICES);
     fake_leaf_say(fake_leaf_connects(), "CONNECT {\"name\":\"west\",\"is_hub\":true}\r\n");
-    b = answer_greeting(new_node("b"), row(run_of("b", RUN_VALUES), in(0)));
+    b = answer_greeting(new_node("b"), progress(sequence_of("b", SEQUENCE_VALUES), in(0)));
     cr_expect(is_asked(b));
 }
 
@@ -237,7 +237,8 @@ Test(value_exchange_leaf, silent_hub_delays_no_exchange)
 {
     begin(1, PRICES);
     fake_hub_accepts("");
-    cr_expect(is_asked(answer_greeting(new_node("b"), row(run_of("b", RUN_VALUES), in(0)))));
+    cr_expect(is_asked(
+        answer_greeting(new_node("b"), progress(sequence_of("b", SEQUENCE_VALUES), in(0)))));
 }
 
 /* --- holds: see presence.h -------------------------------------------------------------------- */

@@ -31,8 +31,8 @@ static inline unsigned long long in(long long ns)
     return broker_wall_ns(fixture.shards[0]) + (unsigned long long)ns;
 }
 
-/* Returns the id of a run of that node; for kind 0, the node's part of it. */
-static inline unsigned run_of(const char *name, unsigned kind)
+/* Returns the id of a sequence of that node; for kind 0, the node's part of it. */
+static inline unsigned sequence_of(const char *name, unsigned kind)
 {
     return (unsigned)name[0] << 8 | kind;
 }
@@ -74,30 +74,30 @@ static inline unsigned long long number_after(const char *text, const char *star
 static unsigned long long rules_digest; /* of the last greeting that was answered */
 
 /* Sends HAVE as a node with equal rules. */
-static inline void have(struct fake_route *n, const char *word, const char *rows)
+static inline void have(struct fake_route *n, const char *word, const char *vector)
 {
-    fake_route_sayf(n, "LVSYNC $G HAVE %s %llu %u%s\r\n", word, rules_digest, run_of(n->name, 0),
-                    rows);
+    fake_route_sayf(n, "LVSYNC $G HAVE %s %llu %u%s\r\n", word, rules_digest,
+                    sequence_of(n->name, 0), vector);
     settle();
 }
 
-static inline struct fake_route *answer_greeting(struct fake_route *n, const char *rows)
+static inline struct fake_route *answer_greeting(struct fake_route *n, const char *vector)
 {
     settle();
     rules_digest = number_after(fake_route_heard(n), "LVSYNC $G HAVE first ", 0);
-    have(n, "reply", rows);
+    have(n, "reply", vector);
     return n;
 }
 
-/* Describes a run without holes. */
-static inline const char *row(unsigned run, unsigned long long time_ns)
+/* Describes a sequence without holes. */
+static inline const char *progress(unsigned sequence, unsigned long long time_ns)
 {
-    return text_of(" %u:%llu:%llu:0", run, time_ns, time_ns);
+    return text_of(" %u:%llu:%llu:0", sequence, time_ns, time_ns);
 }
 
-static inline void done(struct fake_route *n, const char *rows)
+static inline void done(struct fake_route *n, const char *vector)
 {
-    fake_route_sayf(n, "LVSYNC $G DONE 0%s\r\n", rows);
+    fake_route_sayf(n, "LVSYNC $G DONE 0%s\r\n", vector);
     settle();
 }
 
@@ -116,37 +116,37 @@ static inline struct fake_route *met_node(const char *name)
     return n;
 }
 
-/* A value without a run, which the node compares with its own. */
+/* A value without a sequence, which the node compares with its own. */
 static inline const char *lval(const char *subject, unsigned long long version_ns, const char *body)
 {
     return text_of("LVAL $G %s message %llu 0 0 0 0 0 %zu\r\n%s\r\n", subject, version_ns,
                    strlen(body), body);
 }
 
-static inline const char *entry_in(unsigned run, const char *subject, unsigned long long time_ns,
-                                   const char *body)
+static inline const char *entry_in(unsigned sequence, const char *subject,
+                                   unsigned long long time_ns, const char *body)
 {
-    return text_of("LVAL $G %s message %llu 0 %u %llu 0 0 %zu\r\n%s\r\n", subject, time_ns, run,
-                   time_ns, strlen(body), body);
+    return text_of("LVAL $G %s message %llu 0 %u %llu 0 0 %zu\r\n%s\r\n", subject, time_ns,
+                   sequence, time_ns, strlen(body), body);
 }
 
 /* A value that has entered the cluster at b. */
 static inline const char *entry(const char *subject, unsigned long long time_ns, const char *body)
 {
-    return entry_in(run_of("b", RUN_VALUES), subject, time_ns, body);
+    return entry_in(sequence_of("b", SEQUENCE_VALUES), subject, time_ns, body);
 }
 
 /* The stamp of such values. A leaf connection ignores all but count and version. */
 static inline const char *lver(unsigned long long time_ns, int count)
 {
-    return text_of("LVER %d %llu %u 0 %llu 0\r\n", count, time_ns, run_of("b", RUN_VALUES),
-                   time_ns);
+    return text_of("LVER %d %llu %u 0 %llu 0\r\n", count, time_ns,
+                   sequence_of("b", SEQUENCE_VALUES), time_ns);
 }
 
-/* Asks for all that <rows> do not cover. */
-static inline const char *fetch(struct fake_route *n, const char *rows)
+/* Asks for all that <vector> do not cover. */
+static inline const char *fetch(struct fake_route *n, const char *vector)
 {
-    fake_route_sayf(n, "LVSYNC $G WANT all 0%s\r\n", rows);
+    fake_route_sayf(n, "LVSYNC $G WANT all 0%s\r\n", vector);
     settle();
     return fake_route_heard(n);
 }

@@ -1,15 +1,15 @@
-/* Holes, confirmations and the limits of runs, with other nodes played by the test. */
+/* Holes, confirmations and the limits of sequences, with other nodes played by the test. */
 #include "node/protocols/http/http_client.h"
 #include "tests/unit/features/values/value_lines.h"
 
 #define CHAT(more) "last_value: [ { subject: \"c.>\", keep: 1000" more " } ]\n"
-#define OF_B run_of("b", RUN_KEPT)
-#define OF_GONE run_of("z", RUN_KEPT)
+#define OF_B sequence_of("b", SEQUENCE_KEPT)
+#define OF_GONE sequence_of("z", SEQUENCE_KEPT)
 
 static struct fake_route *b;
 static unsigned long long start_ns;
 
-TestSuite(runs, .fini = fixture_close);
+TestSuite(sequences, .fini = fixture_close);
 
 static void begin_with_b(const char *configuration)
 {
@@ -20,21 +20,21 @@ static void begin_with_b(const char *configuration)
     last_reply = CATCH_UP_SUBJECT;
 }
 
-/* The time of message <number> of a run. */
+/* The time of message <number> of a sequence. */
 static unsigned long long at(unsigned number)
 {
     return number == 0 ? 0 : start_ns + number;
 }
 
-static const char *stamp(unsigned run, unsigned number, int count)
+static const char *stamp(unsigned sequence, unsigned number, int count)
 {
-    return text_of("LVER %d %llu %u %llu %llu 0\r\n", count, at(number), run, at(number - 1),
+    return text_of("LVER %d %llu %u %llu %llu 0\r\n", count, at(number), sequence, at(number - 1),
                    at(number));
 }
 
-static void arrive(unsigned run, unsigned number)
+static void arrive(unsigned sequence, unsigned number)
 {
-    fake_route_sayf(b, "%sRMSG $G c.a 1\r\n%u\r\n", stamp(run, number, 1), number);
+    fake_route_sayf(b, "%sRMSG $G c.a 1\r\n%u\r\n", stamp(sequence, number, 1), number);
 }
 
 static const char *history(void)
@@ -55,7 +55,7 @@ static struct client *reader(void)
 
 /* --- holes ------------------------------------------------------------------------------------ */
 
-Test(runs, overtaken_message_closes_its_hole_without_a_request)
+Test(sequences, overtaken_message_closes_its_hole_without_a_request)
 {
     struct client *c;
 
@@ -71,7 +71,7 @@ Test(runs, overtaken_message_closes_its_hole_without_a_request)
     cr_expect_not(is_asked(b));
 }
 
-Test(runs, hole_is_fetched_and_a_reader_gets_each_message_once)
+Test(sequences, hole_is_fetched_and_a_reader_gets_each_message_once)
 {
     struct client *c, *plain;
 
@@ -82,10 +82,10 @@ Test(runs, hole_is_fetched_and_a_reader_gets_each_message_once)
     arrive(OF_B, 3);
     cr_expect_str_eq(bodies(plain), "1 3 ");
     pass(0.4);
-    cr_assert_eq(count_of(fake_route_heard(b), text_of("WANT all 0%s", row(OF_B, at(1)))), 1);
+    cr_assert_eq(count_of(fake_route_heard(b), text_of("WANT all 0%s", progress(OF_B, at(1)))), 1);
     fake_route_say(b, entry_in(OF_B, "c.a", at(2), "2"));
     fake_route_say(b, entry_in(OF_B, "c.a", at(3), "3"));
-    done(b, row(OF_B, at(3)));
+    done(b, progress(OF_B, at(3)));
     arrive(OF_B, 2);
     arrive(OF_B, 4);
     cr_expect_str_eq(bodies(c), "live 1 2 3 id 4 ");
@@ -94,20 +94,20 @@ Test(runs, hole_is_fetched_and_a_reader_gets_each_message_once)
     cr_expect_not(is_asked(b));
 }
 
-Test(runs, lost_last_message_is_noticed_and_asked_of_the_next_node_if_one_is_silent)
+Test(sequences, lost_last_message_is_noticed_and_asked_of_the_next_node_if_one_is_silent)
 {
     struct fake_route *c;
 
     begin_with_b(CHAT(""));
     c = met_node("c");
-    have(b, "more", row(OF_B, at(1)));
+    have(b, "more", progress(OF_B, at(1)));
     pass(0.4);
     cr_expect_eq(is_asked(b) + is_asked(c), 1);
     pass(1.1);
     cr_expect_eq(is_asked(b) + is_asked(c), 1);
 }
 
-Test(runs, hole_that_nobody_can_fill_gives_a_gap_and_a_later_node_fills_it)
+Test(sequences, hole_that_nobody_can_fill_gives_a_gap_and_a_later_node_fills_it)
 {
     struct fake_route *later;
     struct client *c, *late;
@@ -121,20 +121,20 @@ Test(runs, hole_that_nobody_can_fill_gives_a_gap_and_a_later_node_fills_it)
     late = reader();
     pass(3.1);
     cr_expect_str_eq(bodies(late), "gap 1 live ");
-    done(b, row(OF_GONE, at(1)));
+    done(b, progress(OF_GONE, at(1)));
     cr_expect_eq(count_of(bodies(c), " gap 3 "), 1);
     have(b, "more", text_of(" %u:%llu:%llu:0", OF_GONE, at(1), at(3)));
     pass(1);
     cr_expect_not(is_asked(b));
-    later = answer_greeting(new_node("c"), row(OF_GONE, at(3)));
+    later = answer_greeting(new_node("c"), progress(OF_GONE, at(3)));
     cr_assert(is_asked(later));
     fake_route_say(later, entry_in(OF_GONE, "c.a", at(2), "2"));
-    done(later, row(OF_GONE, at(3)));
+    done(later, progress(OF_GONE, at(3)));
     last_reply = CATCH_UP_SUBJECT;
     cr_expect_str_eq(bodies(reader()), "1 2 3 live ");
 }
 
-Test(runs, node_that_leaves_while_it_is_asked_blocks_no_reader)
+Test(sequences, node_that_leaves_while_it_is_asked_blocks_no_reader)
 {
     struct client *c;
 
@@ -147,7 +147,7 @@ Test(runs, node_that_leaves_while_it_is_asked_blocks_no_reader)
     cr_expect_str_eq(bodies(c), "live gap 2 id ");
 }
 
-Test(runs, messages_keep_their_stamps_behind_one_that_is_denied_or_too_large)
+Test(sequences, messages_keep_their_stamps_behind_one_that_is_denied_or_too_large)
 {
     begin_with_b(CHAT("") "of_nodes { import { deny: c.no } }");
     link_set_limits(&b->route->link, 1000);
@@ -162,117 +162,117 @@ Test(runs, messages_keep_their_stamps_behind_one_that_is_denied_or_too_large)
     cr_expect_str_eq(history(), "1 3 4 6 ");
 }
 
-Test(runs, node_with_other_rules_stands_in_only_for_nodes_that_are_gone)
+Test(sequences, node_with_other_rules_stands_in_only_for_nodes_that_are_gone)
 {
     struct fake_route *other;
-    const char *rows, *text;
+    const char *vector, *text;
 
     begin_with_b(CHAT(""));
     other = new_node("c");
-    rows = text_of("%s%s", row(OF_B, at(5)), row(OF_GONE, at(5)));
-    fake_route_sayf(other, "LVSYNC $G HAVE reply 1 %u%s\r\n", run_of("c", 0), rows);
+    vector = text_of("%s%s", progress(OF_B, at(5)), progress(OF_GONE, at(5)));
+    fake_route_sayf(other, "LVSYNC $G HAVE reply 1 %u%s\r\n", sequence_of("c", 0), vector);
     settle();
     cr_assert(is_asked(other));
-    done(other, rows);
+    done(other, vector);
     cr_expect_eq(count_of(fake_route_heard(b), "WANT all 0\r\n"), 1, "an equal node may have more");
     done(b, "");
     text = fetch(b, "");
-    cr_expect_eq(count_of(text, text_of("DONE 0%s\r\n", row(OF_GONE, at(5)))), 1, "%s", text);
+    cr_expect_eq(count_of(text, text_of("DONE 0%s\r\n", progress(OF_GONE, at(5)))), 1, "%s", text);
     cr_expect_eq(count_of(text, "WANT"), 0);
 }
 
-Test(runs, evicted_messages_are_not_fetched_again_and_are_passed_on_as_gone)
+Test(sequences, evicted_messages_are_not_fetched_again_and_are_passed_on_as_gone)
 {
     begin_with_b(CHAT(", max_messages: 2"));
     for (unsigned i = 1; i <= 4; i++)
         arrive(OF_B, i);
-    have(b, "more", row(OF_B, at(4)));
+    have(b, "more", progress(OF_B, at(4)));
     pass(1);
     cr_expect_not(is_asked(b));
     fake_route_say(b, entry_in(OF_B, "c.a", at(1), "1"));
     cr_expect_str_eq(history(), "3 4 ");
     cr_expect_eq(probe_figures(&fixture.broker.global).fetched, 0);
     cr_expect_eq(number_after(fetch(b, ""), "LVAL $G c.a gone ", 3), at(2));
-    cr_expect_eq(count_of(fetch(b, row(OF_B, at(2))), " gone "), 0);
+    cr_expect_eq(count_of(fetch(b, progress(OF_B, at(2))), " gone "), 0);
 }
 
-Test(runs, marks_that_are_forgotten_during_a_transfer_show_in_its_end)
+Test(sequences, tombstones_that_are_forgotten_during_a_transfer_show_in_its_end)
 {
     begin_with_b(CHAT(", max_messages: 1"));
     for (unsigned i = 1; i <= 20000; i++)
         fake_route_sayf(b, "%sRMSG $G c.%u 1\r\nx\r\n", stamp(OF_B, i, 1), i);
     fake_route_heard(b);
     fake_route_say(b, "LVSYNC $G WANT all 0\r\n");
-    for (struct store *store = store_of(&fixture.broker.global); store->marks != NULL;)
-        mark_forget(store, mark_after(store, 0));
+    for (struct store *store = store_of(&fixture.broker.global); store->tombstones != NULL;)
+        tombstone_forget(store, tombstone_after(store, 0));
     settle();
     cr_expect_eq(count_of(fake_route_heard(b), text_of("DONE 0 %u:%llu:%llu:%llu\r\n", OF_B,
                                                        at(20000), at(20000), at(19999))),
                  1);
 }
 
-/* --- many runs -------------------------------------------------------------------------------- */
+/* --- many sequences --------------------------------------------------------------------------- */
 
 /* Each has one message, and belongs to a node that is gone. */
-static void add_runs(unsigned first, unsigned last)
+static void add_sequences(unsigned first, unsigned last)
 {
     for (unsigned i = first; i <= last; i++) {
         fake_route_sayf(b, "LVER 1 %llu %u 0 %llu 0\r\nRMSG $G c.a 1\r\nx\r\n", at(i),
-                        4000000000U + 8 * i + RUN_KEPT, at(i));
+                        4000000000U + 8 * i + SEQUENCE_KEPT, at(i));
         pass(0.001);
         fake_route_heard(b);
     }
 }
 
-Test(runs, quiet_runs_are_folded_into_a_short_id)
+Test(sequences, quiet_sequences_are_folded_into_a_short_id)
 {
     begin_with_b(CHAT(""));
     start_ns = in(-700 * SECOND);
-    add_runs(1, 10);
+    add_sequences(1, 10);
     cr_expect_eq(count_of(bodies(reader()), "x "), 10);
     cr_expect_lt(strlen(last_reply), 60);
-    add_runs(11, 11);
+    add_sequences(11, 11);
     cr_expect_str_eq(bodies(reader()), "x live ");
 }
 
-Test(runs, run_that_appears_below_the_floor_of_an_id_gives_a_gap)
+Test(sequences, sequence_that_appears_below_the_floor_of_an_id_gives_a_gap)
 {
     struct client *c;
 
     begin_with_b(CHAT(""));
     start_ns = in(-700 * SECOND);
-    add_runs(2, 3);
+    add_sequences(2, 3);
     bodies(reader());
-    add_runs(1, 1);
+    add_sequences(1, 1);
     c = reader();
     pass(3.2);
     cr_expect_str_eq(bodies(c), "gap live ");
 }
 
-Test(runs, more_runs_than_an_id_can_list_give_no_gap)
+Test(sequences, more_sequences_than_an_id_can_list_give_no_gap)
 {
     begin_with_b(CHAT(""));
-    add_runs(1, 50);
+    add_sequences(1, 50);
     cr_expect_eq(count_of(bodies(reader()), "x "), 50);
     cr_expect_leq(strlen(last_reply), strlen(CATCH_UP_PREFIX) + 600);
-    add_runs(51, 52);
+    add_sequences(51, 52);
     cr_expect_str_eq(bodies(reader()), "x x live ");
 }
 
-Test(runs, messages_of_forgotten_runs_still_reach_readers_and_nodes)
+Test(sequences, messages_of_forgotten_sequences_still_reach_readers_and_nodes)
 {
-    const char *text, *rows;
+    const char *text, *vector;
 
     begin_with_b(CHAT(""));
-    add_runs(1, RUNS_MAX + 20);
-    cr_expect_eq(count_of(bodies(reader()), "x "), RUNS_MAX + 20);
-    add_runs(RUNS_MAX + 21, RUNS_MAX + 21);
+    add_sequences(1, SEQUENCES_MAX + 20);
+    cr_expect_eq(count_of(bodies(reader()), "x "), SEQUENCES_MAX + 20);
+    add_sequences(SEQUENCES_MAX + 21, SEQUENCES_MAX + 21);
     cr_expect_eq(count_of(bodies(reader()), "x live "), 1, "perhaps behind a gap");
     text = fetch(b, "");
-    cr_expect_eq(count_of(text, "LVAL "), RUNS_MAX + 21);
+    cr_expect_eq(count_of(text, "LVAL "), SEQUENCES_MAX + 21);
     cr_assert_eq(number_after(text, "DONE ", 0), at(21));
-    rows = strstr(text, "DONE ") + strlen("DONE ");
-    fake_route_sayf(b, "LVSYNC $G WANT new %s", rows);
+    vector = strstr(text, "DONE ") + strlen("DONE ");
+    fake_route_sayf(b, "LVSYNC $G WANT new %s", vector);
     settle();
     text = fake_route_heard(b);
     cr_expect(count_of(text, "DONE ") == 1 && count_of(text, "LVAL ") == 0, "%.200s", text);
@@ -293,7 +293,7 @@ static void correct_clock(long long seconds)
     fixture.broker.wall_ns = corrected_time;
 }
 
-Test(runs, node_whose_clock_was_behind_has_each_message_once)
+Test(sequences, node_whose_clock_was_behind_has_each_message_once)
 {
     begin_with_b(CHAT(""));
     start_ns = in(600 * SECOND);
@@ -304,7 +304,7 @@ Test(runs, node_whose_clock_was_behind_has_each_message_once)
     cr_expect_str_eq(history(), "1 x ");
 }
 
-Test(runs, node_whose_clock_was_ahead_keeps_the_order_and_takes_values_of_other_clusters)
+Test(sequences, node_whose_clock_was_ahead_keeps_the_order_and_takes_values_of_other_clusters)
 {
     struct leaf *leaf;
 
@@ -359,7 +359,7 @@ static void answer_only_check(struct fake_route *n)
     fake_route_sayf(n, "LVSYNC $G GOT %llu\r\n", number_after(text, "CHECK ", 0));
 }
 
-Test(runs, publishers_that_wait_during_a_check_share_the_next)
+Test(sequences, publishers_that_wait_during_a_check_share_the_next)
 {
     struct client *first, *second, *third;
 
@@ -377,7 +377,7 @@ Test(runs, publishers_that_wait_during_a_check_share_the_next)
     cr_expect(is_confirmed(second) && is_confirmed(third));
 }
 
-Test(runs, late_node_is_skipped_until_it_has_answered)
+Test(sequences, late_node_is_skipped_until_it_has_answered)
 {
     struct client *c;
 
@@ -395,7 +395,7 @@ Test(runs, late_node_is_skipped_until_it_has_answered)
     cr_expect(is_confirmed_alone(c));
 }
 
-Test(runs, one_other_node_is_enough_for_204)
+Test(sequences, one_other_node_is_enough_for_204)
 {
     struct client *c;
 
@@ -408,7 +408,7 @@ Test(runs, one_other_node_is_enough_for_204)
     cr_expect(is_confirmed(c));
 }
 
-Test(runs, node_answers_202_until_it_has_forgotten_its_lost_peer)
+Test(sequences, node_answers_202_until_it_has_forgotten_its_lost_peer)
 {
     begin_with_b(CHAT(""));
     fixture.options.cluster_forget_after_ns = 60 * SECOND;
@@ -420,7 +420,7 @@ Test(runs, node_answers_202_until_it_has_forgotten_its_lost_peer)
     cr_expect(is_confirmed(post(1)));
 }
 
-Test(runs, node_whose_peer_has_left_in_order_answers_204)
+Test(sequences, node_whose_peer_has_left_in_order_answers_204)
 {
     begin_with_b(CHAT(""));
     fake_route_say(b, "RS+ $G c.>\r\n");
@@ -429,7 +429,7 @@ Test(runs, node_whose_peer_has_left_in_order_answers_204)
     cr_expect(is_confirmed(post(1)));
 }
 
-Test(runs, joining_node_is_skipped_until_it_has_read_its_transfer)
+Test(sequences, joining_node_is_skipped_until_it_has_read_its_transfer)
 {
     begin_with_b(CHAT(""));
     fake_route_say(b, "LVSYNC $G WANT all 0 joining\r\n");
@@ -438,7 +438,7 @@ Test(runs, joining_node_is_skipped_until_it_has_read_its_transfer)
     cr_expect_not(is_confirmed(post(1)));
 }
 
-Test(runs, check_is_repeated_after_a_greeting)
+Test(sequences, check_is_repeated_after_a_greeting)
 {
     struct client *c;
 
@@ -450,11 +450,11 @@ Test(runs, check_is_repeated_after_a_greeting)
     cr_expect(is_confirmed(c));
 }
 
-Test(runs, check_is_answered_when_all_shards_have_its_messages)
+Test(sequences, check_is_answered_when_all_shards_have_its_messages)
 {
     begin_with_b(CHAT(""));
     subscriber(1, "SUB c.a 1\r\n");
-    fake_route_sayf(b, "LVSYNC $G CHECK 7%s\r\n", row(OF_B, at(1)));
+    fake_route_sayf(b, "LVSYNC $G CHECK 7%s\r\n", progress(OF_B, at(1)));
     settle();
     fixture.is_still = true;
     arrive(OF_B, 1);

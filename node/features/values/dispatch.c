@@ -1,4 +1,4 @@
-#include "node/features/values/news.h"
+#include "node/features/values/dispatch.h"
 
 #include "node/features/values/event_id.h"
 
@@ -11,9 +11,9 @@
 
 const char *const value_end_names[] = {"expired", "evicted", "client_gone", "node_lost"};
 
-struct news {
-    struct tree_node node; /* first; in its run */
-    struct news *next;
+struct queued_message {
+    struct tree_node node; /* first; in its sequence */
+    struct queued_message *next;
     uint64_t time_ns;
     uint64_t number; /* of a notice */
     uint32_t subject_len;
@@ -25,18 +25,19 @@ struct news {
 /* --- copies ----------------------------------------------------------------------------------- */
 
 /* <added> are further headers, or NULL. Returns NULL when out of memory. */
-static struct news *new_news(const struct event *message, const struct headers_field *added)
+static struct queued_message *copy_message(const struct event *message,
+                                           const struct headers_field *added)
 {
     struct bytes headers = bytes_of(message->payload.data, message->header_len);
     struct bytes body = bytes_after(message->payload, headers.len);
     size_t room = added == NULL ? headers.len : headers_prepend_room(headers, added);
-    struct news *n = malloc(sizeof *n + message->subject.len + room + body.len);
+    struct queued_message *n = malloc(sizeof *n + message->subject.len + room + body.len);
     char *begin;
     char *end;
 
     if (n == NULL)
         return NULL;
-    *n = (struct news){.subject_len = (uint32_t)message->subject.len};
+    *n = (struct queued_message){.subject_len = (uint32_t)message->subject.len};
     begin = mempcpy(n->text, message->subject.data, message->subject.len);
     end = added == NULL ? mempcpy(begin, headers.data, headers.len)
                         : headers_prepend(headers, added, begin);
@@ -47,7 +48,8 @@ static struct news *new_news(const struct event *message, const struct headers_f
 }
 
 /* The same for a message that is marked as stored. <why> is NULL, unless the value has ended. */
-static struct news *new_stored(const struct event *message, uint64_t age_ns, const char *why)
+static struct queued_message *copy_as_stored(const struct event *message, uint64_t age_ns,
+                                             const char *why)
 {
     char age[BYTES_U64_MAX];
     const struct headers_field added[] = {
@@ -55,10 +57,10 @@ static struct news *new_stored(const struct event *message, uint64_t age_ns, con
         {why == NULL ? NULL : LAST_VALUE_DELETED_HEADER, bytes_of_str(why == NULL ? "" : why)},
         {NULL, {0}}};
 
-    return new_news(message, added);
+    return copy_message(message, added);
 }
 
-static struct event event_of(const struct news *n)
+static struct event event_of(const struct queued_message *n)
 {
     return (struct event){.subject = bytes_of(n->text, n->subject_len),
                           .payload = bytes_of(n->text + n->subject_len, n->size),
@@ -66,20 +68,20 @@ static struct event event_of(const struct news *n)
                           .has_headers = n->header_len > 0};
 }
 
-static uint64_t bytes_of_news(const struct news *n)
+static uint64_t bytes_of_queued(const struct queued_message *n)
 {
     return sizeof *n + n->subject_len + n->size;
 }
 
-void news_free(struct news *first)
+void dispatch_free(struct queued_message *first)
 {
-    for (struct news *next; first != NULL; first = next) {
+    for (struct queued_message *next; first != NULL; first = next) {
         next = first->next;
         free(first);
     }
 }
 
-static void publish_one(struct store *store, struct shard *shard, const struct news *n,
+static void publish_one(struct store *store, struct shard *shard, const struct queued_message *n,
                         unsigned flags)
 {
     struct event message = event_of(n);
@@ -90,12 +92,12 @@ static void publish_one(struct store *store, struct shard *shard, const struct n
 
 /* --- values and notices ----------------------------------------------------------------------- */
 
-void news_publish_value(struct store *store, struct shard *shard, struct bytes subject,
-                        unsigned flags)
+void dispatch_publish_value(struct store *store, struct shard *shard, struct bytes subject,
+                            unsigned flags)
 {
     struct shard_view view = shard_view(shard);
     const struct rule *rule;
-    struct news *n = NULL;
+    struct queued_message *n = NULL;
     struct subject *s;
 
     if (!view.has_clients) /* a node that joins needs no plan for each value */
@@ -105,18 +107,18 @@ void news_publish_value(struct store *store, struct shard *shard, struct bytes s
     if (s != NULL && s->value != NULL) {
         const struct entry *e = s->value;
 
-        n = new_stored(&(struct event){.subject = subject,
-                                       .payload = bytes_of(e->payload, e->size),
-                                       .header_len = e->header_len},
-                       entry_age_ns(e, view.now_ns),
-                       subject_has_value(s) ? NULL : LAST_VALUE_DELETED);
+        n = copy_as_stored(&(struct event){.subject = subject,
+                                           .payload = bytes_of(e->payload, e->size),
+                                           .header_len = e->header_len},
+                           entry_age_ns(e, view.now_ns),
+                           subject_has_value(s) ? NULL : LAST_VALUE_DELETED);
         if (n != NULL && flags == 0)
             n->number = s->number;
         flags |= (e->is_kept ? STORED_KEPT : 0) | (s->rule->is_retained ? STORED_RETAINED : 0);
         s->seen_shards |= UINT64_C(1) << view.index;
     } else if (flags != 0 && (rule = rules_find(store, subject)) != NULL && !rule->is_retained) {
-        n = new_stored(&(struct event){.subject = subject, .payload = bytes_of("", 0)}, 0,
-                       value_end_names[VALUE_EVICTED]);
+        n = copy_as_stored(&(struct event){.subject = subject, .payload = bytes_of("", 0)}, 0,
+                           value_end_names[VALUE_EVICTED]);
         flags |= STORED_NOTICE;
     }
     account_lock_read_end(&store->lock);
@@ -125,11 +127,12 @@ void news_publish_value(struct store *store, struct shard *shard, struct bytes s
     free(n);
 }
 
-void news_add_notice(struct store *store, struct bytes subject, enum value_end why)
+void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why)
 {
     struct event empty = {.subject = subject, .payload = bytes_of("", 0)};
-    struct news *n =
-        store->news_bytes > NEWS_BYTES_MAX ? NULL : new_stored(&empty, 0, value_end_names[why]);
+    struct queued_message *n = store->queued_bytes > DISPATCH_BYTES_MAX
+                                   ? NULL
+                                   : copy_as_stored(&empty, 0, value_end_names[why]);
 
     if (n == NULL) {
         log_ratelimited(LOG_WARN, "last_value.notice_dropped", "account=\"%s\" subject=\"%.*s\"",
@@ -139,19 +142,19 @@ void news_add_notice(struct store *store, struct bytes subject, enum value_end w
     n->number = ++store->node->number;
     *(store->notices == NULL ? &store->notices : store->notices_end) = n;
     store->notices_end = &n->next;
-    store->news_bytes += bytes_of_news(n);
-    store_tend_in(store, 0);
+    store->queued_bytes += bytes_of_queued(n);
+    store_maintain_in(store, 0);
 }
 
 /* Ends the lock. A notice must not follow the message of a later value. */
 static void publish_notice(struct store *store, struct shard *home)
 {
-    struct news *n = store->notices;
+    struct queued_message *n = store->notices;
     bool is_outdated = subject_has_value(subject_find(store, event_of(n).subject));
 
     store->notices = n->next;
     store->ended[SHARD_HOME] = max_of(store->ended[SHARD_HOME], n->number);
-    store->news_bytes -= bytes_of_news(n);
+    store->queued_bytes -= bytes_of_queued(n);
     store_write_end(store, home);
     if (!is_outdated)
         publish_one(store, home, n, STORED_NOTICE);
@@ -160,86 +163,89 @@ static void publish_notice(struct store *store, struct shard *home)
 
 /* --- kept messages ---------------------------------------------------------------------------- */
 
-static int compare_news(const void *key, const struct tree_node *node)
+static int compare_queued(const void *key, const struct tree_node *node)
 {
     uint64_t time_ns = *(const uint64_t *)key;
-    const struct news *n = (const struct news *)node;
+    const struct queued_message *n = (const struct queued_message *)node;
 
     return time_ns < n->time_ns ? -1 : time_ns > n->time_ns;
 }
 
-static struct news *news_after(const struct run *run, uint64_t time_ns)
+static struct queued_message *queued_after(const struct sequence *sequence, uint64_t time_ns)
 {
-    return (struct news *)tree_after(run->news, compare_news, &time_ns);
+    return (struct queued_message *)tree_after(sequence->queue, compare_queued, &time_ns);
 }
 
-static void take_from_run(struct store *store, struct run *run, const struct news *n)
+static void take_from_sequence(struct store *store, struct sequence *sequence,
+                               const struct queued_message *n)
 {
-    tree_remove(&run->news, compare_news, &n->time_ns);
-    store->news_bytes -= bytes_of_news(n);
+    tree_remove(&sequence->queue, compare_queued, &n->time_ns);
+    store->queued_bytes -= bytes_of_queued(n);
 }
 
 /* Half of the room is left for notices. */
-void news_add_message(struct store *store, const struct event *message, const struct stamp *stamp)
+void dispatch_queue_message(struct store *store, const struct event *message,
+                            const struct stamp *stamp)
 {
-    struct run *run = runs_note_time(store, stamp->run, stamp->time_ns);
-    struct news *n = run == NULL ? NULL : news_after(run, stamp->time_ns - 1);
+    struct sequence *sequence = sequences_note_time(store, stamp->sequence_id, stamp->time_ns);
+    struct queued_message *n = sequence == NULL ? NULL : queued_after(sequence, stamp->time_ns - 1);
 
-    if (run == NULL || stamp->time_ns <= run->released_ns ||
+    if (sequence == NULL || stamp->time_ns <= sequence->released_ns ||
         (n != NULL && n->time_ns == stamp->time_ns))
         return;
-    n = message == NULL || store->reader_count == 0 || store->news_bytes > NEWS_BYTES_MAX / 2
+    n = message == NULL || store->reader_count == 0 || store->queued_bytes > DISPATCH_BYTES_MAX / 2
             ? NULL
-            : new_news(message, NULL);
+            : copy_message(message, NULL);
     if (n == NULL) {
-        run->unlisted_ns = max_of(run->unlisted_ns, stamp->time_ns);
+        sequence->unqueued_ns = max_of(sequence->unqueued_ns, stamp->time_ns);
         return;
     }
     n->time_ns = stamp->time_ns;
-    tree_add(&run->news, &n->node, compare_news, &n->time_ns);
-    store->news_bytes += bytes_of_news(n);
+    tree_add(&sequence->queue, &n->node, compare_queued, &n->time_ns);
+    store->queued_bytes += bytes_of_queued(n);
 }
 
-void news_drop(struct store *store, struct run *run, uint64_t time_ns)
+void dispatch_drop(struct store *store, struct sequence *sequence, uint64_t time_ns)
 {
-    struct news *n;
+    struct queued_message *n;
 
-    while ((n = news_after(run, 0)) != NULL && n->time_ns <= time_ns) {
-        take_from_run(store, run, n);
+    while ((n = queued_after(sequence, 0)) != NULL && n->time_ns <= time_ns) {
+        take_from_sequence(store, sequence, n);
         free(n);
     }
 }
 
-void news_release_all(struct store *store)
+void dispatch_release_all(struct store *store)
 {
-    for (uint32_t i = 0; i < store->runs.count; i++) {
-        struct run *run = &store->runs.items[i];
+    for (uint32_t i = 0; i < store->sequences.count; i++) {
+        struct sequence *sequence = &store->sequences.items[i];
 
-        news_drop(store, run, run->passed_ns);
-        run->released_ns = run->passed_ns;
+        dispatch_drop(store, sequence, sequence->settled_ns);
+        sequence->released_ns = sequence->settled_ns;
     }
 }
 
-/* Returns the run whose message is next, or NULL. *next is its copy; NULL: readers must rewind. */
-static struct run *find_next(const struct store *store, struct news **next)
+/* Returns the sequence whose message is next, or NULL. *next is its copy; NULL: readers must rewind. */
+static struct sequence *find_next(const struct store *store, struct queued_message **next)
 {
-    struct run *earliest = NULL;
+    struct sequence *earliest = NULL;
 
     *next = NULL;
-    for (uint32_t i = 0; i < store->runs.count; i++) {
-        struct run *run = &store->runs.items[i];
-        struct news *n;
+    for (uint32_t i = 0; i < store->sequences.count; i++) {
+        struct sequence *sequence = &store->sequences.items[i];
+        struct queued_message *n;
 
-        if (!run_is_kept(run->id) || run->released_ns == run->passed_ns)
+        if (!sequence_is_kept(sequence->id) || sequence->released_ns == sequence->settled_ns)
             continue;
-        n = news_after(run, 0);
-        if (n == NULL || n->time_ns > run->passed_ns || run->unlisted_ns > run->released_ns) {
+        n = queued_after(sequence, 0);
+        if (n == NULL || n->time_ns > sequence->settled_ns ||
+            sequence->unqueued_ns > sequence->released_ns) {
             *next = NULL;
-            return run;
+            return sequence;
         }
         if (*next == NULL || n->time_ns < (*next)->time_ns) {
             *next = n;
-            earliest = run;
+            earliest = sequence;
         }
     }
     return earliest;
@@ -248,34 +254,35 @@ static struct run *find_next(const struct store *store, struct news **next)
 /* Ends the lock. The note has the horizon, and the points of what was released before. */
 static void rewind_readers(struct store *store, struct shard *home)
 {
-    struct point points[RUNS_MAX];
+    struct vector_item items[SEQUENCES_MAX];
     struct note note = {
-        .kind = NOTE_REWIND, .id = ++store->released, .cid = store->runs.horizon_ns};
+        .kind = NOTE_REWIND, .id = ++store->released, .cid = store->sequences.horizon_ns};
 
-    for (uint32_t i = 0; i < store->runs.count; i++)
-        points[i] = (struct point){store->runs.items[i].released_ns, store->runs.items[i].id};
-    note.message.payload = bytes_of((const char *)points, store->runs.count * sizeof *points);
-    news_release_all(store);
+    for (uint32_t i = 0; i < store->sequences.count; i++)
+        items[i] = (struct vector_item){store->sequences.items[i].released_ns,
+                                        store->sequences.items[i].id};
+    note.message.payload = bytes_of((const char *)items, store->sequences.count * sizeof *items);
+    dispatch_release_all(store);
     store_write_end(store, home);
     store_send_notes(store, home, shard_view(home).used_shards, note);
 }
 
 /* Ends the lock. Publishes <n>, and the messages to the same subject that follow it. */
-static void release_messages(struct store *store, struct shard *home, struct run *run,
-                             struct news *n)
+static void release_messages(struct store *store, struct shard *home, struct sequence *sequence,
+                             struct queued_message *n)
 {
     struct event messages[RELEASED_MAX];
     char replies[RELEASED_MAX][REPLY_MAX];
     uint64_t number = store->released + 1;
-    struct news *taken = NULL;
+    struct queued_message *taken = NULL;
     uint32_t count = 0;
     size_t bytes = 0;
 
     do {
         struct buffer reply = buffer_over(replies[count], REPLY_MAX);
 
-        take_from_run(store, run, n);
-        run->released_ns = n->time_ns;
+        take_from_sequence(store, sequence, n);
+        sequence->released_ns = n->time_ns;
         buffer_put_str(&reply, CATCH_UP_PREFIX);
         event_id_write(store, NULL, &reply);
         messages[count] = event_of(n);
@@ -283,30 +290,30 @@ static void release_messages(struct store *store, struct shard *home, struct run
         bytes += n->size;
         n->next = taken;
         taken = n;
-        run = find_next(store, &n);
+        sequence = find_next(store, &n);
     } while (n != NULL && count < RELEASED_MAX && bytes < RELEASED_BYTES_MAX &&
              bytes_equal(event_of(n).subject, messages[0].subject));
     store->released += count;
-    store->refreshes_left = NEWS_REFRESH_TURNS;
+    store->refreshes_left = DISPATCH_REFRESH_TURNS;
     store_write_end(store, home);
     shard_count_messages(home, count, bytes);
     delivery_publish_stored(home, store->account, STORED_FOR_READERS, number, messages, count);
-    news_free(taken);
+    dispatch_free(taken);
 }
 
 /* It does some work even if the step is over, so that publishers cannot get ahead. */
-void news_publish(struct store *store, struct shard *home, bool with_notices)
+void dispatch_publish(struct store *store, struct shard *home, bool with_notices)
 {
     for (uint32_t i = 0; i < BATCHES_MIN || !shard_count_work(home, STEP_VISITS_AN_OPERATION);
          i++) {
-        struct news *n;
-        struct run *run;
+        struct queued_message *n;
+        struct sequence *sequence;
 
         store_write(store, home);
-        run = store->reader_count == 0 ? NULL : find_next(store, &n);
-        if (run != NULL && n != NULL) {
-            release_messages(store, home, run, n);
-        } else if (run != NULL) {
+        sequence = store->reader_count == 0 ? NULL : find_next(store, &n);
+        if (sequence != NULL && n != NULL) {
+            release_messages(store, home, sequence, n);
+        } else if (sequence != NULL) {
             rewind_readers(store, home);
         } else if (with_notices && store->notices != NULL) {
             publish_notice(store, home);
@@ -318,7 +325,7 @@ void news_publish(struct store *store, struct shard *home, bool with_notices)
     store_wake(store, home);
 }
 
-void news_refresh_ids(struct store *store, struct shard *home)
+void dispatch_refresh_ids(struct store *store, struct shard *home)
 {
     char text[EVENT_ID_MAX];
     struct buffer id = buffer_over(text, sizeof text);
@@ -330,10 +337,10 @@ void news_refresh_ids(struct store *store, struct shard *home)
         store->refreshed_ns = store->now_ns;
         event_id_write(store, NULL, &id);
         note.id = store->released;
-        note.detail = store->refresh_turn++ % NEWS_REFRESH_TURNS;
+        note.detail = store->refresh_turn++ % DISPATCH_REFRESH_TURNS;
     }
     if (store->refreshes_left > 0)
-        store_tend_in(store, store->refreshed_ns + CLOCK_NS_A_SECOND - store->now_ns);
+        store_maintain_in(store, store->refreshed_ns + CLOCK_NS_A_SECOND - store->now_ns);
     store_write_end(store, home);
     note.message.payload = buffer_bytes(&id);
     if (id.len > 0)

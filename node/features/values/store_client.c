@@ -1,0 +1,125 @@
+#include "node/features/values/store_client.h"
+
+#include "node/features/values/reader.h"
+
+#include <stdlib.h>
+
+struct store_client *store_client_get(struct client *client)
+{
+    struct store_client *sc = store_client_of(client);
+
+    if (sc == NULL && (sc = calloc(1, sizeof *sc)) != NULL) {
+        sc->client = client;
+        client_states(client)[values_slot] = sc;
+    }
+    return sc;
+}
+
+struct publisher *store_client_get_publisher(struct client *client, struct store *store)
+{
+    struct store_client *sc = store_client_get(client);
+    struct publisher *pub;
+
+    if (sc == NULL)
+        return NULL;
+    for (pub = sc->publishers; pub != NULL; pub = pub->sibling) {
+        if (pub->store == store)
+            return pub;
+    }
+    pub = malloc(sizeof *pub);
+    if (pub != NULL) {
+        *pub = (struct publisher){.sibling = sc->publishers, .store = store, .owner = sc};
+        sc->publishers = pub;
+        account_ref(store->account);
+    }
+    return pub;
+}
+
+void store_client_free(struct client *client)
+{
+    struct shard *shard = client_view(client).shard;
+    struct store_client *sc = store_client_of(client);
+
+    store_client_forget(client, NULL);
+    for (struct publisher *pub = sc->publishers, *next; pub != NULL; pub = next) {
+        next = pub->sibling;
+        store_write(pub->store, shard);
+        presence_leave(pub->store, &pub->holder, VALUE_CLIENT_GONE);
+        store_write_end(pub->store, shard);
+        account_unref(pub->store->account);
+        free(pub);
+    }
+    if (sc->back != NULL)
+        LIST_REMOVE(sc);
+    table_fini(&sc->replays);
+    free(sc);
+    client_states(client)[values_slot] = NULL;
+}
+
+void store_client_forget(struct client *client, const struct subscription *sub)
+{
+    replay_forget(store_client_of(client), sub);
+    readers_forget(store_client_of(client), sub);
+}
+
+void store_client_moved(struct client *client)
+{
+    struct values *node = module_state(client_view(client).shard, values_slot);
+    unsigned index = client_shard_index(client);
+    struct store_client *sc = store_client_of(client);
+
+    readers_follow_client(sc);
+    if (sc->back != NULL) {
+        LIST_REMOVE(sc);
+        LIST_ADD(&node->waiters[index], sc);
+    }
+}
+
+size_t store_client_bytes(const struct client *client)
+{
+    const struct store_client *sc = store_client_of(client);
+    size_t readers = table_count(&sc->readers) + (sc->reader != NULL);
+    size_t bytes =
+        sizeof *sc + sc->replay_bytes + readers * (sizeof(struct reader) + sizeof(struct cursor));
+
+    for (const struct publisher *pub = sc->publishers; pub != NULL; pub = pub->sibling)
+        bytes += sizeof *pub;
+    return bytes;
+}
+
+void store_client_send_entry(struct subscription *sub, struct outgoing to, const struct entry *e,
+                             uint64_t now_ns, struct headers_field added)
+{
+    char age[BYTES_U64_MAX];
+    const struct headers_field fields[] = {
+        {LAST_VALUE_AGE_HEADER,
+         bytes_of(age, bytes_put_u64(age, entry_age_ns(e, now_ns) / CLOCK_NS_A_MS))},
+        added,
+        {NULL, {0}}};
+
+    to.headers = bytes_of(e->payload, e->header_len);
+    to.payload = entry_body(e);
+    subscription_send_stored(sub, to, fields);
+}
+
+/* Last values come before kept messages. */
+uint64_t store_client_refill(struct client *client)
+{
+    struct store_client *sc = store_client_of(client);
+    uint64_t wait_ns = NEVER;
+
+    if (sc->oldest != NULL || sc->reader_queue.oldest != NULL) {
+        struct client_view view = client_view(client);
+        struct account *payer = shard_set_payer(view.shard, view.account);
+
+        reader_announce_values(sc->reader);
+        replay_refill(sc);
+        wait_ns = readers_refill(sc);
+        wait_ns = sc->oldest != NULL ? 0 : wait_ns;
+        shard_set_payer(view.shard, payer);
+    }
+    if (sc->reader == NULL && table_count(&sc->readers) == 0 && sc->oldest == NULL &&
+        sc->publishers == NULL)
+        store_client_free(client);
+    return wait_ns;
+}
