@@ -1,7 +1,7 @@
 /* Implements api/intake.h, which has the contracts. Work queues call it to take the messages of a queue group, and to
  * give each one to a worker later.
  *
- * An open intake is an ordinary member of its queue group. Each subscription needs a peer, so the intake gets one
+ * An open intake is a subscription in its queue group. As the owner of that subscription, the intake gets a peer
  * without a connection, by which delivery recognizes it. A *note* carries a message from the feature to the shard of
  * the worker that it has chosen. The worker may have left by then, so note_deliver() checks everything again. */
 #include "node/broker/api/intake.h"

@@ -24,8 +24,8 @@ struct port_options {
     bool tls_is_optional;           /* clients may also connect without TLS */
     int64_t tls_first_ns;           /* as in struct options */
     int64_t ping_interval_ns;       /* the node sends a PING to a client that is silent this long */
-    const char
-        *proxies; /* the networks that may send a PROXY header (proxy_header.h); NULL: none */
+    /* the networks that may send a PROXY header (proxy_header.h); NULL: none */
+    const char *proxies;
 };
 
 /* Indexed by enum port_kind. */

@@ -41,8 +41,8 @@ struct entries {
 
 /* The messages of one subscription and rule. It is freed when it is empty. */
 struct waiting_queue {
-    struct deadline
-        deadline; /* first; set while there are delayed entries, or no write will refill */
+    /* first; set while there are delayed entries, or no write will refill */
+    struct deadline deadline;
     struct sub_state *state;
     struct waiting_queue *next; /* of the same subscription */
     struct waiting_queue **back;

@@ -67,8 +67,8 @@ struct stored_portion {
 struct waiting {
     struct stored_portion portion;
     struct table subs; /* struct sub_state, by subscription */
-    struct waiting_queue
-        *oldest; /* the queues with messages to send, in the order of their turns */
+    /* the queues with messages to send, in the order of their turns */
+    struct waiting_queue *oldest;
     struct waiting_queue *newest;
     struct shard *shard;               /* that has the timers and the blocks of the queues */
     struct subscription *unsubscribed; /* see waiting_flush(); NULL: none */

@@ -93,6 +93,7 @@ void dial_target_retry_soon(struct dial_target *target, struct random *random, u
     target->due_ns = now_ns + dial_target_jitter_ns(random);
 }
 
+/* A route that closes before the other node has accepted it counts as a refusal. */
 void dial_target_route_closed(struct dial_target *target, struct random *random, uint64_t last_ns,
                               uint64_t now_ns)
 {

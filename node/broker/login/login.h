@@ -40,9 +40,9 @@ struct login {
         struct slow_task *task;            /* with <has_task> */
     };
     union {
-        struct certificate
-            *certificate; /* from the TLS handshake, until it has logged in; or NULL */
-        char *refusal;    /* with <has_refusal> */
+        /* from the TLS handshake, until it has logged in; or NULL */
+        struct certificate *certificate;
+        char *refusal; /* with <has_refusal> */
     };
     char nonce[LOGIN_NONCE_SIZE]; /* sent in INFO, for nkeys to sign; or empty */
     uint16_t type;                /* enum connection_type */

@@ -958,7 +958,7 @@ void client_session_turn_away(struct client *c, enum status why)
     if (atomic_fetch_add(&shard->broker->turned_away, 1) >= CLIENTS_TURNED_AWAY_MAX)
         peer_close(&c->peer, why);
     atomic_fetch_sub(&shard->broker->connections, 1);
-    /* It had joined the account of the user for clients without credentials. */
+    /* The client may already have joined an account, as the user for clients without credentials. */
     if (c->login.is_admitted)
         account_leave(c->account);
 }

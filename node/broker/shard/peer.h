@@ -196,8 +196,8 @@ struct peer {
     bool is_worker : 1;        /* has got a message from an intake: see api/intake.h */
     bool is_person : 1;        /* a copy of user->is_person */
     uint8_t watch : 3;         /* enum watch */
-    uint8_t
-        compacted_s : 3; /* the second in which its whole outbox was last compacted; it wraps around */
+    /* the second in which its whole outbox was last compacted; it wraps around */
+    uint8_t compacted_s : 3;
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;
@@ -216,8 +216,8 @@ struct peer {
     /* receives unwritten data when the peer is freed; NULL: it is lost. See lost.h. */
     struct unsent *unsent_to;
     uint64_t pinged_msgs; /* <out_msgs> at the oldest unanswered PING */
-    uint64_t
-        confirmed_msgs; /* those of <out_msgs> that have certainly arrived, or were counted as lost */
+    /* those of <out_msgs> that have certainly arrived, or were counted as lost */
+    uint64_t confirmed_msgs;
 
     /* timers: see keepalive.h */
     struct deadline deadline;   /* fires at the earliest of the following deadlines */
