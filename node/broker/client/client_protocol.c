@@ -54,7 +54,7 @@ bool client_protocol_websocket_verifies_like(const struct options *options,
 }
 
 /* For a protocol that shares the WebSocket port, such as HTTP. It has no port of its own to open. */
-static struct port_options guest_options(enum port_kind kind, const struct options *o)
+static struct port_options shared_options(enum port_kind kind, const struct options *o)
 {
     struct port_options port = websocket_options(o);
 
@@ -87,7 +87,7 @@ struct port_options client_protocol_options(enum port_kind kind, const struct op
     if (kind == PORT_WEBSOCKET)
         return websocket_options(options);
 
-    return client_protocols[kind].is_served != NULL ? guest_options(kind, options)
+    return client_protocols[kind].is_served != NULL ? shared_options(kind, options)
                                                     : module_options(kind, options);
 }
 

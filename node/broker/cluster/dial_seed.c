@@ -25,10 +25,10 @@ bool seed_has_route(const struct seed *seed)
 bool seed_has_new_failure(struct seed *seed, const char *reason)
 {
     uint32_t hash = bytes_hash(bytes_of_str(reason));
-    bool is_news = seed->failures == 0 || hash != seed->reason_hash;
+    bool is_new = seed->failures == 0 || hash != seed->reason_hash;
 
     seed->reason_hash = hash;
-    return is_news;
+    return is_new;
 }
 
 const struct seed_url *seed_list_find(const struct seed_list *list, const char *host, int port)

@@ -26,7 +26,7 @@ struct account_queue {
 /* --- queues by length ------------------------------------------------------------------------- */
 
 /* Returns the size class of a queue: the logarithm of its bytes to base 2. */
-static unsigned length_of(size_t bytes)
+static unsigned class_of(size_t bytes)
 {
     unsigned length = bytes == 0 ? 0 : 63 - (unsigned)__builtin_clzll(bytes);
 
@@ -35,7 +35,7 @@ static unsigned length_of(size_t bytes)
 
 static void add_by_length(struct route_queue *queue, struct account_queue *waiting)
 {
-    waiting->length = length_of(waiting->messages.pending);
+    waiting->length = class_of(waiting->messages.pending);
     LIST_ADD(&queue->by_length[waiting->length], waiting);
     queue->lengths |= UINT64_C(1) << waiting->length;
 }
@@ -49,7 +49,7 @@ static void remove_by_length(struct route_queue *queue, struct account_queue *wa
 
 static void update_length(struct route_queue *queue, struct account_queue *waiting)
 {
-    if (length_of(waiting->messages.pending) == waiting->length)
+    if (class_of(waiting->messages.pending) == waiting->length)
         return;
     remove_by_length(queue, waiting);
     add_by_length(queue, waiting);
@@ -244,7 +244,7 @@ bool route_queue_make_room(struct route_queue *queue, const struct peer *peer,
     while (queue->pending + bytes > room) {
         struct account_queue *longest = longest_queue(queue);
 
-        if (longest == NULL || length_of(outbox->pending + bytes) >= longest->length)
+        if (longest == NULL || class_of(outbox->pending + bytes) >= longest->length)
             return false;
         take_messages(queue, longest, dropped, queue->pending + bytes - room);
     }
@@ -372,7 +372,7 @@ void route_queue_check(const struct route_queue *queue)
     for (const struct account_queue *w = queue->oldest; w != NULL; w = w->newer) {
         outbox_check(&w->messages);
         pending_interest_check(&w->interest);
-        assert(*w->back == w && w->length == length_of(w->messages.pending));
+        assert(*w->back == w && w->length == class_of(w->messages.pending));
         assert(w->before_pong <= w->messages.pending);
         pending += w->messages.pending;
         lines_pending += w->interest.lines.pending;

@@ -17,7 +17,7 @@
  * <position> on, and <count> is 1. A group with <count> 0 is unused. */
 struct pongs {
     struct fence_waiter waiter; /* first */
-    struct delayed_pongs *held;
+    struct delayed_pongs *state;
     size_t position; /* bytes from the front of the outbox */
     uint32_t count;
     bool starts_reader; /* see stored_start_reader() */
@@ -52,50 +52,50 @@ static void send_pongs(struct client *c, uint32_t count, bool starts_reader)
     client_send_due_info(c);
 }
 
-static bool is_held_for(const void *item, const void *client)
+static bool is_state_of(const void *item, const void *client)
 {
     return ((const struct delayed_pongs *)item)->client == client;
 }
 
-static struct delayed_pongs *find_held(const struct shard *shard, const struct client *c)
+static struct delayed_pongs *find_state(const struct shard *shard, const struct client *c)
 {
-    return table_find(&shard->delayed_pongs_by_cid, peer_cid_hash(c->peer.cid), is_held_for, c);
+    return table_find(&shard->delayed_pongs_by_cid, peer_cid_hash(c->peer.cid), is_state_of, c);
 }
 
-static void free_held(struct shard *shard, struct delayed_pongs *held)
+static void free_state(struct shard *shard, struct delayed_pongs *state)
 {
-    fence_cancel(shard, &held->first->waiter);
-    fence_cancel(shard, &held->later->waiter);
-    table_remove(&shard->delayed_pongs_by_cid, peer_cid_hash(held->client->peer.cid), held);
-    free(held);
+    fence_cancel(shard, &state->first->waiter);
+    fence_cancel(shard, &state->later->waiter);
+    table_remove(&shard->delayed_pongs_by_cid, peer_cid_hash(state->client->peer.cid), state);
+    free(state);
 }
 
 /* Sends the first PONGs. The later ones take their place. */
-static void release_first(struct shard *shard, struct delayed_pongs *held)
+static void release_first(struct shard *shard, struct delayed_pongs *state)
 {
-    struct pongs *first = held->first;
+    struct pongs *first = state->first;
 
-    if (!held->client->peer.is_closing)
-        send_pongs(held->client, first->count, first->starts_reader);
+    if (!state->client->peer.is_closing)
+        send_pongs(state->client, first->count, first->starts_reader);
     first->count = 0;
     first->starts_reader = false;
-    held->first = held->later;
-    held->later = first;
-    if (held->first->count > 0)
+    state->first = state->later;
+    state->later = first;
+    if (state->first->count > 0)
         return;
-    held->client->peer.is_output_paused = false;
-    free_held(shard, held);
+    state->client->peer.is_output_paused = false;
+    free_state(shard, state);
 }
 
 static void on_fenced(struct shard *shard, struct fence_waiter *waiter)
 {
-    release_first(shard, ((struct pongs *)waiter)->held);
+    release_first(shard, ((struct pongs *)waiter)->state);
 }
 
 /* Whether the client's account, or one from which it imports streams, is in the bit mask <accounts>. */
 static bool subscribes_in(const struct fence_waiter *waiter, uint64_t accounts)
 {
-    const struct client *c = ((const struct pongs *)waiter)->held->client;
+    const struct client *c = ((const struct pongs *)waiter)->state->client;
     uint64_t own = route_queue_account_bit(c->account);
     const struct stream_import *imported;
 
@@ -105,41 +105,42 @@ static bool subscribes_in(const struct fence_waiter *waiter, uint64_t accounts)
 }
 
 /* Returns NULL when out of memory. */
-static struct delayed_pongs *ensure_held(struct client *c)
+static struct delayed_pongs *ensure_state(struct client *c)
 {
-    struct delayed_pongs *held = find_held(c->peer.shard, c);
+    struct delayed_pongs *state = find_state(c->peer.shard, c);
 
-    if (held != NULL)
-        return held;
-    held = malloc(sizeof *held);
-    if (held == NULL ||
-        !table_add(&c->peer.shard->delayed_pongs_by_cid, peer_cid_hash(c->peer.cid), held)) {
-        free(held);
+    if (state != NULL)
+        return state;
+    state = malloc(sizeof *state);
+    if (state == NULL ||
+        !table_add(&c->peer.shard->delayed_pongs_by_cid, peer_cid_hash(c->peer.cid), state)) {
+        free(state);
         return NULL;
     }
-    *held = (struct delayed_pongs){.client = c, .first = &held->slots[0], .later = &held->slots[1]};
-    *held->first = *held->later = (struct pongs){
+    *state =
+        (struct delayed_pongs){.client = c, .first = &state->slots[0], .later = &state->slots[1]};
+    *state->first = *state->later = (struct pongs){
         .waiter = {.scope = FENCE_INTEREST, .done = on_fenced, .needs_accounts = subscribes_in},
-        .held = held};
-    return held;
+        .state = state};
+    return state;
 }
 
 /* Adds a PONG to one of the two groups. Without <needs_fence>, it only waits behind the earlier PONGs. */
-static void hold_pong(struct delayed_pongs *held, bool needs_fence, bool starts_reader)
+static void add_pong(struct delayed_pongs *state, bool needs_fence, bool starts_reader)
 {
-    struct peer *p = &held->client->peer;
-    struct pongs *last = held->first;
+    struct peer *p = &state->client->peer;
+    struct pongs *last = state->first;
 
-    if (held->later->count > 0 ||
+    if (state->later->count > 0 ||
         (needs_fence && last->count > 0 && fence_has_begun(p->shard, &last->waiter)))
-        last = held->later;
+        last = state->later;
     if (last->count == 0)
         last->position = p->outbox.pending;
     last->count = p->is_output_paused ? 1 : last->count + 1;
     last->starts_reader |= starts_reader;
     if (needs_fence)
         fence_wait(p->shard, &last->waiter);
-    if (held->first->count + held->later->count > DELAYED_PONGS_MAX)
+    if (state->first->count + state->later->count > DELAYED_PONGS_MAX)
         peer_wait_until(p, WAIT_TURN, p->shard->now_ns + EXCESS_PAUSE_NS);
 }
 
@@ -153,59 +154,59 @@ void delayed_pongs_answer(struct client *c)
     struct shard *shard = c->peer.shard;
     bool needs_fence =
         c->has_subscribed && delayed_pongs_confirms(c) && atomic_load(&shard->broker->has_routes);
-    struct delayed_pongs *held = needs_fence ? ensure_held(c) : find_held(shard, c);
+    struct delayed_pongs *state = needs_fence ? ensure_state(c) : find_state(shard, c);
     bool starts_reader = c->is_new_reader;
 
     c->has_subscribed = false;
-    if (held != NULL)
-        hold_pong(held, needs_fence, starts_reader);
+    if (state != NULL)
+        add_pong(state, needs_fence, starts_reader);
     else
         send_pongs(c, 1, starts_reader);
 }
 
 void delayed_pongs_pause_output(struct client *c)
 {
-    struct delayed_pongs *held;
+    struct delayed_pongs *state;
 
     if (!atomic_load(&c->peer.shard->broker->has_routes) || c->peer.is_closing ||
-        (held = ensure_held(c)) == NULL)
+        (state = ensure_state(c)) == NULL)
         return;
     c->peer.is_output_paused = true;
-    hold_pong(held, true, false);
+    add_pong(state, true, false);
 }
 
 size_t delayed_pongs_writable(struct peer *p, size_t written)
 {
-    struct delayed_pongs *held = find_held(p->shard, client_of(p));
+    struct delayed_pongs *state = find_state(p->shard, client_of(p));
 
     if (p->is_closing)
         return p->outbox.pending;
-    held->first->position -= written;
-    held->later->position -= written;
-    return held->first->position;
+    state->first->position -= written;
+    state->later->position -= written;
+    return state->first->position;
 }
 
 void delayed_pongs_moved(struct peer *p, struct shard *from)
 {
-    struct delayed_pongs *held = find_held(from, client_of(p));
+    struct delayed_pongs *state = find_state(from, client_of(p));
 
-    if (held == NULL)
+    if (state == NULL)
         return;
-    if (!table_add(&p->shard->delayed_pongs_by_cid, peer_cid_hash(p->cid), held)) {
-        if (held->later->count > 0)
-            release_first(from, held);
-        release_first(from, held);
+    if (!table_add(&p->shard->delayed_pongs_by_cid, peer_cid_hash(p->cid), state)) {
+        if (state->later->count > 0)
+            release_first(from, state);
+        release_first(from, state);
         return;
     }
-    table_remove(&from->delayed_pongs_by_cid, peer_cid_hash(p->cid), held);
-    fence_move(from, p->shard, &held->first->waiter);
-    fence_move(from, p->shard, &held->later->waiter);
+    table_remove(&from->delayed_pongs_by_cid, peer_cid_hash(p->cid), state);
+    fence_move(from, p->shard, &state->first->waiter);
+    fence_move(from, p->shard, &state->later->waiter);
 }
 
 void delayed_pongs_drop(struct client *c)
 {
-    struct delayed_pongs *held = find_held(c->peer.shard, c);
+    struct delayed_pongs *state = find_state(c->peer.shard, c);
 
-    if (held != NULL)
-        free_held(c->peer.shard, held);
+    if (state != NULL)
+        free_state(c->peer.shard, state);
 }

@@ -64,7 +64,7 @@ struct leaf_move {
 /* --- messages that arrive twice --------------------------------------------------------------- */
 
 /* Frees a slot. Counts the messages that were dropped as copies, but have never come on the old connection. */
-static void forget(struct leaf_move *move, struct copies *copies)
+static void clear_slot(struct leaf_move *move, struct copies *copies)
 {
     if (copies->has_dropped && copies->surplus < 0) {
         lost_count(move->to->peer.shard,
@@ -78,10 +78,10 @@ static void forget(struct leaf_move *move, struct copies *copies)
 
 /* Copies that have not come by the end of a round never will. After a whole round without the message, none is on its
  * way on either connection. */
-static void expire(struct leaf_move *move, struct copies *copies)
+static void expire_surplus(struct leaf_move *move, struct copies *copies)
 {
     if (copies->round < move->rounds_done) {
-        forget(move, copies);
+        clear_slot(move, copies);
     } else if (copies->round == move->rounds_done) {
         copies->surplus -= copies->due;
         copies->due = 0;
@@ -99,7 +99,7 @@ static struct copies *find_copies(struct leaf_move *move, const struct event *m)
     struct copies *unused = NULL;
 
     for (struct copies *c = bucket; c < bucket + COPIES_A_BUCKET; c++) {
-        expire(move, c);
+        expire_surplus(move, c);
         if (c->digest == (uint32_t)digest)
             return c;
         if (c->surplus == 0 && (unused == NULL || unused->is_in_doubt))
@@ -172,7 +172,7 @@ static void count_missing(struct leaf_move *move)
     for (size_t b = 0; b < BUCKETS; b++) {
         for (struct copies *c = move->copies[b]; c < move->copies[b] + COPIES_A_BUCKET; c++) {
             if (c->surplus < 0)
-                forget(move, c);
+                clear_slot(move, c);
         }
     }
 }
@@ -231,7 +231,7 @@ static void send_fence(struct leaf *hub)
 }
 
 /* Begins a round, or switches if no doubt remains or the time is over. */
-static void compare(struct leaf_move *move, uint64_t now_ns)
+static void compare_or_switch(struct leaf_move *move, uint64_t now_ns)
 {
     struct leaf *from = move->from;
     struct leaf *to = move->to;
@@ -285,7 +285,7 @@ void leaf_move_fenced(struct leaf *hub)
 }
 
 /* The timer of the move: advances it to the next stage. Sending may close a connection, and so free <move>. */
-static void take_step(struct deadline *deadline, uint64_t now_ns)
+static void on_move_timer(struct deadline *deadline, uint64_t now_ns)
 {
     struct leaf_move *move = (struct leaf_move *)deadline;
     struct leaf *to = move->to;
@@ -294,7 +294,7 @@ static void take_step(struct deadline *deadline, uint64_t now_ns)
     if (stage == MOVE_SETTLING)
         move->switch_due_ns = now_ns + COMPARING_NS_MAX;
     if (stage == MOVE_SETTLING || stage == MOVE_COMPARING) {
-        compare(move, now_ns);
+        compare_or_switch(move, now_ns);
     } else if (stage == MOVE_SWITCHING) {
         peer_close(&move->from->peer, STATUS_STALE);
     } else if (stage == MOVE_AWAITING_COPIES && keepalive_is_flushed(&to->peer) &&
@@ -338,7 +338,7 @@ void leaf_move_begin(struct leaf *hub)
         peer_close(&from->peer, STATUS_OUT_OF_MEMORY);
         return;
     }
-    move->deadline.act = take_step;
+    move->deadline.act = on_move_timer;
     move->from = from;
     move->to = hub;
     move->seed = random_next(&hub->peer.shard->random);

@@ -188,7 +188,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *input_b
     /* Bytes of input that remain if a rate limit stops the next operation; routes have no such limit. */
     size_t waiting_len;
     /* Routes have no login, and so no rate limit. They skip begin_event() unless the protocol is logged. */
-    bool is_watched = protocol_log_is_on() || login_of(p) != NULL;
+    bool needs_checks = protocol_log_is_on() || login_of(p) != NULL;
     struct route_event event = {.kind = ROUTE_IGNORED};
     enum status st;
 
@@ -198,7 +198,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *input_b
         peer_refuse(p, STATUS_BAD_ARGUMENTS);
     waiting_len = in.len;
     while (!p->is_closing && (st = kind->parse(&p->limits, &in, &event)) != STATUS_MORE) {
-        if (is_watched && st == STATUS_OK && !begin_event(p, &event))
+        if (needs_checks && st == STATUS_OK && !begin_event(p, &event))
             return given_len - waiting_len;
         st =
             st == STATUS_OK ? handle_event(link, &event, input_block) : handle_error(link, st, &in);

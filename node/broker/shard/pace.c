@@ -218,8 +218,8 @@ void pace_note_record(struct shard *shard, unsigned from, const struct client_re
     if (publisher->cid == 0 || publisher->shard != from)
         return;
     if (pace->last.cid != publisher->cid || pace->last.mark != mark) {
-        pace->last.is_held_behind = (mark & MARK_ASKS) != 0 ||
-                                    (pace->last.cid == publisher->cid && pace->last.is_held_behind);
+        pace->last.seems_behind = (mark & MARK_ASKS) != 0 ||
+                                  (pace->last.cid == publisher->cid && pace->last.seems_behind);
         pace->last.keeps_up = pace->last.is_reported = false;
         pace->last.cid = publisher->cid;
         pace->last.mark = mark;
@@ -228,10 +228,10 @@ void pace_note_record(struct shard *shard, unsigned from, const struct client_re
     if (pace->last.is_reported && !pace->last.keeps_up)
         return;
     if (!pace->last.keeps_up && least_pending != SIZE_MAX) {
-        pace->last.is_reported = pace->last.is_held_behind = true;
+        pace->last.is_reported = pace->last.seems_behind = true;
         report_behind(shard, from, publisher->cid, least_pending, fastest);
-    } else if (pace->last.is_held_behind) {
-        pace->last.is_held_behind = false;
+    } else if (pace->last.seems_behind) {
+        pace->last.seems_behind = false;
         send_report(shard, from, &(struct report){.kind = REPORT_KEEPS_UP, .cid = publisher->cid});
     }
 }

@@ -74,9 +74,9 @@ struct pace {
     struct { /* the last input from another shard */
         uint64_t cid;
         uint16_t mark;
-        bool keeps_up;       /* it has reached a consumer that is not behind */
-        bool is_reported;    /* as behind */
-        bool is_held_behind; /* the publisher's shard believes that all consumers here are behind */
+        bool keeps_up;     /* it has reached a consumer that is not behind */
+        bool is_reported;  /* as behind */
+        bool seems_behind; /* the publisher's shard believes that all consumers here are behind */
     } last;
 };
 
