@@ -138,7 +138,7 @@ static void find_exporters(struct account_links *first)
 
 /* --- time ------------------------------------------------------------------------------------- */
 
-static bool is_any_exporter_fetched(struct account_links *first)
+static bool is_fetching_any_exporter(struct account_links *first)
 {
     bool is_fetching = false;
 
@@ -199,7 +199,7 @@ static void on_links_due(struct deadline *deadline, uint64_t now_ns)
     (void)now_ns;
     if (!has_imports(entry))
         return;
-    if (entry->awaited > 0 && (pause_ns > LINKS_WAIT_NS / 2 || !is_any_exporter_fetched(links))) {
+    if (entry->awaited > 0 && (pause_ns > LINKS_WAIT_NS / 2 || !is_fetching_any_exporter(links))) {
         entry->awaited = 0;
         loaded_accounts_change(entry);
     }
@@ -223,7 +223,7 @@ void account_links_note_claims(struct loaded_account *entry, const struct accoun
     entry->awaited = 0;
     if (has_imports(entry) && entry->links != NULL) {
         entry->links->pause_ns = PAUSE_FIRST_NS;
-        entry->awaited = entry->current == NULL && is_any_exporter_fetched(entry->links);
+        entry->awaited = entry->current == NULL && is_fetching_any_exporter(entry->links);
     }
     if (entry->links == NULL || linked_account_has_same_exports(before, entry->claims))
         return;

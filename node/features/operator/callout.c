@@ -80,7 +80,7 @@ static const struct callout_rules *rules_of(const struct service *s,
 static void put_client(struct buffer *out, struct peer *p, const struct connect_options *connect,
                        const struct user *shown)
 {
-    const struct user_labels *facts = shown == NULL ? NULL : shown->labels;
+    const struct user_labels *labels = shown == NULL ? NULL : shown->labels;
     const char *user = connect->nkey != NULL ? connect->nkey : connect->user;
     struct login_view login = login_view(p);
 
@@ -88,13 +88,13 @@ static void put_client(struct buffer *out, struct peer *p, const struct connect_
     json_put_str(out, "host", login.ip);
     json_put_number(out, "id", login.cid);
     json_put_str_if(out, "user",
-                    user == NULL && shown != NULL && facts != NULL ? shown->nkey : user);
+                    user == NULL && shown != NULL && labels != NULL ? shown->nkey : user);
     json_put_str_if(out, "name", connect->name);
-    json_put_str_if(out, "name_tag", facts == NULL ? NULL : facts->name);
-    if (facts != NULL && json_array_size(facts->tags) > 0) {
+    json_put_str_if(out, "name_tag", labels == NULL ? NULL : labels->name);
+    if (labels != NULL && json_array_size(labels->tags) > 0) {
         json_put_open(out, "tags", '[');
-        for (size_t i = 0; i < json_array_size(facts->tags); i++)
-            json_put_str(out, NULL, json_string_value(json_array_get(facts->tags, i)));
+        for (size_t i = 0; i < json_array_size(labels->tags); i++)
+            json_put_str(out, NULL, json_string_value(json_array_get(labels->tags, i)));
         json_put_close(out, ']');
     }
     json_put_str(out, "kind", login.protocol == NULL ? "Leafnode" : "Client");

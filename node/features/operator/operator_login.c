@@ -22,7 +22,7 @@ struct operator_login {
     char nonce[LOGIN_NONCE_SIZE];
     struct user_claims claims;
     char key[NKEY_TEXT_LEN + 1]; /* of its account */
-    struct account *held;        /* the account that it has waited for; or NULL */
+    struct account *account;     /* the account that it has waited for; or NULL */
     bool is_unjudged;            /* the node cannot tell whether its account exists */
     char refusal[160];           /* for the log; or empty */
 };
@@ -31,8 +31,8 @@ static void free_login(struct task *task)
 {
     struct operator_login *l = (struct operator_login *)task;
 
-    if (l->held != NULL)
-        account_unref(l->held);
+    if (l->account != NULL)
+        account_unref(l->account);
     user_claims_fini(&l->claims);
     secret_free(l->token);
     secret_free(l->signature);
@@ -116,9 +116,9 @@ static void on_back_from_home(struct task *task, struct shard *shard)
 
     if (p == NULL)
         return;
-    account = current_claims_of(l->held);
+    account = current_claims_of(l->account);
     if (account == NULL) {
-        reason = l->held == NULL ? l->refusal : "the account has ended";
+        reason = l->account == NULL ? l->refusal : "the account has ended";
     } else {
         reason = nats_jwt_peek(
             &l->claims.jwt, bytes_of_str(l->token != NULL ? l->token : login_view(p).connect->jwt),
@@ -140,7 +140,7 @@ static void on_account_loaded(struct account_waiter *waiter, struct loaded_accou
 
     l->is_unjudged = entry->claims == NULL && loaded_accounts_is_outage(reason);
     if (entry->claims != NULL)
-        account_ref(l->held = entry->account);
+        account_ref(l->account = entry->account);
     else
         snprintf(l->refusal, sizeof l->refusal, "account %s: %s", entry->key, reason);
     task_send(entry->all->home, &l->slow.task, l->shard);

@@ -100,32 +100,32 @@ bool http_publish(struct http_client *h)
 
 /* --- lines of JSON ---------------------------------------------------------------------------- */
 
-/* Decodes a JSON string into *text, which points into *holder. The previous *holder is freed. Other JSON values are
+/* Decodes a JSON string into *text, which points into *decoded. The previous *decoded is freed. Other JSON values are
  * refused without parsing, since their tree could take a lot of memory. */
-static bool read_string(struct bytes json, json_t **holder, struct bytes *text)
+static bool read_string(struct bytes json, json_t **decoded, struct bytes *text)
 {
-    json_decref(*holder);
-    *holder = json.len > 0 && json.data[0] == '"'
-                  ? json_read_with(json, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL)
-                  : NULL;
-    if (*holder != NULL)
-        *text = bytes_of(json_string_value(*holder), json_string_length(*holder));
-    return *holder != NULL;
+    json_decref(*decoded);
+    *decoded = json.len > 0 && json.data[0] == '"'
+                   ? json_read_with(json, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL)
+                   : NULL;
+    if (*decoded != NULL)
+        *text = bytes_of(json_string_value(*decoded), json_string_length(*decoded));
+    return *decoded != NULL;
 }
 
 static bool add_json_headers(struct http_exchange *x, struct bytes object)
 {
     struct bytes rest = json_scan_inside(object, '{');
-    json_t *holders[2] = {NULL, NULL};
+    json_t *decoded[2] = {NULL, NULL};
     struct bytes name;
     struct bytes value;
     bool is_valid = object.len == 0 || object.data[0] == '{';
 
     while (is_valid && json_scan_next(&rest, &name))
-        is_valid = json_scan_next(&rest, &value) && read_string(name, &holders[0], &name) &&
-                   read_string(value, &holders[1], &value) && http_add_header(x, name, value);
-    json_decref(holders[0]);
-    json_decref(holders[1]);
+        is_valid = json_scan_next(&rest, &value) && read_string(name, &decoded[0], &name) &&
+                   read_string(value, &decoded[1], &value) && http_add_header(x, name, value);
+    json_decref(decoded[0]);
+    json_decref(decoded[1]);
     http_end_headers(x);
     return is_valid;
 }
@@ -153,23 +153,23 @@ static bool read_line(struct http_client *h, struct bytes line)
     struct http_exchange *x = h->exchange;
     struct bytes m[MEMBERS];
     struct bytes text;
-    json_t *holder = NULL;
+    json_t *decoded = NULL;
     bool is_valid;
 
     http_forget_message(x);
     json_scan_members(line, names, m);
     if (m[HEADERS].len > JSON_HEADERS_MAX)
         return refuse_message(h, 413);
-    is_valid = read_string(m[SUBJECT], &holder, &text) && http_set_subject(&x->subject, text) &&
+    is_valid = read_string(m[SUBJECT], &decoded, &text) && http_set_subject(&x->subject, text) &&
                (m[REPLY].len == 0 ||
-                (read_string(m[REPLY], &holder, &text) && http_set_subject(&x->reply, text))) &&
+                (read_string(m[REPLY], &decoded, &text) && http_set_subject(&x->reply, text))) &&
                add_json_headers(x, m[HEADERS]);
-    if (m[BASE64].len == 0 && read_string(m[DATA], &holder, &text))
+    if (m[BASE64].len == 0 && read_string(m[DATA], &decoded, &text))
         buffer_put(&x->message, text);
     else
-        is_valid &= m[DATA].len == 0 && read_string(m[BASE64], &holder, &text) &&
+        is_valid &= m[DATA].len == 0 && read_string(m[BASE64], &decoded, &text) &&
                     decode_base64(text, &x->message);
-    json_decref(holder);
+    json_decref(decoded);
     return is_valid || refuse_message(h, 400);
 }
 

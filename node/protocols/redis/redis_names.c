@@ -5,7 +5,7 @@
 /* --- channels and subjects -------------------------------------------------------------------- */
 
 /* Swaps the separator and the dot. With ':', the channel "a:b.c" is the subject "a.b:c", and the reverse. */
-static char exchange(char c, char separator)
+static char swap_separator(char c, char separator)
 {
     return (char)(c == separator ? '.' : c == '.' ? separator : c);
 }
@@ -37,7 +37,7 @@ bool redis_channel_is_subject(struct bytes channel, char separator)
             begins_token = false;
             continue;
         }
-        if (exchange(c, separator) != c ||
+        if (swap_separator(c, separator) != c ||
             (c == SUBJECT_ESCAPE && !begins_with_foreign_escape(bytes_after(channel, i))) ||
             (c == '.' && begins_token) ||
             needs_escape(c, begins_token && (i + 1 == channel.len || channel.data[i + 1] == '.')))
@@ -55,7 +55,7 @@ struct bytes redis_channel_to_subject(struct bytes channel, char separator, char
     bool begins_token = true;
 
     for (size_t i = 0; i < channel.len; i++) {
-        char c = exchange(channel.data[i], separator);
+        char c = swap_separator(channel.data[i], separator);
         bool ends_token = i + 1 == channel.len || channel.data[i + 1] == separator;
 
         if ((c == '.' && begins_token) ||
@@ -94,7 +94,7 @@ static bool decode_token(struct bytes token, char separator, char *out, size_t *
         }
         if (is_escaped != needs_escape(c, token.len == (is_escaped ? 3 : 1)))
             return false;
-        out[(*len)++] = exchange(c, separator);
+        out[(*len)++] = swap_separator(c, separator);
     }
     return token.len > 0;
 }

@@ -16,7 +16,7 @@
 struct claimed_user {
     struct user_owner owner; /* first */
     struct user user;
-    struct user_labels facts;
+    struct user_labels labels;
     struct granted granted;
     /* In a copy: the original user, which owns the texts, and any permissions other than the defaults. */
     const struct user *origin;
@@ -96,7 +96,7 @@ static void free_user(struct user_owner *owner)
     struct claimed_user *u = (struct claimed_user *)owner;
 
     granted_fini(&u->granted);
-    json_decref((json_t *)u->facts.tags);
+    json_decref((json_t *)u->labels.tags);
     json_decref(u->digest);
     user_unref(u->defaults);
     user_unref(u->settings);
@@ -172,11 +172,11 @@ static void complete_user(struct claimed_user *u, const struct auth *auth,
     atomic_init(&u->owner.references, 1);
     u->owner.free = free_user;
     u->user.owner = &u->owner;
-    u->user.labels = &u->facts;
+    u->user.labels = &u->labels;
     u->user.confirms = auth->sole.confirms;
     u->user.slow_rules.of[SLOW_OF_NODE] = slow_rules_for(auth, &u->user);
     u->settings = slow_rules_exist(&u->user.slow_rules) ? user_ref(&auth->sole) : NULL;
-    json_incref((json_t *)u->facts.tags);
+    json_incref((json_t *)u->labels.tags);
     json_incref(u->digest);
     if (u->uses_defaults) {
         u->defaults = user_ref(account->defaults);
@@ -213,7 +213,7 @@ static struct claimed_user *new_user(const struct nats_jwt *jwt, const struct us
                             .password = "",
                             .nkey = texts[0],
                             .account = texts[2]};
-    u->facts = (struct user_labels){.issuer_key = texts[1], .name = texts[3], .tags = jwt->tags};
+    u->labels = (struct user_labels){.issuer_key = texts[1], .name = texts[3], .tags = jwt->tags};
     u->issued_s = jwt->issued_s;
     return u;
 }
@@ -328,7 +328,7 @@ static const struct user *renew_user(const struct claimed_user *before, const st
         return NULL;
     *u = (struct claimed_user){
         .user = before->user,
-        .facts = before->facts,
+        .labels = before->labels,
         .origin = user_ref(before->origin != NULL ? before->origin : &before->user),
         .digest = before->digest,
         .issued_s = before->issued_s,
@@ -355,7 +355,7 @@ enum status user_claims_judge(const struct user *user, const struct auth *auth,
         return STATUS_AUTH_REVOKED;
     if ((u->is_bearer && account->disallows_bearer) || !operator_admits_account(auth, account->key))
         return STATUS_NOT_AUTHORIZED;
-    if (account->is_closed || !find_signer(account, u->facts.issuer_key, auth, &scope) ||
+    if (account->is_closed || !find_signer(account, u->labels.issuer_key, auth, &scope) ||
         !is_same_json(json_array_get(scope, 1), u->digest) ||
         callout_is_exposed(callout_rules_of(auth, account), user))
         return STATUS_ACCOUNT_CHANGED;

@@ -1,4 +1,4 @@
-/* CLAIM, and holders that move or leave. mqtt_client_ids.test.js has the devices. */
+/* CLAIM, and owners that move or leave. mqtt_client_ids.test.js has the devices. */
 #include "node/protocols/mqtt/client_ids.h"
 
 #include "tests/unit/broker/fake_route.h"
@@ -8,22 +8,22 @@
 #define KEY "d286f659494433bfd39d445d33030e92" /* of the id "car" in $G */
 #define FUTURE "900000000000000000"
 
-static struct holder {
+static struct owner {
     struct client *client;
     struct client_id_claim claim;
-} holders[3];
-static unsigned holder_count;
+} owners[3];
+static unsigned owner_count;
 
-static struct holder *claim_at(unsigned shard)
+static struct owner *claim_at(unsigned shard)
 {
-    struct holder *h = &holders[holder_count++];
+    struct owner *h = &owners[owner_count++];
 
     h->client = join(shard);
     cr_assert(client_ids_claim(h->client, &h->claim, bytes_of_str("car"), 0));
     return h;
 }
 
-static bool is_taken_over(const struct holder *h)
+static bool is_taken_over(const struct owner *h)
 {
     fixture_carry();
     return h->client->peer.status == STATUS_DUPLICATE_CLIENT_ID;
@@ -66,7 +66,7 @@ Test(client_ids, older_claim_is_answered_and_server_ids_break_ties)
 {
     struct fake_route *b = with_client_ids("b");
     struct fake_route *x = with_client_ids("x");
-    struct holder *h;
+    struct owner *h;
 
     fake_route_say(b, "MOD mqtt CLAIM " KEY " " FUTURE "0\r\n");
     h = claim_at(0);
@@ -80,10 +80,10 @@ Test(client_ids, older_claim_is_answered_and_server_ids_break_ties)
     cr_assert(is_taken_over(h));
 }
 
-Test(client_ids, holder_that_moves_meanwhile_is_closed)
+Test(client_ids, owner_that_moves_meanwhile_is_closed)
 {
-    struct holder *old = claim_at(1);
-    struct holder *new = claim_at(0);
+    struct owner *old = claim_at(1);
+    struct owner *new = claim_at(0);
 
     cr_assert(peer_move(&old->client->peer, fixture.shards[2]));
     cr_assert(is_taken_over(old));
@@ -91,10 +91,10 @@ Test(client_ids, holder_that_moves_meanwhile_is_closed)
     cr_assert_not(client_ids_release(new->client, &new->claim));
 }
 
-Test(client_ids, holder_that_leaves_meanwhile_learns_that_it_was_replaced)
+Test(client_ids, owner_that_leaves_meanwhile_learns_that_it_was_replaced)
 {
-    struct holder *old = claim_at(1);
-    struct holder *new = claim_at(0);
+    struct owner *old = claim_at(1);
+    struct owner *new = claim_at(0);
 
     cr_assert(client_ids_release(old->client, &old->claim));
     leave(old->client);
@@ -105,7 +105,7 @@ Test(client_ids, holder_that_leaves_meanwhile_learns_that_it_was_replaced)
 
 Test(client_ids, malformed_or_early_line_closes_the_route)
 {
-    struct holder *h = claim_at(0);
+    struct owner *h = claim_at(0);
     struct fake_route *nodes[] = {with_client_ids("b"), with_client_ids("c"),
                                   fake_route_connects("d")};
 
