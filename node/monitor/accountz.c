@@ -40,7 +40,7 @@ static void put_account_detail(struct request *request, const char *name, struct
     page_flag(page, "jetstream_enabled", false);
     page_number(page, "leafnode_connections", atomic_load(&account->leafnodes));
     page_number(page, "client_connections", atomic_load(&account->connections));
-    page_number(page, "subscriptions", interest.held);
+    page_number(page, "subscriptions", interest.current);
     put_terms(page, request->facts.options, account);
     put_last_values(page, account->all, account);
     page_open(page, "sublist_stats", '{');
@@ -207,7 +207,7 @@ static void put_account(struct request *request, struct account *account,
     page_number(page, "conns", connections);
     page_number(page, "leafnodes", leafnodes);
     page_number(page, "total_conns", (uint64_t)connections + leafnodes);
-    page_number(page, "num_subscriptions", interest.held);
+    page_number(page, "num_subscriptions", interest.current);
     put_traffic(page, "sent", sum->out_msgs, sum->out_bytes, sum->leaf_out_msgs,
                 sum->leaf_out_bytes);
     put_traffic(page, "received", sum->in_msgs, sum->in_bytes, sum->leaf_in_msgs,

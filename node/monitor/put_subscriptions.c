@@ -9,7 +9,7 @@
 void count_interest(struct account *account, struct interest_counts *sum)
 {
     account_read(account);
-    sum->held += account->interest.entry_count;
+    sum->current += account->interest.entry_count;
     sum->added += account->interest.added_count;
     account_read_end(account);
 }
@@ -20,9 +20,9 @@ void put_interest_counts(struct page *page, const struct interest_counts *counts
     static const char *const cache_fields[] = {"num_cache", "cache_hit_rate", "max_fanout",
                                                "avg_fanout"};
 
-    page_number(page, "num_subscriptions", counts->held);
+    page_number(page, "num_subscriptions", counts->current);
     page_number(page, "num_inserts", counts->added);
-    page_number(page, "num_removes", counts->added - counts->held);
+    page_number(page, "num_removes", counts->added - counts->current);
     for (size_t i = 0; i < sizeof cache_fields / sizeof cache_fields[0]; i++)
         page_number(page, cache_fields[i], 0);
 }

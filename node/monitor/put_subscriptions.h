@@ -14,8 +14,8 @@ struct table;
 
 /* Counters for the subscriptions of one or more accounts, as nats-server defines them. */
 struct interest_counts {
-    uint64_t held;  /* current subscriptions, of clients and of routes */
-    uint64_t added; /* total since the node started */
+    uint64_t current; /* current subscriptions, of clients and of routes */
+    uint64_t added;   /* total since the node started */
 };
 
 /* Adds the counters of <account> to <sum>. */

@@ -97,10 +97,10 @@ static bool publish(struct system_account *system, struct account *account,
 {
     struct shard *home = system->home;
     char for_servers[SYSTEM_SUBJECT_SIZE];
-    char for_people[SYSTEM_SUBJECT_SIZE];
+    char for_tools[SYSTEM_SUBJECT_SIZE];
     struct bytes subjects[] = {
         system_event_subject("$SYS.SERVER.ACCOUNT.", account->name, ".CONNS", for_servers),
-        system_event_subject("$SYS.ACCOUNT.", account->name, ".SERVER.CONNS", for_people)};
+        system_event_subject("$SYS.ACCOUNT.", account->name, ".SERVER.CONNS", for_tools)};
     bool is_watched[] = {system_event_has_subscribers(home, subjects[0]),
                          account != &home->broker->global &&
                              system_event_has_subscribers(home, subjects[1])};

@@ -21,7 +21,7 @@ struct client_command {
     bool is_refused;
 };
 
-static void find_client(void *context, struct shard *shard)
+static void close_or_move_client(void *context, struct shard *shard)
 {
     struct client_command *command = context;
     struct peer *p = shard_find(shard, command->cid);
@@ -108,7 +108,7 @@ static void kick_or_move(struct shard *home, const struct system_question *quest
                        : "cid must be the number of a client");
         return;
     }
-    home->callbacks.visit_all(home, find_client, &command);
+    home->callbacks.visit_all(home, close_or_move_client, &command);
     if (!command.is_found)
         refuse(answer, 500, is_kick ? "no such client or leafnode id" : "no such client id");
     else if (is_kick)
@@ -176,7 +176,7 @@ void system_commands_close_newest(struct shard *home, const struct account *acco
     for (uint32_t i = 0; i < count && i < cids.count; i++) {
         struct client_command command = {.cid = cids.items[i], .status = STATUS_ACCOUNT_FULL};
 
-        home->callbacks.visit_all(home, find_client, &command);
+        home->callbacks.visit_all(home, close_or_move_client, &command);
     }
     free(cids.items);
 }
