@@ -1,4 +1,11 @@
-/* /accountz: the accounts and their configuration. /accstatz: the traffic of each account. */
+/* /accountz: the accounts and their configuration. /accstatz: the traffic of each account.
+ *
+ * The broker counts traffic for each connection. So /accstatz adds up the open connections of all shards, and then
+ * the closed ones:
+ *
+ *     accstatz_write() --> add_traffic() on each shard --> begin_accounts() --> put_accounts() --> end_accounts()
+ *
+ * This file also has some helpers that other pages share. pages.h describes them. */
 #include "lib/base/clock.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
@@ -142,7 +149,8 @@ static void open_traffic(struct page *page, const char *name, uint64_t msgs, uin
     page_number(page, "bytes", bytes);
 }
 
-/* Tools subtract the traffic of other servers to get that of clients. That of routes is not counted here. */
+/* Writes "sent" or "received". The tools of NATS subtract "gateways", "routes" and "leafs" from the total to get the
+ * traffic of clients. Here the total does not include routes, so their part must be 0. */
 static void put_traffic(struct page *page, const char *name, uint64_t msgs, uint64_t bytes,
                         uint64_t leaf_msgs, uint64_t leaf_bytes)
 {
@@ -244,8 +252,8 @@ struct accstatz {
     uint64_t shown;
 };
 
-/* The clients of a shard are visited in one step, since the traffic of one that disconnects meanwhile would be counted
- * twice. */
+/* Adds up all clients of a shard in one step. begin_accounts() later adds the closed connections, so a client that
+ * disconnects in between is counted twice. A single step keeps that time short. */
 static bool add_traffic(struct request *request)
 {
     struct accstatz *accstatz = request->state;
@@ -310,7 +318,9 @@ static void begin_accounts(struct request *request)
             usage_add(&accstatz->traffic.sums[a->local_index], &a->past);
     }
     request_begin(request);
-    if (accstatz->names[0] == '\0') { /* clients of other accounts always ask for their own */
+    /* These figures concern the whole node. A tenant does not get them, because its requests always name its
+     * account. */
+    if (accstatz->names[0] == '\0') {
         page_open(&request->page, "no_account", '{');
         put_losses(&request->page, &request->facts.broker->losses_without_account);
         put_outages(&request->page, request->facts.broker);

@@ -7,6 +7,7 @@
 
 /* --- sort orders ------------------------------------------------------------------------------- */
 
+/* The highest rank comes first, so the complement gives an ascending order. */
 static uint64_t by_cid(const struct client_facts *facts)
 {
     return ~facts->cid;

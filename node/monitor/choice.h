@@ -30,8 +30,10 @@ struct choice_filter {
     bool open;
     bool closed;
     uint64_t cid;
-    uint64_t cut_off_since_ns; /* only clients that the node has cut off since then */
-    char search[256];          /* part of the name, user or address, in any case */
+    /* Only working clients that the node has closed since then, such as slow consumers: see
+     * status_reason_is_cut_off(). */
+    uint64_t cut_off_since_ns;
+    char search[256]; /* part of the name, user or address, in any case */
     char user[CLIENT_USER_MAX + 1];
     char account[256];
     char type[32];         /* the name of a protocol */
@@ -48,7 +50,7 @@ struct choice_item {
 
 struct choice {
     const struct choice_order *order; /* the caller sets it; the rest begins as zeros */
-    /* first the heap, then the items taken from it; the last one is the first taken */
+    /* As in heapsort: the heap comes first, and choice_take() fills the array backwards from its end. */
     struct choice_item *items;
     uint32_t count;
     uint32_t taken;

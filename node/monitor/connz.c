@@ -4,7 +4,14 @@
  * by. The second time it writes the ones that the page shows. Clients that disconnect or move in between may be
  * missing.
  *
- * If they do not fit on a page, it shows fewer: see write_fewer(). */
+ * If they do not fit on a page, it shows fewer: see write_fewer().
+ *
+ * The functions run in this order. Those on the right are steps, which request_visit() repeats until they are done:
+ *
+ *     connz_write()      add_matching()   each shard: collects the matching connections
+ *     sort_matching()    sort()           home shard
+ *     write_details()    write_shown()    each shard: writes the JSON of its connections to <texts>
+ *     begin_page()       put_shown()      home shard: copies these texts to the page, in sorted order */
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
@@ -24,8 +31,9 @@
 #include <strings.h>
 
 #define SUBJECT_FILTER_SIZE 1024
-#define AROUND_BYTES ((size_t)16 << 10) /* of a page, around and between its connections */
-#define PIECE_BYTES ((size_t)64 << 10)  /* of a text that is copied */
+/* reserved for the JSON around and between the connections */
+#define AROUND_BYTES ((size_t)16 << 10)
+#define PIECE_BYTES ((size_t)64 << 10) /* the most that put_piece() copies at once */
 
 struct entry { /* the text of one connection in connz_query.texts */
     size_t begin;
@@ -46,12 +54,12 @@ struct connz_query {
     struct subscription_walk subscriptions; /* of the next client, to compare with <subject> */
     uint64_t closed; /* close_number of this shard's next closed client; 0: begin with the newest */
 
-    /* the second one */
+    /* the second visit */
     size_t shown_count;
     struct entry *entries; /* one for each item shown; its length is 0 until it is written */
     size_t written;        /* entries that are done on this shard, or on the page */
     struct page row;       /* writes to <texts> */
-    bool is_row_open;      /* waits for the rest of its subscriptions */
+    bool is_row_open;      /* a step has ended within the subscriptions of a client */
     struct subscription_list list;
     struct buffer texts;
     size_t copied; /* bytes of the next entry that are on the page */
@@ -410,9 +418,9 @@ static size_t count_written(const struct connz_query *query)
 
 static void begin_page(struct request *request);
 
-/* The connections do not fit on a page: leaves out the last ones, so that tools get some and the total. <limit> says
- * how many, since tools calculate from it where the next page begins. If the first one does not fit, the subscriptions
- * are only counted. */
+/* The connections do not fit into a response. Repeats the second visit with fewer, so that tools still get some, and
+ * the total. The page then reports the lower "limit", because tools calculate from it where the next page begins. If
+ * not even one connection fits, the page leaves out the lists of subscriptions instead. */
 static void write_fewer(struct request *request)
 {
     struct connz_query *query = request->state;

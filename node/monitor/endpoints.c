@@ -170,7 +170,8 @@ static struct bytes skip_slashes(struct bytes path)
     return path;
 }
 
-/* Returns the index of the page, or ENDPOINT_COUNT. A second name of a page gives the index of its first. */
+/* Returns the index of the page, or ENDPOINT_COUNT. An alias such as /subscriptionsz gives the index of the row
+ * before it, so that both share a request counter. So an alias must follow its page in the table. */
 static size_t find_endpoint(struct bytes base, struct bytes path)
 {
     size_t i = 0;

@@ -1,4 +1,7 @@
-/* /leafz: the leaf nodes and hubs that this node is connected to. */
+/* /leafz: the leaf nodes and hubs that this node is connected to.
+ *
+ * put_links() (put_subscriptions.h) writes the list in steps. It calls find_leaf() for the next connection, and
+ * begin_leaf() for its fields. */
 #include "lib/net/address.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
@@ -13,7 +16,8 @@ struct leafz {
     char account[ACCOUNT_NAME_MAX + 1]; /* "": all */
 };
 
-/* New connections are at the front of the list. */
+/* Returns the newest connection that has logged in, matches "acc", and is not on the page yet. The list begins with
+ * the newest connection, which has the highest peer.number. */
 static struct peer *find_leaf(const struct link_list *list, const struct broker *broker)
 {
     const char *account = ((const struct leafz *)list)->account;

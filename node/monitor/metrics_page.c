@@ -1,4 +1,7 @@
-/* /metrics: counters in Prometheus's text format. */
+/* /metrics: counters in Prometheus's text format.
+ *
+ * metrics_write() writes the whole page at once, on the main thread. A plain uint64_t of struct monitor_facts needs
+ * only a row in <metrics>. Each metric with labels has a function. */
 #include "lib/base/metrics.h"
 #include "lib/nats/version.h"
 #include "lib/net/address.h"
@@ -75,7 +78,9 @@ static const struct metric client_metrics[] = {
 
 #undef METRIC
 
-/* Only accounts that have caused heavy work: there may be thousands of accounts. */
+/* Work is *heavy* if it takes far longer than its messages usually do (node/broker/shard/step.h). Only accounts that
+ * have caused some get a series, because there may be thousands of accounts. The set ACCOUNTS_TROUBLED contains
+ * them, and also those that have lost messages. */
 static void put_heavy_work(const struct accounts *accounts, struct buffer *out)
 {
     static const char name[] = "natter_account_heavy_work_seconds_total";
@@ -104,7 +109,8 @@ static void put_lock_waits(const struct monitor_facts *facts, struct buffer *out
     buffer_printf(out, "natter_lock_wait_seconds_total %.6f\n", (double)wait_ns / 1e9);
 }
 
-/* All reasons have a series from the start: Prometheus sees no increase in the first value of a new one. */
+/* Every reason has a series from the start, even at 0. If a series first appeared with the value 5, increase() in
+ * Prometheus would miss these five losses. */
 static void put_lost(const struct losses *losses, struct buffer *out)
 {
     metrics_put_head(out, "natter_messages_lost_total", "counter", "Lost messages, by the reason.");

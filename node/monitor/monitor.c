@@ -21,6 +21,7 @@ static void send_reply(const struct monitor_reply *reply, struct http_exchange *
 
 /* --- pages that take several steps ------------------------------------------------------------- */
 
+/* An HTTP request whose page needs steps. These wait in a queue, and only the oldest one makes progress. */
 struct slow_page {
     struct slow_page *older;
     struct slow_page *newer;
@@ -31,7 +32,7 @@ struct slow_page {
 
 static void continue_oldest(struct slow_pages *pages);
 
-/* Frees it, and begins with the next one. */
+/* Frees a slow page that was answered, or whose client has gone. If it was the oldest, starts the next one. */
 static void free_page(void *arg)
 {
     struct slow_page *page = arg;

@@ -55,6 +55,7 @@ static bool put_table(struct request *request, struct page *page, struct subscri
 
     if (list->mark.len == 0)
         list->mark = page_mark(page);
+    /* If the table was resized since the last step, the walk starts again. So remove what it has written. */
     if (!walk_resume(&list->walk, cid, table))
         page_cut(page, &list->mark);
     while (!page->out->has_failed && !request_must_pause(request)) {

@@ -45,9 +45,9 @@ struct link_list {
     struct peer *(*find)(const struct link_list *list, const struct broker *broker);
     void (*begin)(struct page *page, struct peer *peer); /* writes all but the subscriptions */
     enum subscription_detail detail;
-    uint64_t below; /* begins as UINT64_MAX */
-    uint64_t count; /* written so far */
-    uint64_t open;  /* the connection that waits for the rest of its subscriptions; 0: none */
+    uint64_t below;        /* begins as UINT64_MAX */
+    uint64_t count;        /* written so far */
+    uint64_t open;         /* peer->number of a connection that is partly written; 0: none */
     struct page_mark mark; /* where it begins */
     struct subscription_list subscriptions;
 };

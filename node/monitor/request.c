@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* The size of a number or flag as text. The errors about them name functions of Go, as those of nats-server do. */
 #define PARAMETER_SIZE 64
 
 /* Discards everything that has been written so far. */
@@ -172,6 +173,8 @@ static struct request *request_of(struct monitor_visit *visit)
     return (struct request *)((char *)visit - offsetof(struct request, visit));
 }
 
+/* Runs on the shard's thread. The two calls of step_end() separate the page's work from the shard's other work, so
+ * that the page gets a whole step. */
 static void do_step(struct monitor_visit *visit, struct shard *shard)
 {
     struct request *request = request_of(visit);
@@ -186,6 +189,7 @@ static void do_step(struct monitor_visit *visit, struct shard *shard)
     request->took_ns = clock_now_ns() - begin_ns;
 }
 
+/* Runs on the main thread after each do_step(). */
 static void end_step(struct monitor_visit *visit)
 {
     struct request *request = request_of(visit);

@@ -14,7 +14,7 @@
  *
  * Ownership  monitor_begin() creates a request, and its caller frees it. It owns its response and its state.
  * Threads    main thread, except request_step_fn
- * Memory     Remembers failures.
+ * Memory     The response's buffer remembers that memory ran out, and request_complete() then makes it an error.
  * Limits     A step ends at the deadline of all steps of a shard (step.h). */
 #ifndef NATTER_NODE_MONITOR_REQUEST_H
 #define NATTER_NODE_MONITOR_REQUEST_H
@@ -36,13 +36,13 @@ typedef bool request_step_fn(struct request *request);
 struct request {
     const struct monitor_callbacks *callbacks;
     struct monitor_facts facts; /* without <options> once there are steps: a reload frees them */
-    const struct http_request *http; /* the same */
+    const struct http_request *http; /* NULL once there are steps, so read all parameters first */
     const struct module *module;     /* that has the page; or NULL */
     struct monitor_reply reply;
     struct page page;   /* writes to the body of <reply> */
     bool is_script;     /* the response calls a function (JSONP) */
     bool is_check;      /* a health check */
-    bool is_for_others; /* over NATS, only another server answers it */
+    bool is_for_others; /* in the system account: send no answer, since another server does */
 
     void *state; /* for steps: request_make_state() */
     void (*fini_state)(void *state);
@@ -108,13 +108,16 @@ void request_end_list(struct request *request);
  * freed. NULL when out of memory; the response is then an error. */
 void *request_make_state(struct request *request, size_t size, void (*fini)(void *state));
 
-/* Continues the page when it returns: calls step() on the home shard or on each shard until it returns true, then
- * next(). If the response becomes too large, the page ends early. */
+/* The shards on which a stage of a page runs. */
 enum request_shards { HOME_SHARD, ALL_SHARDS };
+/* Schedules the next stage of the page, which begins after the caller has returned. It calls step() on the home
+ * shard, or on one shard after another, until step() returns true there. Then it calls next() on the main thread. If
+ * the response becomes too large, the page ends early. */
 void request_visit(struct request *request, enum request_shards shards, request_step_fn *step,
                    page_fn *next);
 
-/* Counts <visits> (step.h) for the step that is running. Writing a connection or an account is an operation. */
+/* Counts work for the running step, so that the shard knows when to read its clock (step.h). Count 1 for a small
+ * item, such as a subscription, and STEP_VISITS_AN_OPERATION for writing a whole connection or account. */
 static inline void request_count(struct request *request, uint64_t visits)
 {
     step_count(request->visited, visits);

@@ -1,4 +1,7 @@
-/* /routez: the nodes that this one is connected to. */
+/* /routez: the nodes that this one is connected to, and those that it should be connected to.
+ *
+ * put_links() (put_subscriptions.h) writes the list in steps. It calls find_route() for the next route, and
+ * begin_route() for its fields. The counters of a route include its lanes. */
 #include "lib/net/address.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/lanes.h"
@@ -59,6 +62,9 @@ static void put_route_down(struct page *page, const char *host, uint16_t port,
     page_close(page, '}');
 }
 
+/* A *dial target* is an address that the node wants a route to. It comes from a seed, or from gossip. One from a
+ * seed is down whenever it has no route, unless it is this node itself. One from gossip must also count as
+ * unreachable. */
 static bool is_down(const struct dial_target *target)
 {
     return !dial_target_has_route(target) && target->answer != DIAL_TARGET_IS_SELF &&
@@ -97,7 +103,8 @@ static void put_routes_down(struct page *page, const struct cluster *cluster)
 
 /* --- the page ---------------------------------------------------------------------------------- */
 
-/* New routes are at the front of the list. */
+/* Returns the newest route that is not on the page yet. The list begins with the newest route, which has the highest
+ * peer.number. */
 static struct peer *find_route(const struct link_list *list, const struct broker *broker)
 {
     struct route *r = cluster_first_node(broker->cluster);

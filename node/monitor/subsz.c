@@ -1,4 +1,8 @@
-/* /subsz: the subscriptions of all clients, or those that match a subject. */
+/* /subsz: the subscriptions of all clients, or those that match a subject.
+ *
+ * Without "subs" or "test", the page has only counters, and is complete at once. Otherwise list_shard() walks
+ * through the clients of each shard in steps (walk.h). It counts all matches, and writes those within "offset" and
+ * "limit". */
 #include "lib/base/table.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
@@ -17,7 +21,7 @@ struct listing {
     struct subscription_walk subscriptions; /* of the next client */
     uint64_t found;
 
-    /* when the walk through these subscriptions began */
+    /* <found> and the end of the page before the current client, in case its walk has to start again. */
     uint64_t found_before;
     struct page_mark mark;
 };
@@ -51,7 +55,7 @@ static bool list_client(struct request *request, const struct client *client)
         return true;
     }
     if (!walk_resume(&listing->subscriptions, client->peer.cid, &client->subs)) {
-        if (is_same) { /* it begins again */
+        if (is_same) { /* its table was resized, so undo the walk so far */
             listing->found = listing->found_before;
             page_cut(&request->page, &listing->mark);
         }

@@ -1,4 +1,8 @@
-/* /trafficz: the busiest accounts, subjects and clients, and messages without subscribers. Only in natter. */
+/* /trafficz: the busiest accounts, subjects and clients, and messages without subscribers. Only in natter.
+ *
+ * Each shard keeps these four lists, from samples of its messages (node/broker/shard/traffic.h). collect_list()
+ * merges the rows of all shards, and put_list() writes the largest. The counts are estimates, and "msgs_margin" is
+ * two standard deviations. The *window* is the time that they cover. */
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
@@ -31,7 +35,9 @@ struct trafficz {
     uint64_t limit;
     uint32_t written; /* rows of the current list */
     double seconds;
-    struct accounts *accounts; /* it counts among their readers; NULL: not yet */
+    /* Rows point to accounts, so the request raises accounts->readers, which keeps all of them from being freed.
+     * NULL: it has not done so yet. */
+    struct accounts *accounts;
 };
 
 static void free_rows(void *state)

@@ -1,4 +1,8 @@
-/* /varz: the node's identity, options and counters. */
+/* /varz: the node's identity, options and counters.
+ *
+ * varz_write(), at the end of this file, writes the whole page at once from request->facts. The fields are those of
+ * nats-server, because its tools read them: "gomaxprocs", for example, is the number of shards. New fields that only
+ * natter has belong in put_condition(). */
 #include "lib/base/clock.h"
 #include "lib/nats/version.h"
 #include "lib/net/address.h"
@@ -46,6 +50,8 @@ static const struct page_field counters[] = {
 
 /* --- parts ------------------------------------------------------------------------------------- */
 
+/* Writes the URLs that the clients of one port are told, such as "connect_urls": this node's, then those of the
+ * others. */
 static void put_urls(struct page *page, const struct broker *broker, enum port_kind kind)
 {
     const struct server_urls lists[] = {broker_urls_for(&broker->own_urls[kind], ""),
@@ -75,7 +81,7 @@ static void put_words(struct page *page, const char *name, const char *words)
     page_close(page, ']');
 }
 
-/* Writes when the certificate of <port> expires, or one of its issuers. */
+/* Writes when the certificate chain of <port> expires. <port> is the label that node_load_tls() has given it. */
 static void put_expiry(struct request *request, const char *port)
 {
     const struct tls_report *report = &request->facts.certificates;
@@ -126,8 +132,8 @@ static void put_address(struct page *page, const char *host, uint16_t port)
     page_str(page, NULL, text);
 }
 
-/* Writes the addresses in <routes>, without their passwords. If there are none, those of the connected nodes, since
- * tools only show a cluster that has some. */
+/* Writes the configured <routes>, without their passwords. A node that uses lookup daemons may have none. It then
+ * lists the connected nodes instead, because tools show a cluster only if it has "urls". */
 static void put_routes(struct page *page, const struct seed_list *routes,
                        const struct cluster *cluster)
 {
@@ -272,7 +278,8 @@ static void put_by_kind(struct page *page, const char *name, uint64_t sum, uint6
     page_close(page, '}');
 }
 
-/* Lookup daemons report these as problems: see lookupd/registry/members/condition.h. */
+/* Writes the object "natter", which nats-server does not have. Lookup daemons read it, and derive the problems of
+ * the node from it (lookupd/registry/members/condition.h). */
 static void put_condition(struct page *page, const struct monitor_facts *facts)
 {
     page_open(page, "natter", '{');
@@ -323,7 +330,7 @@ void varz_write(struct request *request)
         if (client_protocol_transport(kind) == TRANSPORT_TCP)
             put_module_port(request, kind);
     }
-    page_open(page, "gateway", '{'); /* natter has neither */
+    page_open(page, "gateway", '{'); /* natter has neither gateways nor JetStream */
     page_close(page, '}');
     page_open(page, "jetstream", '{');
     page_close(page, '}');

@@ -5,7 +5,8 @@
 
 #define RESTARTS_MAX 3
 
-/* New peers are at the front of the list. */
+/* Returns the peer after the one that was passed last. That one may have gone. The list is sorted by descending
+ * peer->number, so the next peer is then the first with a lower number. */
 static struct peer *next_peer(const struct client_walk *walk, const struct shard *shard)
 {
     struct peer *next = shard->peers;

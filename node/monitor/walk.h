@@ -39,8 +39,9 @@ struct subscription_walk {
     uint32_t restarts; /* because the table has changed its size */
 };
 
-/* Call this at the beginning of each step, with the subscriptions of the peer <cid>. Returns false at the beginning: of
- * the first step, for another peer, or if the walk begins again because the table has changed its size. */
+/* Call this at the beginning of each step, with the subscriptions of the peer <cid>. Returns true if the walk
+ * continues where it has stopped. Returns false if it starts at the first subscription, because the peer is a new
+ * one, or because its table was resized. In the second case the caller must discard what it has found so far. */
 bool walk_resume(struct subscription_walk *walk, uint64_t cid, const struct table *subscriptions);
 
 #endif

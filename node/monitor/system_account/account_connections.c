@@ -13,7 +13,8 @@
 #include <stddef.h>
 #include <stdlib.h>
 
-/* Counting the traffic of all clients takes longer, so do it less often. */
+/* The pause between two reports while a tool subscribes. Its events include the traffic, which takes a walk through
+ * all clients. */
 #define WATCHED_GAP_NS (5 * ACCOUNT_CONNECTIONS_GAP_NS)
 
 /* A node with limited accounts subscribes to these events of other servers. */
@@ -39,7 +40,7 @@ static void count_traffic(struct system_account *system, struct account_traffic 
     }
 }
 
-/* Those of clients and of other nodes. */
+/* Returns the subscriptions of the account, including the interest of other nodes. */
 static uint64_t count_subscriptions(struct account *account)
 {
     uint64_t count;
@@ -83,15 +84,16 @@ char *account_connections_write(struct system_account *system, struct account *a
 
     count_traffic(system, &traffic);
     text = write_event(system, account, &traffic);
-    /* The next report must follow, even if the clients have left again by then. */
+    /* This answer tells another server a number that no report has published. So force the next report. Otherwise,
+     * if the number went from 0 to 1 and back to 0, that server would keep the 1. */
     if (notes != NULL && account->logged_in != notes->reported_connections)
         notes->reported_connections = UINT32_MAX;
     free(traffic.sums);
     return text;
 }
 
-/* Like nats-server, tells people nothing about the global account. But natter nodes use its number for client_moves.h.
- * False if nobody subscribes. */
+/* Publishes the numbers of one account, and returns false if nobody subscribes. As in nats-server, the subject for
+ * tools leaves out the global account. The subject for servers has it, because client_moves.h needs its number. */
 static bool publish(struct system_account *system, struct account *account,
                     struct account_traffic *traffic)
 {
@@ -123,8 +125,8 @@ static uint64_t read_interest_stamp(const struct broker *broker)
         interest_stamp_at(&broker->system.interest, subject, bytes_hash(subject)));
 }
 
-/* A nats-server publishes its numbers only when they change, and every 30 seconds. natter nodes also do it for new
- * subscribers. */
+/* True if the cluster has a nats-server, which must be asked for its numbers. It publishes them only when they
+ * change, and every 30 seconds. natter nodes also publish them for each new subscriber. */
 static bool has_nats_server(const struct broker *broker)
 {
     const struct route *r = cluster_first_node(broker->cluster);
@@ -170,7 +172,7 @@ static void begin_report(struct system_account *system, uint64_t now_ns)
     c->interest_stamp = stamp;
 }
 
-/* Returns the number of messages, about. */
+/* Publishes the account's numbers if that is due. Returns roughly how many messages it has sent. */
 static unsigned report_account(struct system_account *system, struct account *account)
 {
     struct account_report *report = &system->connections.current;
@@ -260,8 +262,9 @@ static int64_t count_excess(const struct account *account)
     return max < 0 || count <= max ? 0 : count - max;
 }
 
-/* Returns how many of them this node has to close: those that nodes with a higher id do not have. Clients that
- * connected before a reload set a lower limit may stay. */
+/* Returns how many clients this node has to close. All nodes must agree on that without talking, so those with the
+ * highest server ids close first. For example, if the excess is 3, and nodes with higher ids have 2 clients, this
+ * node closes 1. Clients that connected before a reload lowered the limit are *tolerated*, and may stay. */
 static uint32_t count_surplus(struct system_account *system, struct account *account)
 {
     const struct broker *broker = system->home->broker;

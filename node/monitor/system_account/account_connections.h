@@ -4,7 +4,7 @@
  * max_connections holds for the whole cluster:
  *
  *     $SYS.SERVER.ACCOUNT.SHOP.CONNS     for other servers
- *     $SYS.ACCOUNT.SHOP.SERVER.CONNS     the same, for people
+ *     $SYS.ACCOUNT.SHOP.SERVER.CONNS     the same, for monitoring tools
  *
  * A client is refused if its account has max_connections clients on all nodes together. If several nodes accept the
  * last client at the same time, those with the highest server ids close their newest clients a second later.
@@ -14,6 +14,10 @@
  *
  * A node receives the numbers of others only if one of its accounts has max_connections, or after
  * account_connections_follow().
+ *
+ * A *report* is one pass over the accounts, which publishes the numbers that have changed. The *excess* of an
+ * account is the number of its clients above the limit, in the whole cluster. The *surplus* is the part of the
+ * excess that this node must close.
  *
  * Threads   the home shard's.
  * Costs     A look at all accounts when clients have come or gone, at most every 100 ms; an event for each account that
@@ -49,11 +53,11 @@ struct account_connections {
     struct deadline report; /* looks for changes */
     struct account_report current;
     struct deadline surplus; /* closes clients above max_connections */
-    uint64_t next_report_ns; /* not before */
+    uint64_t next_report_ns; /* the earliest time for the next report */
     uint64_t repeated_ns;    /* when all numbers were last published */
     uint64_t interest_stamp; /* changes when there may be new subscribers */
     struct node_subscription subs[ACCOUNT_CONNECTIONS_PATTERNS];
-    bool is_announced; /* other nodes send their events */
+    bool is_announced; /* other nodes know <subs>, and so send their events here */
     bool is_followed;  /* by account_connections_follow() */
 };
 

@@ -22,7 +22,8 @@ static const struct account *account_of(struct peer *p)
     return client_of(p)->is_logged_in ? client_of(p)->account : NULL;
 }
 
-/* Adds what differs between clients and leaf nodes. A refused one has only what it has claimed. */
+/* Adds the fields that differ between clients and leaf nodes. A refused peer has no user, so its event shows the
+ * name that its CONNECT has claimed. */
 static void describe_peer(struct peer *p, struct event_client *event)
 {
     const struct client *c = client_of(p);
@@ -166,7 +167,7 @@ static void put_permissions(struct buffer *out, const struct permissions *p)
     json_put_close(out, '}');
 }
 
-/* Like nats-server, does not show a token, although it is all that the user has. */
+/* A client that logs in with authorization.token has no user name. Like nats-server, show a placeholder for it. */
 static const char *shown_user(const struct client *c)
 {
     return c->login.user != NULL && c->login.user->kind == AUTH_TOKEN ? "[REDACTED]"

@@ -11,7 +11,9 @@
 
 #include <stdlib.h>
 
-/* A slot has the second in which it expires, and in these low bits a number of clients. */
+/* system->moved_clients counts the JavaScript clients that are expected to come back, by a hash of their address.
+ * Each slot is one atomic word, because all shards use it. The low COUNT_BITS are the count, and the high bits are
+ * the second at which the count expires. */
 #define COUNT_BITS 16
 #define COUNT_MAX ((UINT64_C(1) << COUNT_BITS) - 1)
 
@@ -53,7 +55,9 @@ static uint64_t sum_above(const uint32_t *numbers, uint32_t count, uint32_t leve
     return sum;
 }
 
-/* Replaces each number by the part of it that is taken, <total> together, so that the largest that remain are equal. */
+/* Takes <total> from the largest numbers, and replaces each number by the amount that was taken from it. For
+ * example, taking 270 from {50, 300} leaves 40 of each, so the result is {10, 260}. A binary search finds that level
+ * of 40. */
 static void take_from_largest(uint32_t *numbers, uint32_t count, uint64_t total)
 {
     uint32_t level = 0; /* what remains of the largest */
@@ -126,7 +130,8 @@ void client_moves_request(struct system_account *system, uint64_t keep)
     if (count <= keep || system->callbacks.move_clients == NULL ||
         now_ns - system->clients_moved_ns < CLIENT_MOVES_NS)
         return;
-    /* The numbers arrive before the next request. */
+    /* The first request only subscribes to the numbers of other nodes. They arrive before the next request. A
+     * drained node (<keep> is 0) does not need them. */
     if (keep > 0 && !account_connections_follow(system))
         return;
     system->clients_moved_ns = now_ns;
@@ -150,6 +155,7 @@ static uint64_t count_in(uint64_t slot, const struct client *c)
     return slot >> COUNT_BITS > c->peer.shard->now_ns / CLOCK_NS_A_SECOND ? slot & COUNT_MAX : 0;
 }
 
+/* Closes the client. If it is a JavaScript client on its first move, notes that it will come back. */
 static void close_now(struct client *client)
 {
     const char *lang = client->connect.lang; /* "nats.js", "nats.ws" or "nats.deno" */
@@ -168,6 +174,8 @@ static void close_now(struct client *client)
     peer_close_in_order(&client->peer, STATUS_MOVED);
 }
 
+/* Called when a member of a work queue has finished its jobs. If a drain began its move, and the operator has undone
+ * the drain since then, the client stays, and this returns false. */
 static bool close_unless_undrained(struct client *client)
 {
     client->is_finishing = !client->is_drained || client->peer.shard->broker->is_drained;

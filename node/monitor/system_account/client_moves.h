@@ -7,7 +7,7 @@
  *
  *     account    here    on each other node    more
  *     SHOP        500                   450      50
- *     WEB         300                     0     300    <- loses clients until the others have as many more
+ *     WEB         300                     0     300    <- only WEB loses clients, until its 300 are down to 50
  *
  * So an account that connects to a single node disconnects nobody else. A drained node closes the clients of all
  * accounts. Any other node moves only NATS clients. If an account has too few of them, the others still lose only
@@ -31,7 +31,7 @@
 struct client;
 struct system_account;
 
-/* At most this part of the clients, and one more, is closed in this time. */
+/* In each CLIENT_MOVES_NS, the node closes at most this percentage of its clients, plus one. */
 #define CLIENT_MOVES_PERCENT 5
 #define CLIENT_MOVES_NS (UINT64_C(900) * 1000 * 1000)
 

@@ -67,7 +67,9 @@ static void refuse(struct system_answer *answer, int error, const char *text)
     snprintf(answer->text, sizeof answer->text, "%s", text);
 }
 
-/* False if the request names no user. The account in its subject wins: an import may let a tenant use that subject. */
+/* Closes all connections of a user. Returns false if the request names no user or no account. An account in the
+ * subject overrides the one in the payload. Otherwise a tenant that may use $SYS.REQ.ACCOUNT.SHOP.KICK through an
+ * import could kick the users of other accounts. */
 static bool kick_user(struct shard *home, const struct system_question *question,
                       struct system_answer *answer)
 {

@@ -9,7 +9,7 @@
 
 /* --- pages that exist only here ---------------------------------------------------------------- */
 
-/* All options are about JetStream. */
+/* Answers HEALTHZ. The options of that request concern JetStream, so they are only validated. */
 static void health_write(struct request *request)
 {
     char stream[256];
@@ -115,7 +115,9 @@ static bool is_without_accounts(struct bytes body)
     return body.len >= end.len && bytes_equal(bytes_after(body, body.len - end.len), end);
 }
 
-/* The first parameter with a name counts. So requests about one account cannot name another. */
+/* Converts the request's JSON to the query string of an HTTP request. Returns NULL, or the name of a member with the
+ * wrong type. The account from the subject comes first, because pages use the first parameter with a name. So a
+ * tenant cannot read another account by naming it in the JSON. */
 static const char *write_query(const struct system_question *question, struct buffer *query)
 {
     bool is_for_all =

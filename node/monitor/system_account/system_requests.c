@@ -22,18 +22,19 @@
 /* An answer without a page takes about this long. */
 #define ANSWER_NS (20 * CLOCK_NS_A_US)
 
-/* Some look at all accounts, or at all clients: this long for each. */
+/* Some answers walk through all accounts or clients. This is the estimated time for each of these. */
 #define ANSWER_NS_A_LOOK 150
 
-/* After an answer, wait this many times as long before the next one. But start with a credit, so that single requests
- * never wait. */
+/* A leaky bucket limits answers to a tenth of the time. Each answer advances <paid_until_ns> by ten times its
+ * duration, and requests wait while that is more than ANSWER_CREDIT_NS ahead. So the first 10 ms of work run without
+ * a pause, and a single request does not wait. */
 #define ANSWER_PAUSES 10
 #define ANSWER_CREDIT_NS (100 * CLOCK_NS_A_MS)
 
-/* Answer so many requests in a turn: together they take about a millisecond. */
+/* The time for answers in one turn of the home shard. */
 #define ANSWERS_A_TURN_NS CLOCK_NS_A_MS
 
-/* Requests about one account may take this part of the room for all accounts. */
+/* The requests of one account may fill a tenth of the ACCOUNT_QUEUE. */
 #define ACCOUNT_SHARE 10
 
 struct request_kind {
@@ -59,7 +60,7 @@ struct waiting_request {
     struct bytes account; /* TO_ACCOUNT */
     struct bytes reply;
     struct bytes payload;
-    char text[]; /* these three */
+    char text[]; /* the bytes of <account>, <reply> and <payload> */
 };
 
 /* --- answers ----------------------------------------------------------------------------------- */
@@ -225,7 +226,7 @@ static void remove_request(struct waiting_request *request)
     free(request);
 }
 
-/* Sends <text> and frees both. */
+/* Sends <text> if the request has a reply subject. Frees both the text and the request. */
 static void send_answer(struct waiting_request *request, char *text)
 {
     if (request->reply.len > 0)
@@ -429,7 +430,8 @@ static bool add_request(const struct waiting_request *of)
     return true;
 }
 
-/* Requests of clients about their own account, which are answered last, have a reply subject of the node's own. */
+/* Sets the request's queue and share. A request of another account arrives through a service import, which has
+ * replaced its reply subject by one that begins with SERVICE_REPLY_PREFIX. Such requests are answered last. */
 static void choose_queue(struct waiting_request *request)
 {
     struct system_requests *requests = &request->system->requests;

@@ -11,6 +11,8 @@
  * Commands such as DRAIN are served first, so many requests for pages do not delay them. Requests that come from other
  * accounts are served last, and these accounts take turns, step by step.
  *
+ *     on_request() --> a queue --> on_due() --> begin_answer() --> steps, if it is a large page --> send_answer()
+ *
  * Owns      the waiting requests.
  * Threads   the home shard's.
  * Limits    SYSTEM_REQUESTS_MAX and SYSTEM_REQUESTS_BYTES_MAX in each queue, and a tenth of both for each other
@@ -62,11 +64,11 @@ struct system_answer {
 /* The next request comes from the first of these that has one. */
 enum { COMMAND_QUEUE, SYSTEM_QUEUE, ACCOUNT_QUEUE, REQUEST_QUEUES };
 
-/* Waiting requests that are answered in their order. */
+/* The part of a queue that belongs to one account. Its requests are answered in their order. */
 struct request_share {
     uint32_t count;
     size_t bytes;
-    uint64_t last_step; /* its number: see system_requests.steps */
+    uint64_t last_step; /* the value of system_requests.steps when it was last served */
 };
 
 struct request_queue {
@@ -75,7 +77,7 @@ struct request_queue {
     uint32_t count;
     size_t bytes;
     uint32_t unfinished;       /* requests whose answer has begun */
-    struct request_share only; /* for all of them, except in the ACCOUNT_QUEUE */
+    struct request_share only; /* the share of all requests that have no account's share */
 };
 
 struct system_requests {
@@ -83,7 +85,7 @@ struct system_requests {
     struct request_queue queues[REQUEST_QUEUES];
     bool is_stepping;       /* a shard writes a part of an answer */
     uint64_t steps;         /* of all answers so far */
-    uint64_t paid_until_ns; /* earlier answers count until then */
+    uint64_t paid_until_ns; /* the end of the pause that earlier answers have earned: see pay() */
     struct node_subscription subs[SYSTEM_REQUEST_PATTERNS];
     char own_pattern[SYSTEM_SUBJECT_SIZE]; /* the one with this node's id */
 };
