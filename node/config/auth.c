@@ -122,6 +122,7 @@ const struct user *auth_find_again(const struct auth *auth, const struct user *u
 
 /* --- memory ---------------------------------------------------------------------------------- */
 
+/* One allocation of auth_allocate(). All of them are freed together with the struct auth. */
 struct auth_memory {
     struct auth_memory *next;
     size_t size;
@@ -247,7 +248,8 @@ static void index_users(struct auth_reading *r)
     }
 }
 
-/* A template writes an empty token or user if the value is missing. Everybody could log in. */
+/* A template such as a Helm chart writes an empty token or user if its value is missing. That is an error, because
+ * everybody could then log in. */
 static void check_not_empty(struct auth_reading *r, const char *what, const char *value)
 {
     if (value != NULL && value[0] == '\0') {
@@ -291,6 +293,8 @@ static void choose_kind(struct auth_reading *r)
     }
 }
 
+/* The password of an unknown user is checked against a *decoy*, a bcrypt hash with the cost of a real one. Otherwise
+ * a quick refusal would show that the name does not exist. */
 static void choose_decoy(struct auth *auth)
 {
     if (auth->kind == AUTH_USER && password_is_hash(auth->sole.password))
@@ -361,7 +365,8 @@ static void choose_no_auth_user(struct auth_reading *r, const struct auth_source
         r->auth->no_auth_user = &r->auth->sole;
 }
 
-/* Such a block only sets an option of the global account. */
+/* True if the authorization block contains nothing but confirm_subscriptions. That is an option of the global
+ * account, so nobody takes such a block for protection. */
 static bool only_confirms(const struct conf_value *block)
 {
     return block->kind == CONF_MAP && block->first != NULL && block->first->next == NULL &&
@@ -379,7 +384,8 @@ static void warn_if_open(struct auth_reading *r, const struct auth_sources *sour
         auth_warn(r, block->place, "%s: there are no users, so everybody can log in", block->key);
 }
 
-/* Tools in the system account need every event and answer. */
+/* Gives the top-level slow_subscribers to all users, except those of the system account. These rules drop messages,
+ * and the tools in that account need every event and answer. */
 static void read_slow_rules(struct auth_reading *r, const struct conf_value *value)
 {
     struct auth *auth = r->auth;
@@ -394,7 +400,8 @@ static void read_slow_rules(struct auth_reading *r, const struct conf_value *val
         issuer->user.slow_rules.of[SLOW_OF_NODE] = list;
 }
 
-/* The system account is left out: its users can see and close all connections. */
+/* Tokens must lead to an existing account. The system account is refused, because its users can see and close all
+ * connections. */
 static void check_accounts_of_issuers(struct auth_reading *r)
 {
     const struct auth *auth = r->auth;

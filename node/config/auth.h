@@ -85,7 +85,8 @@ struct auth {
     struct token_issuer *issuers;      /* authorization.tokens, linked by <next> */
     const struct authority *authority; /* NULL: no module decides about logins */
     void *of_authority;                /* its rules */
-    const char *also_enters; /* its text for -t about logins without credentials; or NULL */
+    /* The authority's text for "natter-node -t" about who can log in without credentials; or NULL. */
+    const char *also_enters;
     struct auth_account *accounts;
     size_t account_count;
     /* NULL: none. If every user is in this account, other clients may still connect without credentials. */
@@ -194,8 +195,9 @@ static inline bool auth_maps_certificates(const struct auth *auth, enum connecti
            (auth->mapped_types & type) != 0;
 }
 
-/* Whether a user without a password may log in by its name alone. It may not if certificates name users at any port, or
- * if it is only the no_auth_user of another port. */
+/* Whether a user without a password may log in by its name alone, as in nats-server. There are two exceptions. With
+ * verify_and_map on any port, such users are meant to show a certificate, and their name must not be enough at
+ * another port. And the no_auth_user of one port, such as MQTT's, must not open the other ports. */
 static inline bool auth_accepts_name(const struct auth *auth, const struct user *user,
                                      enum connection_type type)
 {
@@ -214,6 +216,7 @@ static inline bool auth_is_external(const struct auth *auth)
     return auth != NULL && auth->kind == AUTH_EXTERNAL;
 }
 
+/* Whether the node asks clients for credentials. */
 static inline bool auth_asks(const struct auth *auth)
 {
     return auth->kind != AUTH_OPEN;

@@ -524,6 +524,7 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
 
     if (account == NULL)
         return;
+    /* Read queue_groups first, wherever it stands: auth_read_module_option() needs these rules. */
     if (conf_find(block, "queue_groups") != NULL)
         key_rules_read(r, conf_find(block, "queue_groups"), &account->key_rules);
     for (const struct conf_value *value = block->first; value != NULL; value = value->next) {

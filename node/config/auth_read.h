@@ -1,5 +1,8 @@
 /* auth_read: reads the configuration blocks that struct auth is built from. Internal to node/config.
  *
+ * auth_build() in auth.c calls these functions. auth_read.c has the shared helpers, and reads users and accounts.
+ * The other *_read.c files read one option each.
+ *
  * Threads    One thread at a time. */
 #ifndef NATTER_NODE_CONFIG_AUTH_READ_H
 #define NATTER_NODE_CONFIG_AUTH_READ_H
@@ -117,7 +120,8 @@ void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources
 void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,
                       const struct conf_value *limits);
 
-/* Adds an account without limits, which moves when the next one is added. Returns NULL after reporting an error. */
+/* Adds an account without limits. The pointer is valid only until the next account is added, because the array
+ * grows. Returns NULL after reporting an error. */
 struct auth_account *auth_add_account(struct auth_reading *r, const char *name,
                                       struct conf_place place);
 

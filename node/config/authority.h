@@ -45,8 +45,9 @@ struct authority {
     bool (*is_loading)(const struct shard *home, const char *account);
     /* All shards have new options. Afterwards no account may point into the old ones. */
     void (*reloaded)(struct shard *home);
-    /* These two run while the other shards are stopped. The first may save idle accounts with <is_needed> before they
-     * are freed. The second must soon take the rules away from an idle account, because they count as interest. */
+    /* These two run while the other shards are stopped. sweep() runs before idle accounts are freed, and may keep
+     * some by setting their <is_needed>. unload() must soon remove the rules of an idle account, such as last_value.
+     * Those rules count as interest, and would keep the account alive on other nodes. */
     void (*sweep)(struct shard *home);
     void (*unload)(struct account *account);
     /* Add members to /varz, and to an account in /accountz. The latter include "expired" and "complete". */

@@ -139,7 +139,8 @@ size_t import_walk_count(struct import_walk *walk, const struct imports *imports
     return count;
 }
 
-/* Whether the last import of the path leads to where one of its imports begins. */
+/* True if the newest import of the path leads back to an account on the path, with a subject that would take the
+ * same import again. So A and B may import from each other, as long as they import different subjects. */
 static bool closes_cycle(const struct import_walk *walk, struct bytes there)
 {
     for (unsigned i = 0; i <= walk->hops; i++) {

@@ -10,6 +10,10 @@
  * Service: clients of WEB send requests to ask.stock.7, SHOP receives them on stock.7 and responds.
  * An account can import what another account has imported itself.
  *
+ * In this module, *here* is a subject in the importing account, and *there* the same subject in the exporting
+ * account. A *chain* is a path of imports, such as A imports from B, which imports from C. *Tokens* are the account
+ * JWTs of operator mode.
+ *
  * Ownership  Owns its imports, but may share those of streams with an earlier configuration.
  * Threads    Constant once read. Any thread may read.
  * Limits     IMPORT_HOPS_MAX and IMPORT_CHAINS_MAX. A configuration is rejected beyond them. The imports of
@@ -33,8 +37,9 @@
 /* Imports of other accounts that these chains may pass, whether they match or not. Only for imports from tokens. */
 #define IMPORT_LOOKS_MAX 65536
 
-/* Each import of the first account gets this much, also if the others have used up both limits. So an exporter cannot
- * take away what its importer gets from other accounts. */
+/* Each import of the first account may follow at least this many chains and imports, even if earlier ones have used
+ * up both limits. Otherwise an exporter with thousands of imports of its own could exhaust the walk, and cut its
+ * importer off from all other accounts. */
 #define IMPORT_CHAINS_MIN 4
 #define IMPORT_LOOKS_MIN 64
 
@@ -84,7 +89,8 @@ struct export
     const char *account;
     enum import_kind kind;
     const char *subject;
-    size_t literal_len; /* so many bytes at its start are no wildcard; 0 is always right */
+    /* The length of a prefix of <subject> without wildcards, for a quick first comparison. 0 is always allowed. */
+    size_t literal_len;
     /* NULL: any account may import it. Otherwise the list "accounts", or in a token the JSON of its revocations. */
     const void *restriction;
     size_t account_position; /* account_token_position, from 1; 0: none */

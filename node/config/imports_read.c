@@ -1,3 +1,8 @@
+/* Reads "exports" and "imports" of the accounts: see imports.h.
+ *
+ * imports_read() makes three passes, because an account may import from one that comes later in the file. It
+ * collects all exports, then matches each import with an export, and finally follows the chains of imports to find
+ * cycles. Only the imports are kept. */
 #include "lib/base/array.h"
 #include "lib/nats/subject.h"
 #include "node/config/auth_read.h"

@@ -1,3 +1,11 @@
+/* Reads the options jetstream and default_js_domain. auth_read.h and auth.h declare the functions.
+ *
+ * A natter-node stores no streams, but its clients can use those of nats-servers. That needs only imports and
+ * mappings, which auth_give_jetstream() adds to each account:
+ *
+ *     streams in the same cluster   the account imports the service "$JS.API.>" from the system account
+ *     jetstream.domain: hub         "$JS.hub.API.INFO" is also mapped to "$JS.API.INFO"
+ *     default_js_domain: {A: hub}   in A, "$JS.API.INFO" is mapped to "$JS.hub.API.INFO", for streams behind a hub */
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
 #include "node/config/auth_read.h"
@@ -121,7 +129,8 @@ static void read_default_domain(struct auth_reading *r, const struct conf_value 
 
 /* --- the configuration ------------------------------------------------------------------------ */
 
-/* Without accounts of their own, all clients are in the global account. */
+/* Returns the global account if no account but the system account is configured, and otherwise NULL. All clients are
+ * in the global account then, and it may use JetStream without being told to. */
 static struct auth_account *take_global_account(struct auth_reading *r)
 {
     for (size_t i = 0; i < r->auth->account_count; i++) {

@@ -6,6 +6,9 @@
  *
  * node/broker/delivery/queue_key.h applies the rules.
  *
+ * Messages with the same key go to the same member of the group. The key is a token of the subject, or the value of
+ * a header. With single_active, one member gets all messages.
+ *
  * Ownership  struct auth owns the rules and their strings.
  * Threads    Constant once they are read. */
 #ifndef NATTER_NODE_CONFIG_KEY_RULES_H

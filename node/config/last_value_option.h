@@ -28,7 +28,8 @@ struct last_value_rule {
     int64_t max_bytes;
     int64_t max_bytes_per_person; /* -1: no limit; 0: the default */
     bool ends_with_client;
-    int64_t grace_ns; /* such a value outlives its connection or its node by this time */
+    /* with <ends_with_client>: a value outlives its connection or its node by this time */
+    int64_t grace_ns;
 };
 
 /* Limits are -1 if there is none. */
@@ -39,7 +40,7 @@ struct last_value_option {
     int64_t max_count;
     int64_t max_bytes;
     int64_t max_age_ns;
-    bool retains_nothing; /* also on a node with an MQTT port */
+    bool retains_nothing; /* the account keeps no retained messages, even with an MQTT port */
 };
 
 #endif

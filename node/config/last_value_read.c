@@ -1,4 +1,9 @@
-/* Reads the option last_value: see last_value_option.h. */
+/* Reads the option last_value: see last_value_option.h. An entry is a subject, or a block with a subject and limits:
+ *
+ *     last_value: [ "prices.>", { subject: "chat.*", keep: 100 }, { subject: "online.*", ends_with_client: true } ]
+ *
+ * The node stores the newest message of each matching subject for later subscribers, or the newest <keep> messages.
+ * With ends_with_client, a value is removed <grace> after its publisher has gone. */
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"

@@ -22,7 +22,8 @@ struct destination {
 struct mapping {
     struct bytes source;
     struct bytes prefix; /* literal start of all matching subjects: a quick first check */
-    bool names_source; /* the source is also a destination: drop the messages that a list leaves */
+    /* The source is also a destination. If the weights add up to less than 100, the other messages are dropped. */
+    bool names_source;
     bool drops_all;
     bool has_clusters; /* some destinations are for one cluster only */
     size_t count;
@@ -75,6 +76,7 @@ size_t mappings_count(const struct mappings *mappings)
     return table_count(&mappings->literals) + mappings->pattern_count;
 }
 
+/* *at counts the slots of the table of literals first, and then the patterns. */
 bool mappings_next_source(const struct mappings *mappings, uint32_t *at, struct bytes *source)
 {
     uint32_t slots = table_slots(&mappings->literals);

@@ -43,7 +43,8 @@ struct mapping_destination {
 /* Returns an empty set, or NULL if memory runs out. */
 struct mappings *mappings_new(void);
 
-/* Accepts "orders.>": "dead" from now on, which nats-server refuses for mappings. */
+/* From now on, accepts a destination that does not use the ">" of its source, as in "orders.>": "dead". The option
+ * unrouted allows that. For mappings, nats-server refuses it. */
 void mappings_let_drop_tails(struct mappings *mappings);
 
 void mappings_free(struct mappings *mappings);

@@ -1,4 +1,5 @@
-/* Reads the blocks "mappings" and "unrouted": see mappings.h. */
+/* Reads the blocks "mappings" and "unrouted": see mappings.h. Both have the same syntax. "mappings" applies to every
+ * message of a client, and "unrouted" only to those without a subscriber. */
 #include "lib/nats/subject.h"
 #include "node/config/auth_read.h"
 #include "node/config/mappings.h"

@@ -1,6 +1,6 @@
 /* options: the configuration of a node as plain data.
  *
- * node/runtime/settings_table describes each field (name in the configuration file, flag, unit, default,
+ * node/runtime/settings/settings_table.c describes each field (name in the configuration file, flag, unit, default,
  * whether a reload can change it) and fills the struct. The broker only reads it.
  *
  * Ownership  Strings belong to the struct. lib/settings frees them.
@@ -237,12 +237,12 @@ struct options {
     int64_t leafnode_port;      /* for leaf nodes to connect to; 0: none; -1: any free port */
     char *leafnode_advertise;   /* the address that leaf nodes learn; empty: that of the port */
     bool leafnode_isolate;      /* no leaf connection learns the interest of another */
-    bool leafnode_no_advertise; /* they learn none */
+    bool leafnode_no_advertise; /* leaf nodes learn no addresses */
     char *leafnode_min_version; /* of leaf nodes; empty: any */
     char *leafnode_user;        /* that leaf nodes log in as; empty: see options_leaf_auth() */
     char *leafnode_password;
     char *leafnode_nkey;
-    char *leafnode_account;                    /* that they are connected with */
+    char *leafnode_account;                    /* the account of leaf nodes */
     struct tls_settings leafnode_tls;          /* for the port; enabled if there is a certificate */
     int64_t leafnode_tls_first_ns;             /* like tls_first_ns */
     int64_t leafnode_auth_timeout_ns;          /* for the handshake, in both directions */

@@ -83,7 +83,9 @@ static bool matches_queue(const struct permission_entry *entry, struct bytes que
     return queue.len > 0 && entry->queue.len > 0 && subject_matches(entry->queue, queue);
 }
 
-/* Entries with a queue group take precedence: if any of them covers the pattern, one of them must match this group. */
+/* Whether the "allow" list permits a subscription. For a queue subscription, entries with a queue group take
+ * precedence. With ["jobs.>", "jobs.> workers"], a client may subscribe without a group or in "workers", but in no
+ * other group. */
 static bool is_allowed(const struct permissions *p, struct bytes pattern, struct bytes queue)
 {
     const struct permission_list *list = &p->subscribe_allow;
@@ -129,7 +131,8 @@ static enum subscribe_verdict check_denied(const struct permission_list *list, s
     return verdict;
 }
 
-/* Its second token is the daemon's id, which is no secret. */
+/* The inbox of a lookup daemon has the daemon's id as its second token. That id is no secret, so people are kept out
+ * of these inboxes explicitly. */
 static bool is_inbox_of_lookupd(struct bytes pattern)
 {
     return subject_covers(bytes_of_str("_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"), pattern);

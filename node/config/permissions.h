@@ -11,10 +11,12 @@
  *
  * A person with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
  *   - An empty "allow" list allows nothing.
- *   - Subjects that begin with '$' or '_' need an entry that begins so, too. A wildcard does not stand for their start.
+ *   - *Special* subjects, which begin with '$' or '_', need an entry that begins so, too. For example, "allow: >"
+ *     does not allow "$JS.API.INFO".
  *   - A queue group needs an entry that names it. Otherwise a person could take the messages of a service.
  *   - An inbox needs a subscription with a literal second token, which clients choose at random. That token is a
- *     secret, so only a person with allow_responses sees reply subjects.
+ *     secret, so only a person with allow_responses sees reply subjects. "_INBOX.x7Kq.*" can be allowed, but never
+ *     "_INBOX.>".
  *
  * Ownership  Owns its lists. Strings belong to struct auth.
  * Threads    Constant once read. Any thread may read.
@@ -83,11 +85,13 @@ enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, st
 /* Whether a message to <subject> may be delivered to an allowed subscription in <queue>. */
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue);
 
-/* The same for a subscription to <pattern>, which decides about a person's inboxes. */
+/* The same for a subscription to <pattern>. A person gets messages to inboxes only through a pattern that begins
+ * with "_INBOX.". Otherwise a subscription to ">" would receive the replies of everybody. */
 bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
                              struct bytes subject, struct bytes queue);
 
-/* Whether that is certain for every subject that <pattern> matches. <pattern> must not be empty; <p> may be NULL. */
+/* True if permissions_may_deliver() is certain to allow every subject that <pattern> matches. <pattern> must not be
+ * empty; <p> may be NULL. */
 bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue);
 
 /* Whether messages arrive without their reply subjects. <p> may be NULL. */

@@ -1,3 +1,8 @@
+/* Reads a "permissions" block into a struct permissions (permissions.h):
+ *
+ *     permissions { publish: "orders.>", subscribe: { allow: ["jobs.> workers"], deny: "jobs.secret" } }
+ *
+ * cluster.permissions has the same form, with "import" for publish and "export" for subscribe. */
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"

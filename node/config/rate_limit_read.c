@@ -1,3 +1,8 @@
+/* Reads the rate limit (rate_limit.h) in the "limits" block of a user, an account or an issuer:
+ *
+ *     limits { max_messages_per_second: 100, max_messages_burst: 500, over_limit: drop }
+ *
+ * The callers read the other keys of that block. */
 #include "node/config/auth_read.h"
 #include "node/config/rate_limit.h"
 

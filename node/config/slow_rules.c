@@ -90,7 +90,7 @@ static void expect_word(struct auth_reading *r, const struct conf_value *value, 
         auth_report(r, value->place, "slow_subscribers: expected \"%.20s: %s\"", value->key, word);
 }
 
-/* The language reads 1m as a million, so this looks at the text. */
+/* Parses the text as it was written, because the configuration language takes 1m for a million. */
 static void read_every(struct auth_reading *r, const struct conf_value *value,
                        struct slow_rule *rule)
 {
@@ -140,6 +140,7 @@ static bool read_field(struct auth_reading *r, const struct conf_value *value,
     return auth_is_key(value, "keep drop disconnect");
 }
 
+/* Sets the rule's <id> and <text>. */
 static void describe(struct slow_rule *rule, const struct conf_value *map)
 {
     const struct conf_value *every = rule->every_ns == 0 ? NULL : conf_find(map, "every");

@@ -1,11 +1,21 @@
-/* spelling: finds rules that are valid subjects, but do not match what their author means. */
+/* spelling: finds rules that are valid subjects, but do not match what their author means.
+ *
+ * A *rule* is any subject in the configuration, such as a permission. Rules always have the syntax of NATS, also for
+ * clients of MQTT or Redis. So deny: "secret/#" is one literal token, and protects nothing. auth_check_spelling()
+ * (auth_read.h) suggests "secret.>". It asks the protocol modules first, through r->respeller, and then looks for
+ * foreign wildcards itself. */
 #include "lib/base/buffer.h"
 #include "lib/nats/subject.h"
 #include "node/config/auth_read.h"
 
 #define RULE_BYTES_MAX 200 /* a longer rule is not checked */
 
-/* Finds the wildcards of Redis and AMQP: "chat:*", "news*" and "jobs.#". */
+/* Rewrites the wildcards of other systems into <out>. Returns an empty text if the rule has none.
+ *
+ *     "chat:*" --> "chat.>"      "news*" --> "news.>"      "jobs.#" --> "jobs.>"      "a.+.b" --> "a.*.b"
+ *
+ * A token is suspect if it is "#" or "+", or if it ends in '*' or '>' after other characters. Those characters are
+ * split into tokens at ':', or else at '/'. rest.data is NULL at the last token. */
 static struct bytes respell_wildcards(struct bytes rest, struct buffer *out)
 {
     bool is_changed = false;

@@ -6,7 +6,9 @@
 #include <ctype.h>
 
 #define ENTRY_BYTES_MAX 1024
-#define STEPS_MAX (16 * TEMPLATES_ENTRIES_MAX) /* lists multiply, also if they lead to no entry */
+/* Limits the calls of expand(). "{{a}}.{{b}}.{{c}}" with two lists of 1,000 values takes a million calls, even if
+ * the claim c is missing and no entry results. */
+#define STEPS_MAX (16 * TEMPLATES_ENTRIES_MAX)
 #define TOO_MANY "too many permissions"
 
 static const struct permission_list *list_at(const struct permissions *p, int index)
@@ -17,7 +19,7 @@ static const struct permission_list *list_at(const struct permissions *p, int in
     return lists[index];
 }
 
-/* The subject and the queue group are parts of one text. */
+/* Returns the whole entry, "subject queue". Both parts point into the same text of the configuration. */
 static struct bytes text_of(const struct permission_entry *entry)
 {
     struct bytes last = entry->queue.len > 0 ? entry->queue : entry->subject;
@@ -42,7 +44,7 @@ static bool has_brace(struct bytes text)
     return memchr(text.data, '{', text.len) != NULL || memchr(text.data, '}', text.len) != NULL;
 }
 
-/* Other braces are typing errors, such as {sub}. In "deny" they would silently deny nothing. */
+/* Braces other than {{claim}} are typing errors, such as {sub}. In "deny" they would silently deny nothing. */
 static bool is_valid_template(struct bytes rest)
 {
     if (has_brace(take_before(&rest, "{{")))

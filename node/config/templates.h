@@ -2,9 +2,10 @@
  *
  *     "team.{{teams}}.>"  with  {"teams":["red","a.b"]}  -->  "team.red.>", "team.a~2Eb.>"
  *
- * A claim is a text, an integer, or a list of these. It never becomes more than a part of one token of a subject: dots,
- * wildcards, blanks, control bytes and '%' are written as %XX, and so are '$' and '_' at the start of a subject.
- * A claim without such a value gives no entry of "allow", and is an error in "deny". Internal to node/config.
+ * A claim is a text, an integer, or a list of these. It never becomes more than a part of one token of a subject.
+ * Otherwise a person named ">" would get the subjects of everybody. So all ASCII characters but letters, digits, '-',
+ * '@' and '_' are written as ~XX. So is '_' at the start of a subject, and in the first claim of "{{a}}_{{b}}". A claim
+ * without such a value gives no entry of "allow", and is an error in "deny". Internal to node/config.
  *
  * Threads    Any.
  * Limits     TEMPLATES_ENTRIES_MAX and TEMPLATES_BYTES_MAX for all lists together. */
@@ -30,8 +31,9 @@ struct expansion {
     const char *error; /* why the token must be refused; or NULL */
 };
 
-/* Returns the first entry with a stray brace, or with two claims in one token: "{{a}}-{{b}}" could be the same for
- * two people. NULL: there is none. */
+/* Returns the first entry with a stray brace, or with two claims in one token. NULL: there is none. "{{a}}-{{b}}"
+ * would be the same for ("x-y", "z") and ("x", "y-z"). Only "{{a}}_{{b}}" is allowed, because '_' is escaped in its
+ * first claim. */
 const struct permission_entry *templates_find_invalid(const struct permissions *templates);
 
 /* Fills <e>, of which the caller has set <claims>, <used> and <text>. A later call can take <used> as its claims. */

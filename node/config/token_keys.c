@@ -67,7 +67,9 @@ struct bytes token_keys_read_own_token(const struct token_keys *keys, char *room
                : bytes_of("", 0);
 }
 
-/* The configuration cannot choose the URL, so the node's token goes to no other server. Returns NULL, or the error. */
+/* For the option kubernetes, whose value (in keys->file) is the folder of a ServiceAccount. Sets <keys> up to be
+ * fetched from the API server, with the node's own token. The URL comes from the pod's environment, so a
+ * configuration cannot send that token to another server. Returns NULL, or the error. */
 static const char *use_api_server(struct auth_reading *r, struct token_keys *keys)
 {
     const char *host = getenv("KUBERNETES_SERVICE_HOST");
@@ -134,6 +136,7 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
         reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys);
     if (reason != NULL)
         auth_report(r, source->place, "%s: %s", source->key, reason);
+    /* If the previous entry has the same ServiceAccount, use its keys, so that the node fetches them only once. */
     if (keys->token_file != NULL && keys->next != NULL &&
         text_equal(keys->token_file, keys->next->token_file))
         keys = r->auth->token_keys = keys->next;

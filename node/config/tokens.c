@@ -24,7 +24,7 @@ struct token_user {
     struct permissions permissions;
     struct token_issuer *issuer;
     struct person *person;  /* NULL: it has not entered yet */
-    uint32_t subscriptions; /* its part of the person's */
+    uint32_t subscriptions; /* this connection's part of person->usage.subscriptions */
     enum connection_type type;
     uint64_t expires_wall_ns;          /* of the token */
     json_t *pod;                       /* see tokens_pod_of() */
@@ -51,7 +51,8 @@ static bool has_name(const void *item, const void *name)
     return strcmp(((const struct person *)item)->name, name) == 0;
 }
 
-/* A person without connections stays until its rate limit has recovered, or connecting again would reset that. */
+/* Frees people without connections. A person stays until its rate limit has recovered, because reconnecting would
+ * otherwise reset that limit. If a removal resizes the table, the walk starts again. */
 static void sweep_people(struct people *people, uint64_t now_ns)
 {
     uint32_t slots = table_slots(&people->by_name);
@@ -84,7 +85,7 @@ static struct person *add_person(struct token_issuer *issuer, struct bytes name,
     }
     memcpy(person->name, name.data, name.len);
     if (issuer->user.rate_limit != NULL)
-        person->rate_limit = *issuer->user.rate_limit; /* which is never used itself */
+        person->rate_limit = *issuer->user.rate_limit; /* a copy with full buckets */
     return person;
 }
 
@@ -102,6 +103,8 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
     person = table_find(&t->issuer->people.by_name, bytes_hash(name), has_name, user->name);
     if (person == NULL && (person = add_person(t->issuer, name, now_ns)) == NULL)
         return STATUS_OUT_OF_MEMORY;
+    /* Closed connections that only wait to publish an MQTT will do not count against the limit. A connection that
+     * already belongs to this person, and only renews its login, is never refused. */
     if (max >= 0 &&
         atomic_load(&person->usage.connections) >=
             max + takes_over + atomic_load(&person->usage.held) &&
@@ -168,7 +171,9 @@ static void fill_lists(struct token_user *t, const struct expansion *e, const ch
     }
 }
 
-/* An empty list must allow nothing. A leaf node serves many clients, so it has no rules for a person's inboxes. */
+/* For a user from a token, an empty "allow" list must allow nothing. Clients get the stricter rules of
+ * permissions.h. A leaf node does not, because it needs the inboxes of many clients. So its empty list becomes
+ * "deny: >". */
 static void restrict_permissions(struct token_user *t)
 {
     static struct permission_entry everything = {.subject = {">", 1}, .queue = {"", 0}};
@@ -191,7 +196,8 @@ static void set_limits(struct user *user, const struct token_limits *limits)
     user->max_subject = limit_for(user, limits->subject_bytes, PERSON_SUBJECT_BYTES);
 }
 
-/* Clients remove the blanks around the value of a header, also those of Unicode. */
+/* True if sender_header can carry the name unchanged. Client libraries strip the blanks around a header's value,
+ * including those of Unicode. So a person named "admin " would appear to receivers as "admin". */
 static bool fits_header(const char *name)
 {
     struct bytes rest = bytes_of_str(name);
@@ -239,7 +245,9 @@ static struct token_user *new_user(const struct token_login *login, struct expan
     return t;
 }
 
-/* Without a token, <claims> are those that a user has kept. Nobody knows the others. */
+/* Builds a user from the issuer's templates and the <claims>. After a reload there is no token, and <claims> has
+ * only those that the old templates have used. If a new template needs another one, this fails: it cannot know
+ * whether the token had that claim. */
 static struct token_user *issue_user(const struct token_login *login, const json_t *claims,
                                      const char *name, const char **reason)
 {
@@ -291,7 +299,9 @@ bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issu
            text_equal(a->audience, b->audience);
 }
 
-/* Whether <other> cannot fit the token of <user>, whose issuer was the first that fitted. */
+/* True if the entry <other> certainly does not fit the token of <user>, which is no longer available. There are
+ * three ways to know: <other> requires another name, an equal entry was tried at the login and did not fit, or
+ * <other> expects another "iss". */
 static bool is_ruled_out(const struct token_issuer *other, const struct user *user)
 {
     const struct token_issuer *chosen = tokens_issuer_of(user);
@@ -309,8 +319,10 @@ static bool is_ruled_out(const struct token_issuer *other, const struct user *us
            !text_equal(other->issuer, chosen->issuer);
 }
 
-/* Whether a pod may move to <other>, which is not ruled out, because it has got or lost a grant. It has perhaps no
- * library that would log in again. The same keys must apply, and no claim but its name is known. */
+/* True if a reload may move a user from the entry <chosen> to <other> without a new login. For example, the operator
+ * adds an entry with more permissions for one Kubernetes ServiceAccount, or removes it. The pod's client might be
+ * unable to log in again. The move is safe if both entries have the same keys, "iss" and "aud", and <other> requires
+ * at most the name, which is_ruled_out() has compared. */
 static bool may_move(const struct token_issuer *chosen, const struct token_issuer *other)
 {
     const struct required_claim *claim = other->required;

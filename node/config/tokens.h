@@ -20,7 +20,7 @@ struct auth;
 
 struct people {
     struct table by_name;
-    uint32_t swept_count; /* of those that the last sweep has left */
+    uint32_t swept_count; /* the number of people after the last sweep_people() */
 };
 
 /* The limits of one person at this node. -1: none. */
@@ -83,10 +83,13 @@ bool tokens_are_slow(const struct token_issuer *issuer);
  * gets the text of JWT_EXPIRED. */
 const struct user *tokens_log_in(const struct token_login *login, const char **reason);
 
-/* Returns <user>, who is of AUTH_JWT, with the settings that <auth> has for its issuer, and with a reference for the
- * caller. NULL if it has to show its token again: the issuer is gone, needs a claim that was not kept, or now follows
- * another one that the token may fit. With <checks_only_at_login>, it can move between entries that differ only in the
- * name that they require. */
+/* After a reload: returns <user>, who is of AUTH_JWT, with the settings that <auth> has for its issuer, and with a
+ * reference for the caller.
+ *
+ * The token is not kept, so this returns NULL whenever only the token could decide. The client must then log in
+ * again. That happens if the issuer is gone, if a new template needs a claim that was not kept, or if a new entry
+ * before the issuer might fit the token. With <checks_only_at_login>, a user can move between entries that differ
+ * only in the name that they require. */
 const struct user *tokens_renew(const struct auth *auth, const struct user *user);
 
 /* Lets a user of AUTH_JWT share the limits of its person, until it is freed. Call it before the connection takes the

@@ -1,3 +1,10 @@
+/* Reads authorization.tokens. Each entry becomes a struct token_issuer (tokens.h):
+ *
+ *     tokens: [ { issuer: "https://id.example.com", audience: shop, jwks_url: "https://id.example.com/keys",
+ *                 require: { role: customer }, permissions: { subscribe: "user.{{sub}}.>" } } ]
+ *
+ * The order matters: a token belongs to the first entry whose issuer, audience and required claims fit. issuer->user
+ * is the prototype of the users that log in through the entry. token_keys.c reads the options for keys. */
 #include "node/config/auth_read.h"
 #include "node/config/templates.h"
 #include "node/config/token_keys.h"
@@ -132,6 +139,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
     issuer->keys = token_keys_read(r, map);
     if (issuer->issuer == NULL && issuer->keys != NULL)
         issuer->issuer = issuer->keys->issuer;
+    /* The origin tells users with equal names apart: "ali" of one issuer is not "ali" of another. */
     snprintf(origin, sizeof origin, "token%s %s %s",
              text_equal(issuer->name_claim, "sub") ? "" : issuer->name_claim,
              issuer->issuer == NULL ? "" : issuer->issuer,
@@ -150,6 +158,8 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
     *end = issuer;
 }
 
+/* True if the clients of this entry may subscribe to an inbox of their choice: see restrict_permissions() in
+ * tokens.c. */
 static bool offers_any_inbox(const struct token_issuer *issuer)
 {
     const struct permissions *p = issuer->user.permissions;
@@ -158,7 +168,8 @@ static bool offers_any_inbox(const struct token_issuer *issuer)
            (p == NULL || (!p->has_responses && !permissions_list_inboxes(p)));
 }
 
-/* An inbox with a known name is not private in an account whose people may choose any inbox. */
+/* Refuses a permission such as "_INBOX.{{sub}}.>" if another entry lets people in the same account choose any inbox.
+ * An inbox is then protected only by its random name, and anybody could subscribe to "_INBOX.ali.>". */
 static void check_inboxes(struct auth_reading *r, struct token_issuer *issuer)
 {
     const struct permissions *p = issuer->user.permissions;
