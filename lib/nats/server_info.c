@@ -7,6 +7,8 @@
 #include <stddef.h>
 #include <stdlib.h>
 
+/* NUMBER is an int64_t, and ID a uint64_t. URLS is any list of strings, and is left out if it is empty. URLS_OR_NONE
+ * is left out only if its <items> are NULL. PERMISSIONS is a JSON object, which the struct keeps as text. */
 enum field_type { TEXT, NUMBER, ID, FLAG, URLS, URLS_OR_NONE, PERMISSIONS };
 
 struct field {
@@ -159,7 +161,7 @@ size_t server_info_write(const struct server_info *info, char *out, size_t cap)
 
         if (!f->always && is_empty(f, value))
             continue;
-        if (f->parent != parent) /* there is only one, and it comes last */
+        if (f->parent != parent) /* "redis" is the only nested object, and its rows come last */
             json_put_open(&line, parent = f->parent, '{');
         put_value(&line, f, value);
     }

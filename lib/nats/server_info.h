@@ -5,6 +5,9 @@
  * Clients and routes use the same struct with different fields. Empty strings, false flags and empty lists
  * are left out of the line, except for fields that clients always expect; docs/reference/protocol.md lists them.
  *
+ * The members have the names of the JSON fields. To add a field, add a member here and a row to <fields> in
+ * server_info.c.
+ *
  * Ownership  If you fill the struct, it borrows your strings. After server_info_read() it owns
  *            its strings, in one block, until server_info_fini(). It may then be moved by
  *            assignment; a copy borrows from the original.
@@ -26,12 +29,13 @@
 #define SERVER_INFO_NAME_MAX 255
 #define SERVER_INFO_ZONE_MAX 63
 
-/* A lookup daemon receives the answers of micro-services at "_INBOX.<its id>.lookupd.<token>". The inboxes of clients
- * have one token less, so no id lets a daemon read them. */
+/* A lookup daemon receives the answers of micro-services at "_INBOX.<its id>.lookupd.<token>". The inboxes of
+ * clients have one token less. So a false daemon cannot read a client's replies by choosing that client's inbox as
+ * its id. */
 #define SERVER_INFO_LOOKUPD_INBOX "lookupd."
 
 /* On this subject, a node tells a lookup daemon about the client that runs a micro-service. The daemon does not
- * subscribe to it, so no client can do that. */
+ * subscribe to the subject, so a forged message from a client is never forwarded to it. */
 #define SERVER_INFO_CLIENT_SUBJECT "$SYS.LOOKUPD.CLIENT"
 #define SERVER_INFO_CLIENT_NAME_MAX 128 /* bytes */
 
@@ -75,8 +79,8 @@ struct server_info {
     struct server_urls connect_urls;
     struct server_urls ws_connect_urls; /* routes */
     bool ldm;                           /* lame duck: the server is about to shut down */
-    int64_t
-        expires_in_ms; /* natter only, to clients with heartbeats: the rest of their login; 0: no end */
+    /* natter only, to clients with heartbeats: the time until their login expires; 0: it never does */
+    int64_t expires_in_ms;
 
     /* clients: only in the INFO after their first PONG */
     bool connect_info;
@@ -92,28 +96,30 @@ struct server_info {
     /* routes: fields of newer nats-servers and of natter */
     bool lnoc;  /* knows which cluster of leaf nodes a message comes from: LMSG, LS+ */
     bool lnocu; /* the same for the end of interest: LS- */
-    const char *route_account;  /* the connection serves only this account */
-    int64_t route_pool_size;    /* number of connections the server would open to a peer */
-    int64_t route_pool_idx;     /* index of this connection among them */
-    const char *export;         /* JSON object; see SERVER_INFO_EXPORT_NOTHING */
-    const char *gateway_url;    /* from a nats-server that has gateways */
-    const char *domain;         /* of JetStream, from a hub that is a nats-server */
-    const char *import;         /* leaf nodes: JSON object like <export> */
-    int64_t natter_proto;       /* natter only: NATTER_PROTOCOL */
-    int64_t loop_secret;        /* natter only: the key for its ring and hub subjects */
+    const char *route_account; /* the connection serves only this account */
+    int64_t route_pool_size;   /* number of connections the server would open to a peer */
+    int64_t route_pool_idx;    /* index of this connection among them */
+    const char *export;        /* JSON object; see SERVER_INFO_EXPORT_NOTHING */
+    const char *gateway_url;   /* from a nats-server that has gateways */
+    const char *domain;        /* of JetStream, from a hub that is a nats-server */
+    const char *import;        /* leaf nodes: JSON object like <export> */
+    int64_t natter_proto;      /* natter only: NATTER_PROTOCOL */
+    /* natter only: the key from which the node derives the subjects that detect loops among leaf nodes */
+    int64_t loop_secret;
     const char *zone;           /* natter only: the node's zone */
     const char *system_account; /* natter only, to lookup daemons; NULL: "$SYS" */
     bool lookupd;               /* natter only: it is a lookup daemon, which receives no messages */
     bool unready;         /* natter only: the node takes no clients yet, even if it names URLs */
     bool stopping;        /* natter only: the node is about to close its routes and end */
     bool drained;         /* natter only, to lookup daemons: an operator has drained the node */
-    int64_t ready_nodes;  /* natter only: see admission_count_ready(); 0: unknown */
+    int64_t ready_nodes;  /* natter only: the ready nodes that it knows, with itself; 0: unknown */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool ws_http;         /* natter only: <ws_connect_urls> also serve HTTP */
     bool wants_keys;      /* natter only: the node lacks keys for tokens */
-    bool client_ids;      /* natter only: the node has clients with ids */
-    bool lanes;           /* natter only: the node has several shards */
-    bool value_versions;  /* natter only: the server is built with last values */
+    bool client_ids;      /* natter only: it has clients with unique ids, as in MQTT */
+    /* natter only: the node has several shards, so it can use further connections beside a route */
+    bool lanes;
+    bool value_versions; /* natter only: the server is built with last values */
     /* natter only: subjects that the node accepts messages to, as in cluster.permissions.import. Only the first word of
      * each counts. Without any: all subjects. */
     struct server_urls import_allow;
@@ -136,7 +142,8 @@ struct server_info {
 size_t server_info_write(const struct server_info *info, char *out, size_t cap);
 
 /* Reads the JSON of an INFO line. Missing and null fields stay empty; unknown fields are ignored.
- * With another <natter_proto>, so are the fields that ask for lines of natter.
+ * If the sender has another version of natter's protocol, the fields that enable natter's extensions are cleared, such
+ * as <lanes>. This server then sends no operation that the other one might not understand.
  *   STATUS_BAD_ARGUMENTS  not a JSON object, or a field of the wrong type
  *   STATUS_NAME_TOO_LONG  a name or the zone is too long
  *   STATUS_OUT_OF_MEMORY

@@ -17,7 +17,11 @@ enum status_fate {
     CLOSES_SLOW      /* the same, because the peer reads too slowly */
 };
 
-/* X(status, -ERR text or NULL if the peer receives none, fate, reason shown for the closed connection) */
+/* X(status, -ERR text or NULL if the peer receives none, fate, reason shown for the closed connection)
+ *
+ * A remark such as "text names the account" means that the caller composes the -ERR itself. STATUS_NOT_JUDGED means
+ * that the node could not check a login, for example because keys were missing. It has no -ERR, so that the client
+ * tries again, and does not take its credentials for wrong. */
 #define STATUS_TABLE(X)                                                                            \
     X(STATUS_OK, NULL, STAYS_OPEN, "")                                                             \
     X(STATUS_MORE, NULL, STAYS_OPEN, "") /* the parser needs more bytes; not an error */           \
@@ -109,9 +113,9 @@ enum status_fate status_fate(enum status st);
 const char *status_reason(enum status st); /* why the connection closed, for monitoring */
 const char *status_name(enum status st);   /* for logs: "BAD_SUBJECT" */
 
-/* Whether a server that shows this <reason> has cut off a working client. Failed logins and handshakes do not count:
- * anybody can cause them. Neither does invalid input, unless the client <has_connected>: its CONNECT has named its
- * language. */
+/* Whether <reason> means that the server has closed a working client against its will, as with a slow consumer.
+ * Failed logins and handshakes do not count, because any port scanner can cause them. Invalid input counts only if
+ * the client <has_connected>, which means that it has sent a CONNECT with "lang". */
 bool status_reason_is_cut_off(const char *reason, bool has_connected);
 
 static inline bool status_discards_output(enum status st)

@@ -27,24 +27,24 @@ struct options {
     int64_t drain_timeout_ns;        /* 0: SIGTERM stops the daemon at once */
 
     /* nodes */
-    char *cluster_name;              /* empty: any cluster */
-    char *system_account;            /* of the nodes */
-    bool trust_account_names;        /* they may select accounts */
-    char *cluster_user;              /* the user that nodes log in as; empty: no login */
-    char *cluster_password;          /* one on each line: all are accepted */
-    char *cluster_password_file;     /* contains them; empty: none */
+    char *cluster_name;       /* empty: any cluster */
+    char *system_account;     /* of the nodes */
+    bool trust_account_names; /* operator mode: requests may name an account instead of its key */
+    char *cluster_user;       /* the user that nodes log in as; empty: no login */
+    char *cluster_password;   /* one on each line: all are accepted */
+    char *cluster_password_file;     /* the file with these passwords; empty: none */
     int64_t auth_timeout_ns;         /* for a node to log in */
     struct tls_settings cluster_tls; /* of the port for nodes */
     bool cluster_allow_non_tls;      /* with <cluster_tls>: nodes may also connect without TLS */
     int64_t ping_interval_ns;
-    int64_t ping_max; /* unanswered PINGs before a node is closed */
-    int64_t tombstone_for_ns;
+    int64_t ping_max;         /* unanswered PINGs before a node is closed */
+    int64_t tombstone_for_ns; /* how long a node that has left is still shown */
     int64_t max_nodes;
     int64_t max_subjects;           /* per node */
     int64_t max_memory_bytes;       /* 0: 3/4 of the cgroup's limit, or none */
     const struct conf_value *zones; /* the zone of each network */
 
-    /* gate for clients */
+    /* the gate: the ports that redirect each client to a node */
     char *gate_host;
     int64_t gate_port; /* 0: closed; -1: any free port */
     int64_t gate_timeout_ns;
@@ -52,7 +52,7 @@ struct options {
     char *gate_advertise; /* empty: none */
     int64_t gate_advertise_after_ns;
     int64_t gate_balance_after_ns;
-    bool gate_balance;
+    bool gate_balance; /* ask nodes with too many clients to close some */
     char *websocket_host;
     int64_t websocket_port; /* 0: closed; -1: any free port */
     bool websocket_no_tls;
@@ -65,7 +65,7 @@ struct options {
     int64_t http_port; /* 0: closed; -1: any free port */
     bool http_no_tls;
     const struct conf_value *http_users; /* the block; NULL: none */
-    struct users *users;                 /* built from it */
+    struct users *users;                 /* built from <http_users> */
     bool http_public_reads;
     bool http_public_discovery;
     char *http_trusted_proxies; /* networks, separated by spaces */

@@ -40,7 +40,8 @@ static void write_gate_url(const char *advertise, int64_t port, char out[REGISTR
         address_to_url(address.host, (unsigned)address.port, out);
 }
 
-/* The rest of the memory is for connections, answers and events. */
+/* Returns the memory that the registry may use for subjects: two thirds of max_memory, or 0 for no limit. The rest
+ * is for connections, answers and events. */
 static uint64_t subject_memory_bytes(const struct options *options)
 {
     uint64_t limit = cgroup_memory_limit_bytes(&system_folders_usual);
@@ -88,7 +89,8 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
     return true;
 }
 
-#define UNFINISHED_BYTES ((size_t)128 << 20) /* without a limit of memory */
+/* The memory for connections that have not finished their handshake, if the daemon has no memory limit. */
+#define UNFINISHED_BYTES ((size_t)128 << 20)
 
 /* Applies the options that say who may connect, and how much memory they get before a login. */
 static void apply_port_options(struct server *server)
@@ -112,8 +114,9 @@ static struct dns_options dns_options_of(const struct options *options)
                                     (uint32_t)((uint64_t)options->dns_ttl_ns / CLOCK_NS_A_SECOND)};
 }
 
-/* Whether the configuration says that nodes have TLS for clients. Clients of an encrypted gate need that. Without
- * verify, ca_file has no other use than to check nodes. */
+/* Whether the web page's relay must expect TLS at the nodes' client ports. No option says so, but two imply it. An
+ * encrypted gate does, because its clients use TLS at the nodes, too. So does a ca_file without verify, because its
+ * only use is then to check the certificates of nodes. */
 static bool nodes_use_tls(const struct options *options)
 {
     const struct tls_settings *tls = &options->tls;
@@ -232,6 +235,7 @@ static void on_due(struct ev_loop *loop, ev_timer *timer, int events)
     balance_tick(&server->registry, &server->balance_due_ns);
 }
 
+/* Runs at the end of each turn of the loop. Updates the state of DNS, and sets the timer to the next deadline. */
 static void on_loop_sleep(struct ev_loop *loop, ev_prepare *watcher, int events)
 {
     struct server *server = watcher->data;
@@ -242,6 +246,8 @@ static void on_loop_sleep(struct ev_loop *loop, ev_prepare *watcher, int events)
     double seconds = due_ns <= now_ns ? 0 : (double)(due_ns - now_ns) / 1e9;
 
     (void)events;
+    /* A new daemon refuses DNS queries until it knows the services, or has waited long enough for late nodes.
+     * Resolvers then ask another daemon at once. */
     if (directory->is_known || now_ns >= server->registry.started_ns + INSTANCES_LATE_NODES_NS)
         dns_port_serve(server->dns);
     server->process.lacks_dns_answers =

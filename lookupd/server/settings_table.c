@@ -35,6 +35,15 @@ static const char *const sections[SECTION_COUNT] = {
     [SECTION_LOG] = "Logging",
 };
 
+/* Each row is a struct option (lib/settings/program.h). Its first columns have no designators:
+ *
+ *     {name in the file, aliases, flags, the flag's argument in --help, section, type, FIELD(in struct options), ...}
+ *
+ * Aliases and flags are separated by spaces: "p port" means -p and --port. An option without <is_reloadable> needs a
+ * restart. Macros such as TLS_OPTIONS() add several rows (lib/settings/shared_options.h).
+ *
+ * After it has read the values, lib/settings calls imply(), check() and derive() below, in this order. They report
+ * an error with reading_report(reading, true, ...), and a warning with false. */
 static const struct option options_table[] = {
     /* server */
     {"listen", NULL, NULL, NULL, SECTION_SERVER, OPTION_LISTEN, 0, .default_label = "0.0.0.0:4160",
@@ -297,7 +306,8 @@ static void check_dns(struct reading *reading, const struct options *options)
     }
 }
 
-/* Nodes always have a certificate, since they also accept connections. So we can require it. */
+/* cluster.tls implies verify. A node with TLS always has a certificate, because it also accepts routes. So the
+ * daemon can demand one. */
 static void imply(struct options *options)
 {
     options->cluster_tls.verify |= tls_is_configured(&options->cluster_tls);
@@ -336,6 +346,7 @@ static void complain_of_user(void *arg, struct conf_place place, const char *tex
     reading_report(arg, true, place, "%s", text);
 }
 
+/* Builds the users of the HTTP API from http.users. release() frees them. */
 static void derive(struct reading *reading, struct options *options)
 {
     const struct users_listener listener = {.complain = complain_of_user, .arg = reading};

@@ -5,7 +5,7 @@
  * A claim is a text, an integer, or a list of these. It never becomes more than a part of one token of a subject.
  * Otherwise a person named ">" would get the subjects of everybody. So all ASCII characters but letters, digits, '-',
  * '@' and '_' are written as ~XX. So is '_' at the start of a subject, and in the first claim of "{{a}}_{{b}}". A claim
- * without such a value gives no entry of "allow", and is an error in "deny". Internal to node/config.
+ * that is missing or empty gives no entry of "allow", and is an error in "deny". Internal to node/config.
  *
  * Threads    Any.
  * Limits     TEMPLATES_ENTRIES_MAX and TEMPLATES_BYTES_MAX for all lists together. */
