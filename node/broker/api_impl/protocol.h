@@ -1,8 +1,8 @@
 /* protocol: begins the clients of all ports. protocol.c also implements api/protocol.h.
  *
  * Threads    The new client's shard. */
-#ifndef NATTER_NODE_BROKER_HOST_PROTOCOL_H
-#define NATTER_NODE_BROKER_HOST_PROTOCOL_H
+#ifndef NATTER_NODE_BROKER_API_IMPL_PROTOCOL_H
+#define NATTER_NODE_BROKER_API_IMPL_PROTOCOL_H
 
 #include "node/broker/shard/peer.h"
 
