@@ -254,14 +254,16 @@ static struct sequence *find_next(const struct store *store, struct queued_messa
 /* Ends the lock. The note has the horizon, and the points of what was released before. */
 static void rewind_readers(struct store *store, struct shard *home)
 {
-    struct vector_item items[SEQUENCES_MAX];
-    struct note note = {
-        .kind = NOTE_REWIND, .id = ++store->released, .cid = store->sequences.horizon_ns};
+    const struct sequences *sequences = &store->sequences;
+    struct note note = {.kind = NOTE_REWIND, .id = ++store->released};
+    struct rewind from;
+    size_t len = offsetof(struct rewind, items) + sequences->count * sizeof *from.items;
 
-    for (uint32_t i = 0; i < store->sequences.count; i++)
-        items[i] = (struct vector_item){store->sequences.items[i].released_ns,
-                                        store->sequences.items[i].id};
-    note.message.payload = bytes_of((const char *)items, store->sequences.count * sizeof *items);
+    from.horizon_ns = sequences->horizon_ns;
+    for (uint32_t i = 0; i < sequences->count; i++)
+        from.items[i] =
+            (struct vector_item){sequences->items[i].released_ns, sequences->items[i].id};
+    note.message.payload = bytes_of((const char *)&from, len);
     dispatch_release_all(store);
     store_write_end(store, home);
     store_send_notes(store, home, shard_view(home).used_shards, note);

@@ -19,6 +19,13 @@
 #define DISPATCH_REFRESH_TURNS 30
 #define DISPATCH_CONNECTION_TURNS 5 /* a divisor of that */
 
+/* The payload of NOTE_REWIND: the version vector of all that was released before. Only the used items are sent. */
+struct rewind {
+    uint64_t horizon_ns;
+    struct vector_item items[SEQUENCES_MAX];
+};
+
+/* The name of each enum value_end, as notices and HOLD lines have it. */
 extern const char *const value_end_names[];
 
 void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why);

@@ -810,14 +810,17 @@ bool reader_takes(struct client *client, const struct subscription *sub,
 /* Gives a reader of one store the position from before a rewind. */
 static void take_position(struct cursor *c, const struct note *note)
 {
-    struct bytes items = note->message.payload;
+    struct bytes items = bytes_after(note->message.payload, offsetof(struct rewind, items));
 
     c->checked = 0;
-    c->position = (struct version_vector){.default_ns = note->cid, .items = malloc(items.len)};
+    c->position = (struct version_vector){.items = malloc(items.len)};
     if (c->position.items == NULL) {
         client_close(c->reader->owner->client, STATUS_OUT_OF_MEMORY);
         return;
     }
+    /* The payload may not be aligned, so its fields are copied as bytes. */
+    memcpy(&c->position.default_ns,
+           note->message.payload.data + offsetof(struct rewind, horizon_ns), sizeof(uint64_t));
     memcpy(c->position.items, items.data, items.len);
     c->position.count = (uint32_t)(items.len / sizeof(struct vector_item));
 }
