@@ -315,7 +315,7 @@ bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, 
     struct subscription_view view = subscription_view(sub);
     struct reader *reader = add_reader(view.client, sub, last_id, view.sid);
 
-    if (reader == NULL || (last != NEVER && !set_range(reader, last, NULL)) ||
+    if (reader == NULL || (last != UINT64_MAX && !set_range(reader, last, NULL)) ||
         !replay_begin(sub, false))
         return false;
     reader_announce_values(reader);
@@ -583,7 +583,7 @@ static bool find_beginning(struct portion *p)
     struct window *w = window_of(c);
     const struct entry *e;
 
-    if (w == NULL || w->missing == NEVER)
+    if (w == NULL || w->missing == UINT64_MAX)
         return true;
     scan_begin(&p->scan, w->first, SCAN_BACKWARD);
     for (; (e = scan_next(&p->scan)) != NULL; w->first = entry_key_of(e)) {
@@ -601,7 +601,7 @@ static bool find_beginning(struct portion *p)
     if (e != NULL)
         advance(p, (struct entry_key){w->first.time_ns, w->first.sequence_id - 1, 0});
     c->checked = c->store->change;
-    w->missing = NEVER;
+    w->missing = UINT64_MAX;
     return true;
 }
 

@@ -81,7 +81,7 @@ static bool add_replay(const struct replay *model)
     }
     *r = *model;
     account_ref(r->store->account);
-    QUEUE_ADD(sc, r);
+    QUEUE_ADD(&sc->replay_queue, r);
     if (r->request != NULL)
         sc->request_count++;
     sc->replay_bytes += (uint32_t)bytes_of_replay(r);
@@ -107,7 +107,7 @@ static bool add_request(struct replay model, struct bytes pattern, struct bytes 
 
 static void remove_replay(struct store_client *sc, struct replay *r)
 {
-    QUEUE_REMOVE(sc, r);
+    QUEUE_REMOVE(&sc->replay_queue, r);
     table_remove(&sc->replays, hash_of(r->sub), r);
     if (r->request != NULL)
         sc->request_count--;
@@ -120,7 +120,8 @@ static void remove_replay(struct store_client *sc, struct replay *r)
 
 static struct replay *find_replay(const struct store_client *sc, const struct subscription *sub)
 {
-    return sub == NULL ? sc->oldest : table_find(&sc->replays, hash_of(sub), is_replay_to, sub);
+    return sub == NULL ? sc->replay_queue.oldest
+                       : table_find(&sc->replays, hash_of(sub), is_replay_to, sub);
 }
 
 bool replay_is_running(const struct store_client *sc, const struct subscription *sub)
@@ -358,7 +359,8 @@ void replay_refill(struct store_client *sc)
     struct shard *shard = client_view(sc->client).shard;
     struct portion portion = {.owner = sc, .now_ns = shard_view(shard).now_ns};
 
-    for (struct replay *r; (r = portion.replay = sc->oldest) != NULL && count_visit(&portion);
+    for (struct replay *r;
+         (r = portion.replay = sc->replay_queue.oldest) != NULL && count_visit(&portion);
          portion.visits += VISITS_A_REPLAY) {
         /* A reload may end an import. */
         bool is_done = !client_find_interest(sc->client, r->sub, is_interest_of_replay, &portion);
@@ -372,8 +374,8 @@ void replay_refill(struct store_client *sc)
         if (is_done) {
             remove_replay(sc, r);
         } else {
-            QUEUE_REMOVE(sc, r);
-            QUEUE_ADD(sc, r);
+            QUEUE_REMOVE(&sc->replay_queue, r);
+            QUEUE_ADD(&sc->replay_queue, r);
         }
     }
     shard_count_work(shard, min_of(portion.visits, VISITS_MAX));

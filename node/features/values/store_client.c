@@ -108,17 +108,17 @@ uint64_t store_client_refill(struct client *client)
     struct store_client *sc = store_client_of(client);
     uint64_t wait_ns = NEVER;
 
-    if (sc->oldest != NULL || sc->reader_queue.oldest != NULL) {
+    if (sc->replay_queue.oldest != NULL || sc->reader_queue.oldest != NULL) {
         struct client_view view = client_view(client);
         struct account *payer = shard_set_payer(view.shard, view.account);
 
         reader_announce_values(sc->reader);
         replay_refill(sc);
         wait_ns = readers_refill(sc);
-        wait_ns = sc->oldest != NULL ? 0 : wait_ns;
+        wait_ns = sc->replay_queue.oldest != NULL ? 0 : wait_ns;
         shard_set_payer(view.shard, payer);
     }
-    if (sc->reader == NULL && table_count(&sc->readers) == 0 && sc->oldest == NULL &&
+    if (sc->reader == NULL && table_count(&sc->readers) == 0 && sc->replay_queue.oldest == NULL &&
         sc->publishers == NULL)
         store_client_free(client);
     return wait_ns;

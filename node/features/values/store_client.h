@@ -23,8 +23,10 @@ struct store_client {
     struct publisher *publishers;
 
     /* replay.c */
-    struct replay *oldest; /* in the order of their turns */
-    struct replay *newest;
+    struct {
+        struct replay *oldest;
+        struct replay *newest;
+    } replay_queue;       /* in the order in which they are served */
     struct table replays; /* by subscription */
     uint32_t replay_bytes;
     uint16_t request_count;

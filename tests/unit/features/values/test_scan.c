@@ -56,7 +56,7 @@ static struct bytes heard_to_the_end(struct client *c)
     const char *text = heard(c);
 
     while (store_client_of(c) != NULL && (store_client_of(c)->reader_queue.oldest != NULL ||
-                                          store_client_of(c)->oldest != NULL)) {
+                                          store_client_of(c)->replay_queue.oldest != NULL)) {
         pass(1e-6);
         text = text_of("%s%s", text, heard(c));
     }
