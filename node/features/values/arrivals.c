@@ -235,11 +235,12 @@ bool arrivals_hold(struct client *client, enum hold_request request, struct byte
         return false;
     store_write(store, view.shard);
     s = subject_find(store, subject);
-    if (request != HOLD_END)
+    if (request != HOLD_END) {
         is_done =
             can_stay(store, s, request, body) && presence_hold(store, &pub->holder, HOLDS_UP, s);
-    else if (s != NULL)
+    } else if (s != NULL) {
         presence_release(store, pub->holder, s, VALUE_CLIENT_GONE);
+    }
     store_write_end(store, view.shard);
     return is_done;
 }
