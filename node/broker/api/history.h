@@ -1,13 +1,19 @@
-/* history: lets the client of a protocol catch up with kept messages, and wait until its own messages are stored.
+/* history: lets the client of a protocol catch up with kept messages, hold presence values, and wait until its own
+ * messages are stored.
+ *
+ * *Kept messages* are the history of a subject whose rule has `keep`. A *reader* is a client that gets each of them
+ * once, or NOTICE_GAP if it may have missed some. A protocol makes its client a reader with these calls, and gets
+ * the notices through its notify():
  *
  *     client_resume_after(), client_subscribe()..., client_catch_up()
  *         -->  [NOTICE_RESET, last values], [NOTICE_GAP], kept messages, NOTICE_LIVE
  *
- * Its kept messages have an id (format.h), which covers all its subscriptions. The protocol needs notify().
+ * Each kept message comes with an event id (format.h), which says how far the client has read in all its
+ * subscriptions. With that id, the client can resume at any node.
  *
- * A NATS client subscribes to CATCH_UP_SUBJECT, or to CATCH_UP_PREFIX and an id. It receives ids as reply subjects of
- * the second form. docs/reference/protocol.md describes that. With READ_PREFIX, one subscription is a reader by
- * itself, and has its own ids.
+ * A NATS client subscribes to CATCH_UP_SUBJECT, or to CATCH_UP_PREFIX and an id. It receives ids as reply subjects
+ * of the second form. With READ_PREFIX, one subscription is a reader by itself, and has its own ids.
+ * docs/reference/protocol.md describes both.
  *
  * Threads    The client's shard. */
 #ifndef NATTER_NODE_BROKER_API_HISTORY_H
@@ -27,14 +33,16 @@ static inline bool catch_up_is_subject(struct bytes subject)
            bytes_equal_str(subject, CATCH_UP_SUBJECT);
 }
 
-/* <id> is the last one that the client has had, or empty. An invalid one causes NOTICE_GAP. Closes the client if memory
- * runs out. */
+/* Makes the client a reader. <id> is the last event id that it has received, or empty. An invalid id causes
+ * NOTICE_GAP. Closes the client if memory runs out. */
 void client_resume_after(struct client *client, struct bytes id);
 
-/* Call it next. Of the kept messages so far, the client gets only the <last> of each account;
- * UINT64_MAX: all. Unless <until> is NULL, it wants nothing live: it gets each last value, and the kept messages that
- * this id covers. Any other text stands for the present. The protocol must then close it at NOTICE_LIVE. Closes the
- * client if memory runs out. */
+/* Optional, directly after client_resume_after(). Of the messages that are kept so far, the client gets only the
+ * <last> ones of each account; UINT64_MAX means all.
+ *
+ * Unless <until> is NULL, the client wants a snapshot without live messages: each last value, and the kept messages
+ * up to the event id <until>. A text that is no id stands for the present. The protocol must close such a client at
+ * NOTICE_LIVE. Closes the client if memory runs out. */
 void client_limit_history(struct client *client, uint64_t last, const char *until);
 
 enum hold_request {
@@ -48,21 +56,22 @@ enum hold_request {
 bool client_hold_value(struct client *client, enum hold_request request, struct bytes subject,
                        struct bytes body);
 
-/* Its subscriptions are complete. NOTICE_LIVE follows their confirmation and their stored messages, also if no subject
- * has a history. */
+/* Call it when the reader has made all its subscriptions. NOTICE_LIVE follows their confirmation and their stored
+ * messages, even if no subject has a history. */
 void client_catch_up(struct client *client);
 
 /* Whether somebody else has changed the value of <subject> after this time, on the clock of timers. */
 bool client_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns);
 
-/* Says that the client's next messages describe this earlier time. They replace no value that has overtaken them in
- * this sense. Call it again with 0 before input() or end() returns. Each call delivers the messages so far. */
+/* Says that the client's next messages describe this earlier time, as an MQTT will describes the end of a
+ * connection. They replace no value for which client_is_overtaken() is true. Call it again with 0 before input() or
+ * end() returns. Each call first delivers the messages that were published so far. */
 void client_backdate(struct client *client, uint64_t time_ns);
 
 /* The next two concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all in
  * a protocol with <is_http>. See client_confirm_messages(). */
 
-/* Returns the name of a limit that has kept one of them out of the store, or NULL. */
+/* Returns the name of a limit that has kept one of these messages out of the store, or NULL. */
 const char *client_take_refusal(struct client *client);
 
 enum confirmation {
@@ -71,8 +80,8 @@ enum confirmation {
     CONFIRMATION_ALONE    /* no other node has them, because all are late or lost */
 };
 
-/* Asks whether those that were stored would survive this node. Unless that is pending or <id> is NULL, it appends an id
- * that covers the kept ones to <id>, if there are any. */
+/* Asks whether other nodes have the stored messages, so that they would survive this node. If the result is final,
+ * <id> is not NULL and some of the messages are kept, it appends an event id that covers them to <id>. */
 enum confirmation client_await_stored(struct client *client, struct buffer *id);
 
 #endif

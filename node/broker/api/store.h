@@ -1,14 +1,16 @@
-/* store: how one feature keeps messages, and gives them to later subscribers and to other servers.
+/* store: the interface between the broker and the one feature that stores messages, node/features/values. The README
+ * of that folder defines the terms. The broker calls struct store_callbacks, and the feature calls the functions
+ * below it.
  *
  *     a batch enters the node --> put() --> subscribers, other shards (check()), links (with its stamp)
  *     a client subscribes     --> subscribed(), refill() --> subscription_send_stored()
  *     LVSYNC, LVAL            --> on_line(), on_entry()
  *
- * Only messages to the patterns of account_set_stored() reach the feature, so others pay nothing. It gets no requests
- * and no answers: see delivery/storable.h.
+ * Only messages to the patterns of account_set_stored() reach the feature, so others pay nothing. It gets no
+ * requests and no answers: see delivery/storable.h.
  *
- * Threads    That of the shard or client that is passed. Links belong to the home shard. Functions that are "safe" take
- *            no lock and close nobody, so the feature may call them under a lock of its own. */
+ * Threads    That of the shard or client that is passed. Links belong to the home shard. Functions that are "safe"
+ *            take no lock and close nobody, so the feature may call them under a lock of its own. */
 #ifndef NATTER_NODE_BROKER_API_STORE_H
 #define NATTER_NODE_BROKER_API_STORE_H
 
@@ -30,14 +32,15 @@ static inline bool interest_is_for_retained(struct bytes pattern)
     return bytes_equal(pattern, bytes_of(INTEREST_RETAINED, sizeof INTEREST_RETAINED - 1));
 }
 
-/* The broker carries a stamp with its batch, to other shards and servers. A leaf connection carries only the version:
+/* Identifies and orders a stored message. The node where the message enters the cluster sets it. The broker carries
+ * the stamp of a batch's first message to other shards and servers. A leaf connection carries only the version:
  *
- *     LVER count version [run previous time person] */
+ *     LVER count version [sequence previous time person] */
 struct stamp {
-    uint64_t version_ns; /* 0: the batch has no stamp */
-    uint64_t time_ns;
-    uint64_t previous_ns; /* the time of the message before it in its run */
-    uint32_t sequence_id; /* 0: there is only a version */
+    uint64_t version_ns;  /* the highest version is the last value; 0: there is no stamp */
+    uint64_t time_ns;     /* serves as the message's sequence number */
+    uint64_t previous_ns; /* the time of the message before it in its sequence */
+    uint32_t sequence_id; /* names the publishing node; 0: there is only a version */
     uint64_t person;      /* a digest of the publisher, if that is a person; otherwise 0 */
 };
 
@@ -75,10 +78,11 @@ struct arrival {
     bool has_lost;       /* another value stays, so subscribers need repeat() */
 };
 
+/* How a batch from another shard relates to the stored value of its subject. */
 enum freshness {
     FRESHNESS_CURRENT,
     FRESHNESS_OLD,  /* a later change is on its way to this shard */
-    FRESHNESS_LOST, /* none is, so subscribers need repeat() */
+    FRESHNESS_LOST, /* the batch is outdated and nothing follows, so subscribers need repeat() */
     FRESHNESS_ENDED /* the same: the value has ended, and its notice may have come first */
 };
 
@@ -101,14 +105,14 @@ enum link_event {
     LINK_OPENED,
     LINK_CLOSED,          /* it may come within any function that sends */
     LINK_HAS_ROOM,        /* see link_wait_for_room() */
-    LINK_HAS_PERMISSIONS, /* other ones than before */
+    LINK_HAS_PERMISSIONS, /* its permissions have changed */
     LINK_WAS_LIMITED /* a rate limit has dropped a message with a stamp from a leaf connection */
 };
 
 /* None may be NULL. */
 struct store_callbacks {
-    /* The account has new <options>. <retains>: it may have retained messages. The thread of the home shard, which may
-     * not exist yet. False when out of memory. */
+    /* Applies the account's new <options>. <retains>: it may have retained messages. Runs on the thread of the home
+     * shard, perhaps before that shard exists. False when out of memory. */
     bool (*configure)(void *state, struct store_settings *settings, struct account *account,
                       const struct auth_account *options, bool retains);
     /* Whether a message to <pattern> may be stored without the retain flag. Any shard. */
@@ -120,12 +124,15 @@ struct store_callbacks {
 
     /* --- messages. The first two run within a delivery; the others after it, and may publish --- */
 
+    /* Stamps and stores a batch, and sets the results in <arrival>. */
     void (*put)(struct shard *shard, struct arrival *arrival);
     /* Another shard has sent the messages of the change <number>, and this one is about to deliver them. */
     enum freshness (*check)(struct shard *shard, struct account *account, struct bytes subject,
                             uint64_t number);
+    /* Sends the stored value to this shard's subscribers, which have just received an outdated message. */
     void (*repeat)(struct shard *shard, struct account *account, struct bytes subject);
-    /* The home shard has seen a kept batch, wherever that has entered. */
+    /* Sends waiting kept messages to readers. The home shard calls it after each kept batch, wherever that has
+     * entered. */
     void (*flush)(struct shard *home, struct account *account);
 
     /* --- clients. False means a lack of memory in the first five --- */
@@ -156,7 +163,7 @@ struct store_callbacks {
     /* Sends stored messages while client_has_room(). Returns the nanoseconds after which it wants to go on, or
      * UINT64_MAX. The broker also calls it after each write. */
     uint64_t (*refill)(struct client *client);
-    /* <sub> is NULL if the client closes. */
+    /* <sub> ends, and must get no more stored messages. It is NULL if the client closes. */
     void (*forget)(struct client *client, const struct subscription *sub);
     void (*moved)(struct client *client); /* perhaps to another shard */
     size_t (*client_bytes)(const struct client *client);
@@ -209,11 +216,12 @@ void delivery_publish_stored(struct shard *shard, struct account *account, unsig
 
 /* --- clients ---------------------------------------------------------------------------------- */
 
-/* A plain subscription, as its own account sees it, or one from which it imports. */
+/* The interest of a plain subscription in one account. A subscription has one in its own account, and one for each
+ * stream import that it matches. For example, "shop.orders.*" in WEB may also be the interest "orders.*" in SHOP. */
 struct sub_interest {
     struct subscription *sub;
     struct account *account;
-    struct bytes pattern;
+    struct bytes pattern;                 /* as <account> names it */
     const struct stream_import *imported; /* NULL: the client's own account */
     bool takes_retained;
 };
@@ -223,7 +231,7 @@ struct sub_interest {
 bool client_find_interest(struct client *client, struct subscription *sub,
                           bool (*visit)(const struct sub_interest *interest, void *arg), void *arg);
 
-/* Tells the interests of one subscription apart, also after a reload. Safe. */
+/* Returns a number that tells the interests of one subscription apart, and survives a reload. Safe. */
 uint64_t sub_interest_id(const struct sub_interest *interest);
 
 /* Returns <subject> as the client knows it, perhaps in <out>. It is empty if permissions or the client's filter reject
@@ -231,8 +239,9 @@ uint64_t sub_interest_id(const struct sub_interest *interest);
 struct bytes sub_interest_subject(const struct sub_interest *interest, struct bytes subject,
                                   char out[TRANSFORM_RESULT_MAX], uint64_t *visits);
 
-/* Lets the live messages of <sub> wait until as many releases. It never gets those of the changes up to <number>, which
- * may be on their way from another shard. False when out of memory. */
+/* Queues the live messages of <sub> until each pause has had its subscription_resume(). The subscription never gets
+ * the messages up to <number> (see struct arrival), which may still be on their way from another shard. False when
+ * out of memory. */
 bool subscription_pause(struct subscription *sub, uint64_t number);
 void subscription_resume(struct subscription *sub);
 
@@ -246,7 +255,8 @@ void subscription_send_stored(struct subscription *sub, struct outgoing message,
  * <sub> had its maximum before. */
 bool subscription_deliver(struct subscription *sub, const struct outgoing *message);
 
-/* These two need a reader. The first lets refill() run in the next turn. <id> may be empty. */
+/* Both are only for a client with a reader. The first lets refill() run in the next turn. The second sends a notice,
+ * with an event id unless <id> is empty. */
 void client_ask_for_refill(struct client *client);
 void client_notify(struct client *client, struct bytes sid, enum notice notice, struct bytes id);
 
@@ -279,8 +289,10 @@ void link_close(struct link *link, enum status why);
  * every other turn. */
 bool link_wait_for_room(struct link *link);
 
-/* Whether a message to <subject> could go out (safe), or come in under that name. */
+/* Whether permissions let a message to <subject> go out on the link. Safe. */
 bool link_may_send(struct link *link, const struct account *account, struct bytes subject);
+
+/* Whether permissions let a message to <subject> come in from the link, and no mapping would rename it. */
 bool link_may_take(struct link *link, const struct account *account, struct bytes subject);
 
 /* Charges an entry to the rate limit that drops the link's messages. False if it exceeds that limit. Hold no lock. */

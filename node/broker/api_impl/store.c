@@ -1,4 +1,9 @@
-/* Implements api/store.h and api/history.h, together with delivery/storable.c and client/stored.c. */
+/* Implements a part of api/store.h and api/history.h, which describe the functions. It passes the calls of protocols
+ * on to the feature that stores messages, and lets that feature use routes and leaf connections. delivery/storable.c
+ * has the functions for messages, and client/stored.c those for subscriptions.
+ *
+ * A build may lack the feature, and <store_callbacks> is then NULL. stored_knows() checks that, and also that the
+ * feature has state for the client. leaf_of() returns NULL if a link is a route. */
 #include "node/broker/api/store.h"
 
 #include "node/broker/client/client.h"
@@ -15,6 +20,7 @@
 const struct store_callbacks *store_callbacks;
 unsigned store_slot;
 
+/* Runs before main(), so all threads can read the two variables without a lock. */
 __attribute__((constructor)) static void find_store(void)
 {
     MODULES_WITH (entry, store) {
@@ -138,6 +144,7 @@ bool link_may_take(struct link *link, const struct account *account, struct byte
         return false;
     if (mappings == NULL)
         return true;
+    /* A live message to a mapped subject is stored under its new name. A stored value must not bypass the mapping. */
     mapped = subject_mapping_apply(link->peer.shard, mappings, subject);
     return mapped != NULL && mapped->outcome == MAPPING_UNCHANGED;
 }

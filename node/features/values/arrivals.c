@@ -1,5 +1,11 @@
-/* Stamps and stores live messages, and finds out whether their subscribers would end with another value than the
- * store. */
+/* arrivals: stamps and stores live messages. store_client.h declares the functions.
+ *
+ * The broker calls arrivals_put() on the shard where a batch enters the node, before it delivers the batch. The
+ * batch comes from a client or from another server, and has one subject (struct arrival in api/store.h).
+ *
+ * Subscribers get each live message, even one that *loses* against the stored value because its version is lower.
+ * They would then end with another value than the store. arrivals_put() and arrivals_check() detect that, and the
+ * broker sends the value after the message. */
 #include "node/features/values/dispatch.h"
 #include "node/features/values/exchange.h"
 #include "node/features/values/store_client.h"
@@ -10,8 +16,8 @@
 #define ACCEPTED_NS_MAX (STAMP_NS_MAX - STAMP_NS_MAX / 16)
 #define RENEWAL_PART 16 /* a holder publishes a value again after this part of max_age */
 
-/* The stamp of a node also identifies its message. If this node replaced it, a later fetch would store the message
- * again. So it believes nodes even if their clocks are wrong. */
+/* The stamp of another node also identifies its message. If this node replaced the stamp, a later fetch would store
+ * the message again. So it accepts times from routes (view.account is NULL) even if a clock is wrong. */
 bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_ns)
 {
     struct store_link_view view;
@@ -29,7 +35,8 @@ bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_
     return view.account == NULL && time_ns < ACCEPTED_NS_MAX;
 }
 
-/* The same at all nodes. People may choose their names, and must not find one that uses the share of another. */
+/* Returns the key of the client's share, which is the same at all nodes, or 0 if the client is no person. The hash
+ * is cryptographic, because people may choose their names, and must not find one that uses the share of another. */
 static uint64_t digest_person(struct client *client)
 {
     const struct user *user = client == NULL ? NULL : client_view(client).user;
@@ -49,7 +56,8 @@ static uint32_t cid_of(struct client *client)
     return client == NULL ? 0 : (uint32_t)client_view(client).cid;
 }
 
-/* It compares the times of arrival at this node, so the clocks of other nodes do not matter. <s> may be NULL. */
+/* Whether somebody other than <client> has set the value of <s> after <time_ns>. <s> may be NULL. Both times are on
+ * this node's monotonic clock, so the clocks of other nodes do not matter. */
 static bool has_overtaken(const struct subject *s, struct client *client, uint64_t time_ns)
 {
     return s != NULL && s->value != NULL && s->publisher_cid != cid_of(client) &&
@@ -69,9 +77,12 @@ bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t
     return is_overtaken;
 }
 
-/* A backdated message, such as a will, replaces the value that this node had at its time. It gets the lowest version
- * that does so, because its device may have published a later value at another node. Returns 0, for the present time,
- * if the version of the known value holds only at this node. */
+/* Returns the version for a message that describes an earlier time, such as the MQTT will "offline". The will must
+ * replace the "online" of its own connection. But the device may have reconnected to another node, and its new
+ * "online" must win. So the will gets the lowest version that beats the known value, and none from before its
+ * connection began. If the known value has overtaken the will, the will gets a version that loses.
+ *
+ * Returns 0, which stands for the present time, if other nodes have other versions for the known value. */
 static uint64_t backdated_version(const struct store *store, const struct arrival *arrival)
 {
     const struct entry *known = store->pinned == NULL ? NULL : store->pinned->value;
@@ -85,7 +96,8 @@ static uint64_t backdated_version(const struct store *store, const struct arriva
     return entry_has_local_version(known) ? 0 : max_of(known->version_ns + 1, earliest_ns);
 }
 
-/* Keeps the stamp of another node, and the version of another cluster. */
+/* Gives the batch a full stamp. A batch from another node normally has one. A batch from a leaf connection has only
+ * a version, and keeps it. Batches from clients and nats-servers have nothing yet. */
 static void complete_stamp(struct store *store, const struct rule *rule, struct arrival *arrival)
 {
     struct stamp *stamp = &arrival->stamp;
@@ -100,8 +112,9 @@ static void complete_stamp(struct store *store, const struct rule *rule, struct 
                         arrival->count, stamp);
 }
 
-/* Each node gives the message of a nats-server a version of its own. So <value>, which may be NULL, can lose here and
- * win at another node. */
+/* Whether nodes may disagree about the order of <value>, which may be NULL, and a new message with <stamp>. Each
+ * node gives the message of a nats-server a version of its own. So a recent value from there can lose here, and win
+ * at a node that gets it later. */
 static bool may_have_crossed(const struct store *store, const struct entry *value,
                              const struct stamp *stamp)
 {
@@ -109,7 +122,8 @@ static bool may_have_crossed(const struct store *store, const struct entry *valu
            entry_age_ns(value, store->now_ns) < LAG_NS;
 }
 
-/* At a node that stops, the new time would leave a hole. */
+/* A node that is stopping adds no tombstone: other nodes might learn of the new time too late to fetch it, and would
+ * have a hole. */
 void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bool is_refetched)
 {
     const struct sequence *sequence = sequences_find(&store->sequences, added->sequence_id);
@@ -130,7 +144,7 @@ void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bo
     dispatch_queue_message(store, NULL, &stamp);
 }
 
-/* Without a history, only the last message counts. Returns whether that is the value. */
+/* Stores the batch; without a history, only its last message. Returns whether that message is now the value. */
 static bool add_messages(struct store *store, struct shard *shard, const struct rule *rule,
                          struct arrival *arrival)
 {
@@ -150,6 +164,7 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
             arrival->refusal = a.refusal;
         has_hole |= a.is_missing;
     }
+    /* A message that was lost for lack of memory must not count as arrived, so that the node fetches it later. */
     if (has_hole)
         sequences_note_time(store, a.stamp.sequence_id, a.stamp.time_ns);
     else
@@ -157,7 +172,7 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
     return a.has_won;
 }
 
-/* The publisher holds the value, or will wait for the other nodes. */
+/* Lets the publishing client hold a presence value, and records what confirm.c needs to answer that client. */
 static void note_publisher(struct store *store, const struct rule *rule, struct arrival *arrival)
 {
     struct publisher *pub =
@@ -208,7 +223,9 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         shard_count_work(shard, (uint64_t)arrival->count * STEP_VISITS_AN_OPERATION);
 }
 
-/* Whether a holder of <body> need not publish it. The value of somebody else has half of max_age to be renewed. */
+/* Whether a client that wants to hold <body> can leave the stored value as it is, and need not publish. An equal
+ * value stays until it is due for renewal. With HOLD_RENEW, a different value stays for half of max_age, so that two
+ * tabs of one user do not keep overwriting each other's status. */
 static bool can_stay(const struct store *store, const struct subject *s, enum hold_request request,
                      struct bytes body)
 {
@@ -245,7 +262,10 @@ bool arrivals_hold(struct client *client, enum hold_request request, struct byte
     return is_done;
 }
 
-/* Messages from different shards overtake each other. The last one at this shard must be that of the value. */
+/* Messages from different shards can overtake each other, so a shard may get update 8 of a subject before update 7.
+ * Its subscribers then need the value again after 7. If 8 has yet to arrive, they need nothing.
+ *
+ * A read lock is enough: <seen_shards> is atomic, and each shard writes only its own item of <ended>. */
 enum freshness arrivals_check(struct shard *shard, struct account *account, struct bytes subject,
                               uint64_t number)
 {

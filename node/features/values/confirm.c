@@ -19,7 +19,8 @@ static bool is_confirmed(const struct publisher *pub)
     return pub->stored_ns <= pub->store->confirmations.confirmed_ns;
 }
 
-/* The id covers no later message, so a page that starts there gets all that follows. */
+/* Appends an event id that covers the publisher's last message, but no later one. So a reader that starts from this
+ * id gets all that follows. */
 static void write_id(const struct publisher *pub, struct buffer *out)
 {
     struct store *store = pub->store;
@@ -132,7 +133,8 @@ static void begin_check(struct store *store, struct shard *home)
     }
 }
 
-/* False while it still waits for a node. */
+/* Ends the running check if all nodes have answered or its time is up, and wakes the publishers. False if it goes
+ * on. */
 static bool end_check(struct store *store, struct shard *home)
 {
     struct confirmations *c = &store->confirmations;
@@ -166,7 +168,8 @@ static bool end_check(struct store *store, struct shard *home)
 
 /* --- the checks of other nodes ---------------------------------------------------------------- */
 
-/* A node that joins has no clients, and may be fetching for a while. So it lets nobody wait. */
+/* While this node is joining, it answers a check without waiting for the messages. It has no clients yet, and its
+ * first transfer may take long. */
 enum status confirm_on_line(struct exchange *x, struct bytes words)
 {
     bool is_check = bytes_skip(&words, "CHECK ");
@@ -202,6 +205,7 @@ enum status confirm_on_line(struct exchange *x, struct bytes words)
     return STATUS_OK;
 }
 
+/* Whether this node has, or has skipped, all messages that the partner's check names. */
 static bool has_checked_messages(const struct exchange *x)
 {
     for (const struct progress *progress = x->check_progress;
@@ -215,6 +219,7 @@ static bool has_checked_messages(const struct exchange *x)
     return true;
 }
 
+/* Sends GOT for the checks that waited for the shards, once all shards have answered. */
 static void answer_flushed_checks(struct store *store)
 {
     for (struct exchange *x = store->exchanges;
@@ -230,7 +235,8 @@ static void answer_flushed_checks(struct store *store)
     }
 }
 
-/* A note follows the messages in each ring. */
+/* Finds the checks whose messages have arrived, and sends NOTE_FLUSH to the other shards. A note stays in order with
+ * messages, so a shard answers only after it has delivered those before the note. */
 static void flush_shards(struct store *store, struct shard *home)
 {
     struct confirmations *c = &store->confirmations;
@@ -254,6 +260,7 @@ void confirm_maintain(struct store *store, struct shard *home)
 {
     struct confirmations *c = &store->confirmations;
 
+    /* Finish the last flush before the next begins. With a single shard, the next one is finished at once. */
     if (c->unflushed_shards == 0) {
         answer_flushed_checks(store);
         flush_shards(store, home);

@@ -1,14 +1,21 @@
-/* confirm: lets a publisher wait until the other nodes have its messages.
+/* confirm: lets a publisher wait until the other nodes have its messages, as before HTTP's 204 or the PUBACK for a
+ * retained message.
  *
- *     this node                      each other node
- *     CHECK number rows  ------->    waits until it has these sequences, and until its shards have delivered them
- *                        <-------    GOT number
+ * One round of these lines is a *check*:
  *
- * A message that enters any of them afterwards gets a later time, and follows at each subscriber. All clients of an
- * account share one check, and those that begin to wait meanwhile share the next. A node that has not answered within
- * CONFIRM_NS is skipped until it has.
+ *     this node                             each other node
+ *     CHECK number progress...  ------->    waits until it has this node's sequences that far,
+ *                                           and until its shards have delivered the messages
+ *                               <-------    GOT number
  *
- * Threads    The home shard, except for the functions with a client or a note. All take the store's lock. */
+ * The number is the time of the store's clock when the check begins, so the check confirms all of this node's
+ * messages up to that time. A message that enters one of these nodes afterwards gets a later time, and reaches each
+ * subscriber later.
+ *
+ * All clients of an account share one check, and those that begin to wait meanwhile share the next. A node that has
+ * not answered within CONFIRM_NS gets no further check until it has. So a hung node delays publishers only once.
+ *
+ * Threads    The home shard, except for the functions with a client or a note. Call them without the store's lock. */
 #ifndef NATTER_NODE_FEATURES_VALUES_CONFIRM_H
 #define NATTER_NODE_FEATURES_VALUES_CONFIRM_H
 
@@ -16,14 +23,15 @@
 
 #define CONFIRM_NS CLOCK_NS_A_SECOND
 
-/* For struct store_callbacks. */
+/* These implement client_await_stored() and client_take_refusal() of api/history.h. */
 enum confirmation confirm_await(struct client *client, struct buffer *id);
 const char *confirm_take_refusal(struct client *client);
 
 /* Handles CHECK and GOT, and ignores other lines. */
 enum status confirm_on_line(struct exchange *x, struct bytes words);
 
-/* Call it after a greeting: the other node may just have loaded the account. */
+/* Sends the check that the partner has yet to answer, if there is one. Call it again after a greeting, which makes
+ * the partner forget the check. */
 void confirm_repeat_check(struct exchange *x);
 
 /* Handles NOTE_FLUSH, NOTE_FLUSHED and NOTE_CONFIRMED. */

@@ -11,11 +11,12 @@
 
 const char *const value_end_names[] = {"expired", "evicted", "client_gone", "node_lost"};
 
+/* A copy of a kept message, a value or a notice, which can be published after the store is unlocked. */
 struct queued_message {
-    struct tree_node node; /* first; in its sequence */
-    struct queued_message *next;
+    struct tree_node node;       /* first; in its sequence */
+    struct queued_message *next; /* in a list of notices, or of released messages */
     uint64_t time_ns;
-    uint64_t number; /* of a notice */
+    uint64_t number; /* the update number of a notice or a value, or 0 */
     uint32_t subject_len;
     uint32_t size;
     uint32_t header_len;
@@ -146,7 +147,8 @@ void dispatch_queue_notice(struct store *store, struct bytes subject, enum value
     store_maintain_in(store, 0);
 }
 
-/* Ends the lock. A notice must not follow the message of a later value. */
+/* Unlocks the store, and publishes its first notice. Drops the notice if the subject has a value again, since
+ * subscribers would take it for the end of the new value. */
 static void publish_notice(struct store *store, struct shard *home)
 {
     struct queued_message *n = store->notices;
@@ -225,7 +227,8 @@ void dispatch_release_all(struct store *store)
     }
 }
 
-/* Returns the sequence whose message is next, or NULL. *next is its copy; NULL: readers must rewind. */
+/* Returns the sequence with the earliest message that can be released, or NULL if there is none. Sets *next to the
+ * copy of that message, or to NULL if a copy is missing and readers must rewind. */
 static struct sequence *find_next(const struct store *store, struct queued_message **next)
 {
     struct sequence *earliest = NULL;
@@ -251,7 +254,8 @@ static struct sequence *find_next(const struct store *store, struct queued_messa
     return earliest;
 }
 
-/* Ends the lock. The note has the horizon, and the points of what was released before. */
+/* Unlocks the store, and makes the live readers on all shards rewind. A live reader does not track its own position,
+ * so the note tells it what had been released before. */
 static void rewind_readers(struct store *store, struct shard *home)
 {
     const struct sequences *sequences = &store->sequences;
@@ -269,7 +273,8 @@ static void rewind_readers(struct store *store, struct shard *home)
     store_send_notes(store, home, shard_view(home).used_shards, note);
 }
 
-/* Ends the lock. Publishes <n>, and the messages to the same subject that follow it. */
+/* Unlocks the store, and publishes one batch: <n>, and the next messages while they have the same subject. The reply
+ * subject of each message is its event id. */
 static void release_messages(struct store *store, struct shard *home, struct sequence *sequence,
                              struct queued_message *n)
 {
@@ -303,7 +308,8 @@ static void release_messages(struct store *store, struct shard *home, struct seq
     dispatch_free(taken);
 }
 
-/* It does some work even if the step is over, so that publishers cannot get ahead. */
+/* Publishes BATCHES_MIN batches even if the shard's step is over. Otherwise publishers could fill the queues faster
+ * than they are emptied. */
 void dispatch_publish(struct store *store, struct shard *home, bool with_notices)
 {
     for (uint32_t i = 0; i < BATCHES_MIN || !shard_count_work(home, STEP_VISITS_AN_OPERATION);

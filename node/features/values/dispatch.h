@@ -1,12 +1,22 @@
-/* dispatch: what a store tells the subscribers that exist already.
+/* dispatch: sends kept messages, values and notices from a store to the subscriptions that already exist.
  *
- * Readers must get kept messages in an order that an id can describe. So the home shard *releases* them, once no hole
- * precedes them in their sequence. All readers get the same id with a message, and so share its text. A copy waits for
- * that, because `keep` may push the entry out first. Messages without a copy, such as fetched ones, cause a *rewind*:
- * each reader goes on from the store, and finds out there whether it has a gap.
+ * Kept messages. An event id says "all of this sequence up to this time", so a reader must not get message 3 while
+ * message 2 is missing. Each sequence therefore has a queue, from which the home shard *releases* a message once no
+ * hole precedes it. All live readers get the same id with it, so the broker renders it only once. The queue has
+ * copies, because a burst beyond `keep` can remove an entry before its release.
  *
- * Threads    The first four functions need the store's lock, and the others take it.
- * Limits     DISPATCH_BYTES_MAX for each account. Beyond that, readers rewind, and notices are logged and dropped. */
+ * Some messages have no copy, such as those fetched from another node. They cause a *rewind*: each live reader goes
+ * back to reading from the store, where it finds the messages or a reason for a gap.
+ *
+ * Values. Subscribers get the stored value if it was fetched, or if they have just received a live message that lost
+ * against it. So the last message that they see is the value.
+ *
+ * Notices. Here a notice is an empty message whose header says why a value has ended. Values end under the store's
+ * lock, where nothing may be published, so notices wait in a list.
+ *
+ * Threads    The first four functions need the store's lock. The next three take it themselves.
+ * Limits     DISPATCH_BYTES_MAX for each account. Beyond half of that, readers rewind. Beyond all of it, notices are
+ *            logged and dropped. */
 #ifndef NATTER_NODE_FEATURES_VALUES_DISPATCH_H
 #define NATTER_NODE_FEATURES_VALUES_DISPATCH_H
 
@@ -14,10 +24,10 @@
 
 #define DISPATCH_BYTES_MAX (UINT64_C(32) << 20)
 
-/* Each second, one of so many readers gets a newer id, if it has had no message. A connection can have hundreds of
- * readers of single subscriptions, so these wait longer. */
+/* Idle readers take turns to get a newer id, one turn per second. The reader of a connection gets one every 5 turns.
+ * A reader of a single subscription gets one every 30, because a connection can have hundreds of these. */
 #define DISPATCH_REFRESH_TURNS 30
-#define DISPATCH_CONNECTION_TURNS 5 /* a divisor of that */
+#define DISPATCH_CONNECTION_TURNS 5 /* must divide DISPATCH_REFRESH_TURNS */
 
 /* The payload of NOTE_REWIND: the version vector of all that was released before. Only the used items are sent. */
 struct rewind {
@@ -28,29 +38,34 @@ struct rewind {
 /* The name of each enum value_end, as notices and HOLD lines have it. */
 extern const char *const value_end_names[];
 
+/* Queues the notice that the value of <subject> has ended. */
 void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why);
 
-/* Call it for each message of a kept sequence, before sequences_note_messages(). <message> NULL: it is not live. */
+/* Queues a copy of a kept message, if the store has readers. Call it before sequences_note_messages(). If <message>
+ * is NULL, there is nothing to copy, and readers will rewind at this stamp. */
 void dispatch_queue_message(struct store *store, const struct event *message,
                             const struct stamp *stamp);
 
 /* Frees the copies of a sequence up to this time. */
 void dispatch_drop(struct store *store, struct sequence *sequence, uint64_t time_ns);
 
-/* Releases all that may be, without telling anybody. For a store without readers. */
+/* Counts all settled messages as released, but sends nothing. The store must have no live readers, or these must
+ * rewind. */
 void dispatch_release_all(struct store *store);
 
 /* Publishes kept messages and then notices, until the step is over. The home shard. */
 void dispatch_publish(struct store *store, struct shard *home, bool with_notices);
 
-/* Lets the ids of idle readers cover the messages of other subjects, whose removal the store may forget. */
+/* Sends a newer id to the idle readers whose turn it is. Otherwise the id of a reader in a quiet room would grow
+ * old, and would cause a needless gap once the store forgets the tombstones of busy rooms. The home shard. */
 void dispatch_refresh_ids(struct store *store, struct shard *home);
 
-/* Publishes the value of a subject, marked as stored, if it has one. <flags>: 0, or STORED_ON_THIS_SHARD, which
- * publishes a notice if it has none. */
+/* Publishes the value of a subject, marked as stored. With <flags> 0, it goes to the subscribers on all shards. With
+ * STORED_ON_THIS_SHARD, it goes only to those on <shard>, which get a notice if the subject has no value. */
 void dispatch_publish_value(struct store *store, struct shard *shard, struct bytes subject,
                             unsigned flags);
 
+/* Frees a list of notices. */
 void dispatch_free(struct queued_message *first);
 
 #endif

@@ -1,10 +1,15 @@
-/* Keeps the subjects, entries and tombstones of a store in their trees, and counts them: see store.h. */
+/* The data structures of a store: keeps subjects, entries and tombstones in their trees, and keeps the sums of their
+ * sizes right. store.h declares the functions. store.c decides what is added and removed.
+ *
+ * An entry is in up to three trees, with one node for each (enum order). The nodes are an array at the start of the
+ * entry, so `node - order` is the address of the entry. */
 #include "node/features/values/store.h"
 
 #include <stdlib.h>
 
 #define TOMBSTONE_BYTES (80 + SUBJECT_BYTES)
 
+/* The part of a rule that one person uses. */
 struct share {
     struct entry_set set; /* first */
     uint64_t person;
@@ -58,7 +63,8 @@ static void link_entry(struct tree_node **root, enum order order, struct entry *
         tree_remove(root, compare_entry, &key);
 }
 
-/* An entry may have ended before the clock began. */
+/* Returns when <e> expires, on the monotonic clock. It is signed, because a fetched entry can be older than that
+ * clock. */
 static int64_t end_of_entry(const struct entry *e)
 {
     return (int64_t)(e->created_ns + entry_expiry_ns(e));
@@ -129,6 +135,10 @@ static void set_key_end(struct subject_key *key, size_t len, struct bytes end)
     memcpy(key->text + len, end.data, key->len - len);
 }
 
+/* For example, with the pattern "room.*.topic":
+ *
+ *     after "room.7.ann"   the search goes on at "room.7.topic", the only name in this room that can match
+ *     after "room.7.zoe"   it goes on at "room.7/", which sorts after all names in this room */
 struct subject *subject_seek(const struct store *store, struct bytes pattern,
                              struct subject_key *from)
 {
@@ -197,7 +207,8 @@ struct entry_set *entry_set_of(const struct entry *e)
     return &e->subject->rule->sets[e->is_kept || entry_body(e).len > 0 ? MESSAGES : DELETIONS];
 }
 
-/* The value pays for its subject. */
+/* The memory of a subject is counted with its value. So an entry must be taken out of the sums before it stops being
+ * the value. */
 uint64_t entry_bytes(const struct entry *e)
 {
     return (uint64_t)ENTRY_BYTES + e->size +
@@ -277,7 +288,7 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
         *(entry_body(e).len > 0 ? &store->figures.values : &store->figures.deletions) += one;
 }
 
-/* The same for the trees of its rule, too. */
+/* Adds <e> to the sums and trees of its rule and its share if <sign> is 1, and removes it if that is -1. */
 static void index_entry(struct store *store, struct entry *e, int sign)
 {
     struct rule *rule = e->subject->rule;
@@ -397,6 +408,7 @@ struct tombstone *tombstone_after(const struct store *store, uint64_t change)
     return (struct tombstone *)tree_after(store->tombstones, compare_tombstone, &change);
 }
 
+/* Records a removal in the sequence <id>, which does not say what the subject was. */
 static void forget_subject(struct store *store, uint32_t id, uint64_t time_ns, uint64_t change)
 {
     struct sequence *sequence = sequences_find(&store->sequences, id);

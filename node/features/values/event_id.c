@@ -6,19 +6,22 @@
 /* The digest covers this time before the floor. Nodes may have forgotten earlier sequences. */
 #define DIGESTED_NS (CLOCK_NS_A_SECOND * 24 * 3600)
 
+/* The widths of the fields, in characters of six bits. */
 enum { ACCOUNT_LEN = 3, COUNT_LEN = 2, SEQUENCE_LEN = 5, TIME_LEN = 11, DIGEST_LEN = 6 };
+
+/* The field "count" also carries two flags. */
 enum { COUNT_MASK = 63, HAS_FLOOR = 64, IS_CUT = 128 };
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 /* The part for one account. */
 struct id {
-    uint64_t account;
-    uint64_t default_ns;
-    uint64_t floor_ns;
-    uint32_t digest;
+    uint64_t account;    /* a digest of its name */
+    uint64_t default_ns; /* the reader has all unlisted sequences at least up to here */
+    uint64_t floor_ns;   /* it has all of the unlisted sequences that end by this time */
+    uint32_t digest;     /* the sum of digest_end() of the folded sequences */
     uint32_t count;
-    bool is_cut;
+    bool is_cut; /* some sequences did not fit into <listed> */
     struct vector_item listed[EVENT_ID_SEQUENCES_MAX];
 };
 
@@ -27,6 +30,8 @@ static uint64_t digest_account(const struct store *store)
     return bytes_digest(bytes_of_str(store->name), 0) >> (64 - 6 * ACCOUNT_LEN);
 }
 
+/* Returns what a folded sequence adds to the digest. Old and local sequences add nothing, since other nodes may not
+ * know them. */
 static uint32_t digest_end(const struct sequence *sequence, const struct id *id)
 {
     return sequence->settled_ns <= id->default_ns || (sequence->id & SEQUENCE_LOCAL) != 0
@@ -69,7 +74,8 @@ static uint64_t reached_ns(const struct sequences *sequences, const struct versi
     return position == NULL ? sequences->items[i].released_ns : position->items[i].time_ns;
 }
 
-/* Other nodes have stamped their copies of the messages in a local sequence by their own clocks. */
+/* Returns the floor that covers a folded sequence. Other nodes have stamped their copies of a local sequence's
+ * messages by their own clocks, so the floor allows for the difference between clocks. */
 static uint64_t folded_end_ns(const struct sequence *sequence)
 {
     return sequence->settled_ns + ((sequence->id & SEQUENCE_LOCAL) != 0 ? AHEAD_NS_MAX : 0);
@@ -175,7 +181,8 @@ static bool take_id(struct bytes *text, struct id *id)
     return is_valid;
 }
 
-/* Sets *is_foreign if it names a local sequence of another node. */
+/* Compares the listed sequences with what this node has. Sets *is_foreign if one is a local sequence of another
+ * node. */
 static enum id_result check_listed(const struct sequences *sequences, const struct id *id,
                                    bool *is_foreign)
 {
@@ -217,6 +224,8 @@ enum id_result event_id_read(const struct store *store, struct bytes text,
         const struct sequence *sequence = &sequences->items[i];
         uint64_t time_ns = version_vector_time(&listed, sequence->id);
 
+        /* NEVER means that the id does not list the sequence. If such a sequence goes on after the floor, it is new
+         * to the reader. Otherwise it should be a folded one, and subtracting all of these must leave a digest of 0. */
         if (time_ns == NEVER && (sequence->id & SEQUENCE_LOCAL) != 0) {
             time_ns = is_foreign ? NEVER : id.floor_ns; /* it has had the other copies */
         } else if (time_ns == NEVER && sequence->settled_ns > id.floor_ns) {

@@ -1,10 +1,15 @@
-/* event_id: a position (sequences.h) as a short text that every node of the cluster understands.
+/* event_id: encodes a reader's version vector (sequences.h) as a short text that every node of the cluster
+ * understands.
  *
- *     account count [all floor digest] (sequence time)...       for each account; six bits in a character
+ * A reader gets an id with each kept message, and presents the last one when it reconnects. The id has one part for
+ * each account. Its numbers have fixed widths, in the digits of base64url:
  *
- * It lists the time up to which the reader has each kept sequence. Sequences that have ended are *folded*: the id only
- * says that the reader has all sequences that end by the floor, and has a digest of these ends. So a node notices if it
- * knows more.
+ *     account count [default floor digest] (sequence time)...
+ *
+ * The pairs list the time up to which the reader has each kept sequence. Each restart of a node adds a sequence, so
+ * this list would grow for ever. Sequences that have ended are therefore *folded*: the id only says that the reader
+ * has all sequences that end by the time *floor*, and has a digest of their ends. If a node knows other such
+ * sequences than the id's author did, its digest differs, and the reader gets a gap.
  *
  * Threads    The store must be locked.
  * Limits     EVENT_ID_SEQUENCES_MAX listed sequences. An id that would need more causes a gap. */

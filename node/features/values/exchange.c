@@ -7,14 +7,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ANNOUNCE_NS CLOCK_NS_A_SECOND /* a store that has changed tells one node so often */
-/* A node that has not loaded the account is told so often. */
+/* A store that changes sends "HAVE more" at this interval, each time to one node. */
+#define ANNOUNCE_NS CLOCK_NS_A_SECOND
+/* A node that has not loaded the account gets HAVE again at this interval. */
 #define REMIND_NS (10 * CLOCK_NS_A_SECOND)
-#define SILENT_NS CLOCK_NS_A_SECOND        /* then the next node is asked, too */
-#define COMPARE_NS (2 * CLOCK_NS_A_SECOND) /* after a server without sequences has come or gone */
-#define PAUSE_NS CLOCK_NS_A_SECOND         /* before a link makes up for a loss */
+/* If a node sends nothing for this long after WANT, the next node is asked, too. */
+#define SILENT_NS CLOCK_NS_A_SECOND
+/* The delay of exchange_compare_later(), during which messages that are on their way can arrive. */
+#define COMPARE_NS (2 * CLOCK_NS_A_SECOND)
+#define PAUSE_NS CLOCK_NS_A_SECOND /* before a link makes up for a loss */
 #define DOUBLINGS_MAX 6
-/* Instead of more, a leaf connection wants all values. */
+/* If the patterns of a WANT exceed this size, the leaf connection asks for ">" instead of the rest. */
 #define PATTERNS_BYTES_MAX ((size_t)8 << 10)
 #define NAME_SIZE 512
 
@@ -35,7 +38,7 @@ void exchange_send_line(const struct exchange *x, struct buffer *line)
     buffer_fini(line);
 }
 
-/* Leaves out the sequence <except>. */
+/* Appends the progress of each sequence that has advanced since the change number <change>, apart from <except>. */
 static void write_progress(const struct store *store, uint64_t change, uint32_t except,
                            struct buffer *out)
 {
@@ -63,6 +66,7 @@ static void write_have(struct exchange *x, const char *word, struct buffer *out)
     x->must_announce = false;
 }
 
+/* Writes WANT. A node answers with all of each sequence that the line leaves out. */
 static void write_want(struct exchange *x, struct buffer *out)
 {
     const struct store *store = x->store;
@@ -86,7 +90,7 @@ static void write_want(struct exchange *x, struct buffer *out)
         BUFFER_FORMAT(out, " %", out->len < PATTERNS_BYTES_MAX ? rule->pattern : bytes_of_str(">"));
 }
 
-/* After a greeting, both sides begin anew. */
+/* Forgets what was sent and asked. Both sides do so at a greeting. */
 static void reset_exchange(struct exchange *x)
 {
     transfer_end(&x->transfer);
@@ -107,6 +111,7 @@ bool exchange_is_equal(const struct exchange *x)
            !store_link_view(x->partner->link).is_restricted;
 }
 
+/* Whether the greeting is complete, and both sides store something for this account. */
 static bool has_rules(const struct exchange *x)
 {
     return x->has_greeting && x->rules_digest != 0 && x->store->rules_digest != 0;
@@ -121,7 +126,8 @@ bool exchange_knows_node(const struct store *store, uint32_t sequence_id)
     return store->sequences.node_id == (sequence_id & SEQUENCE_NODE_MASK);
 }
 
-/* A node with other rules may lack a part of a sequence. It stands in only for nodes that are gone. */
+/* A partner with other rules may have stored only a part of a third node's sequence. So its progress counts only for
+ * its own sequences, and for those of nodes that this node cannot ask directly. */
 struct sequence *exchange_accept_progress(const struct exchange *x, const struct progress *progress)
 {
     struct store *store = x->store;
@@ -193,7 +199,8 @@ static void ask_all_nodes(struct store *store, bool for_values)
     }
 }
 
-/* A hole that stays is asked of all nodes. If none of them moves the sequence, its messages are lost. */
+/* Asks all nodes for a hole that has lasted too long. If all have answered and the hole remains, its messages are
+ * lost, and it is skipped. Also begins the comparison of values when that is due. */
 static void request_missing(struct store *store)
 {
     for (uint32_t i = 0; i < store->sequences.count && store->rules_digest != 0; i++) {
@@ -240,7 +247,9 @@ static const struct exchange *choose_node_to_ask(struct store *store)
     return chosen;
 }
 
-/* All nodes learn of a new sequence at once. Otherwise the one that has waited longest is told. */
+/* Decides which nodes get "HAVE more". That line reveals the loss of a sequence's last message, which no later stamp
+ * can show. All nodes learn of a new sequence at once. Otherwise only the node that has waited longest gets the
+ * line. */
 static void choose_nodes_to_announce(struct store *store, bool has_operator)
 {
     struct exchange *chosen = NULL;
@@ -271,7 +280,8 @@ static void choose_nodes_to_announce(struct store *store, bool has_operator)
     store_maintain_in(store, store->announce_ns - store->now_ns);
 }
 
-/* Sends the next line that is due. Returns true if there was one. */
+/* Sends the next line that is due, and returns true. If there is none, queues the exchange for transfer_send() if
+ * needed. <is_chosen>: it is this node's turn to be asked. */
 static bool send_due_line(struct exchange *x, bool is_chosen)
 {
     struct partner *partner = x->partner;
@@ -330,6 +340,8 @@ void exchange_maintain(struct store *store, struct shard *home)
 
 /* --- lines of the other side ------------------------------------------------------------------ */
 
+/* Handles HAVE. The first one after a reset (<is_new>) makes this node ask for what it lacks. Later ones mostly just
+ * reveal holes, for request_missing(). */
 static enum status on_have(struct exchange *x, struct bytes words)
 {
     bool is_first = bytes_skip(&words, "first");
@@ -362,7 +374,7 @@ static enum status on_have(struct exchange *x, struct bytes words)
         x->wants_values = true;
         x->wants_history |= store->needs_full_sync && exchange_is_equal(x);
     }
-    /* Its messages may have no stamps. */
+    /* A node with other rules may send messages without stamps, which join local sequences. */
     if (is_new && exchange_is_route(x) && !exchange_is_equal(x))
         exchange_compare_later(store);
     while (exchange_is_route(x) && has_rules(x) && progress_parse(&words, &progress)) {
@@ -373,7 +385,7 @@ static enum status on_have(struct exchange *x, struct bytes words)
             sequence->is_folded &=
                 (sequence->id & SEQUENCE_NODE_MASK) != x->node_id; /* it has not ended after all */
         }
-        /* It can fill a hole that the others could not. */
+        /* The partner may be able to fill a hole that was skipped, or that is being requested. */
         if (sequence != NULL && progress.complete_ns > sequence->complete_ns)
             x->must_ask |= sequence->complete_ns < sequence->settled_ns || sequence->is_requested;
     }
@@ -394,6 +406,7 @@ static void begin_full_sync(struct store *store)
     }
 }
 
+/* Handles DONE. This node now has all that the partner had when the transfer began, and takes over its progress. */
 static enum status on_done(struct exchange *x, struct bytes words)
 {
     struct store *store = x->store;
@@ -402,7 +415,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
 
     if (!bytes_take_u64(&words, STAMP_NS_MAX, &horizon_ns))
         return STATUS_BAD_ARGUMENTS;
-    if (x->has_missed_entry) { /* this node does not have what the rows say, so it asks again */
+    if (x->has_missed_entry) { /* this node lacks a part of the transfer, so it asks again */
         x->is_asked = false;
         x->must_ask = x->wants_values = true;
         x->ask_ns += PAUSE_NS;
@@ -422,9 +435,11 @@ static enum status on_done(struct exchange *x, struct bytes words)
             ask_all_nodes(store, true); /* another one may have a part of that hole */
         sequences_adopt(store, sequence, &progress);
     }
+    /* While this node fetched everything, its own DONE lines called no sequence complete. So announce all of them
+     * again. */
     for (struct exchange *other = store->exchanges; other != NULL && x->wants_history;
          other = other->next)
-        other->announced = 0; /* this node has not called its sequences whole meanwhile */
+        other->announced = 0;
     if (horizon_ns > store->sequences.horizon_ns && horizon_ns <= store->sequences.clock_ns)
         sequences_adopt_horizon(store, horizon_ns);
     store_write_end(store, x->partner->home);
@@ -440,8 +455,9 @@ static enum status on_done(struct exchange *x, struct bytes words)
     return STATUS_OK;
 }
 
-/* Answers for an account without rules. With an operator, a node loads each account in which another one has
- * sequences. */
+/* Answers a line about an account for which this node has no rules, so that the partner does not wait. With an
+ * operator, the account may just not be loaded yet. The node then loads it if the line has a progress record, which
+ * it recognises by the colon. */
 static void answer_without_rules(struct partner *partner, struct bytes account, struct bytes words)
 {
     struct values *node = module_state(partner->home, values_slot);
@@ -575,7 +591,8 @@ void exchange_free_all(struct store *store)
     }
 }
 
-/* The last messages of that server may have reached only some nodes, or only a hub. */
+/* Frees the exchange of a closed link. The partner's last messages may have reached only some nodes, or only a hub.
+ * So this node announces what it has, and asks its hubs again. The other nodes take over an unfinished transfer. */
 static void close_exchange(struct exchange *x)
 {
     bool is_unfinished = x->must_ask || x->is_asked || x->may_lack_values;
@@ -661,6 +678,7 @@ void exchange_on_link(struct link *link, enum link_event event)
         LIST_ADD(&node->partners, partner);
     }
     if (partner != NULL && event == LINK_CLOSED) {
+        /* A link can close within any send, while a caller uses the partner. exchange_free_closed() frees it later. */
         partner->link = NULL;
         node->has_closed_partners = true;
     } else if (partner != NULL && event == LINK_HAS_ROOM) {

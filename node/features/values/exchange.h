@@ -1,13 +1,25 @@
-/* exchange: keeps a store equal to that of another server. docs/internals/values.md explains the lines.
+/* exchange: replication. Keeps a store equal to the store of the same account at another server.
  *
- *     HAVE first|reply|more rules node rows      how far the sender has its sequences
- *     WANT all|new horizon rows flags            asks a node for the rest; on a leaf connection: WANT patterns
- *     LVAL ...                                   one entry or tombstone
- *     DONE horizon rows                          the receiver now has these sequences, too
- *     HOLD subject yes|reason                    see presence.h
- *     CHECK number rows, GOT number              see confirm.h
+ * Live messages reach other servers like all messages. The exchange repairs what they have missed, for example
+ * during a partition or before their start (anti-entropy). A *partner* is the server at the other end of a link, and
+ * an *exchange* is the state for one partner and one store. Both sides send these lines, all but LVAL after "LVSYNC
+ * account":
  *
- * A leaf connection carries no sequences. After WANT it gets all last values, and later those that it may have missed.
+ *     HAVE first|reply|more rules node progress...   announces how far the sender has each sequence
+ *     WANT all|new horizon progress... flags         asks for all that the sender lacks
+ *     LVAL ...                                       one entry or tombstone of the answer, the *transfer*
+ *     DONE horizon progress...                       ends the transfer: the receiver now has this much, too
+ *     HOLD subject yes|reason                        see presence.h
+ *     CHECK number progress..., GOT number           see confirm.h
+ *
+ * "HAVE first" is the *greeting*. It resets the exchange when a link opens or the rules change, and is answered by
+ * "HAVE reply". Most events only set a flag such as <must_ask>, and exchange_maintain() sends the line later,
+ * because nothing may be sent under the store's lock.
+ *
+ * Local sequences differ from node to node, so their progress cannot be compared. "WANT all" asks for their last
+ * values, too, and the receiver *compares* each with its own. A leaf connection carries no sequences at all. It
+ * sends "WANT patterns", gets all matching last values, and is later *offered* those that it may have missed.
+ * docs/internals/values.md has the details.
  *
  * Ownership  A partner owns its exchanges: one for each store that its link carries.
  * Threads    The home shard. The functions take the store's lock, unless noted.
@@ -26,27 +38,29 @@ struct partner {
     struct partner **back;
     struct link *link; /* NULL: it has closed */
     struct shard *home;
-    struct account *account;     /* of a leaf connection */
+    struct account *account;     /* of a leaf connection; NULL: the link is a route */
     enum hold_direction outward; /* of the holds that it learns */
     struct table exchanges;      /* by store */
     struct exchange *oldest;     /* those with something to send, in the order of their turns */
     struct exchange *newest;
-    /* An allocation has failed for a row or a hold. The other side sends these only once, so the link must close. */
+    /* An allocation has failed for a progress record or a hold. The partner sends these only once, so the link must
+     * close. */
     bool has_missed_line;
 };
 
-/* The entries that the other side gets now. */
+/* The state of the answer to a WANT, which is sent in portions. */
 struct transfer {
     bool is_running;
-    struct version_vector has; /* what a node needs no more */
+    struct version_vector has; /* what the other node has, or does not want */
     struct entry_key after;    /* the last entry that was looked at */
     uint64_t until_ns;         /* later ones arrive live */
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
-    char *done; /* the words of the last line for a node */
+    char *done; /* the arguments of DONE; NULL on a leaf connection */
 };
 
-/* A node that joins counts as late until it has answered this check, which follows its transfer. */
+/* The number of the check that follows the transfer to a joining node. That node gets no other check until it has
+ * answered, so publishers do not wait behind its transfer. */
 #define CHECK_OF_JOINING 1
 #define CHECK_SEQUENCES 3 /* one for each kind of sequence */
 
@@ -60,38 +74,41 @@ struct exchange {
     struct partner *partner;
     struct store *store;
     bool is_sending;
-    bool must_greet;
-    bool must_announce;
-    bool has_greeting;     /* a greeting or its reply, since this node's last greeting */
+    bool must_greet;       /* "HAVE first" is due */
+    bool must_announce;    /* "HAVE more" is due */
+    bool has_greeting;     /* the partner has greeted or replied since the last reset */
     uint64_t rules_digest; /* of the other side's rules; 0: it has none */
     uint32_t node_id;      /* its part of the ids of sequences */
 
-    /* what it gets */
+    /* sending to the partner */
     uint64_t announced; /* the store's change at the last HAVE */
     uint64_t announced_ns;
     struct hold_cursor holds;
     struct transfer transfer;
     char *patterns;     /* that a leaf connection wants; NULL: it has not asked */
     uint64_t missed_ns; /* it may lack values from this time on; NEVER: none */
-    uint64_t offer_ns;  /* when it gets these */
+    uint64_t offer_ns;  /* when the transfer of these values begins */
 
-    /* what it sends */
-    struct holder *holder;
-    bool must_ask;
-    bool wants_history;          /* also what this node's sequences cover */
-    bool wants_values;           /* also the values of its local sequences */
-    uint32_t wanted_sequence_id; /* also all of this sequence; 0: none */
-    bool may_lack_values;  /* that changed during its transfer; it has named no sequences since */
-    bool is_asked;         /* DONE is due */
-    bool has_missed_entry; /* since it was asked, for lack of memory */
-    /* Asked: when it last sent something. Otherwise it is not asked before this time. */
+    /* fetching from the partner */
+    struct holder *holder;       /* the holds that the partner has announced, or NULL */
+    bool must_ask;               /* WANT is due */
+    bool wants_history;          /* ask for everything, even for what this node seems to have */
+    bool wants_values;           /* ask for the values of local sequences, too */
+    uint32_t wanted_sequence_id; /* ask for this sequence from its beginning; 0: none */
+    /* The partner has sent no HAVE or CHECK since its DONE. This node may lack values that changed during the
+     * transfer, and would not know it. */
+    bool may_lack_values;
+    bool is_asked;         /* WANT was sent, and DONE has yet to arrive */
+    bool has_missed_entry; /* an entry of this transfer was lost for lack of memory */
+    /* With <is_asked>, the time of WANT or of the partner's last entry. Otherwise the earliest time for the next
+     * WANT. */
     uint64_t ask_ns;
     unsigned doublings; /* of the pause after a rate limit */
     uint64_t taken;     /* entries since it was asked */
 
     /* see confirm.h */
-    uint64_t sent_check; /* of this node's check that it has not answered; 0: none */
-    enum check_stage check_stage;
+    uint64_t sent_check;          /* the number of this node's unanswered check; 0: none */
+    enum check_stage check_stage; /* this and the rest describe the partner's check */
     uint64_t check_number;
     struct progress check_progress[CHECK_SEQUENCES];
 };
@@ -107,7 +124,8 @@ void exchange_on_drop(struct link *link, const struct account *account, const st
 enum status exchange_on_line(struct link *link, struct bytes account, struct bytes words);
 enum status exchange_on_entry(struct link *link, struct bytes account, const struct event *entry);
 
-/* The store is new, or has other rules. Sends nothing yet. False when out of memory. */
+/* Call it when the store is new or its rules have changed. Schedules a greeting to each partner. False when out of
+ * memory. */
 bool exchange_follow_rules(struct store *store);
 
 /* Sends what is due, and asks for holes. */
@@ -119,7 +137,7 @@ bool exchange_is_fetching(const struct store *store);
 /* Frees the partners whose links have closed. */
 void exchange_free_closed(struct values *node);
 
-/* The shards are stopped or gone. */
+/* Frees the exchanges of a store that is being freed. Takes no lock, since the shards are stopped or gone. */
 void exchange_free_all(struct store *store);
 
 /* The first appends "LVSYNC account word". The second ends that line if there is one, sends it, and frees it. */
@@ -134,17 +152,19 @@ void exchange_compare_later(struct store *store);
 /* Whether this sequence is of this node, or of one that it has a route to. */
 bool exchange_knows_node(const struct store *store, uint32_t sequence_id);
 
-/* Returns the sequence of a row from the other side, or NULL if this node does not follow it there. */
+/* Notes that the partner has a sequence this far, which may reveal a hole here. Returns the sequence, or NULL if
+ * this node does not track it, or cannot rely on this partner for it. */
 struct sequence *exchange_accept_progress(const struct exchange *x,
                                           const struct progress *progress);
 
 /* Whether the other side stores and may send the same subjects. */
 bool exchange_is_equal(const struct exchange *x);
 
-/* The leaf connection of <x> may lack values from this time on. */
+/* Schedules a transfer of the values from <time_ns> on, which a leaf connection may have missed. Does nothing for a
+ * route, or before the partner's WANT. */
 void exchange_offer(struct exchange *x, uint64_t time_ns);
 
-/* Notes that a rate limit has dropped a value of a leaf connection. */
+/* Schedules another WANT on a leaf connection, after values from there may have been lost, as to a rate limit. */
 void exchange_ask_later(struct exchange *x);
 
 /* --- entries and holds: transfer.c ------------------------------------------------------------ */

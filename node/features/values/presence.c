@@ -8,22 +8,23 @@
 /* A person may use this part of the room. Holds can outlive their values, so they need a share of their own. */
 #define SHARE_PART 8
 
-/* A place in a tree. */
+/* A node of a tree that is sorted by time, and then by change number. In the trees <changed>, all times are 0. */
 struct place {
     struct tree_node node; /* first */
     uint64_t time_ns;
     uint64_t change; /* 0: it is outside the tree */
 };
 
-/* A subject that has holders, or has had some lately, or whose value waits for one. */
+/* The presence state of one subject. After its last holder has gone, it waits twice. First comes the grace time, at
+ * whose end the value is dropped. Then it *lingers*, so that links can still read that the hold has ended. */
 struct held {
     struct place changed[HOLD_DIRECTIONS]; /* first */
-    struct place due;
+    struct place due; /* the end of the present wait; it must directly follow <changed> */
     struct subject *subject;
     struct entry_set *share; /* of the person whose value has begun it, or NULL */
     uint32_t holders[HOLD_DIRECTIONS];
-    enum value_end why;
-    bool lingers; /* its grace time is over */
+    enum value_end why; /* the last hold has ended */
+    bool lingers;       /* its grace time is over */
 };
 
 struct holder {
@@ -35,9 +36,10 @@ struct holder {
 };
 
 struct presence {
-    struct holder *left;
+    struct holder *left; /* holders whose holds presence_maintain() has yet to end */
+    /* Subjects, in the order in which they got their first holder or lost their last. Links read this like a log. */
     struct tree_node *changed[HOLD_DIRECTIONS];
-    struct tree_node *due;
+    struct tree_node *due;               /* subjects without holders, by the end of their wait */
     uint64_t forgotten[HOLD_DIRECTIONS]; /* the latest change of a subject that was freed */
     uint64_t bytes;
     struct table shares;
@@ -111,7 +113,7 @@ bool presence_has_room(const struct store *store, const struct subject *s)
            has_room(store, s->held != NULL ? s->held->share : share_find(&p->shares, person));
 }
 
-/* Returns NULL if there is no room. */
+/* Finds or adds the presence state of <s>. A new one begins its grace time. Returns NULL if there is no room. */
 static struct held *get_held(struct store *store, struct subject *s)
 {
     uint64_t person = s->value == NULL ? 0 : s->value->person;
@@ -135,6 +137,7 @@ static struct held *get_held(struct store *store, struct subject *s)
     return s->held;
 }
 
+/* Drops the value. Then <h> lingers if it has ever had a holder and has not lingered yet. Otherwise it is freed. */
 static void end_wait(struct store *store, struct held *h)
 {
     struct presence *p = store->presence;

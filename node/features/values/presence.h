@@ -1,15 +1,17 @@
-/* presence: values that end with their clients.
+/* presence: values that end with their clients, such as "ann is online".
  *
- * Under a rule with ends_with_client, a value lives while somebody *holds* its subject. A client holds the subjects
- * that it has published to. A link holds those that the other side has announced. When the last holder has been gone
- * for the rule's grace time, the node drops the value for itself. The next hold of a link brings the value with it.
+ * Under a rule with ends_with_client, a value lives while somebody *holds* its subject. A *holder* is a client or a
+ * link. A client holds the subjects that it has published to. A link holds those that the other server has announced
+ * with HOLD. When the last holder has been gone for the rule's grace time, each node drops the value for itself. If
+ * a link announces the hold again, it also sends the value again.
  *
- * Holds travel up to the hubs, across one route, and then down to the leaf nodes. So they cannot keep each other alive:
+ * If two servers announced each other's holds back, a value would outlive its client for ever. So holds travel only
+ * up to the hubs, across one route, and then down to the leaf nodes. Each subject has a count for each direction:
  *
  *     HOLDS_UP     holds of clients and leaf nodes; other nodes and hubs learn these
  *     HOLDS_DOWN   all holds; leaf nodes learn these
  *
- * Threads    All needs the store's lock.
+ * Threads    All functions need the store's lock.
  * Limits     The holds of an account may take max_last_value_bytes, and an eighth of the node's memory. One person
  *            may use an eighth of that. */
 #ifndef NATTER_NODE_FEATURES_VALUES_PRESENCE_H
@@ -25,7 +27,8 @@ struct holder;
 /* Whether the limits allow another hold of <s>. A hold then fails only for an allocation. */
 bool presence_has_room(const struct store *store, const struct subject *s);
 
-/* <direction> is always the same for a holder. False if there is no room. */
+/* Lets *holder hold <s>, and creates the holder if it is NULL. Holding twice counts once. <direction> is HOLDS_UP
+ * for a client or a leaf node, and otherwise HOLDS_DOWN. False at a limit, or when out of memory. */
 bool presence_hold(struct store *store, struct holder **holder, enum hold_direction direction,
                    struct subject *s);
 
@@ -33,11 +36,13 @@ bool presence_hold(struct store *store, struct holder **holder, enum hold_direct
 void presence_release(struct store *store, struct holder *holder, struct subject *s,
                       enum value_end why);
 
-/* Ends all holds in later steps, and sets *holder to NULL. */
+/* Takes over *holder, and sets it to NULL. A link can have very many holds, so presence_maintain() ends them one by
+ * one. */
 void presence_leave(struct store *store, struct holder **holder, enum value_end why);
 
-/* Call it after a message to a pinned subject with such a rule. The client with this <holder> then holds the subject,
- * or releases it if there is no value. NULL: a value without holders begins its grace time. False without room. */
+/* Call it after a message to the pinned subject <s>, whose rule has ends_with_client. The publisher's <holder> then
+ * holds the subject, or releases it if the message was a deletion. <holder> is NULL if the publisher is no client of
+ * this node; a value that nobody holds then begins its grace time. False if presence_hold() fails. */
 bool presence_note_message(struct store *store, struct subject *s, struct holder **holder);
 
 /* Accepts NULL. */
@@ -48,8 +53,8 @@ bool presence_maintain(struct store *store);
 
 /* How far a link has been told. It begins as zeros. */
 struct hold_cursor {
-    uint64_t announced; /* the number of a change */
-    uint64_t begun;     /* the last change when it began */
+    uint64_t announced; /* the change number of the last change that it has read */
+    uint64_t begun;     /* the store's change number at its first read */
 };
 
 /* A subject that has got its first holder, or has lost its last one. */
@@ -63,7 +68,8 @@ struct hold_change {
 bool presence_read(const struct store *store, enum hold_direction direction,
                    struct hold_cursor *cursor, struct hold_change *change);
 
-/* Whether changes were forgotten that the cursor has not read. The other side must then end all holds. */
+/* Whether a link is so slow that the end of a hold was forgotten before its cursor read it. The other server would
+ * keep that hold for ever. So the caller must greet it again, which ends all holds of the link. */
 bool presence_has_outrun(const struct store *store, enum hold_direction direction,
                          const struct hold_cursor *cursor);
 

@@ -6,23 +6,26 @@
 
 #include <stdlib.h>
 
-#define VISITS_MAX 1000                       /* of one refill */
-#define SEEKING_NS (3 * CLOCK_NS_A_SECOND)    /* a reader waits so long for its node to catch up */
-#define SEEKING_PAUSE_NS (20 * CLOCK_NS_A_MS) /* and looks so often */
-#define PING_NS CLOCK_NS_A_SECOND             /* a library that reconnects may send none */
+#define VISITS_MAX 1000 /* of one refill */
+/* How long a reader waits for its node to fetch missing messages, and how often it checks. */
+#define SEEKING_NS (3 * CLOCK_NS_A_SECOND)
+#define SEEKING_PAUSE_NS (20 * CLOCK_NS_A_MS)
+/* How long to wait for the PING that ends a client's subscriptions. A library that reconnects may send none. */
+#define PING_NS CLOCK_NS_A_SECOND
 #define NO_GAP GAP_CAUSES
 
-/* The part of one history that a reader wants. */
+/* The part of one store's history that a reader wants, such as the last 50 messages. */
 struct window {
-    struct version_vector end; /* without points: all that was released */
+    struct version_vector end; /* only for a snapshot */
     struct entry_key first;    /* the search for its beginning has gone back to here */
-    uint64_t missing; /* messages that this search has yet to find; NEVER: there is no search */
+    uint64_t missing; /* messages that this search has yet to find; UINT64_MAX: no search */
 };
 
+/* The limits of client_limit_history(), with one window for each cursor. */
 struct range {
     struct window windows[READER_ACCOUNTS_MAX];
     uint64_t asked_ns; /* later messages do not count for <missing> */
-    char until[];
+    char until[];      /* the event id at which a snapshot ends */
 };
 
 static struct shard *shard_of(const struct reader *reader)
@@ -220,7 +223,9 @@ void reader_announce_values(struct reader *reader)
     }
 }
 
-/* An id without any sequence would fit a cluster that has restarted. So the node begins its own, without a message. */
+/* Makes sure that the store has a kept sequence, by stamping a time without a message. An id that lists no sequence
+ * would still look valid after the whole cluster has restarted and lost its messages, so the reader would get no
+ * gap. */
 static void begin_sequence(struct store *store)
 {
     struct stamp stamp = {0};
@@ -243,7 +248,8 @@ static struct cursor *find_cursor(const struct reader *reader, const struct acco
     return NULL;
 }
 
-/* True if the reader has too many accounts. */
+/* A visitor for client_find_interest(): adds a cursor if the interest overlaps a rule with `keep` in a further
+ * store. Returns true, which ends the search, if the reader then has too many accounts. */
 static bool add_cursor(const struct sub_interest *interest, void *arg)
 {
     struct store *store = store_of(interest->account);
@@ -323,7 +329,7 @@ bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, 
     return true;
 }
 
-/* --- finding its place ------------------------------------------------------------------------ */
+/* --- seeking ---------------------------------------------------------------------------------- */
 
 static bool has_hole(const struct store *store, uint64_t now_ns)
 {
@@ -341,7 +347,7 @@ static struct window *window_of(const struct cursor *c)
     return c->reader->range == NULL ? NULL : &c->reader->range->windows[c->index];
 }
 
-/* Fixes the end of its window: at the given id, or at the present. */
+/* Sets the end of a snapshot's window: at the id <until>, or at the present if that is no id of this account. */
 static enum id_result seek_end(const struct cursor *c)
 {
     const struct sequences *sequences = &c->store->sequences;
@@ -356,7 +362,8 @@ static enum id_result seek_end(const struct cursor *c)
     return result == ID_IS_FOREIGN ? ID_IS_KNOWN : result;
 }
 
-/* Sets the position. *waits: the cause may pass soon. */
+/* Sets the cursor's position from the reader's last id. Needs the lock. Returns the cause of a gap, or NO_GAP. Sets
+ * *waits if the cause may pass soon, as when the client comes from a node that is a few messages ahead of this one. */
 static enum gap_cause seek_cursor(struct cursor *c, uint64_t now_ns, bool *waits)
 {
     const struct store *store = c->store;
@@ -365,7 +372,7 @@ static enum gap_cause seek_cursor(struct cursor *c, uint64_t now_ns, bool *waits
     enum id_result result = ID_IS_KNOWN;
 
     version_vector_clear(&c->position);
-    /* A new reader does not count on what is gone, nor does one after a gap. */
+    /* Earlier removals do not concern a new reader, or one that gets a gap anyway. */
     c->checked = store->change;
     if (id == NULL && of_end == ID_IS_KNOWN) {
         *waits = now_ns < c->reader->deadline_ns;
@@ -386,7 +393,7 @@ static enum gap_cause seek_cursor(struct cursor *c, uint64_t now_ns, bool *waits
     return NO_GAP;
 }
 
-/* False if it has to wait. */
+/* Gives all cursors their positions, and sends at most one gap. Returns false if the reader has to try again later. */
 static bool seek_reader(struct reader *reader)
 {
     uint64_t now_ns = shard_view(shard_of(reader)).now_ns;
@@ -420,9 +427,9 @@ struct portion {
     struct buffer reply; /* CATCH_UP_PREFIX, and the parts of the id for the other stores */
     uint64_t visits;
     uint64_t now_ns;
-    const struct subject *subject; /* the last one that it has asked about */
-    struct subscription *sub;      /* that wants it, or NULL */
-    struct bytes name;             /* as the client knows it */
+    const struct subject *subject; /* the last one that lacks() has looked up */
+    struct subscription *sub;      /* the subscription that receives this subject, or NULL */
+    struct bytes name;             /* the subject as the client knows it, perhaps in <room> */
     char room[TRANSFORM_RESULT_MAX];
     struct scan scan;
 };
@@ -436,6 +443,7 @@ static bool add_interest_to_scan(const struct sub_interest *interest, void *arg)
     return false;
 }
 
+/* A visitor for client_find_interest(): finds the subscription of this reader that receives p->subject. */
 static bool interest_wants(const struct sub_interest *interest, void *arg)
 {
     struct portion *p = arg;
@@ -479,7 +487,8 @@ static bool is_past_all_tombstones(const struct cursor *c)
     return max_of(sequences->tombstone_ns, sequences->horizon_ns) <= c->position.default_ns;
 }
 
-/* Looks at the removals since the last time. Its visits may sequence out before it has seen all. */
+/* Checks whether a message that the reader lacks was removed since the last check. The portion's visits may run out
+ * first: NO_GAP is final only if the cursor's <checked> has reached the store's <change>. */
 static enum gap_cause find_gap(struct portion *p)
 {
     struct cursor *c = p->cursor;
@@ -496,6 +505,7 @@ static enum gap_cause find_gap(struct portion *p)
     }
     if (is_past_all_tombstones(c))
         c->checked = store->change;
+    /* If a search has listed the reader's subjects, check only their tombstones. */
     while (!p->scan.is_full_scan && c->checked < search->change &&
            search->checked_count < search->count) {
         const struct subject *s;
@@ -512,6 +522,7 @@ static enum gap_cause find_gap(struct portion *p)
     }
     if (!p->scan.is_full_scan)
         c->checked = max_of(c->checked, search->change);
+    /* Check all tombstones that no search covers. */
     for (; (tombstone = tombstone_after(store, c->checked)) != NULL;
          c->checked = tombstone->change) {
         if (++p->visits > VISITS_MAX)
@@ -523,7 +534,7 @@ static enum gap_cause find_gap(struct portion *p)
     return NO_GAP;
 }
 
-/* Returns NULL if the reader wants all that was released. */
+/* Returns how far this portion may read, or NULL for all that was released. */
 static const struct version_vector *end_of(const struct portion *p)
 {
     if (scan_is_partial(&p->scan))
@@ -560,7 +571,8 @@ static bool wants_entry(struct portion *p, const struct entry *e)
            lacks(p, e->subject, e->sequence_id, e->time_ns);
 }
 
-/* The reader has all that it wants up to this key. */
+/* Moves the position up to <key>, but not beyond end_of(). Entries with equal times are sorted by sequence, so a
+ * sequence with a higher id has only been read up to the nanosecond before. */
 static void advance(struct portion *p, struct entry_key key)
 {
     struct cursor *c = p->cursor;
@@ -576,7 +588,8 @@ static void advance(struct portion *p, struct entry_key key)
         max_of(c->position.default_ns, min_of(key.time_ns, sequences->horizon_ns));
 }
 
-/* Goes back from the newest message, and lets the reader skip those before its window. False if it has to go on. */
+/* For a reader that wants only the last N messages: counts back from the newest, and moves the position past the
+ * earlier ones. Returns false if that needs another portion. */
 static bool find_beginning(struct portion *p)
 {
     struct cursor *c = p->cursor;
@@ -617,7 +630,7 @@ static void send_entry(struct portion *p, const struct entry *e)
                                bytes_of_str(LAST_VALUE_DELETED)});
 }
 
-/* Returns true if the reader has all that was released. */
+/* Sends kept messages until the portion ends. Returns true if the reader has all that was released. */
 static bool send_entries(struct portion *p)
 {
     struct cursor *c = p->cursor;
@@ -658,7 +671,9 @@ static void write_id(struct reader *reader, const struct cursor *except, struct 
     }
 }
 
-/* Returns true if the reader has all that the store has released. A gap comes before the messages behind it. */
+/* Sends one portion from one store. Returns true if the reader has all that the store has released. A gap must
+ * precede the messages after it, but cannot be sent under the lock. So a second round follows if the first finds a
+ * gap. */
 static bool read_store(struct cursor *c)
 {
     char reply[sizeof CATCH_UP_PREFIX - 1 + EVENT_ID_MAX];
@@ -720,7 +735,7 @@ static void go_live(struct reader *reader)
         end_reader(reader);
 }
 
-/* May free the reader. */
+/* Takes the reader through as many states as it can. Returns the same as store_client_refill(). May free the reader. */
 static uint64_t refill_reader(struct reader *reader)
 {
     uint64_t now_ns = shard_view(shard_of(reader)).now_ns;
@@ -801,13 +816,14 @@ bool reader_takes(struct client *client, const struct subscription *sub,
         return false;
     }
     c->released = number;
+    /* slow_subscribers must not drop kept messages. A slow client takes this batch, and then resumes from its id. */
     if (is_slow &&
         (reader->last_id = bytes_dup(bytes_after(reply, sizeof CATCH_UP_PREFIX - 1))) != NULL)
         fall_behind(reader, READER_SEEKING);
     return true;
 }
 
-/* Gives a reader of one store the position from before a rewind. */
+/* Sets the position of a live reader with one cursor from the struct rewind in <note>. */
 static void take_position(struct cursor *c, const struct note *note)
 {
     struct bytes items = bytes_after(note->message.payload, offsetof(struct rewind, items));

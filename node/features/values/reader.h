@@ -1,42 +1,50 @@
-/* reader: gives a client each kept message once, or a gap. api/history.h has the order of events.
+/* reader: gives a client each kept message once, or tells it of a gap. api/history.h has the order of events.
  *
- * A *reader* covers one subscription, or all others of its connection. It has its own ids, so a subscription that
- * begins later does not disturb the rest. It has a *cursor* in each store whose kept subjects it may match.
+ * A *reader* covers either one subscription ($SYS.READ), or all other subscriptions of its connection
+ * ($SYS.CATCH_UP, and HTTP). Each reader has its own event ids, so one that begins later does not disturb the rest.
+ * It has a *cursor* in each store whose kept subjects it may match: that of its account, and those from which it
+ * imports. The cursor's *position* is the version vector of the messages that the reader has.
  *
- * A reader that is behind reads from the store, up to what was released. Then it is live, and takes the messages that
- * the home shard releases for all readers (dispatch.h). The id of a reader of several accounts is its own, so that one
- * always reads from the stores.
+ *     SUBSCRIBING --> SEEKING --> BEHIND --> LIVE
+ *                        ^          ^---------+     a rewind (dispatch.h)
+ *                        '--------------------'     the client reads too slowly
  *
- * Ownership  The store_client owns its readers. A reader without cursors is freed when it is live. A cursor holds its
- * account. Threads    The client's shard. The functions take the locks that they need. */
+ * A reader that is behind reads from the store in portions, up to what the home shard has released. Then it is live,
+ * and takes the messages that the home shard releases for all readers. The ids of those messages cover only one
+ * account. So a reader with several cursors falls behind at each message, and reads it from the store.
+ *
+ * Ownership  The store_client owns its readers. A reader without cursors is freed when it becomes live. A cursor has
+ *            a reference to the account of its store.
+ * Threads    The client's shard. The functions take the locks that they need. */
 #ifndef NATTER_NODE_FEATURES_VALUES_READER_H
 #define NATTER_NODE_FEATURES_VALUES_READER_H
 
 #include "node/features/values/store_client.h"
 
+/* A reader with more cursors or more interests (struct sub_interest) gets a gap, and then only ordinary messages. */
 #define READER_ACCOUNTS_MAX 8
-#define READER_INTERESTS_MAX 1000 /* with more of either, each start is a gap */
+#define READER_INTERESTS_MAX 1000
 
 struct cursor {
     struct cursor *sibling; /* of the same reader */
     struct store *store;
-    uint64_t released; /* it has the messages up to this number */
+    uint64_t released; /* the reader has the messages up to this release number */
     struct reader *reader;
     struct cursor *next; /* in the store's <readers> */
     struct cursor **back;
-    struct search *search; /* see scan.h */
-    uint64_t checked;      /* removals up to this change of the store mean no further gap */
-    struct version_vector position; /* unless it is READER_LIVE in only one store */
-    bool is_full_scan;              /* it needs no search until it is live */
+    struct search *search;          /* see scan.h */
+    uint64_t checked;               /* removals up to this change number were checked for a gap */
+    struct version_vector position; /* empty while a reader with one cursor is live */
+    bool is_full_scan;              /* it begins no further search until it has caught up */
     uint8_t index;                  /* among those of its reader */
     uint8_t refresh_turn;           /* see dispatch_refresh_ids() */
 };
 
 enum reader_state {
-    READER_SUBSCRIBING,
-    READER_SEEKING, /* the node may have to catch up first */
-    READER_BEHIND,  /* it reads from the store */
-    READER_LIVE     /* see dispatch.h */
+    READER_SUBSCRIBING, /* the client is still sending its subscriptions */
+    READER_SEEKING,     /* its id becomes a position; the node may have to catch up first */
+    READER_BEHIND,      /* it reads from the store */
+    READER_LIVE         /* see dispatch.h */
 };
 
 struct reader {
@@ -44,22 +52,23 @@ struct reader {
     struct cursor *cursors;
     enum reader_state state;
     uint8_t cursor_count;
-    bool is_snapshot;
-    bool has_values; /* its subscriptions may match values outside a history */
-    bool was_reset;  /* it has had NOTICE_RESET */
-    bool was_live;   /* it has had NOTICE_LIVE */
-    bool needs_id;   /* it gets NOTICE_ID when it is live again */
+    bool is_snapshot; /* it wants only what is stored, and ends instead of becoming live */
+    bool has_values;  /* its subscriptions may match values outside a history */
+    bool was_reset;   /* it has had NOTICE_RESET */
+    bool was_live;    /* it has had NOTICE_LIVE */
+    bool needs_id;    /* it gets NOTICE_ID when it is live again */
     uint16_t sid_len;
     struct store_client *owner;
-    struct reader *older; /* in the store_client's <busy>, unless it is live */
+    struct reader *older; /* in the store_client's <reader_queue>, unless it is live */
     struct reader *newer;
-    uint64_t deadline_ns; /* it waits no longer than this for its PING, or its place */
-    char *last_id;        /* while it has no place; NULL: it is new */
+    uint64_t deadline_ns; /* when it stops waiting for the client's PING, or for a hole */
+    char *last_id;        /* the id to resume after, until it has a position; NULL: it is new */
     struct range *range;  /* the part of the history that it wants, until it is live; or NULL */
     char sid[];           /* for notices; empty unless the client speaks NATS */
 };
 
-/* For struct store_callbacks. */
+/* For struct store_callbacks (api/store.h), which describes them. In this order, they are begin_reader(), read(),
+ * limit_reader(), start_reader(), end_reader(), is_reader() and reader_takes(). */
 bool reader_begin(struct client *client, const struct bytes *last_id, struct bytes sid);
 bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, uint64_t last);
 bool reader_limit(struct client *client, uint64_t last, const char *until);
@@ -83,7 +92,7 @@ uint64_t readers_refill(struct store_client *sc);
 /* Ends the reader of exactly this subscription, if it has one; or all readers if <sub> is NULL. */
 void readers_forget(struct store_client *sc, const struct subscription *sub);
 
-/* The client may have another shard now. */
+/* Moves the client's cursors into the lists of its present shard. */
 void readers_follow_client(struct store_client *sc);
 
 /* Handles NOTE_REWIND and NOTE_ID. */

@@ -1,7 +1,19 @@
-/* Sends last values to a new subscription, the oldest first, or to a request, in the order of their subjects.
+/* replay: sends the last values of a store to a client. store_client.h declares the functions.
  *
- * The live messages of the subscription wait meanwhile. A value that changes before it was sent is left out, since the
- * new one is among these. docs/reference/protocol.md has the rules. */
+ * A store can have millions of values, so a replay is only queued at first. Each replay_refill() then sends one
+ * portion, and the replay remembers where to go on. There are three cases:
+ *
+ * - A new subscription gets the matching values, the oldest first: send_by_time(). Its live messages are paused
+ *   meanwhile. A value that changes before it was sent is left out, because the new value is among the paused
+ *   messages.
+ * - A request to $SYS.REQ.LAST_VALUE gets the values in the order of their subjects, and then a status:
+ *   send_by_subject().
+ * - A snapshot reader (see struct reader) gets no live messages, which could make up for a value that was left out.
+ *   It is served like a request, but without a reply subject or a status.
+ *
+ * A subscription has interest in its own account, and in each account from which it imports a matching stream
+ * (struct sub_interest). It gets one replay for each interest that overlaps a rule. docs/reference/protocol.md says
+ * what clients see. */
 #include "node/config/permissions.h"
 #include "node/features/values/reader.h"
 #include "node/features/values/scan.h"
@@ -16,38 +28,39 @@
 #define NO_VALUE STATUS_LINE("404 Message Not Found")
 #define TOO_MANY STATUS_LINE("429 Too Many Requests")
 
-#define VISITS_MAX 500 /* values that one refill looks at */
-#define VISITS_A_REPLAY 4
+#define VISITS_MAX 500    /* values that one refill looks at */
+#define VISITS_A_REPLAY 4 /* what it costs to turn to the next replay */
 
+/* The additional state of a replay that goes in the order of subjects. */
 struct request {
-    struct subject_key from;
+    struct subject_key from; /* where the next portion begins */
     struct bytes pattern;
-    struct bytes reply; /* empty: it is for a reader that wants nothing live */
-    char text[];
+    struct bytes reply; /* empty for a snapshot reader */
+    char text[];        /* the bytes of <pattern> and <reply> */
 };
 
-/* The values of one store for one interest or request. */
+/* The values that one subscription has yet to get from one store. */
 struct replay {
-    struct replay *older;
+    struct replay *older; /* in the client's <replay_queue> */
     struct replay *newer;
     struct subscription *sub;
-    struct store *store;     /* it holds the account */
+    struct store *store;     /* the replay has a reference to its account */
     struct request *request; /* NULL: it is for a new subscription, whose live messages follow */
-    uint64_t interest_id;
-    uint64_t number_max; /* later changes arrive live */
-    uint64_t until_ns;   /* of the newest entry at its first portion; 0: it has had none */
-    struct entry_key after;
-    struct search *search; /* see scan.h */
+    uint64_t interest_id;    /* see sub_interest_id(); 0: the client's own account */
+    uint64_t number_max;     /* the update number at its start; later updates arrive live */
+    uint64_t until_ns;       /* the newest time in the store at its first portion; 0 before that */
+    struct entry_key after;  /* the last entry that it has looked at */
+    struct search *search;   /* see scan.h */
 };
 
-/* One portion of a replay. */
+/* The state of one call of replay_refill(). */
 struct portion {
     struct store_client *owner;
-    struct replay *replay;
-    struct sub_interest interest;
+    struct replay *replay;        /* the one that is being served */
+    struct sub_interest interest; /* of that replay */
     uint64_t now_ns;
-    uint64_t visits;
-    uint64_t matches; /* of values with the pattern */
+    uint64_t visits;  /* the work so far: see VISITS_MAX */
+    uint64_t matches; /* values that matched the pattern: see <hits> in scan.h */
 };
 
 /* --- adding and removing ---------------------------------------------------------------------- */
@@ -88,7 +101,7 @@ static bool add_replay(const struct replay *model)
     return true;
 }
 
-/* The same for one in the order of subjects. */
+/* Adds a replay that goes in the order of subjects. Copies both texts. False when out of memory. */
 static bool add_request(struct replay model, struct bytes pattern, struct bytes reply)
 {
     struct request *request = model.request = malloc(sizeof *request + pattern.len + reply.len);
@@ -138,11 +151,12 @@ void replay_forget(struct store_client *sc, const struct subscription *sub)
 /* --- a new subscription ----------------------------------------------------------------------- */
 
 struct replay_start {
-    uint64_t number; /* 0: not taken yet */
+    uint64_t number; /* the update number that all replays of the subscription share; 0: none yet */
     bool is_repeated;
 };
 
-/* True when out of memory. */
+/* A visitor for client_find_interest(): adds a replay if the account may store something for this interest. Returns
+ * true, which ends the search, when out of memory. */
 static bool begin_for_interest(const struct sub_interest *interest, void *arg)
 {
     struct replay_start *b = arg;
@@ -161,7 +175,9 @@ static bool begin_for_interest(const struct sub_interest *interest, void *arg)
         reader->has_values = true;
     if (reader != NULL && reader->is_snapshot)
         return !add_request(model, interest->pattern, bytes_of("", 0));
-    /* It is in the interest by now, so it gets the messages of all higher numbers. */
+    /* The subscription is already in the account's interest table, so all updates with higher numbers reach it live.
+     * The replay covers the lower numbers. A new subscription must drop those if they are still on their way from
+     * another shard, or it would get them twice. */
     if (b->number == 0)
         b->number = ++store->node->number;
     model.number_max = b->number;
@@ -174,6 +190,7 @@ bool replay_begin(struct subscription *sub, bool is_repeated)
     struct client *client = subscription_view(sub).client;
     struct store_client *sc = store_client_of(client);
 
+    /* A repeated subscription starts over. Each unfinished replay has paused it once. */
     for (struct replay *r; sc != NULL && (r = find_replay(sc, sub)) != NULL;) {
         remove_replay(sc, r);
         subscription_resume(sub);
@@ -182,12 +199,15 @@ bool replay_begin(struct subscription *sub, bool is_repeated)
                                  &(struct replay_start){.is_repeated = is_repeated});
 }
 
+/* Counts one unit of work. Returns false if the portion must end: it has worked enough, or the outbox is full. */
 static bool count_visit(struct portion *portion)
 {
     return portion->visits++ < VISITS_MAX && client_has_room(portion->owner->client);
 }
 
-/* Whether it has a value that is not just waiting to be freed. */
+/* Whether <s>, which may be NULL, has a value for this kind of client. Maintenance removes values only some time
+ * after they have expired or a reload has taken their rule, so this function checks both itself. Retained messages
+ * go only to protocols that know them. */
 static bool is_visible(const struct portion *portion, const struct subject *s)
 {
     const struct rule *rule = subject_has_value(s) ? s->rule : NULL;
@@ -200,7 +220,8 @@ static bool is_visible(const struct portion *portion, const struct subject *s)
            (!rule->is_retained || (portion->interest.takes_retained && rule == s->rule));
 }
 
-/* A reader gets kept values with the history. */
+/* Whether a reader is going to send the history to this subscription. The history includes the values that are kept
+ * messages, so the replay must leave these out. */
 static bool gets_history(const struct portion *portion)
 {
     return reader_reads(portion->owner->client, portion->interest.sub,
@@ -208,6 +229,7 @@ static bool gets_history(const struct portion *portion)
            !reader_find(portion->owner, portion->interest.sub)->was_live;
 }
 
+/* Whether the rules that concern the subscription have only kept messages. A reader then needs no replay at all. */
 static bool history_has_all_values(const struct portion *portion)
 {
     for (const struct rule *rule = portion->replay->store->rules; rule != NULL; rule = rule->next) {
@@ -220,7 +242,7 @@ static bool history_has_all_values(const struct portion *portion)
     return true;
 }
 
-/* False if <s>, which may be NULL, has no value for this replay. */
+/* Sends the value of <s>, which may be NULL, if it matches and the client may receive it. Returns whether it did. */
 static bool send_value(struct portion *portion, const struct subject *s)
 {
     const struct request *request = portion->replay->request;
@@ -243,7 +265,7 @@ static bool send_value(struct portion *portion, const struct subject *s)
     return name.len > 0;
 }
 
-/* Returns true at the end. */
+/* Sends the next values to a new subscription. Needs the lock. Returns true if the replay is complete. */
 static bool send_by_time(struct portion *portion)
 {
     struct replay *r = portion->replay;
@@ -284,6 +306,7 @@ static const char *last_status(struct bytes pattern)
     return subject_has_wildcard(pattern) ? END_OF_VALUES : NO_VALUE;
 }
 
+/* Returns the status that answers a request at once, or NULL if the request needs a replay. */
 static const char *find_refusal(struct client *client, struct store *store, struct bytes pattern)
 {
     const struct store_client *sc = store_client_of(client);
@@ -313,7 +336,10 @@ bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes
     return add_request((struct replay){.sub = inbox, .store = store}, pattern, reply);
 }
 
-/* Returns true at the end. The order of subjects is the only one that new values do not change. */
+/* Sends the next values for a request. Needs the lock. Returns true if the replay is complete.
+ *
+ * An update between two portions moves a value in the order of time, but not in the order of subjects. So only this
+ * order visits each subject exactly once. */
 static bool send_by_subject(struct portion *portion)
 {
     struct replay *r = portion->replay;
@@ -325,6 +351,7 @@ static bool send_by_subject(struct portion *portion)
 
     if (r->request->reply.len == 0 && gets_history(portion) && history_has_all_values(portion))
         return true;
+    /* A subject without wildcards is answered by its value alone, without a status. */
     if (is_allowed && prefix.len == pattern.len &&
         send_value(portion, subject_find(r->store, pattern)))
         return true;
@@ -343,8 +370,9 @@ static bool send_by_subject(struct portion *portion)
     return true;
 }
 
-/* --- turns ------------------------------------------------------------------------------------ */
+/* --- portions --------------------------------------------------------------------------------- */
 
+/* A visitor for client_find_interest(). It leaves the interest that it finds in the portion. */
 static bool is_interest_of_replay(const struct sub_interest *interest, void *arg)
 {
     struct portion *portion = arg;
@@ -362,7 +390,7 @@ void replay_refill(struct store_client *sc)
     for (struct replay *r;
          (r = portion.replay = sc->replay_queue.oldest) != NULL && count_visit(&portion);
          portion.visits += VISITS_A_REPLAY) {
-        /* A reload may end an import. */
+        /* Look the interest up each time: a reload may have removed its import, which ends the replay. */
         bool is_done = !client_find_interest(sc->client, r->sub, is_interest_of_replay, &portion);
 
         account_lock_read(&r->store->lock);

@@ -1,4 +1,9 @@
-/* Applies the option last_value to a store: see store.h. */
+/* Turns the option last_value into the rules of a store, at the start and at each reload. store.h declares the
+ * functions.
+ *
+ * A reload keeps the rules whose patterns stay, and *retires* the others. A store may have too many subjects to move
+ * them to their new rules at once. So maintenance *reviews* them one by one, in the order of their names, and a
+ * subject that gets a message is reviewed at once. The retired rules are freed at the end of the review. */
 #include "node/features/values/presence.h"
 
 #include <stdlib.h>
@@ -65,7 +70,8 @@ static struct rule *take_rule(struct store *store, struct bytes pattern)
     return rule;
 }
 
-/* A limit of -1 becomes the largest number. */
+/* Sets the limits of <rule> from its own options, <given>, and from those of the account. The casts turn -1, which
+ * means no limit, into the largest number. */
 static void set_limits(struct rule *rule, const struct last_value_rule *given,
                        const struct last_value_option *option)
 {
@@ -107,6 +113,8 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
             continue;
         set_limits(rule, i < option->rule_count ? &option->rules[i] : &for_retained, option);
         store->retains |= rule->is_retained;
+        /* Nodes compare this digest to learn whether they store the same messages. It is odd, since 0 means no
+         * rules. */
         if (!rule->is_retained) {
             store->rules_digest =
                 bytes_digest(rule->pattern, store->rules_digest + 2 * (uint64_t)rule->keep +
@@ -143,7 +151,8 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
         return false;
     }
     account_lock_write(&store->lock);
-    /* A pattern that returns must not find its old values. */
+    /* Finish the review of the last reload. If that reload removed a pattern and this one adds it again, its old
+     * values must not return: they have missed the updates in between. */
     while (rules_review_next(store))
         continue;
     is_complete = replace_rules(store, option, patterns, count);
@@ -160,6 +169,7 @@ void rules_review(struct store *store, struct subject *s)
     struct rule *rule = rules_find(store, subject_name(s));
     struct entry *e;
 
+    /* The values of a former rule must not turn into retained messages. */
     if (rule == NULL || (rule->is_retained && rule != s->rule)) {
         while ((e = s->value) != NULL ||
                (e = entry_after(s->history, IN_HISTORY, entry_key_behind(0))) != NULL)
@@ -170,6 +180,7 @@ void rules_review(struct store *store, struct subject *s)
     if (rule == NULL)
         return;
     store_trim(store, s);
+    /* The rule may have got ends_with_client. A value that nobody holds then begins its grace time. */
     if (rule->grace_ns > 0 && s->held == NULL)
         presence_note_message(store, s, NULL);
 }

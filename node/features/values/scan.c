@@ -13,6 +13,7 @@
 
 /* --- the search for subjects ------------------------------------------------------------------ */
 
+/* Sets the memory that the account is charged for this search to <bytes>. */
 static void charge_search(struct store *store, struct search *search, uint64_t bytes)
 {
     store->search_bytes += bytes - search->charged_bytes;
@@ -43,7 +44,7 @@ void scan_init(struct scan *scan, struct store *store, enum scan_goal goal, stru
         scan->search = *search != NULL ? *search : calloc(1, sizeof **search);
 }
 
-/* Accepts NULL. False when out of memory. */
+/* Adds <s>, which may be NULL, to the search if it matches. False when out of memory. */
 static bool list_subject(struct search *search, struct bytes pattern, const struct subject *s)
 {
     if (s == NULL || !subject_matches(pattern, subject_name(s)))
@@ -115,6 +116,8 @@ static bool is_same_item(const void *item, const void *wanted)
     return item == wanted;
 }
 
+/* The subject may have been freed between two portions. So its pointer is only compared, until the table confirms
+ * it. */
 const struct subject *scan_subject(const struct scan *scan, uint32_t index)
 {
     const struct scan_source *source = &scan->search->sources[index];
@@ -190,7 +193,9 @@ void scan_begin(struct scan *scan, struct entry_key after, enum scan_direction d
         scan->heap[i].key = after;
 }
 
-/* Only the first source looks up its next entry. So the store may change between portions. */
+/* The heap has no pointers to entries, since the store changes between portions. The key of a source is only a
+ * bound. The first source looks up its real next entry, which is returned if the source is still first with that
+ * key. */
 struct entry *scan_next(struct scan *scan)
 {
     struct entry_key end = entry_key_behind(scan->direction == SCAN_FORWARD ? NEVER : 0);

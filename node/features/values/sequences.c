@@ -101,13 +101,16 @@ void sequences_follow_clock(struct store *store, const char *server_id, uint64_t
 {
     struct sequences *sequences = &store->sequences;
 
+    /* The id depends on the time, so a store that is created again does not continue the sequences of the former
+     * one. */
     if (sequences->node_id == 0) {
         uint64_t seed = bytes_digest(bytes_of_str(store->name), store->wall_ns);
 
         sequences->node_id =
             (uint32_t)max_of(bytes_digest(bytes_of_str(server_id), seed) & SEQUENCE_NODE_MASK, 8);
     }
-    /* At half speed, the later message of a partition still wins, and the wall clock catches up in the end. */
+    /* A clock that is far ahead must not stand still until the wall clock arrives: in a partition, the later of two
+     * messages would then not get the later time. At half speed it does, and the wall clock still catches up. */
     if (sequences_are_ahead(store))
         sequences->clock_ns += elapsed_ns / 2;
     sequences->clock_ns = max_of(sequences->clock_ns, store->wall_ns);
@@ -160,7 +163,8 @@ void sequences_note_forgotten(struct sequence *sequence, uint64_t time_ns, uint6
     sequence->forgotten_change = max_of(sequence->forgotten_change, change);
 }
 
-/* Moves on to <time_ns>, and over the early spans that follow without a hole. */
+/* Advances <settled_ns> to <time_ns>, and over the early spans that follow without a hole. <complete_ns> follows,
+ * unless a skipped hole lies before it. */
 static void settle_up_to(struct store *store, struct sequence *sequence, uint64_t time_ns)
 {
     uint32_t joined = 0;
@@ -185,6 +189,7 @@ static void settle_up_to(struct store *store, struct sequence *sequence, uint64_
     store_maintain_in(store, TICK_NS);
 }
 
+/* Remembers messages that have arrived beyond a hole. Extends the span before them if they touch it. */
 static void add_early(struct sequence *sequence, struct span span)
 {
     uint32_t at = sequence->early_count;
@@ -224,6 +229,7 @@ void sequences_adopt(struct store *store, struct sequence *sequence,
         return;
     if (progress->forgotten_ns > sequence->settled_ns)
         sequences_note_forgotten(sequence, progress->forgotten_ns, ++store->change);
+    /* Fetched messages are not queued for live readers. Holes that the other node has skipped are skipped here, too. */
     if (progress->settled_ns > sequence->settled_ns) {
         sequence->unqueued_ns = max_of(sequence->unqueued_ns, progress->settled_ns);
         if (progress->complete_ns < progress->settled_ns)
@@ -246,7 +252,7 @@ bool sequence_is_stuck(const struct sequence *sequence, uint64_t now_ns)
            (sequence->is_requested || now_ns >= sequence->stuck_ns + SEQUENCE_STUCK_NS);
 }
 
-/* --- rows ------------------------------------------------------------------------------------- */
+/* --- progress records ------------------------------------------------------------------------- */
 
 void progress_write(struct progress progress, struct buffer *out)
 {
@@ -266,7 +272,7 @@ bool progress_parse(struct bytes *words, struct progress *progress)
            progress->complete_ns <= progress->settled_ns;
 }
 
-/* --- positions -------------------------------------------------------------------------------- */
+/* --- version vectors -------------------------------------------------------------------------- */
 
 static int compare_items(const void *key, const void *item)
 {
@@ -296,7 +302,7 @@ bool version_vector_align(struct version_vector *vector, const struct sequences 
         items[i] = (struct vector_item){version_vector_time(vector, sequences->items[i].id),
                                         sequences->items[i].id};
     for (uint32_t i = 0; i < vector->count; i++) {
-        /* The horizon has passed it. */
+        /* The store has forgotten this sequence, so only <default_ns> can say that the vector has its messages. */
         if (sequences_find(sequences, (uint32_t)vector->items[i].sequence_id) == NULL)
             vector->default_ns = max_of(vector->default_ns, vector->items[i].time_ns);
     }

@@ -1,16 +1,27 @@
-/* sequences: how far a store has the messages of each node.
+/* sequences: tracks which messages of each publishing node a store has.
  *
- * A *sequence* has the messages of one kind that have entered the cluster at one node, since that node's start. Their
- * times grow, and each stamp names the time before it. So a store notices a *hole*, in whatever order messages arrive:
+ * The *publishing node* of a message is the node where it enters the cluster. That node appends the message to a
+ * *sequence*, and gives it a time that serves as its sequence number. Times grow, but are not consecutive, so each
+ * stamp also names the time before it. If a store has a sequence up to 10 and gets "time 30, previous 20", it knows
+ * that it has a *hole*.
  *
- *     ============ . . . =======|======= . . . ====== . . .
- *            whole       released   passed     early      known
+ * Each sequence has these watermarks, where "=" stands for messages that have arrived:
  *
- * Kinds have separate sequences, so a lost price never stops the readers of a chat. A message from a hub or a
- * nats-server enters at each node. It joins a *local* sequence there, which no other node follows.
+ *                  skipped hole                    hole   early    hole
+ *     ============ . . . . . . ================== . . . . ======= . . . .
+ *                |                    |         |                       |
+ *            complete             released   settled                  known
  *
- * Threads    All needs the store's lock.
- * Limits     SEQUENCES_MAX sequences. Then the one that has been quiet longest is forgotten, and moves the horizon. */
+ * Without holes, complete, settled and known are equal. exchange.c asks other nodes for a hole, and *skips* it if
+ * none has the messages.
+ *
+ * A node begins new sequences when it restarts. It has one for each kind of message, so a lost price never stops the
+ * readers of a chat. A message from a hub or a nats-server has no single publishing node, since each node gets its
+ * own copy. It joins a *local* sequence at each node, which no other node tracks.
+ *
+ * Threads    All functions with a store or its sequences need the store's lock.
+ * Limits     SEQUENCES_MAX. Then the store forgets the sequence that has been quiet longest. The last time of that
+ *            sequence becomes the *horizon*, up to which all sequences count as complete. */
 #ifndef NATTER_NODE_FEATURES_VALUES_SEQUENCES_H
 #define NATTER_NODE_FEATURES_VALUES_SEQUENCES_H
 
@@ -21,7 +32,8 @@
 struct store;
 struct tree_node;
 
-/* The id of a sequence has a digest of node and account, this flag, and the kind. */
+/* The id of a sequence has 29 bits that identify the publishing node, the bit SEQUENCE_LOCAL, and two bits for the
+ * kind. */
 enum sequence_kind { SEQUENCE_VALUES = 1, SEQUENCE_KEPT = 2, SEQUENCE_RETAINED = 3 };
 #define SEQUENCE_KIND_MASK UINT32_C(3)
 #define SEQUENCE_LOCAL UINT32_C(4)
@@ -40,39 +52,41 @@ struct span {
 
 struct sequence {
     uint32_t id;
-    bool is_folded;       /* event ids do not list it */
+    bool is_folded;       /* event ids no longer list it: see event_id.h */
     bool is_requested;    /* all nodes were asked for its hole */
-    uint64_t first_ns;    /* nothing of it is earlier; UINT64_MAX: nothing has arrived */
+    uint64_t first_ns;    /* its earliest known time; UINT64_MAX: nothing has arrived */
     uint64_t complete_ns; /* nothing is missing up to here */
-    uint64_t settled_ns;  /* the same, apart from holes that no node could fill */
-    uint64_t skipped_ns;  /* the end of these */
+    uint64_t settled_ns;  /* each message up to here has arrived, or was skipped */
+    uint64_t skipped_ns;  /* the end of the last skipped hole */
     uint64_t known_ns;    /* some node has it up to here */
-    /* Since when that is later than <settled_ns>, which has not moved; monotonic. */
+    /* Since when <settled_ns> has stood still before a hole, on the monotonic clock. */
     uint64_t stuck_ns;
-    uint64_t released_ns;      /* readers may have it up to here */
-    uint64_t unqueued_ns;      /* <queue> may lack messages up to here */
-    uint64_t forgotten_ns;     /* messages of unknown subjects are gone up to here */
-    uint64_t forgotten_change; /* when the last of these went */
+    uint64_t released_ns; /* readers may have it up to here */
+    uint64_t unqueued_ns; /* <queue> may lack messages up to here */
+    /* Messages up to here may be gone without a tombstone, so their subjects are unknown. */
+    uint64_t forgotten_ns;
+    uint64_t forgotten_change; /* the change number of the last such loss */
     uint64_t tombstone_ns;     /* none of its tombstones is later */
-    uint64_t change;           /* when it last grew */
-    struct span *early;        /* behind a hole, in order */
+    uint64_t change;           /* the change number of its last progress */
+    struct span *early;        /* messages that have arrived beyond a hole, sorted */
     uint32_t early_count;
     uint32_t early_cap;
-    struct tree_node *queue; /* see dispatch.h */
+    struct tree_node *queue; /* copies that wait for their release: see dispatch.h */
 };
 
 struct sequences {
     struct sequence *items; /* in the order of their ids */
     uint32_t count;
     uint32_t cap;
-    uint32_t node_id;  /* the node's part of its ids; 0: not chosen yet */
-    uint64_t clock_ns; /* hybrid: not before the wall clock, nor before any time that it has seen */
+    uint32_t node_id; /* this node's part of the ids of its sequences; 0: not chosen yet */
+    /* A hybrid logical clock: never behind the wall clock, nor behind any time that the store has seen. */
+    uint64_t clock_ns;
     uint64_t newest_ns;    /* no entry is later */
-    uint64_t horizon_ns;   /* all sequences count as whole up to here */
+    uint64_t horizon_ns;   /* all sequences count as complete up to here */
     uint64_t tombstone_ns; /* the latest tombstone whose sequence was unknown when it was made */
 };
 
-/* A sequence, as one node describes it to another. */
+/* How far a node has one sequence, as it tells other nodes. The fields are those of struct sequence. */
 struct progress {
     uint64_t id;
     uint64_t complete_ns;
@@ -86,8 +100,11 @@ static inline struct progress progress_of(const struct sequence *sequence)
                              sequence->forgotten_ns};
 }
 
-/* Both return NULL if there is no such sequence. The second adds it if memory allows, which moves the others. */
+/* Returns NULL if there is no such sequence. */
 struct sequence *sequences_find(const struct sequences *sequences, uint32_t id);
+
+/* Finds or adds a sequence. Returns NULL when out of memory. Adding one invalidates all pointers to sequences, and
+ * so may each function below that takes an id, a stamp or a horizon. */
 struct sequence *sequences_get(struct store *store, uint32_t id);
 
 /* Adds the sequence if it is missing, and this time is later than the horizon. False when out of memory. */
@@ -99,11 +116,12 @@ bool sequences_are_ahead(const struct store *store);
 /* Sets the clock, which never goes back, and the node's part of ids. <elapsed_ns> have passed since the last call. */
 void sequences_follow_clock(struct store *store, const char *server_id, uint64_t elapsed_ns);
 
-/* Stamps <count> messages for the node's own sequence of this kind, which may have SEQUENCE_LOCAL. Keeps a given
- * version. */
+/* Fills in the stamp of the first of <count> messages that this node publishes. <kind> is an enum sequence_kind,
+ * perhaps with SEQUENCE_LOCAL. Keeps stamp->version_ns unless it is 0. Call sequences_note_messages() afterwards. */
 void sequences_stamp(struct store *store, uint32_t kind, uint32_t count, struct stamp *stamp);
 
-/* Notes an entry or a tombstone with this time. Returns its sequence, or NULL. */
+/* Notes that a sequence has a message with this time, and advances the clock to it. Closes no hole. Returns the
+ * sequence, or NULL if the time is not after the horizon or memory runs out. */
 struct sequence *sequences_note_time(struct store *store, uint32_t id, uint64_t time_ns);
 
 /* Notes that <count> messages with this stamp have arrived. */
@@ -112,37 +130,43 @@ void sequences_note_messages(struct store *store, const struct stamp *stamp, uin
 /* Another node has the sequence up to this time. */
 void sequences_note_known(struct store *store, struct sequence *sequence, uint64_t time_ns);
 
-/* Messages of unknown subjects are gone up to this time, since this <change>. */
+/* Notes that messages up to this time are gone without a tombstone. <change> is the change number of their removal. */
 void sequences_note_forgotten(struct sequence *sequence, uint64_t time_ns, uint64_t change);
 
-/* Another node has sent all that it has of the sequence, and up to its horizon. */
+/* Takes over the progress of another node, after that node has sent all that it has of the sequence. */
 void sequences_adopt(struct store *store, struct sequence *sequence,
                      const struct progress *progress);
+
+/* Raises the horizon, and forgets the sequences that have nothing after it. */
 void sequences_adopt_horizon(struct store *store, uint64_t horizon_ns);
 
-/* No node could fill the holes of the sequence. Readers go on behind them, with a gap. */
+/* No node could fill the holes of the sequence. Readers go on after them, with a gap. */
 void sequences_skip_holes(struct store *store, struct sequence *sequence);
 
 /* Whether the sequence has a hole, and has not moved for a while. Shorter waits are usual between shards. */
 #define SEQUENCE_STUCK_NS (200 * CLOCK_NS_A_MS)
 bool sequence_is_stuck(const struct sequence *sequence, uint64_t now_ns);
 
-/* Appends " id:whole:passed:forgotten", and takes such a word. The second is false at the end, and for other text. */
+/* Appends " id:complete:settled:forgotten". */
 void progress_write(struct progress progress, struct buffer *out);
+
+/* Takes such a word from the front of *words. False at the end, or if the word has another form. */
 bool progress_parse(struct bytes *words, struct progress *progress);
 
 void sequences_free(struct store *store);
 
-/* --- positions -------------------------------------------------------------------------------- */
+/* --- version vectors -------------------------------------------------------------------------- */
 
 struct vector_item {
     uint64_t time_ns;
     uint64_t sequence_id;
 };
 
-/* The messages that a reader or another node has. It owns its points, and begins as zeros. */
+/* Says which messages a reader or another node has: for each sequence, all up to a time. The items are times of
+ * sequences, and have nothing to do with the version that decides between two values. A vector begins as zeros, and
+ * owns its items until version_vector_clear(). */
 struct version_vector {
-    uint64_t default_ns;       /* for sequences without a point */
+    uint64_t default_ns;       /* the time of sequences without an item */
     struct vector_item *items; /* in the order of their sequences */
     uint32_t count;
 };
@@ -156,11 +180,12 @@ static inline uint64_t sequence_end_ns(const struct sequence *sequence,
     return end == NULL ? sequence->released_ns : version_vector_time(end, sequence->id);
 }
 
-/* Gives the vector one point for each sequence, at the same index. False when out of memory. */
+/* *Aligns* the vector: afterwards vector->items[i] belongs to sequences->items[i]. That lasts only while the store
+ * stays locked and gets no new sequence. False when out of memory. */
 bool version_vector_align(struct version_vector *vector, const struct sequences *sequences);
 
-/* Returns a time up to which an aligned vector lacks nothing of the kept sequences, or of all. UINT64_MAX: it lacks
- * nothing at all up to sequence_end_ns(), or nothing that is known. */
+/* Returns the time after which a scan must begin to find all that an aligned vector lacks, or UINT64_MAX if it lacks
+ * nothing. A reader wants only the kept sequences, up to sequence_end_ns(). Another node wants all that is known. */
 uint64_t version_vector_start(const struct version_vector *vector,
                               const struct sequences *sequences, bool is_reader,
                               const struct version_vector *end);

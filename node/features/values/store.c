@@ -1,4 +1,11 @@
-/* Decides what a store takes, and what has to go: see store.h. */
+/* Decides which messages a store accepts, and which ones it removes. store.h declares the functions.
+ *
+ * Four limits apply, from the narrowest to the widest: a person's share of a rule, the rule, the account, and the
+ * node's memory. store_add() normally adds the message, and then evicts old entries until the limits hold again. It
+ * refuses a message only if eviction cannot help: see find_refusal(). Maintenance calls store_clean() for expiry,
+ * and for evictions that are left over.
+ *
+ * A constant whose name ends in _PART is a divisor: 8 means an eighth. */
 #include "node/features/values/store.h"
 
 #include "node/features/values/dispatch.h"
@@ -55,6 +62,7 @@ void store_write(struct store *store, struct shard *shard)
 
 void store_write_end(struct store *store, struct shard *shard)
 {
+    /* If the store has shrunk, the difference wraps around, and the sums below still come out right. */
     uint64_t growth = store->figures.bytes + store->tombstone_bytes - store->charged_bytes;
     struct subject *pinned = store->pinned;
     bool must_wake = store->must_wake;
@@ -134,7 +142,8 @@ void store_trim(struct store *store, struct subject *s)
         entry_remove(store, e);
 }
 
-/* Removes what precedes a rollup, whichever of the two has arrived first. */
+/* A rollup is a message that replaces the earlier history of its subject. Removes that history if <added> is a
+ * rollup. If <added> has arrived late and belongs before a rollup, it is removed itself. */
 static void roll_up(struct store *store, const struct entry *added)
 {
     struct subject *s = added->subject;
@@ -181,7 +190,8 @@ static const char *exceeded_in_share(const struct rule *rule, struct amount used
                                                                                     : NULL;
 }
 
-/* False if <e> is NULL. */
+/* Evicts <e> because of the option <limit>. False if <e> is NULL. The rule remembers the version, so that the node
+ * does not fetch the evicted message from other servers again. */
 static bool evict(struct store *store, struct entry *e, const char *limit)
 {
     if (e == NULL)
@@ -195,11 +205,11 @@ static bool evict(struct store *store, struct entry *e, const char *limit)
     return true;
 }
 
-/* The rules that share an exceeded limit. */
+/* Sums up the rules that share an exceeded limit, to choose the entry that is evicted. */
 struct candidates {
     bool is_count; /* the limit is a number of messages, to which deletions do not count */
     uint64_t bytes[ENTRY_SETS];
-    struct entry_set largest[ENTRY_SETS];
+    struct entry_set largest[ENTRY_SETS]; /* of the sets from which an entry may be evicted */
 };
 
 /* Values that end with their clients are never evicted. */
@@ -304,7 +314,11 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t per
     return make_room_in_rule(store, rule) || make_room_in_account(store);
 }
 
-/* Returns the limit that <e> exceeds together with all that cannot make room for it, or NULL. */
+/* Returns the name of a limit that <e> would exceed even after all possible evictions, or NULL if it may be added.
+ *
+ * An ordinary message can evict the others, so only its own size counts. Presence values and retained messages are
+ * not evicted at these limits, so those that are stored count, too. For example, a full rule with ends_with_client
+ * refuses a new user, instead of showing another one as offline. */
 static const char *find_refusal(const struct store *store, const struct entry *e, bool is_fetched)
 {
     const struct rule *rule = e->subject->rule;
@@ -318,6 +332,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     struct amount in_share = size;
     const char *limit;
 
+    /* A value that does not grow always fits, and a retained message can always be deleted. */
     if ((old != NULL && e->size <= old->size) || (rule->is_retained && e->size == 0))
         return NULL;
     if (size.bytes > values_memory(store->node, STORE_MEMORY_PART) ||
@@ -335,6 +350,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
         if (share != NULL)
             in_share = sum_of(share->used, replaces && old->person == e->person ? growth : size);
     }
+    /* In a full account, the message must fit beside the presence values of all rules. */
     if (entry_body(e).len > 0 && exceeded_in_account(store, sum_of(store->used, size)) != NULL) {
         for (const struct rule *r = store->rules; r != NULL; r = r->next)
             in_account = r->grace_ns == 0 ? in_account : sum_of(in_account, r->sets[MESSAGES].used);
@@ -344,7 +360,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     return limit != NULL ? limit : exceeded_in_account(store, in_account);
 }
 
-/* Whether something of this age has expired. Otherwise the store is maintained when it does. */
+/* Whether something of this age has expired. If not, schedules maintenance for the time when it does. */
 static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
 {
     if (age_ns < max_ns && max_ns != NEVER)
@@ -456,7 +472,8 @@ static uint32_t read_expiry_s(struct bytes headers)
     return bytes_to_u64(text, UINT32_MAX, &seconds) ? (uint32_t)seconds : 0;
 }
 
-/* Makes the headers well-formed, and leaves out those that the node adds. NULL when out of memory. */
+/* Copies a message into a new entry of the pinned subject. Makes the headers well-formed, and leaves out those that
+ * the node adds when it sends the entry. Returns NULL when out of memory. */
 static struct entry *new_entry(const struct store *store, const struct addition *a, bool is_kept)
 {
     static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER,
@@ -493,7 +510,9 @@ static struct entry *new_entry(const struct store *store, const struct addition 
 
 static const char out_of_memory[] = "out_of_memory";
 
-/* A subject then has no value, and never an older one. Only a held value stays. */
+/* Counts and reports a refused message. If the message would have become the value, the old value is dropped: a new
+ * subscriber should get no price rather than an outdated one. The old value stays if it is a presence value, or if
+ * only the publisher's own share is full. */
 static void refuse_addition(struct store *store, const struct rule *rule, struct addition *a)
 {
     struct subject *s = store->pinned;
@@ -551,6 +570,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     if (sequence_is_kept(key.sequence_id) &&
         !is_kept) /* a reader may come from a node with other rules */
         tombstone_add(store, s, key.sequence_id, key.time_ns);
+    /* The message may be here already. Otherwise the version decides whether it wins, then the body, then the key. */
     e = find_same(s, key);
     a->has_won = e != NULL ? e == s->value
                            : order > 0 || (order == 0 && s->value != NULL &&

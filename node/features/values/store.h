@@ -1,12 +1,22 @@
-/* store: the last values, kept messages and holds of one account. docs/internals/values.md has the design.
+/* store: the last values, kept messages and holds of one account. README.md defines the terms.
  *
- *     store --> rules --> entries, by time          for expiry, eviction, and patterns that match much
- *           --> subjects --> value, history, tombstones  for messages, and patterns that match little
- *           --> sequences                                how far this node has the messages of each node
+ *     store --> rules --> entries, by time               for expiry, eviction, and patterns that match much
+ *           --> subjects --> value, history, tombstones  for new messages, and patterns that match little
+ *           --> sequences                                how far this node has the messages of each publishing node
  *
- * Ownership  The account owns its store, and the store all of the above.
- * Threads    Any shard. All needs the store's lock, unless it is atomic or says otherwise. Nothing may send, publish or
- *            take another lock meanwhile, apart from the "safe" functions of api/store.h.
+ * A message is stored by store_write(), store_open_subject(), store_add() and store_write_end(). The subject is
+ * *pinned* in between: it is not freed, even if making room removes its last entry.
+ *
+ * Three counters order events within this node. None of them is sent to other servers:
+ *
+ *     values.number    *update numbers* order the updates of values against each other and against new subscriptions
+ *     store.change     *change numbers* let a reader or a link ask which sequences, tombstones or holds have changed
+ *     store.released   *release numbers* count what the home shard has given to live readers (dispatch.h)
+ *
+ * Ownership  The account owns its store, and the store owns its rules, subjects, entries, tombstones and sequences.
+ * Threads    Any shard. Each field and function needs the store's lock, unless it is atomic or says otherwise. Under
+ *            that lock, call only the "safe" functions of api/store.h. Others may close a client or publish, and
+ *            would then need the lock again.
  * Memory     ENTRY_BYTES for each message and SUBJECT_BYTES for each subject, besides their texts. */
 #ifndef NATTER_NODE_FEATURES_VALUES_STORE_H
 #define NATTER_NODE_FEATURES_VALUES_STORE_H
@@ -25,9 +35,9 @@
 
 #define ENTRY_BYTES 112
 #define SUBJECT_BYTES 104
-/* So long no other node can bring a deleted value back. */
+/* How long a deletion is stored. Meanwhile a server that has missed it cannot bring the old value back. */
 #define DELETION_NS (3600 * CLOCK_NS_A_SECOND)
-#define TICK_NS (100 * CLOCK_NS_A_MS) /* a store that changes is maintained so often */
+#define TICK_NS (100 * CLOCK_NS_A_MS) /* the interval of maintenance while a store changes */
 #define NEVER UINT64_MAX
 
 /* A time that is further ahead of the wall clock shows a wrong clock. Times from a leaf node have a lower limit. */
@@ -48,40 +58,42 @@ enum order { IN_RULE, IN_HISTORY, IN_SHARE, ORDERS };
 struct entry {
     struct tree_node nodes[ORDERS]; /* first */
     struct subject *subject;
-    uint64_t time_ns; /* its place in its sequence, and in each history */
-    /* Decides which value wins; its time, unless it comes from another cluster. */
+    uint64_t time_ns; /* its sequence number, which also orders each history */
+    /* The highest version is the value. It equals <time_ns>, except for wills and for values that were stamped anew. */
     uint64_t version_ns;
     uint64_t created_ns; /* for its age, on the monotonic clock; it may have wrapped around */
-    uint64_t person;     /* whose share it uses; 0: nobody's */
+    uint64_t person;     /* the digest of the person whose share it uses, or 0 */
     uint32_t sequence_id;
-    uint32_t size;
+    uint32_t size;     /* of <payload>: headers and body */
     uint32_t expiry_s; /* from MESSAGE_EXPIRY_HEADER; 0: none */
     unsigned header_len : 29;
-    bool
-        may_have_replaced : 1; /* another value: here, or at the server from which it was fetched */
-    bool is_kept : 1;          /* it is in the history of its subject */
-    bool is_rollup : 1;        /* that history has nothing before it */
+    /* It may have replaced another value, here or at the server that it was fetched from. */
+    bool may_have_replaced : 1;
+    bool is_kept : 1;   /* it is in the history of its subject */
+    bool is_rollup : 1; /* it removes all earlier messages from that history */
     char payload[];
 };
 
+/* Entries are sorted by these fields, in this order. */
 struct entry_key {
     uint64_t time_ns;
     uint32_t sequence_id;
     uintptr_t subject; /* in case another node gives two messages one stamp */
 };
 
-/* Says that kept messages of one subject and sequence are gone, up to a time. */
+/* Records that kept messages of one subject and one sequence were removed or refused. A reader of that subject gets
+ * a gap if it has not reached <time_ns>. Further removals update the same tombstone. */
 struct tombstone {
     struct tree_node node;  /* first; in the order of <change> */
     struct tombstone *next; /* of its subject */
     struct subject *subject;
-    uint64_t change;
-    uint64_t time_ns;
-    uint64_t updated_ns;
+    uint64_t change;     /* the change number of its last update */
+    uint64_t time_ns;    /* of the latest removed message */
+    uint64_t updated_ns; /* for its own expiry, on the monotonic clock */
     uint32_t sequence_id;
 };
 
-/* It exists while it has an entry, a tombstone or a holder. */
+/* A subject exists while it has an entry, a tombstone or presence state, or is pinned. */
 struct subject {
     struct tree_node node; /* first; in the order of names */
     struct rule *rule;     /* NULL: it has none any more, and no entries */
@@ -89,34 +101,38 @@ struct subject {
     struct tree_node *history;
     struct tombstone *tombstones;
     struct held *held;            /* see presence.h */
-    uint64_t number;              /* of the last change of <value>: see struct arrival */
-    _Atomic uint64_t seen_shards; /* that have delivered this change */
+    uint64_t number;              /* the update number of <value> */
+    _Atomic uint64_t seen_shards; /* a bit for each shard that has delivered that update */
     uint32_t kept_count;
-    uint32_t link_cid;      /* the low half of the cid of the link that has brought <value>, or 0 */
-    uint32_t publisher_cid; /* the same for a client of this node */
+    uint32_t link_cid;      /* the low half of the cid of the link that <value> was fetched from */
+    uint32_t publisher_cid; /* the same for its publisher at this node; both may be 0 */
     uint16_t len;
     char name[];
 };
 
-/* Deletions outside a history have a set of their own, since they expire and are evicted in another order. */
+/* A rule has two sets of entries. Deletions outside a history are apart, since they expire and are evicted by other
+ * limits than messages. */
 enum { MESSAGES, DELETIONS, ENTRY_SETS };
 
+/* Entries in the order of time, and their total size. */
 struct entry_set {
     struct tree_node *entries;
     struct amount used;
 };
 
+/* One item of the option last_value: a pattern, its limits, and the entries of its subjects. */
 struct rule {
     struct rule *next; /* the first that matches applies; retired ones come last */
     struct entry_set sets[ENTRY_SETS];
-    struct table shares; /* of people */
+    struct table shares; /* an entry_set for each person, limited by <share_max> */
     struct amount max;
     struct amount share_max;
     uint64_t max_age_ns;
     uint64_t grace_ns;   /* 0: its values do not end with their clients */
     uint64_t evicted_ns; /* the highest version that was evicted */
-    uint64_t
-        kept_count; /* of its messages; others remain from before a reload, or come from other rules */
+    /* How many of its messages are in a history. Even with <keep>, some may not be: those from before a reload, or
+     * from a node with other rules. */
+    uint64_t kept_count;
     uint32_t keep;    /* 0: no history */
     bool is_retained; /* the rule for retained messages of all other subjects */
     bool is_retired;  /* by a reload; it still has subjects */
@@ -126,15 +142,17 @@ struct rule {
 
 enum value_end { VALUE_EXPIRED, VALUE_EVICTED, VALUE_CLIENT_GONE, VALUE_NODE_LOST };
 
+/* Why a reader gets a gap. Only the metrics show the cause. */
 enum gap_cause {
-    GAP_REMOVED,
-    GAP_HOLE,
-    GAP_UNKNOWN_ID,
-    GAP_FORGOTTEN,
-    GAP_ID_TOO_LONG,
+    GAP_REMOVED,     /* a tombstone shows that it has missed a message */
+    GAP_HOLE,        /* this node lacks messages */
+    GAP_UNKNOWN_ID,  /* its event id is invalid, or names messages that this node lacks */
+    GAP_FORGOTTEN,   /* the store no longer knows whether it has missed a message */
+    GAP_ID_TOO_LONG, /* it has too many sequences, accounts or subscriptions */
     GAP_CAUSES
 };
 
+/* The statistics of a store, for monitoring. */
 struct figures {
     uint64_t values;
     uint64_t deletions;
@@ -157,14 +175,14 @@ struct confirmations {
     _Atomic uint64_t confirmed_ns; /* the other nodes have this node's messages up to this time */
     _Atomic bool awaits_messages;  /* for the check of another node */
     _Atomic bool is_alone; /* no node has answered the last check, although some should have */
-    uint64_t checked_ns;   /* <confirmed_ns> for the running check; 0: none sequences */
-    bool is_answered;      /* that check, by a node with rules */
-    uint64_t due_ns;
-    uint32_t unflushed_shards;
+    uint64_t checked_ns; /* the number of the running check, and the next <confirmed_ns>; 0: none */
+    bool is_answered;    /* a node with rules has answered that check */
+    uint64_t due_ns;     /* when that check stops waiting */
+    uint32_t unflushed_shards; /* how many have yet to answer NOTE_FLUSH */
 };
 
 struct store {
-    struct timer timer; /* first; this and the next five need no lock */
+    struct timer timer; /* first; this and the next seven need no lock */
     struct values *node;
     struct account *account;
     const char *name;
@@ -174,18 +192,19 @@ struct store {
     _Atomic bool is_woken;
 
     struct account_lock lock;
-    uint64_t now_ns; /* these two as the last writer has seen them */
-    uint64_t wall_ns;
-    unsigned writer;        /* the index of its shard */
+    uint64_t now_ns;        /* the monotonic clock at the last store_write() */
+    uint64_t wall_ns;       /* the wall clock at that call */
+    unsigned writer;        /* the index of the shard that made that call */
     uint64_t due_ns;        /* of the next maintenance; only store_maintain_in() lowers it */
-    bool is_in_maintenance; /* right now; the home shard reads <due_ns> afterwards */
-    bool must_wake;         /* it was lowered */
-    uint64_t change;        /* numbers the changes of sequences, tombstones and holds */
+    bool is_in_maintenance; /* the home shard will read <due_ns> anyway */
+    bool must_wake;         /* store_write_end() has to wake the home shard */
+    uint64_t change;        /* the last change number */
 
     struct rule *rules;
     uint64_t rules_digest; /* equal at nodes with equal rules; 0: it has none */
-    bool retains;
-    struct subject_key *reviewed; /* later subjects may have an outdated rule; NULL: none has */
+    bool retains;          /* it has the rule for retained messages */
+    /* How far the review after a reload has got: later subjects may have an outdated rule. NULL: no review runs. */
+    struct subject_key *reviewed;
     struct amount max;
     struct amount used; /* without retained messages; deletions count only as bytes */
     struct figures figures;
@@ -194,7 +213,7 @@ struct store {
 
     struct table by_name;
     struct tree_node *subjects;
-    struct subject *pinned; /* is not freed */
+    struct subject *pinned; /* the subject that is being changed, or NULL */
     /* Entries with an expiry, by their end. They are in no history, so the tree uses that node. */
     struct tree_node *expiring;
     struct tree_node *tombstones;
@@ -206,9 +225,10 @@ struct store {
     struct queued_message *notices;
     struct queued_message **notices_end;
     uint64_t queued_bytes;
-    uint64_t ended[SHARDS_MAX]; /* the latest change without a value that each shard has seen */
-    uint64_t released;          /* the number of the last message for readers */
-    uint64_t refreshed_ns;      /* when readers last got a newer id */
+    /* For each shard, the highest update number that it has delivered for a subject without a value. */
+    uint64_t ended[SHARDS_MAX];
+    uint64_t released;     /* the last release number */
+    uint64_t refreshed_ns; /* when readers last got a newer id */
     uint32_t refreshes_left;
     uint32_t refresh_turn;
     uint32_t reader_count;
@@ -216,12 +236,13 @@ struct store {
 
     /* see exchange.h; the home shard's */
     struct exchange *exchanges;
-    uint64_t announce_ns; /* when to tell the next node */
+    uint64_t announce_ns; /* when the next node gets "HAVE more" */
     uint64_t compare_ns;  /* when to compare the values of local sequences; 0: that is not due */
     bool compares_again;  /* after LAG_NS */
     uint64_t offered_ns; /* the earliest value that leaf connections may have missed; NEVER: none */
-    uint32_t announced_count; /* of sequences, when all nodes were last told */
-    /* Its sequences may cover messages that it has not stored, because rules have differed. */
+    uint32_t announced_count; /* the number of sequences that all nodes have heard of */
+    /* Rules or permissions have differed, so a sequence may count as complete although this node has not stored all
+     * its messages. Nodes with equal rules are then asked for everything. */
     bool needs_full_sync;
     struct confirmations confirmations;
     _Atomic(const char *) problem; /* see store_report() */
@@ -241,16 +262,23 @@ struct values {
     uint64_t peak_bytes;
     uint64_t skipped_nodes;
     _Atomic uint64_t confirmed_alone;
-    _Atomic(struct store *) woken;
+    _Atomic(struct store *) woken; /* a lock-free stack: see store_wake() */
     char problem[384];
     _Atomic uint64_t gaps[GAP_CAUSES];
     struct store_client *waiters[SHARDS_MAX]; /* see confirm.h; each list belongs to its shard */
-    _Atomic uint64_t number;                  /* see struct arrival */
+    _Atomic uint64_t number;                  /* the last update number, of all stores */
 };
 
+/* What the shards send each other in a struct note (api/intake.h).
+ *
+ *     NOTE_REWIND     Live readers must go on from the store. <id> is a release number, the payload a struct rewind.
+ *     NOTE_ID         The payload is a newer event id for idle readers. <id> is its release number, and <detail> says
+ *                     which readers have their turn.
+ *     NOTE_FLUSH      Asks a shard for NOTE_FLUSHED, which shows that it has delivered the messages before the note.
+ *     NOTE_CONFIRMED  A check has ended, so the shard wakes the publishers that wait for it. */
 enum note_kind { NOTE_REWIND, NOTE_ID, NOTE_FLUSH, NOTE_FLUSHED, NOTE_CONFIRMED };
 
-/* These need no lock. The first returns NULL if the account has never had rules. */
+/* Returns NULL if <account> is NULL, or has never had rules. This function and the next two need no lock. */
 static inline struct store *store_of(const struct account *account)
 {
     return account == NULL ? NULL : account_view(account).states[values_slot];
@@ -262,17 +290,20 @@ void store_send_notes(struct store *store, struct shard *shard, uint64_t shards,
 /* Lets the home shard maintain the store at the end of its turn. <shard> is the caller's, or NULL on the home shard. */
 void store_wake(struct store *store, struct shard *shard);
 
-/* Lock the store for writing, and unlock it. */
+/* Locks the store for writing, and updates its clocks. To read, use account_lock_read(&store->lock). */
 void store_write(struct store *store, struct shard *shard);
+
+/* Unpins the subject, charges the growth of memory to the account, unlocks, and wakes the home shard if needed. */
 void store_write_end(struct store *store, struct shard *shard);
 
-/* Lets the home shard maintain it within this time. */
+/* Schedules the store's maintenance within <wait_ns>. Each maintenance clears the schedule, so code that still waits
+ * for something must call this again each time. */
 void store_maintain_in(struct store *store, uint64_t wait_ns);
 
 /* Reports a constant text in /problems, with the name of the account, for a minute. */
 void store_report(struct store *store, const char *problem);
 
-/* Returns this <part> of the node's memory; UINT64_MAX if it has no budget. */
+/* Returns the node's memory budget divided by <part>, or UINT64_MAX if it has no budget. */
 uint64_t values_memory(const struct values *node, uint64_t part);
 
 /* Returns by how much all stores together exceed STORE_MEMORY_PART. It needs no lock. */
@@ -319,7 +350,7 @@ static inline struct entry_key entry_key_of(const struct entry *e)
     return (struct entry_key){e->time_ns, e->sequence_id, (uintptr_t)e->subject};
 }
 
-/* The key behind all entries up to this time. */
+/* Returns a key that sorts after all entries up to this time. With 0, it sorts before all entries. */
 static inline struct entry_key entry_key_behind(uint64_t time_ns)
 {
     return (struct entry_key){time_ns, UINT32_MAX, UINTPTR_MAX};
@@ -327,7 +358,7 @@ static inline struct entry_key entry_key_behind(uint64_t time_ns)
 
 int entry_key_compare(struct entry_key a, struct entry_key b);
 
-/* These return NULL if there is none. */
+/* These lookups return NULL if they find nothing. "After" and "before" exclude the key itself. */
 struct entry *entry_after(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_before(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_next_to_expire(const struct store *store);
@@ -343,15 +374,16 @@ struct subject *subject_next(const struct store *store, struct subject_key *key)
 struct subject *subject_seek(const struct store *store, struct bytes pattern,
                              struct subject_key *from);
 
-/* Adds a subject that has nothing yet. NULL if its name is too long, or memory sequences out. */
+/* Adds a subject that has nothing yet. NULL if its name is too long, or memory runs out. */
 struct subject *subject_add(struct store *store, struct bytes name, struct rule *rule);
 
-/* Frees it, unless it is pinned or has anything. */
+/* Frees <s> if nothing needs it any more: see struct subject. */
 void subject_release(struct store *store, struct subject *s);
 
-/* Moves its entries to another rule. */
+/* Moves <s> and its entries to another rule. */
 void subject_move(struct store *store, struct subject *s, struct rule *rule);
 
+/* Return the set of its rule that <e> belongs to, and the bytes with which it counts towards limits. */
 struct entry_set *entry_set_of(const struct entry *e);
 uint64_t entry_bytes(const struct entry *e);
 
@@ -363,19 +395,21 @@ struct entry_set *share_get(struct table *shares, uint64_t person);
 void share_release(struct table *shares, struct entry_set *share);
 void shares_free(struct table *shares);
 
-/* A pinned subject then has no value. That entry is freed, unless it is kept. */
+/* Leaves the pinned subject <s> without a value. The entry is freed, unless it is also in the history. */
 void subject_drop_value(struct store *store, struct subject *s);
 
-/* Adds an entry to the pinned subject. It is kept, or the new value, or both. */
+/* Takes ownership of <e>, whose subject is pinned. The entry must be kept, or the new value, or both. */
 void entry_add(struct store *store, struct entry *e, bool is_value);
 
 /* Frees <e>, and perhaps its subject. A kept one leaves a tombstone. Subscribers learn nothing. */
 void entry_remove(struct store *store, struct entry *e);
 
-/* Remembers that kept messages are gone. Without a subject or memory, that concerns the readers of all subjects. */
+/* Records that a kept message is gone. If <s> is NULL or memory runs out, only its sequence records that, as after
+ * tombstone_forget(). */
 void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id, uint64_t time_ns);
 
-/* Forgets the subject of a tombstone, and frees the tombstone. */
+/* Frees a tombstone, and moves its time to <forgotten_ns> of its sequence. Each reader before that time then gets a
+ * gap, whatever its subjects: a needless gap is allowed, but a missing one is not. */
 void tombstone_forget(struct store *store, struct tombstone *tombstone);
 
 /* Frees all subjects, entries and tombstones. */
@@ -383,6 +417,7 @@ void entries_free(struct store *store);
 
 /* --- changes and limits: store.c -------------------------------------------------------------- */
 
+/* The arguments and results of store_add(). */
 struct addition {
     struct event message;
     struct stamp stamp;
@@ -398,23 +433,24 @@ struct addition {
     bool is_missing;
 };
 
-/* Finds or adds a subject, and pins it until store_write_end(). Returns its rule; NULL: it has none. store->pinned is
- * NULL if subject_add() fails. */
+/* Finds or adds a subject, and pins it until store_write_end(). Returns its rule, or NULL if a message with this
+ * retain flag is not stored there. Even with a rule, store->pinned is NULL if subject_add() has failed. */
 struct rule *store_open_subject(struct store *store, struct bytes name, bool is_retained);
 
-/* Adds a message to that subject, and makes room for it. Adding one twice, or in another order, changes no result. */
+/* Adds a message to the pinned subject and makes room for it, or refuses it. Nodes get messages in different orders,
+ * and some twice, so neither may change the result. */
 void store_add(struct store *store, const struct rule *rule, struct addition *addition);
 
 /* Compares a version and a body with the value of <s>, which may be NULL. Positive if these win. */
 int store_compare(const struct subject *s, uint64_t version_ns, struct bytes body);
 
-/* Removes what a history has beyond its rule. <s> must be pinned. */
+/* Removes the oldest kept messages that exceed the rule's <keep>, but never the value. <s> must be pinned. */
 void store_trim(struct store *store, struct subject *s);
 
 /* Removes <e>. If it is a value, subscribers get a notice. */
 void store_end(struct store *store, struct entry *e, enum value_end why);
 
-/* Evicts one entry for the sake of the node's memory. False if it has none that may go. */
+/* Evicts one entry or tombstone, because all stores together use too much memory. False if nothing may be evicted. */
 bool store_evict_for_memory(struct store *store);
 
 /* Removes one thing that has expired or exceeds a limit. False if there is none. */
@@ -422,7 +458,8 @@ bool store_clean(struct store *store);
 
 /* --- rules: rules.c --------------------------------------------------------------------------- */
 
-/* Takes the lock itself. Sets *has_changed if other servers must know. False when out of memory. */
+/* Gives the store the rules of <option>, and with <retains> the rule for retained messages. Takes the lock itself.
+ * Sets *has_changed if other servers must learn of the change. False when out of memory. */
 bool rules_apply(struct store *store, const struct last_value_option *option, bool retains,
                  bool *has_changed);
 
@@ -434,8 +471,11 @@ struct rule *rules_find(const struct store *store, struct bytes subject);
 unsigned rules_overlapped(struct store *store, struct bytes pattern);
 #define RULES_WITH_PRESENCE (1U << 8) /* in that result: one of the rules has ends_with_client */
 
-/* Gives a pinned subject its rule after a reload; or does so for the next one, and returns false at the end. */
+/* Moves the pinned subject <s> to the rule that matches it after a reload, and removes what that rule does not
+ * store. */
 void rules_review(struct store *store, struct subject *s);
+
+/* Reviews the next subject. After the last one, it frees the retired rules and returns false. */
 bool rules_review_next(struct store *store);
 
 void rules_free(struct rule *first);

@@ -43,6 +43,7 @@ void store_client_free(struct client *client)
     store_client_forget(client, NULL);
     for (struct publisher *pub = sc->publishers, *next; pub != NULL; pub = next) {
         next = pub->sibling;
+        /* The values stay for their grace time, so a client that reconnects can hold them again. */
         store_write(pub->store, shard);
         presence_leave(pub->store, &pub->holder, VALUE_CLIENT_GONE);
         store_write_end(pub->store, shard);
@@ -69,6 +70,7 @@ void store_client_moved(struct client *client)
     struct store_client *sc = store_client_of(client);
 
     readers_follow_client(sc);
+    /* A client that awaits a confirmation is woken by its own shard. */
     if (sc->back != NULL) {
         LIST_REMOVE(sc);
         LIST_ADD(&node->waiters[index], sc);
@@ -102,7 +104,6 @@ void store_client_send_entry(struct subscription *sub, struct outgoing to, const
     subscription_send_stored(sub, to, fields);
 }
 
-/* Last values come before kept messages. */
 uint64_t store_client_refill(struct client *client)
 {
     struct store_client *sc = store_client_of(client);
@@ -110,8 +111,10 @@ uint64_t store_client_refill(struct client *client)
 
     if (sc->replay_queue.oldest != NULL || sc->reader_queue.oldest != NULL) {
         struct client_view view = client_view(client);
+        /* Charge the work to the client's account, even if the store belongs to another one. */
         struct account *payer = shard_set_payer(view.shard, view.account);
 
+        /* The protocol promises this order: "reset", last values, kept messages. */
         reader_announce_values(sc->reader);
         replay_refill(sc);
         wait_ns = readers_refill(sc);

@@ -1,21 +1,33 @@
-/* store_client: the module's state in a client, and the functions that serve clients.
+/* store_client: the state that this module keeps for one client connection.
  *
- * A client is a *member* of each store in which it holds values, or waits for a confirmation.
+ * A client can use the stores in three roles at once:
  *
- * Ownership  The client owns its store_client, and has none while it needs none. A member holds its account.
- * Threads    The client's shard. The functions take the locks that they need. api/store.h describes most of them. */
+ *     store_client --> replays      last values that a new subscription or a request has yet to get (replay.c)
+ *                  --> readers      subscriptions that follow a history of kept messages (reader.h)
+ *                  --> publishers   for each store, the values that the client holds and its unconfirmed messages
+ *
+ * The broker calls most of these functions through struct store_callbacks (api/store.h). This header also declares
+ * the functions of arrivals.c and replay.c, which serve publishers and subscribers.
+ *
+ * Ownership  The client owns its store_client, in the module's slot. The slot is NULL until a role needs it, so
+ *            other clients pay nothing. Each publisher has a reference to the account of its store, which keeps the
+ *            store alive.
+ * Threads    The client's shard. The functions take the locks that they need, unless noted. */
 #ifndef NATTER_NODE_FEATURES_VALUES_STORE_CLIENT_H
 #define NATTER_NODE_FEATURES_VALUES_STORE_CLIENT_H
 
 #include "node/features/values/presence.h"
 
+/* A client as a publisher to one store. It is added when the client first publishes a presence value, or a message
+ * that needs a confirmation. A client can have several, because a service import carries its messages to another
+ * account. */
 struct publisher {
-    struct publisher *sibling; /* of the same store_client */
+    struct publisher *sibling; /* the next publisher of the same client */
     struct store *store;
     struct store_client *owner;
-    struct holder *holder;
-    uint64_t stored_ns; /* the time of its last message that is not confirmed; 0: none */
-    bool has_kept;      /* one of these is kept */
+    struct holder *holder; /* the subjects that it holds (presence.h), or NULL */
+    uint64_t stored_ns;    /* the time of its last message that is not confirmed; 0: none */
+    bool has_kept;         /* an unconfirmed message is a kept message */
 };
 
 struct store_client {
@@ -26,10 +38,10 @@ struct store_client {
     struct {
         struct replay *oldest;
         struct replay *newest;
-    } replay_queue;       /* in the order in which they are served */
-    struct table replays; /* by subscription */
-    uint32_t replay_bytes;
-    uint16_t request_count;
+    } replay_queue;         /* in the order in which they are served */
+    struct table replays;   /* the same replays, by subscription */
+    uint32_t replay_bytes;  /* their memory */
+    uint16_t request_count; /* of replays that have a struct request */
 
     /* reader.h */
     struct table readers;  /* of single subscriptions, by their address */
@@ -37,36 +49,51 @@ struct store_client {
     struct {
         struct reader *oldest;
         struct reader *newest;
-    } reader_queue; /* those that are not live, in the order of their turns */
+    } reader_queue; /* the readers that are not live, in the order in which they are served */
 
     /* confirm.c */
     struct store_client *next;  /* in the node's <waiters> */
-    struct store_client **back; /* NULL: it does not wait */
-    const char *refusal;
+    struct store_client **back; /* NULL: the client awaits no confirmation */
+    const char *refusal;        /* the limit that last kept a message out of a store, or NULL */
 };
 
-/* Returns NULL if it has none. */
+/* Returns NULL if the module has no state for this client. */
 static inline struct store_client *store_client_of(const struct client *client)
 {
     return client_states(client)[values_slot];
 }
 
-/* Both find or add one. NULL when out of memory. */
+/* Both return the existing object, or add one. They return NULL when out of memory, and take no lock. */
 struct store_client *store_client_get(struct client *client);
 struct publisher *store_client_get_publisher(struct client *client, struct store *store);
 
-/* Sends an entry as <to>, with its age, and with the header <added> if that has a name. */
+/* Sends a stored message to <sub>, with the subject and the reply subject of <to>. Adds a header with the message's
+ * age, and the header <added> unless its name is NULL. Call it within a refill, with the store locked. */
 void store_client_send_entry(struct subscription *sub, struct outgoing to, const struct entry *e,
                              uint64_t now_ns, struct headers_field added);
 
+/* The next five functions require that the client has a store_client. */
+
+/* Sends the next portion of stored messages, while the client's outbox has room. Returns the nanoseconds after which
+ * the broker should call again: 0 if more is ready, NEVER if nothing is left. Frees the store_client if no role
+ * needs it any more. */
 uint64_t store_client_refill(struct client *client);
+
+/* Cancels the replays and the reader of a subscription that ends, or all of them if <sub> is NULL. */
 void store_client_forget(struct client *client, const struct subscription *sub);
+
+/* The broker may have moved the client to another shard. Moves it into the lists of that shard. */
 void store_client_moved(struct client *client);
+
+/* Estimates the memory of the client's state. */
 size_t store_client_bytes(const struct client *client);
+
+/* Frees the state, and ends the client's holds. */
 void store_client_free(struct client *client);
 
 /* --- live messages: arrivals.c ---------------------------------------------------------------- */
 
+/* These four are put(), hold(), is_overtaken() and check() of struct store_callbacks. */
 void arrivals_put(struct shard *shard, struct arrival *arrival);
 bool arrivals_hold(struct client *client, enum hold_request request, struct bytes subject,
                    struct bytes body);
@@ -74,23 +101,36 @@ bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t
 enum freshness arrivals_check(struct shard *shard, struct account *account, struct bytes subject,
                               uint64_t number);
 
-/* A kept message may arrive after readers have passed its place: behind a skipped hole, or after other rules. Their
- * ids cover it, so they get a gap by a tombstone with a new time. Needs the lock, and the pinned subject. */
+/* Call it after adding a kept message, with the lock and the pinned subject. If readers have already passed the
+ * message's time, their event ids wrongly say that they have it. That happens when a skipped hole is filled later,
+ * or when the node fetches everything again (<is_refetched>). The function then adds a tombstone with a new time, so
+ * that the readers of this subject get a gap. */
 void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bool is_refetched);
 
-/* Whether to keep a time from <link>. That of another cluster is useless if it is far ahead, or if the times of this
- * cluster are. Reports a wrong clock. Needs the lock. */
+/* Whether the node may use a time or version that came from <link>. A version from a leaf connection is refused if
+ * either side is far ahead of the wall clock, since the two sides' versions then say nothing about order. Logs and
+ * reports a wrong clock. Needs the lock. */
 bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_ns);
 
 /* --- last values: replay.c -------------------------------------------------------------------- */
 
 #define REPLAY_REQUESTS_MAX 256 /* unfinished ones of a client */
 
+/* Queues the last values for <sub>, and pauses its live messages until they are sent. <is_repeated>: the
+ * subscription is not new, but wants the values again. Sends nothing yet. False when out of memory. */
 bool replay_begin(struct subscription *sub, bool is_repeated);
+
+/* Queues the answers to a request for the values that match <pattern>, or refuses it at once with a status. The
+ * answers go to the subscription <inbox>, with the subject <reply>. False when out of memory. */
 bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes pattern);
-bool replay_is_running(const struct store_client *sc,
-                       const struct subscription *sub); /* NULL: any */
+
+/* Whether values are still queued for <sub>, or for any subscription if <sub> is NULL. */
+bool replay_is_running(const struct store_client *sc, const struct subscription *sub);
+
+/* Sends one portion. The client's replays take turns, so a large one does not block the others. */
 void replay_refill(struct store_client *sc);
+
+/* Cancels the replays of a subscription that ends, or all if <sub> is NULL. Does not resume live messages. */
 void replay_forget(struct store_client *sc, const struct subscription *sub);
 
 #endif

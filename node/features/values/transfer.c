@@ -1,9 +1,14 @@
-/* Sends entries, tombstones and holds to another server, and takes those of that server: see exchange.h.
+/* transfer: sends entries, tombstones and holds to another server, and stores those that it sends. exchange.h
+ * declares the functions, and exchange.c decides when to ask for a transfer.
+ *
+ * A transfer answers WANT. It goes out in portions whenever the link has room: first the holds, then the entries in
+ * the order of time, and on a route the tombstones and DONE. Each entry or tombstone is one line with a payload:
  *
  *     LVAL account subject kind version age sequence time person header-size size
  *
- * The kind is "message", "retained", or "gone" for a tombstone. The sequence is 0 for a value that is only compared:
- * one of a local sequence, or any on a leaf connection. If it wins, it gets a new stamp. */
+ * The kind is "message", "retained", or "gone" for a tombstone. The sequence is 0 if it would mean nothing to the
+ * receiver: for a local sequence, and always on a leaf connection. The receiver then compares the value with its
+ * own, and gives it a new stamp if it wins. */
 #include "node/features/values/dispatch.h"
 #include "node/features/values/exchange.h"
 #include "node/features/values/scan.h"
@@ -16,6 +21,7 @@
 #define TOMBSTONES_MAX 250000
 #define WANT_BYTES_MAX ((size_t)16 << 10) /* on a leaf connection */
 
+/* The output of one transfer_send(). It is collected under the locks of the stores, and sent afterwards. */
 struct portion {
     struct store_link_view link;
     struct buffer out;
@@ -31,6 +37,7 @@ void transfer_end(struct transfer *transfer)
     *transfer = (struct transfer){0};
 }
 
+/* Begins to send the entries after <start_ns>, or none if that is NEVER. Only nodes get tombstones. */
 static void begin_transfer(struct exchange *x, uint64_t start_ns)
 {
     x->transfer.is_running = true;
@@ -50,7 +57,8 @@ static bool is_refetching(const struct store *store)
     return false;
 }
 
-/* The last line has the sequences as they are now, since entries that arrive later may be left out. */
+/* Reads the WANT of a node into a version vector, and begins the transfer. Prepares DONE now, because the transfer
+ * may leave out entries that arrive later, and DONE must not claim these. */
 static enum status begin_for_node(struct exchange *x, struct bytes words)
 {
     bool wants_retained = headers_mention(words, "retained");
@@ -71,6 +79,7 @@ static enum status begin_for_node(struct exchange *x, struct bytes words)
     while (progress_parse(&words, &progress)) {
         const struct sequence *sequence = sequences_find(sequences, (uint32_t)progress.id);
 
+        /* Go back to the holes that the other node has skipped if it wants all, or if this node has more of them. */
         if (sequence != NULL)
             has->items[sequence - sequences->items].time_ns =
                 wants_values || sequence->complete_ns > progress.complete_ns ? progress.complete_ns
@@ -94,7 +103,8 @@ static enum status begin_for_node(struct exchange *x, struct bytes words)
     return STATUS_OK;
 }
 
-/* A message that is delivered right now may still miss the new interest. So the latest values go once more. */
+/* Begins to send all values that match <patterns>. A message that another shard is delivering right now may miss
+ * both the partner's new interest and this transfer. So the latest values are offered once more. */
 static enum status begin_for_leaf(struct exchange *x, struct bytes patterns)
 {
     uint64_t wall_ns = x->store->wall_ns;
@@ -143,6 +153,7 @@ static bool has_room(struct portion *p)
     return p->out.len < p->link.portion_bytes && p->visits++ < VISITS_MAX;
 }
 
+/* The numbers of an LVAL line. This file reads the first WORDS of them, and the link's parser reads the sizes. */
 enum { VERSION, AGE, SEQUENCE, TIME, PERSON, WORDS, HEADER_SIZE = WORDS, SIZE, NUMBERS };
 
 static void write_line(const struct exchange *x, struct portion *p, const struct subject *s,
@@ -168,6 +179,8 @@ static void write_tombstone(const struct exchange *x, struct portion *p, const s
                    bytes_of("", 0));
 }
 
+/* Writes one entry. A kept message that exceeds the partner's max_payload becomes a tombstone, so its readers get a
+ * gap. */
 static void write_entry(const struct exchange *x, struct portion *p, const struct entry *e)
 {
     struct bytes payload = p->link.has_headers ? bytes_of(e->payload, e->size) : entry_body(e);
@@ -192,7 +205,8 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
     }
 }
 
-/* Each of these three returns true if it has written all. */
+/* This function, write_entries() and write_tombstones() return true if they have written all, and false if they need
+ * another portion. */
 static bool write_holds(struct exchange *x, struct portion *p)
 {
     struct hold_change change;
@@ -212,6 +226,8 @@ static bool write_holds(struct exchange *x, struct portion *p)
     return false;
 }
 
+/* A node wants what its version vector lacks. A leaf connection wants what matches its patterns, unless the value
+ * was fetched from that very connection. */
 static bool is_wanted(const struct exchange *x, struct portion *p, const struct entry *e)
 {
     const struct subject *s = e->subject;
@@ -264,7 +280,8 @@ static bool write_tombstones(struct exchange *x, struct portion *p)
     return true;
 }
 
-/* Tombstones that were not sent count as forgotten. */
+/* Writes DONE. Tombstones that were not sent are reported as forgotten, so the partner's readers still get their
+ * gaps. */
 static void write_done(const struct exchange *x, struct portion *p)
 {
     struct bytes words = bytes_of_str(x->transfer.done);
@@ -285,7 +302,8 @@ static void write_done(const struct exchange *x, struct portion *p)
         buffer_printf(&p->out, "LVSYNC %s CHECK %d\r\n", x->store->name, CHECK_OF_JOINING);
 }
 
-/* The other side takes a value that ends with its client only after the hold. */
+/* Returns true if the exchange has nothing left to send. Holds come first, because the partner ignores a presence
+ * value that nobody holds. */
 static bool write_exchange(struct exchange *x, struct portion *p)
 {
     if (!x->has_greeting || x->rules_digest == 0)
@@ -372,7 +390,8 @@ static bool wins_comparison(const struct exchange *x, const struct addition *a)
     return s->link_cid != 0 || entry_age_ns(s->value, store->now_ns) >= IN_FLIGHT_NS;
 }
 
-/* Stamps such a value. Readers get a gap, since the messages before it are unknown. */
+/* Gives a value that has won the comparison a stamp of this node, but keeps its version. It uses two times. With a
+ * history, the first is for a tombstone: the messages before this value are unknown, so readers must get a gap. */
 static void enter_value(const struct exchange *x, const struct rule *rule, struct addition *a)
 {
     struct store *store = x->store;
@@ -407,7 +426,8 @@ static bool is_obsolete(const struct store *store, const struct rule *rule,
     return a->age_ns >= rule->max_age_ns && !subject_has_value(store->pinned);
 }
 
-/* Returns whether subscribers must get the subject's value. */
+/* Applies a received entry or tombstone to the pinned subject. Returns whether subscribers must get the subject's
+ * value. */
 static bool take_entry(struct exchange *x, const struct rule *rule, struct addition *a,
                        bool is_tombstone)
 {
@@ -446,7 +466,9 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     return true;
 }
 
-/* Values that cannot win are free. Otherwise the same ones would use up the limit each time. */
+/* Whether a value from a leaf connection can win, and fits into the rate limit. Values that cannot win are not
+ * charged. Otherwise each repeated transfer would spend the limit on the same first values, and never reach the
+ * rest. */
 static bool passes_rate_limit(struct exchange *x, const struct addition *a)
 {
     struct store *store = x->store;
@@ -465,7 +487,8 @@ static bool passes_rate_limit(struct exchange *x, const struct addition *a)
     return false;
 }
 
-/* Replaces a stamp that the node does not believe. Ages do not depend on clocks, so the younger value wins. */
+/* If arrivals_accept_time() refuses the stamp, derives a version from the entry's age. Ages do not depend on wall
+ * clocks, so the younger value wins. */
 static void check_stamp(const struct exchange *x, struct addition *a)
 {
     struct store *store = x->store;

@@ -1,4 +1,9 @@
-/* The tables of the module, the life of stores, their work without traffic, and their figures. */
+/* Connects the module to the broker. Start at the two tables at the end, which name the function behind each
+ * callback.
+ *
+ * This file also creates and frees stores, runs their maintenance, and reports readiness, problems and metrics. Each
+ * store has a timer for its maintenance, which belongs to the home shard. Other shards call store_wake() instead of
+ * setting it. */
 #include "lib/base/metrics.h"
 #include "lib/json/page.h"
 #include "node/config/auth.h"
@@ -15,7 +20,8 @@
 
 /* --- stores ----------------------------------------------------------------------------------- */
 
-/* Its timer is always set, so moving that cannot fail. Returns NULL when out of memory. */
+/* Returns NULL when out of memory. The store's timer stays set for its whole life, if only to NEVER, so that later
+ * calls of timers_set() need no memory and cannot fail. */
 static struct store *new_store(struct values *node, struct account *account)
 {
     struct account_view view = account_view(account);
@@ -59,7 +65,7 @@ static bool configure_store(void *state, struct store_settings *settings, struct
     return (!has_changed || exchange_follow_rules(store)) && is_complete;
 }
 
-/* Those that were woken earlier come first. */
+/* Makes the timers of all woken stores due. A store that is already overdue keeps its place before the others. */
 static void take_woken(struct values *node, uint64_t now_ns)
 {
     for (struct store *store = atomic_exchange(&node->woken, NULL), *next; store != NULL;
@@ -114,9 +120,10 @@ static void free_node(void *state)
     buffer_fini(&node->loading);
 }
 
-/* --- work without traffic --------------------------------------------------------------------- */
+/* --- maintenance ------------------------------------------------------------------------------ */
 
-/* Each part says when it needs the next turn. Values end only as fast as their notices go out. */
+/* Does the background work of one store, and sets its timer. Each part calls store_maintain_in() if it has more to
+ * do. Removals pause while many notices are queued, since further notices might be dropped. */
 static void maintain_store(struct store *store, struct shard *home)
 {
     store_write(store, home);
@@ -144,7 +151,8 @@ static void maintain_store(struct store *store, struct shard *home)
     store_write_end(store, home);
 }
 
-/* The largest store gives way. Freed entries stay resident, so the runtime has to trim the heap. */
+/* Evicts from the largest store while all stores together exceed their memory. Freed entries stay resident, so it
+ * also asks the runtime to trim the heap when the stores have shrunk to half of their peak. */
 static void limit_memory(struct values *node, struct shard *home)
 {
     uint64_t bytes = node->settings->stored_bytes;
@@ -203,6 +211,8 @@ static void maintain_stores(struct shard *home)
 
 /* --- health and figures ----------------------------------------------------------------------- */
 
+/* Returns why the node is not ready, or NULL. A joining node first loads the accounts of the others, and fetches
+ * their stored messages. */
 static const char *find_unreadiness(const struct shard *home)
 {
     struct values *node = module_state(home, values_slot);
@@ -230,7 +240,8 @@ static const char *find_unreadiness(const struct shard *home)
                        : NULL;
 }
 
-/* A node that stops first confirms all its messages. */
+/* Before the node stops, one last check (confirm.h) makes sure that the other nodes have its messages. Returns true
+ * when all these checks have ended. */
 static bool hand_over(struct shard *home, enum drain_stage stage)
 {
     struct values *node = module_state(home, values_slot);
