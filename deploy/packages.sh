@@ -68,6 +68,9 @@ packages_full=(
     zsh fish groff-base   # completion and manual pages of the command line
 )
 
+# Each of these packages starts a service of the same name, which deploy/install disables.
+packages_servers=(nats-server redis-server mosquitto prometheus haproxy nginx beanstalkd)
+
 # These commands may also come from other sources. If the command exists, its package is not installed.
 declare -A packages_command=([nodejs]=node [npm]=npm [nats-server]=nats-server [ccache]=ccache
     [curl]=curl [openssl]=openssl [iproute2]=ip [nftables]=nft)
