@@ -1,11 +1,6 @@
-# Everything except main.c is a library, so that tests can link it.
-set(CMAKE_FIND_LIBRARY_SUFFIXES .so .a) # libsmartcols has no archive, also with NATTER_STATIC
-pkg_check_modules(NATS REQUIRED IMPORTED_TARGET libnats)
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
-pkg_check_modules(SMARTCOLS REQUIRED IMPORTED_TARGET smartcols)
-
 add_subdirectory(load) # a library of its own, for tests/bench
 
+# Everything except main.c is a library, so that tests can link it.
 file(GLOB sources CONFIGURE_DEPENDS *.c base/*.c print/*.c client/*.c query/*.c commands/*/*.c)
 list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(natter_cli STATIC ${sources})

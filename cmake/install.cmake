@@ -8,15 +8,20 @@ include(GNUInstallDirs)
 
 if(NATTER_BUNDLE)
     include(cmake/bundle.cmake)
-else()
+elseif(NATTER_CLI)
     install(TARGETS natter RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT cli)
 endif()
 install(FILES README.md CHANGELOG.md CONTRIBUTING.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 install(FILES deploy/debian/copyright DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 
-# Manual pages and completions, which `natter` writes from the tables of its --help. It must run on this machine.
+# The programs write their manual pages and completions from the tables of their --help, so they must be able to run on
+# this machine.
+set(writes_manuals OFF)
 if(NOT NATTER_SANITIZE AND (NOT CMAKE_CROSSCOMPILING OR CMAKE_CROSSCOMPILING_EMULATOR))
+    set(writes_manuals ON)
+endif()
+if(writes_manuals AND NATTER_CLI)
     set(written ${CMAKE_BINARY_DIR}/installed-files/cli)
     add_custom_command(OUTPUT ${written}/natter.bash
         COMMAND ${CMAKE_COMMAND} -E rm -rf ${written}
@@ -41,7 +46,7 @@ endif()
 
 # Only `cmake --install` knows the prefix, so it writes the files that contain paths.
 function(natter_install_server server title)
-    if(TARGET natter_cli_files)
+    if(writes_manuals)
         set(page ${CMAKE_BINARY_DIR}/installed-files/man8/natter-${server}.8)
         file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/installed-files/man8)
         add_custom_command(OUTPUT ${page}.gz COMMAND natter-${server} --man-page >${page} COMMAND gzip -9nf ${page}

@@ -1,6 +1,7 @@
-# The packaged libraries, each as one imported target natter::<name>.
+# The packaged libraries. Each library of the servers becomes an imported target natter::<name>. The libraries that only
+# the command line needs are called PkgConfig::<NAME>. docs/guides/install.md lists the minimum versions.
 find_package(Threads REQUIRED)
-find_package(PkgConfig REQUIRED)
+find_package(PkgConfig)
 
 if(NATTER_STATIC)
     set(CMAKE_FIND_LIBRARY_SUFFIXES .a)
@@ -9,40 +10,105 @@ if(NATTER_STATIC)
     set(NATTER_SERVER_LINK -static-pie -Wl,--no-warnings)
 endif()
 
-# libev ships no pkg-config file.
-find_path(EV_INCLUDE ev.h REQUIRED)
-find_library(EV_LIBRARY ev REQUIRED)
+# --- Look for all libraries first, so that one message can name all that are missing.
+
+set(missing_names "")
+set(missing_packages "")
+
+macro(natter_note_missing name package)
+    list(APPEND missing_names "${name}")
+    list(APPEND missing_packages ${package})
+endmacro()
+
+# Asks pkg-config for <modules>, and defines the target PkgConfig::<prefix>. <package> is the name in Debian.
+macro(natter_find_module prefix modules package)
+    pkg_check_modules(${prefix} QUIET IMPORTED_TARGET ${modules})
+    if(NOT ${prefix}_FOUND)
+        natter_note_missing("${modules}" ${package})
+    endif()
+endmacro()
+
+# These two are for libraries without a pkg-config file, and for static archives. They store a path in <variable>.
+macro(natter_find_header variable header package)
+    find_path(${variable} ${header})
+    if(NOT ${variable})
+        natter_note_missing(${header} ${package})
+    endif()
+endmacro()
+
+macro(natter_find_library variable library package)
+    find_library(${variable} ${library})
+    if(NOT ${variable})
+        natter_note_missing(${library} ${package})
+    endif()
+endmacro()
+
+if(NOT PKG_CONFIG_FOUND)
+    natter_note_missing(pkg-config pkg-config)
+endif()
+natter_find_module(CARES libcares>=1.18 libc-ares-dev)
+natter_find_module(JANSSON jansson>=2.14 libjansson-dev)
+natter_find_module(CRYPT libcrypt libcrypt-dev)
+natter_find_module(SODIUM libsodium libsodium-dev)
+natter_find_module(LIBCRYPTO libcrypto>=3.0 libssl-dev)
+natter_find_header(EV_INCLUDE ev.h libev-dev)
+natter_find_library(EV_LIBRARY ev libev-dev)
+natter_find_header(XXHASH_INCLUDE xxhash.h libxxhash-dev)
+natter_find_header(ZLIB_INCLUDE zlib.h zlib1g-dev)
+natter_find_library(ZLIB_ARCHIVE libz.a zlib1g-dev)
+natter_find_header(MBEDTLS_INCLUDE mbedtls/ssl.h libmbedtls-dev)
+natter_find_library(MBEDCRYPTO_ARCHIVE libmbedcrypto.a libmbedtls-dev)
+natter_find_library(MBEDX509_ARCHIVE libmbedx509.a libmbedtls-dev)
+natter_find_library(MBEDTLS_ARCHIVE libmbedtls.a libmbedtls-dev)
+natter_find_header(HTTP_PARSER_INCLUDE http_parser.h libhttp-parser-dev)
+natter_find_library(HTTP_PARSER_LIBRARY http_parser libhttp-parser-dev)
+
+# The command line uses shared libraries also with NATTER_STATIC: libsmartcols has no archive, and the load generator
+# must use the same OpenSSL as libnats.
+set(CMAKE_FIND_LIBRARY_SUFFIXES .so .a)
+if(NATTER_CLI)
+    natter_find_module(NATS libnats>=3.4 libnats-dev)
+    natter_find_module(CURL libcurl>=7.62 libcurl4-openssl-dev)
+    natter_find_module(SMARTCOLS smartcols libsmartcols-dev)
+    natter_find_module(OPENSSL "libssl;libcrypto" libssl-dev)
+endif()
+
+if(missing_packages)
+    list(REMOVE_DUPLICATES missing_packages)
+    list(JOIN missing_packages " " packages)
+    list(JOIN missing_names ", " names)
+    set(hint "")
+    if(NATTER_CLI AND NOT (NATS_FOUND AND CURL_FOUND AND SMARTCOLS_FOUND))
+        set(hint "To build only the servers, without libnats, libcurl and libsmartcols, add -DNATTER_CLI=OFF.\n")
+    endif()
+    message(FATAL_ERROR "These libraries are missing or too old: ${names}\n"
+        "On Debian, run \"deploy/install build\", or:\n  apt-get install ${packages}\n"
+        "${hint}docs/guides/install.md lists all libraries and their versions.")
+endif()
+
+# --- The targets.
+
 add_library(natter::ev INTERFACE IMPORTED)
 target_include_directories(natter::ev SYSTEM INTERFACE ${EV_INCLUDE})
 target_link_libraries(natter::ev INTERFACE ${EV_LIBRARY})
 
-pkg_check_modules(CARES REQUIRED IMPORTED_TARGET libcares>=1.18)
 add_library(natter::cares ALIAS PkgConfig::CARES)
 
-pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson>=2.14)
 add_library(natter::jansson ALIAS PkgConfig::JANSSON)
 
 # xxHash is used header only.
-find_path(XXHASH_INCLUDE xxhash.h REQUIRED)
 add_library(natter::xxhash INTERFACE IMPORTED)
 target_include_directories(natter::xxhash SYSTEM INTERFACE ${XXHASH_INCLUDE})
 
-# http-parser ships no pkg-config file.
-find_path(HTTP_PARSER_INCLUDE http_parser.h REQUIRED)
-find_library(HTTP_PARSER_LIBRARY http_parser REQUIRED)
 add_library(natter::http_parser INTERFACE IMPORTED)
 target_include_directories(natter::http_parser SYSTEM INTERFACE ${HTTP_PARSER_INCLUDE})
 target_link_libraries(natter::http_parser INTERFACE ${HTTP_PARSER_LIBRARY})
 
-pkg_check_modules(CRYPT REQUIRED IMPORTED_TARGET libcrypt)
 add_library(natter::crypt ALIAS PkgConfig::CRYPT)
 
-# mbedTLS 2.28 ships no pkg-config file. It is linked statically, so that the linker can replace the slow
-# parts of handshakes by lib/net/tls/cost.c.
-find_path(MBEDTLS_INCLUDE mbedtls/ssl.h REQUIRED)
+# mbedTLS is linked statically, so that the linker can replace the slow parts of handshakes by lib/net/tls/cost.c.
 foreach(name mbedcrypto mbedx509 mbedtls)
     string(TOUPPER ${name} variable)
-    find_library(${variable}_ARCHIVE lib${name}.a REQUIRED)
     add_library(natter::${name} STATIC IMPORTED)
     set_target_properties(natter::${name} PROPERTIES IMPORTED_LOCATION ${${variable}_ARCHIVE})
 endforeach()
@@ -65,24 +131,21 @@ foreach(function ${replaced})
     endif()
     target_link_options(natter::mbedtls INTERFACE LINKER:--wrap=mbedtls_${function})
 endforeach()
-# Which nothing else calls for in each program that reads a key or a certificate.
+# Only mbedTLS calls these replacements, and it comes after our archives on the linker's command line. Without
+# --undefined, the linker would have skipped their files by then.
 foreach(function ecp_mul pk_sign x509_crt_parse_der)
     target_link_options(natter::mbedtls INTERFACE LINKER:--undefined=__wrap_mbedtls_${function})
 endforeach()
 
 # zlib is linked statically, so that a node without WebSocket compression loads no library for it.
-find_path(ZLIB_INCLUDE zlib.h REQUIRED)
-find_library(ZLIB_ARCHIVE libz.a REQUIRED)
 add_library(natter::zlib INTERFACE IMPORTED)
 target_include_directories(natter::zlib SYSTEM INTERFACE ${ZLIB_INCLUDE})
 target_link_libraries(natter::zlib INTERFACE ${ZLIB_ARCHIVE})
 
-pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 add_library(natter::sodium ALIAS PkgConfig::SODIUM)
 
 # Of OpenSSL's libcrypto, encryption and signatures are used, which are the fastest, and the check of certificates.
 # lib/base/libcrypto.h loads it when it is needed. Static programs cannot do that.
-pkg_check_modules(LIBCRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 add_library(natter::libcrypto INTERFACE IMPORTED)
 if(NATTER_STATIC)
     target_link_libraries(natter::libcrypto INTERFACE PkgConfig::LIBCRYPTO)

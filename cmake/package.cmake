@@ -1,6 +1,6 @@
 # Debian packages, one for each program:
 #
-#     cmake -B build/package -G Ninja -DNATTER_TESTS=OFF
+#     cmake -B build/package -G Ninja
 #     cmake --build build/package --target package
 #
 # natter (command line and documentation), natter-node and natter-lookupd. Each contains the files of one component of
@@ -9,7 +9,10 @@ set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME natter)
 set(CPACK_PACKAGE_VENDOR natter)
 set(CPACK_PACKAGE_CONTACT "The natter developers <natter@localhost>" CACHE STRING "Maintainer of the packages")
-set(CPACK_COMPONENTS_ALL cli node lookupd)
+set(CPACK_COMPONENTS_ALL node lookupd)
+if(NATTER_CLI)
+    list(PREPEND CPACK_COMPONENTS_ALL cli)
+endif()
 set(CPACK_STRIP_FILES ON)
 set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS
     OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
