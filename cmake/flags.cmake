@@ -5,11 +5,20 @@ set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-set(CMAKE_C_FLAGS_RELEASE "-O2 -g1") # no NDEBUG: assertions stay on in release
+
+# Assertions stay on in every build: a node that has found a bug in itself must stop rather than deliver wrong messages.
+# So these flags replace CMake's defaults, which define NDEBUG.
+set(CMAKE_C_FLAGS_RELEASE "-O2 -g1")
+set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g")
+set(CMAKE_C_FLAGS_MINSIZEREL "-Os")
+if(CMAKE_C_FLAGS MATCHES NDEBUG) # from the CFLAGS of a distribution
+    target_compile_options(natter_flags INTERFACE -UNDEBUG)
+endif()
 
 if(NOT CMAKE_BUILD_TYPE)
-    set(CMAKE_BUILD_TYPE Release CACHE STRING "Debug or Release" FORCE)
+    set(CMAKE_BUILD_TYPE Release CACHE STRING "Debug, Release, RelWithDebInfo or MinSizeRel" FORCE)
 endif()
+string(TOUPPER ${CMAKE_BUILD_TYPE} build_type)
 
 # Compile once what several build trees and checkouts share: to the compiler they all stand in the same place, which
 # keeps the paths of whoever built a program out of it, too. (gdb finds the sources when it is started in their root.)
@@ -37,8 +46,8 @@ if(NATTER_SANITIZE)
     if(NATTER_LLD AND CMAKE_C_COMPILER_ID STREQUAL "Clang")
         target_link_options(natter_flags INTERFACE -fuse-ld=lld)
     endif()
-elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
-    string(APPEND CMAKE_C_FLAGS_RELEASE " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2") # works only with -O
+elseif(build_type MATCHES "^(RELEASE|RELWITHDEBINFO|MINSIZEREL)$")
+    string(APPEND CMAKE_C_FLAGS_${build_type} " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2") # works only with -O
     target_compile_options(natter_flags INTERFACE -fPIE -fstack-protector-strong -fstack-clash-protection)
     target_link_options(natter_flags INTERFACE -pie -Wl,-z,relro,-z,now,-z,noexecstack)
 endif()
