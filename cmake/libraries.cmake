@@ -60,8 +60,13 @@ natter_find_header(MBEDTLS_INCLUDE mbedtls/ssl.h libmbedtls-dev)
 natter_find_library(MBEDCRYPTO_ARCHIVE libmbedcrypto.a libmbedtls-dev)
 natter_find_library(MBEDX509_ARCHIVE libmbedx509.a libmbedtls-dev)
 natter_find_library(MBEDTLS_ARCHIVE libmbedtls.a libmbedtls-dev)
-natter_find_header(HTTP_PARSER_INCLUDE http_parser.h libhttp-parser-dev)
-natter_find_library(HTTP_PARSER_LIBRARY http_parser libhttp-parser-dev)
+
+# http-parser has no maintainer, so it is only the fallback: see lib/net/http/library.h.
+pkg_check_modules(LLHTTP QUIET IMPORTED_TARGET libllhttp>=9.2)
+if(NOT LLHTTP_FOUND)
+    natter_find_header(HTTP_PARSER_INCLUDE http_parser.h libhttp-parser-dev)
+    natter_find_library(HTTP_PARSER_LIBRARY http_parser libhttp-parser-dev)
+endif()
 
 # The command line uses shared libraries also with NATTER_STATIC: libsmartcols has no archive, and the load generator
 # must use the same OpenSSL as libnats.
@@ -80,6 +85,9 @@ if(missing_packages)
     set(hint "")
     if(NATTER_CLI AND NOT (NATS_FOUND AND CURL_FOUND AND SMARTCOLS_FOUND))
         set(hint "To build only the servers, without libnats, libcurl and libsmartcols, add -DNATTER_CLI=OFF.\n")
+    endif()
+    if(libhttp-parser-dev IN_LIST missing_packages)
+        string(PREPEND hint "On Debian 13 and newer, install libllhttp-dev instead of libhttp-parser-dev.\n")
     endif()
     message(FATAL_ERROR "These libraries are missing or too old: ${names}\n"
         "On Debian, run \"deploy/install build\", or:\n  apt-get install ${packages}\n"
@@ -101,8 +109,15 @@ add_library(natter::xxhash INTERFACE IMPORTED)
 target_include_directories(natter::xxhash SYSTEM INTERFACE ${XXHASH_INCLUDE})
 
 add_library(natter::http_parser INTERFACE IMPORTED)
-target_include_directories(natter::http_parser SYSTEM INTERFACE ${HTTP_PARSER_INCLUDE})
-target_link_libraries(natter::http_parser INTERFACE ${HTTP_PARSER_LIBRARY})
+if(LLHTTP_FOUND)
+    message(STATUS "HTTP parser: llhttp ${LLHTTP_VERSION}")
+    target_link_libraries(natter::http_parser INTERFACE PkgConfig::LLHTTP)
+    target_compile_definitions(natter::http_parser INTERFACE NATTER_LLHTTP)
+else()
+    message(STATUS "HTTP parser: http-parser, because llhttp 9.2 or newer is not installed")
+    target_include_directories(natter::http_parser SYSTEM INTERFACE ${HTTP_PARSER_INCLUDE})
+    target_link_libraries(natter::http_parser INTERFACE ${HTTP_PARSER_LIBRARY})
+endif()
 
 add_library(natter::crypt ALIAS PkgConfig::CRYPT)
 

@@ -1,5 +1,11 @@
 # The Debian packages that natter needs. deploy/install reads these lists.
 
+# Debian has llhttp 9 since version 13. Debian 12 and other distributions get its predecessor.
+http_parser=libhttp-parser-dev
+if grep -qsx ID=debian /etc/os-release && ! grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
+    http_parser=libllhttp-dev
+fi
+
 # To build natter.
 packages_build=(
     build-essential cmake ninja-build pkg-config ccache
@@ -7,7 +13,7 @@ packages_build=(
     libc-ares-dev        # host names
     libjansson-dev       # INFO and CONNECT
     libxxhash-dev        # hashing, header only
-    libhttp-parser-dev   # HTTP parser
+    "$http_parser"       # HTTP parser
     libmbedtls-dev       # TLS and certificates; SHA-1 and base64 for WebSocket
     libsodium-dev        # fast TLS encryption; signatures
     zlib1g-dev           # compression for WebSocket

@@ -2,6 +2,7 @@
 
 #include "lib/base/libcrypto.h"
 #include "lib/base/roff.h"
+#include "lib/net/http/library.h"
 #include "lib/settings/option_field.h"
 #include "lib/settings/settings_show.h"
 
@@ -9,7 +10,6 @@
 #include <crypt.h>
 #include <ev.h>
 #include <gnu/libc-version.h>
-#include <http_parser.h>
 #include <jansson.h>
 #include <mbedtls/version.h>
 #include <sodium.h>
@@ -407,14 +407,16 @@ void settings_write_man_page(const struct settings_program *program, FILE *out)
 
 /* --- --version --- */
 
-/* Shared libraries report their own version, which may be newer than their header. libxcrypt has no such function. */
+/* Shared libraries report their own version, which may be newer than their header. libxcrypt and llhttp have no such
+ * function. */
 void settings_write_libraries(FILE *out)
 {
-    unsigned long http = http_parser_version();
+    unsigned long http = HTTP_LIBRARY_VERSION;
 
     fprintf(out, "  glibc %s\n", gnu_get_libc_version());
     fprintf(out, "  c-ares %s\n", ares_version(NULL));
-    fprintf(out, "  http-parser %lu.%lu.%lu\n", http >> 16 & 255, http >> 8 & 255, http & 255);
+    fprintf(out, "  %s %lu.%lu.%lu\n", HTTP_LIBRARY_NAME, http >> 16 & 255, http >> 8 & 255,
+            http & 255);
     fprintf(out, "  jansson %s\n", jansson_version_str());
     fprintf(out, "  libev %d.%d\n", ev_version_major(), ev_version_minor());
     fprintf(out, "  libsodium %s\n", sodium_version_string());

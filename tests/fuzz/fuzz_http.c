@@ -63,7 +63,7 @@ static bool parse_piece(struct http_parse *parse, struct bytes piece, struct out
 {
     enum http_parse_result result;
     struct http_request request;
-    char *block = malloc(piece.len);
+    char *block = calloc(1, piece.len);
     struct bytes in = bytes_of(block, piece.len);
 
     assert(block != NULL);

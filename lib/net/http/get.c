@@ -2,9 +2,11 @@
 
 #include "lib/net/channel/channel.h"
 #include "lib/net/dialler.h"
+#include "lib/net/http/library.h"
 
-#include <http_parser.h>
 #include <stdlib.h>
+
+#define FRAMING_BYTES_MAX ((size_t)80 << 10)
 
 struct http_get {
     struct http_get_request request;
@@ -13,7 +15,9 @@ struct http_get {
     struct address address;
     struct dialler dialler;
     struct channels channels;
-    struct http_parser parser;
+    http_library_parser parser;
+    size_t
+        framing_bytes; /* received since the last part of the body: the head, chunk sizes, trailers */
     struct buffer body;
     ev_timer end; /* the deadline; fires at once when there is a result */
     bool has_result;
@@ -52,15 +56,16 @@ static int set_result(struct http_get *get, const char *error)
     return 1;
 }
 
-static int on_body(struct http_parser *parser, const char *at, size_t len)
+static int on_body(http_library_parser *parser, const char *at, size_t len)
 {
     struct http_get *get = parser->data;
 
+    get->framing_bytes = 0;
     buffer_put(&get->body, bytes_of(at, len));
     return get->body.has_failed ? set_result(get, "the answer is too large") : 0;
 }
 
-static int on_complete(struct http_parser *parser)
+static int on_complete(http_library_parser *parser)
 {
     struct net_error error;
 
@@ -70,16 +75,19 @@ static int on_complete(struct http_parser *parser)
     return set_result(parser->data, parser->status_code == 200 ? "" : error.text);
 }
 
-static const struct http_parser_settings parser_settings = {.on_body = on_body,
-                                                            .on_message_complete = on_complete};
+static const http_library_callbacks parser_settings = {.on_body = on_body,
+                                                       .on_message_complete = on_complete};
 
 static size_t on_input(void *arg, struct channel *channel, struct bytes in)
 {
     struct http_get *get = arg;
 
     (void)channel;
-    if (in.len > 0 &&
-        http_parser_execute(&get->parser, &parser_settings, in.data, in.len) != in.len)
+    if (in.len == 0 || get->has_result)
+        return in.len;
+    get->framing_bytes += in.len;
+    if (http_library_run(&get->parser, &parser_settings, in) != in.len ||
+        http_library_error(&get->parser) != HPE_OK || get->framing_bytes > FRAMING_BYTES_MAX)
         set_result(get, "the answer is not HTTP");
     return in.len;
 }
@@ -90,7 +98,7 @@ static void on_closed(void *arg, struct channel *channel, enum channel_end end)
 
     (void)channel;
     if (end == CHANNEL_PEER_CLOSED) /* this ends a body without a length */
-        (void)http_parser_execute(&get->parser, &parser_settings, "", 0);
+        (void)http_library_finish(&get->parser, &parser_settings);
     set_result(get, end == CHANNEL_TLS_FAILED ? "TLS failed: see channel.handshake_failed"
                                               : "the connection ended before the answer");
 }
@@ -139,7 +147,7 @@ struct http_get *http_get_start(const struct http_get_request *request)
     get->authority = bytes_take_until(&get->target, '/');
     channels_init(&get->channels, request->loop, &limits);
     buffer_init(&get->body, request->body_bytes_max);
-    http_parser_init(&get->parser, HTTP_RESPONSE);
+    http_library_init(&get->parser, HTTP_RESPONSE, &parser_settings);
     ev_timer_init(&get->end, on_end, request->seconds, 0);
     get->parser.data = get;
     get->end.data = get;

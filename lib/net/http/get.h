@@ -3,7 +3,7 @@
  * Only status 200 with a complete body is a success. It follows no redirects, and uses no proxy.
  *
  * Threads    The loop's thread.
- * Limits     Those of the request, and 80 KiB for the head of the response. */
+ * Limits     Those of the request, and about 80 KiB for the head of the response. */
 #ifndef NATTER_LIB_NET_HTTP_GET_H
 #define NATTER_LIB_NET_HTTP_GET_H
 

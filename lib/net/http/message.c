@@ -107,3 +107,25 @@ enum http_parameter http_request_parameter(const struct http_request *request, c
     out[0] = '\0';
     return HTTP_PARAMETER_MISSING;
 }
+
+/* The table is our own, because llhttp has only names such as "NOT_FOUND". */
+const char *http_reason(int status)
+{
+    /* clang-format off */
+    static const struct { int status; const char *text; } reasons[] = {
+        {200, "OK"}, {202, "Accepted"}, {204, "No Content"},
+        {303, "See Other"}, {304, "Not Modified"}, {307, "Temporary Redirect"},
+        {400, "Bad Request"}, {401, "Unauthorized"}, {403, "Forbidden"}, {404, "Not Found"},
+        {405, "Method Not Allowed"}, {408, "Request Timeout"}, {409, "Conflict"}, {413, "Payload Too Large"},
+        {417, "Expectation Failed"}, {429, "Too Many Requests"}, {431, "Request Header Fields Too Large"},
+        {500, "Internal Server Error"}, {501, "Not Implemented"}, {503, "Service Unavailable"},
+        {504, "Gateway Timeout"}, {505, "HTTP Version Not Supported"}, {507, "Insufficient Storage"},
+    };
+    /* clang-format on */
+
+    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+        if (reasons[i].status == status)
+            return reasons[i].text;
+    }
+    return "Unknown";
+}

@@ -60,7 +60,7 @@ enum http_parameter http_request_parameter(const struct http_request *request, c
 /* Decodes "%41" in a path; '+' stays as it is. False if the text is bad, as for HTTP_PARAMETER_BAD. */
 bool http_decode_path(struct bytes text, char *out, size_t size);
 
-/* The reason phrase: "Not Found" for 404, "Unknown" for a number that is no status. */
+/* The reason phrase: "Not Found" for 404. It knows the statuses that natter sends, and returns "Unknown" for others. */
 const char *http_reason(int status);
 
 #endif

@@ -1,31 +1,14 @@
 #include "lib/net/http/parse.h"
 
+#include "lib/net/address.h"
+#include "lib/net/http/library.h"
+
 #include <assert.h>
 #include <stdlib.h>
-
-/* libhttp-parser's header defines some names that our http/message.h has too: rename those of the library. */
-#define http_method library_method
-#define HTTP_GET LIBRARY_GET
-#define HTTP_HEAD LIBRARY_HEAD
-#define HTTP_POST LIBRARY_POST
-#define HTTP_PUT LIBRARY_PUT
-#define HTTP_DELETE LIBRARY_DELETE
-#define HTTP_OPTIONS LIBRARY_OPTIONS
-#include <http_parser.h>
-#undef http_method
-#undef HTTP_GET
-#undef HTTP_HEAD
-#undef HTTP_POST
-#undef HTTP_PUT
-#undef HTTP_DELETE
-#undef HTTP_OPTIONS
 
 /* The most bytes that a chunked body can take on the wire. The framing of a small chunk is longer than the chunk, and
  * trailers can follow the last one. */
 #define CHUNKED_BYTES_MAX (8 * HTTP_BODY_BYTES_MAX + HTTP_HEAD_BYTES_MAX)
-
-static_assert(HTTP_HEAD_BYTES_MAX <= UINT16_MAX,
-              "the library counts the bytes of a URL in 16 bits");
 
 /* A part of the parser's text. An offset, because the text moves when it grows. */
 struct span {
@@ -38,7 +21,7 @@ struct field {
     struct span value;
 };
 
-/* State of our own checks of a head, for what the library accepts: folded lines (a line that starts with a blank
+/* State of our own checks of a head, for what http-parser accepts: folded lines (a line that starts with a blank
  * continues the one before, but not for every server), "HTTX/1.1" or nothing as the version, and in some places any two
  * bytes as a line end. */
 struct scan {
@@ -56,7 +39,7 @@ enum phase {
 };
 
 struct http_parse {
-    struct http_parser library;
+    http_library_parser library;
     struct buffer text; /* target, header names, values and body, one after the other */
     enum phase phase;
     int status;         /* to reject the request with; 0: none */
@@ -74,10 +57,12 @@ struct http_parse {
     bool is_value_begun; /* the value of the last field has started */
 };
 
+static const http_library_callbacks settings; /* defined after the callbacks */
+
 /* Prepares for the next request, and frees the text of the last one. */
 static void reset_parser(struct http_parse *parse)
 {
-    http_parser_init(&parse->library, HTTP_REQUEST);
+    http_library_init(&parse->library, HTTP_REQUEST, &settings);
     parse->library.data = parse;
     buffer_fini(&parse->text);
     parse->phase = PHASE_BETWEEN;
@@ -130,7 +115,7 @@ static int append_to_span(struct http_parse *parse, struct span *span, const cha
     return parse->status;
 }
 
-static int on_url(struct http_parser *library, const char *at, size_t len)
+static int on_url(http_library_parser *library, const char *at, size_t len)
 {
     struct http_parse *parse = library->data;
 
@@ -138,7 +123,7 @@ static int on_url(struct http_parser *library, const char *at, size_t len)
     return append_to_span(parse, &parse->target, at, len);
 }
 
-static int on_header_field(struct http_parser *library, const char *at, size_t len)
+static int on_header_field(http_library_parser *library, const char *at, size_t len)
 {
     struct http_parse *parse = library->data;
 
@@ -155,7 +140,7 @@ static int on_header_field(struct http_parser *library, const char *at, size_t l
     return append_to_span(parse, &parse->fields[parse->field_count - 1].name, at, len);
 }
 
-static int on_header_value(struct http_parser *library, const char *at, size_t len)
+static int on_header_value(http_library_parser *library, const char *at, size_t len)
 {
     struct http_parse *parse = library->data;
 
@@ -165,7 +150,7 @@ static int on_header_value(struct http_parser *library, const char *at, size_t l
     return append_to_span(parse, &parse->fields[parse->field_count - 1].value, at, len);
 }
 
-static int on_body(struct http_parser *library, const char *at, size_t len)
+static int on_body(http_library_parser *library, const char *at, size_t len)
 {
     struct http_parse *parse = library->data;
 
@@ -184,13 +169,12 @@ static int on_body(struct http_parser *library, const char *at, size_t len)
 }
 
 /* Makes the library return, so that we can check what it has parsed. */
-static int pause_parser(struct http_parser *library)
+static int pause_parser(http_library_parser *library)
 {
-    http_parser_pause(library, 1);
-    return 0;
+    return http_library_pause(library);
 }
 
-static int on_message_complete(struct http_parser *library)
+static int on_message_complete(http_library_parser *library)
 {
     struct http_parse *parse = library->data;
 
@@ -198,14 +182,14 @@ static int on_message_complete(struct http_parser *library)
     return pause_parser(library);
 }
 
-static int on_chunk_complete(struct http_parser *library)
+static int on_chunk_complete(http_library_parser *library)
 {
     bool is_last = (library->flags & F_TRAILING) != 0; /* on_message_complete() follows */
 
     return is_last ? 0 : pause_parser(library);
 }
 
-static const struct http_parser_settings settings = {
+static const http_library_callbacks settings = {
     .on_url = on_url,
     .on_header_field = on_header_field,
     .on_header_value = on_header_value,
@@ -223,7 +207,7 @@ static struct bytes span_text(const struct http_parse *parse, struct span span)
     return bytes_of(buffer_bytes(&parse->text).data + span.at, span.len);
 }
 
-/* Checks the bytes of a head for errors that the library accepts. */
+/* Checks the bytes of a head for errors that http-parser accepts. */
 static void scan_head(struct http_parse *parse, struct bytes head)
 {
     struct scan *scan = &parse->scan;
@@ -273,7 +257,7 @@ static unsigned count_fields(const struct http_parse *parse, const char *name, s
 /* Checks a complete head. Returns the status to reject it with, or 0. */
 static int check_head(const struct http_parse *parse)
 {
-    const struct http_parser *library = &parse->library;
+    const http_library_parser *library = &parse->library;
     struct bytes coding = bytes_of("", 0);
     struct bytes length = bytes_of("", 0);
     struct bytes host = bytes_of("", 0);
@@ -321,24 +305,24 @@ static enum http_method method_of(const struct http_parse *parse)
     return method;
 }
 
-/* Splits a target: "/path?query", "http://host/path?query" or "*". */
+/* Splits a target: "/path?query", "http://host/path?query" or "*". The library has checked its characters, and that it
+ * has one of these forms. The host must be valid, but nothing uses it. */
 static bool set_target(const struct http_parse *parse, struct http_request *request)
 {
-    struct bytes target = span_text(parse, parse->target);
-    struct http_parser_url url;
+    struct bytes rest = span_text(parse, parse->target);
+    struct bytes host;
 
-    http_parser_url_init(&url);
-    if (http_parser_parse_url(target.data, target.len, 0, &url) != 0)
-        return false;
-    request->path = bytes_of("/", 1);
-    request->query = bytes_of("", 0);
-    if (url.field_set & (1 << UF_PATH))
-        request->path =
-            bytes_of(target.data + url.field_data[UF_PATH].off, url.field_data[UF_PATH].len);
-    if (url.field_set & (1 << UF_QUERY))
-        request->query =
-            bytes_of(target.data + url.field_data[UF_QUERY].off, url.field_data[UF_QUERY].len);
-    return true;
+    request->query = bytes_take_until(&rest, '#');
+    request->path = rest = bytes_take_until(&request->query, '?');
+    if (bytes_skip(&rest, "/") || bytes_skip(&rest, "*"))
+        return true;
+    bytes_take_until(&rest, '/'); /* "http:/" */
+    bytes_skip(&rest, "/");
+    host = bytes_take_until(&rest, '/');
+    request->path = rest.len > 0 ? bytes_of(rest.data - 1, rest.len + 1) : bytes_of("/", 1);
+    if (memchr(host.data, '@', host.len) != NULL)
+        bytes_take_until(&host, '@'); /* a user and a password */
+    return address_parse(host, 80, &(struct address){0}, &(struct net_error){0});
 }
 
 static bool set_request(const struct http_parse *parse, struct http_request *request)
@@ -362,12 +346,10 @@ void http_parse_repeat(const struct http_parse *parse, struct http_request *requ
  * that this is not HTTP. */
 static struct bytes run_parser(struct http_parse *parse, struct bytes *in, size_t max)
 {
-    size_t len = in->len < max ? in->len : max;
-    struct bytes taken;
-    enum http_errno error;
+    struct bytes offered = bytes_of(in->data, in->len < max ? in->len : max);
+    struct bytes taken = bytes_of(in->data, http_library_run(&parse->library, &settings, offered));
+    int error = http_library_error(&parse->library);
 
-    taken = bytes_of(in->data, http_parser_execute(&parse->library, &settings, in->data, len));
-    error = HTTP_PARSER_ERRNO(&parse->library);
     if (error == HPE_HEADER_OVERFLOW)
         reject_request(parse, 431);
     else if (error != HPE_OK && error != HPE_PAUSED)
@@ -383,16 +365,16 @@ static struct bytes run_parser(struct http_parse *parse, struct bytes *in, size_
     return taken;
 }
 
-/* Parses the last byte of the head. After it the body starts, or the request is complete. */
+/* Lets the library finish the head, which we have accepted. Then the body starts, or the request is complete. */
 static void end_head(struct http_parse *parse, struct bytes *in)
 {
     parse->manner.is_old = parse->library.http_minor == 0;
-    parse->manner.keeps_alive = http_should_keep_alive(&parse->library) != 0;
+    parse->manner.keeps_alive = http_library_keeps_alive(&parse->library);
     parse->library.upgrade = 0; /* we do not switch protocols: continue with HTTP */
     parse->phase = PHASE_BODY;
     parse->phase_bytes = 0;
-    http_parser_pause(&parse->library, 0);
-    run_parser(parse, in, 1);
+    http_library_resume(&parse->library);
+    run_parser(parse, in, HTTP_LIBRARY_HEAD_BYTES_LEFT);
     if (parse->last_two[1] != '\n')
         reject_request(parse, 400);
 }
@@ -400,7 +382,7 @@ static void end_head(struct http_parse *parse, struct bytes *in)
 static enum http_parse_result parse_head(struct http_parse *parse, struct bytes *in)
 {
     struct bytes taken = run_parser(parse, in, HTTP_HEAD_BYTES_MAX - parse->phase_bytes);
-    bool is_whole = HTTP_PARSER_ERRNO(&parse->library) == HPE_PAUSED; /* except for its last byte */
+    bool is_whole = http_library_error(&parse->library) == HPE_PAUSED;
 
     scan_head(parse, taken);
     if (is_whole && parse->status == 0)
@@ -420,18 +402,18 @@ static void parse_body(struct http_parse *parse, struct bytes *in)
 {
     while (parse->phase == PHASE_BODY && parse->status == 0 && in->len > 0) {
         struct bytes taken = run_parser(parse, in, CHUNKED_BYTES_MAX - parse->phase_bytes);
-        bool has_stopped = HTTP_PARSER_ERRNO(&parse->library) == HPE_PAUSED;
+        bool has_stopped = http_library_error(&parse->library) == HPE_PAUSED;
         bool is_chunked = (parse->library.flags & F_CHUNKED) != 0;
 
         if (has_stopped && is_chunked && memcmp(parse->last_two, "\r\n", 2) != 0)
             reject_request(parse, 400);
-        /* The library skips a bare LF in an extension, but for some proxies it ends the line. */
+        /* http-parser skips a bare LF in an extension, but for some proxies it ends the line. */
         if (is_chunked && !parse->is_in_chunk && taken.len > has_stopped &&
             memchr(taken.data, '\n', taken.len - has_stopped) != NULL)
             reject_request(parse, 400);
         parse->is_in_chunk ^= has_stopped && is_chunked;
         if (has_stopped)
-            http_parser_pause(&parse->library, 0);
+            http_library_resume(&parse->library);
         if (parse->phase == PHASE_BODY && parse->phase_bytes == CHUNKED_BYTES_MAX)
             reject_request(parse, 413);
     }
@@ -512,12 +494,4 @@ bool http_parse_has_begun(const struct http_parse *parse)
 struct http_response_format http_parse_manner(const struct http_parse *parse)
 {
     return parse->manner;
-}
-
-/* Declared in message.h. It is here because the names of http_parser.h collide with those of that header. */
-const char *http_reason(int status)
-{
-    const char *reason = http_status_str((enum http_status)status);
-
-    return *reason != '<' ? reason : "Unknown"; /* the library says "<unknown>" */
 }

@@ -3,9 +3,12 @@
  *     while ((result = http_parse_next(parse, &rest, &request)) == HTTP_PARSE_WHOLE)
  *         answer(&request);
  *
- * The input may be split anywhere; each byte is parsed once. The grammar is that of libhttp-parser. This module
+ * The input may be split anywhere; each byte is parsed once. A library (library.h) checks the grammar. This module
  * assembles whole requests, and also rejects requests that two servers might read differently (request
  * smuggling): a repeated Content-Length or Transfer-Encoding, folded lines, blanks in header names, no Host.
+ *
+ * llhttp is stricter than http-parser. For example, it also rejects a line that ends in LF without CR, and a target
+ * with bytes outside ASCII.
  *
  * Ownership  The parser owns the text of the current request.
  * Threads    One at a time.

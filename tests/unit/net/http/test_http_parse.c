@@ -139,6 +139,12 @@ Test(http_parse, parses_all_forms_of_targets)
     cr_expect_str_eq(parse_text("GET /a%20b?c=d?e&f HTTP/1.1\r\n" HOST "\r\n"),
                      "GET /a%20b?c=d?e&f\n");
     cr_expect_str_eq(parse_text("GET /a?b#c HTTP/1.1\r\n" HOST "\r\n"), "GET /a?b\n");
+    cr_expect_str_eq(parse_text("GET /a#b?c HTTP/1.1\r\n" HOST "\r\n"), "GET /a\n");
+    cr_expect_str_eq(parse_text("GET //h/a HTTP/1.1\r\n" HOST "\r\n"), "GET //h/a\n");
+    cr_expect_str_eq(parse_text("GET http://h?a/b HTTP/1.1\r\n" HOST "\r\n"), "GET /?a/b\n");
+    cr_expect_str_eq(parse_text("GET http://u:p@[::1]:80//a@b HTTP/1.1\r\n" HOST "\r\n"),
+                     "GET //a@b\n");
+    cr_expect_str_eq(parse_text("GET http:///a HTTP/1.1\r\n" HOST "\r\n"), "refused 400\n");
     cr_expect_str_eq(parse_text("CONNECT h:80 HTTP/1.1\r\n" HOST "\r\n"), "refused 400\n");
 }
 
