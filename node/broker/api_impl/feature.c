@@ -91,7 +91,7 @@ void shard_begin_step(struct shard *shard, struct account *payer)
 void shard_charge_search(struct shard *shard, uint64_t visits)
 {
     if (shard->step.is_over && shard->step.payer != NULL && visits > STEP_ORDINARY_VISITS_MAX &&
-        shard->now_ns < atomic_load(&shard->broker->shared_until_ns))
+        !sharing_is_alone(&shard->broker->sharing, shard->now_ns))
         step_charge(shard, shard->step.payer, STEP_NS);
 }
 

@@ -672,7 +672,7 @@ static bool delays_others(const struct lanes *lanes)
     for (unsigned i = 0; i < SHARDS_MAX; i++)
         pending += pending_on(lane_at(lanes, LANE_OUT, i));
     return pending > LANES_BEHIND_BYTES && !cluster->ends_lanes &&
-           broker_is_shared(cluster->home->broker);
+           !sharing_was_always_alone(&cluster->home->broker->sharing);
 }
 
 static void send_barrier(struct lanes *lanes, uint64_t senders, bool is_forced)

@@ -113,7 +113,7 @@ void plan_note_crowds(struct plan *p, struct shard *shard, const struct plan_cac
 void plan_charge_crowd(struct shard *shard, uint64_t receivers)
 {
     if (receivers > 0 && (shard->delivery->current.rule.plain & TO_NODES) != 0 &&
-        shard->step.payer != NULL && broker_is_shared(shard->broker))
+        shard->step.payer != NULL && !sharing_was_always_alone(&shard->broker->sharing))
         step_charge(shard, shard->step.payer, receivers * CROWD_NS_A_RECEIVER);
 }
 

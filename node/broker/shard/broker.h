@@ -15,6 +15,7 @@
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/address_limits.h"
 #include "node/broker/shard/fences.h"
+#include "node/broker/shard/sharing.h"
 #include "node/config/options.h"
 
 #include <stdatomic.h>
@@ -72,9 +73,7 @@ struct broker {
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */
 
-    /* Several accounts are active until this time, so heavy work delays others: see step.c. */
-    _Atomic uint64_t shared_until_ns;
-    _Atomic(const struct account *) last_payer;
+    struct sharing sharing; /* whether one account is alone on the node */
 
     _Atomic uint64_t used_shards; /* one bit for each shard that has had peers since the start */
     _Atomic uint64_t last_cid;
@@ -149,12 +148,6 @@ static inline void broker_lock(struct broker *broker)
 static inline void broker_unlock(struct broker *broker)
 {
     account_lock_write_end(&broker->lock);
-}
-
-/* Whether a second account has ever been active on the node. Until then nobody needs protection. Any thread. */
-static inline bool broker_is_shared(const struct broker *broker)
-{
-    return atomic_load(&broker->shared_until_ns) != 0;
 }
 
 /* Whether clients should use other nodes. Any thread. */

@@ -13,7 +13,7 @@
 
 void flows_init(struct flows *flows)
 {
-    *flows = (struct flows){.unauthenticated.key = FLOW_UNAUTHENTICATED, .last_key = FLOW_NONE};
+    *flows = (struct flows){.unauthenticated.key = FLOW_UNAUTHENTICATED};
 }
 
 void flows_fini(struct flows *flows)

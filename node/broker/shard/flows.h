@@ -19,8 +19,7 @@
 #ifndef NATTER_NODE_BROKER_SHARD_FLOWS_H
 #define NATTER_NODE_BROKER_SHARD_FLOWS_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "node/broker/shard/sharing.h"
 
 struct peer;
 
@@ -32,7 +31,6 @@ struct peer_queue {
 
 /* Keys of flows. An account has FLOW_ACCOUNTS plus its index. */
 enum { FLOW_UNAUTHENTICATED, FLOW_ROUTES, FLOW_ACCOUNTS };
-#define FLOW_NONE UINT32_MAX
 
 /* How long a flow is served before the next one. Routes have more, as they carry the messages of all accounts. */
 #define FLOW_QUANTUM_NS INT64_C(250000)
@@ -57,8 +55,7 @@ struct flows {
     struct flow *served;      /* the flow of the last flows_next() */
     bool is_last_peer;        /* the served peer was the only one in its flow */
     struct flow *last_fresh;  /* the end of <fresh> before that peer was served */
-    uint32_t last_key;        /* of the flow whose clients were active last; or FLOW_NONE */
-    uint64_t shared_ns;       /* when <last_key> last changed; 0: never */
+    struct sharing sharing;   /* whether one account is alone on this shard */
     struct flow unauthenticated;
     struct flow **groups; /* each has the flows of some consecutive keys; NULL until needed */
     uint32_t group_cap;
@@ -77,19 +74,7 @@ void flows_list(struct flows *flows, struct flow *flow);
  * for this shard, too. */
 static inline void flows_note(struct flows *flows, uint32_t key, uint64_t now_ns)
 {
-    if (key == flows->last_key)
-        return;
-    if (flows->last_key != FLOW_NONE)
-        flows->shared_ns = now_ns;
-    flows->last_key = key;
-}
-
-/* Whether clients of several accounts, or of one account and unauthenticated ones, were active in the last
- * FLOWS_SHARED_NS. */
-#define FLOWS_SHARED_NS UINT64_C(1000000000)
-static inline bool flows_are_shared(const struct flows *flows, uint64_t now_ns)
-{
-    return flows->shared_ns != 0 && now_ns - flows->shared_ns < FLOWS_SHARED_NS;
+    sharing_note(&flows->sharing, key + 1, now_ns);
 }
 
 /* Whether no peer is waiting for its turn. */

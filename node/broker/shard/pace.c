@@ -58,7 +58,8 @@ static unsigned ticks_for(const struct peer *p, const struct report *report)
     if (p->type == PEER_CLIENT && report->is_link &&
         (report->account == NULL || report->account == p->kind->account_of(p)))
         max = PACE_TICKS_MAX;
-    else if (p->kind->parallel_count != NULL && !broker_is_shared(p->shard->broker))
+    else if (p->kind->parallel_count != NULL &&
+             sharing_was_always_alone(&p->shard->broker->sharing))
         max = p->kind->parallel_count(p);
     return report->ticks < max ? report->ticks : max;
 }

@@ -123,8 +123,8 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     if (step_visits(step) - step->last.visits >= STEP_ORDINARY_VISITS_MAX)
         ordinary_ns = 0;
     ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
-    if (spent_ns <= ordinary_ns || !broker_is_shared(shard->broker) ||
-        (!step->blocks_others && shard->now_ns >= atomic_load(&shard->broker->shared_until_ns)))
+    if (spent_ns <= ordinary_ns || sharing_was_always_alone(&shard->broker->sharing) ||
+        (!step->blocks_others && sharing_is_alone(&shard->broker->sharing, shard->now_ns)))
         return;
     absent_ns = take_sample(shard, now_ns);
     if (spent_ns <= ordinary_ns + absent_ns)
@@ -176,13 +176,12 @@ void step_excuse_parsing(struct shard *shard, size_t bytes)
         shard->step.last.ns = shard->step.clock.now_ns(shard);
 }
 
-/* Notes whether several accounts are active. The shards share these fields, so they write them seldom. */
+/* Notes that an account is active on the node. Each write costs the other shards a cache miss, so nothing is noted in
+ * the first tenth of SHARING_NS after a change of accounts. */
 static void note_active(struct broker *broker, const struct account *account, uint64_t now_ns)
 {
-    if (atomic_load(&broker->last_payer) != account &&
-        atomic_load(&broker->shared_until_ns) < now_ns + FLOWS_SHARED_NS / 10 * 9 &&
-        atomic_exchange(&broker->last_payer, account) != NULL)
-        atomic_store(&broker->shared_until_ns, now_ns + FLOWS_SHARED_NS);
+    if (sharing_is_alone(&broker->sharing, now_ns + SHARING_NS / 10 * 9))
+        sharing_note(&broker->sharing, (uintptr_t)account, now_ns);
 }
 
 void step_change_payer(struct shard *shard, struct account *account)

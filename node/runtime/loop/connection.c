@@ -290,7 +290,7 @@ static void limit_unread(struct connection *conn)
     const struct route *link = route_of(conn->peer);
 
     if (link != NULL && (link->lane != NULL || link->lanes != NULL) && !conn->limits_unread &&
-        broker_is_shared(conn->worker->shard.broker))
+        !sharing_was_always_alone(&conn->worker->shard.broker->sharing))
         conn->limits_unread =
             tcp_socket_limit_unread_if_full(conn->stream.fd, LANE_UNREAD_BYTES, LANE_ROUND_TRIP_US);
 }
@@ -338,7 +338,8 @@ static void on_readable(struct connection *conn)
 {
     struct worker *worker = conn->worker;
     const struct flows *ready = &worker->shard.ready;
-    bool is_alone = flows_are_idle(ready) && !flows_are_shared(ready, worker->shard.now_ns);
+    bool is_alone =
+        flows_are_idle(ready) && sharing_is_alone(&ready->sharing, worker->shard.now_ns);
     unsigned reads_left = is_alone ? READS_ALONE : 1;
     bool reads_on;
 

@@ -155,7 +155,7 @@ static uint64_t read_ns_max(const struct connection *conn, uint64_t messages, ui
 {
     const struct shard *shard = &conn->worker->shard;
 
-    if (!flows_are_shared(&shard->ready, shard->now_ns))
+    if (sharing_is_alone(&shard->ready.sharing, shard->now_ns))
         return READ_ALONE_NS;
     return deliveries >= messages * FANOUT_MIN ? READ_FANOUT_NS : READ_SHARED_NS;
 }

@@ -229,7 +229,7 @@ static uint64_t step_clock(const struct shard *shard)
 
 void fixture_share(void)
 {
-    fixture.broker.shared_until_ns = UINT64_MAX;
+    fixture.broker.sharing.until_ns = UINT64_MAX;
 }
 
 static int log_fd = -1;

@@ -443,7 +443,7 @@ Test(work_budget_of_routes, publisher_does_not_get_far_ahead_of_a_huge_queue_gro
 
 Test(work_budget_of_routes, only_account_pays_neither_for_a_crowd_nor_for_routed_messages)
 {
-    atomic_store(&fixture.broker.shared_until_ns, 0);
+    atomic_store(&fixture.broker.sharing.until_ns, 0);
     cr_expect_eq(count_sent_at_once("RS+ $G news.* 16384\r\n"), 500);
     lines_len = 0;
     add_members();
