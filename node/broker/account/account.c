@@ -410,7 +410,6 @@ void account_change_weight(struct account *account, struct subscription *sub,
 void account_count_silent(struct account *account, struct subscription *sub, bool is_silent)
 {
     struct interest_change what = announcement_of(sub, &own_client);
-    char *is_counted = &sub->text[subscription_extra(sub) - 1];
     const struct key_rule *rule;
 
     if (subscription_is_plain(sub) || !account_is_announced(account, sub))
@@ -419,9 +418,9 @@ void account_count_silent(struct account *account, struct subscription *sub, boo
     rule = key_rules_find(atomic_load(&account->key_rules), what.pattern, what.queue);
     if (rule != NULL) /* silence must not move keys */
         is_silent &= rule->is_single_active;
-    if (is_silent == (*is_counted != 0))
+    if (is_silent == sub->is_counted_silent)
         return;
-    *is_counted = (char)is_silent;
+    sub->is_counted_silent = is_silent;
     local_interest_count_silent(&account->local_interest, &what, is_silent);
     list_if_changed(account);
 }

@@ -10,7 +10,7 @@ struct subscription *subscription_new(struct peer *peer, const struct subscripti
     struct bytes sid = request->sid;
     struct bytes queue = request->queue;
     size_t size = offsetof(struct subscription, text) + pattern.len + sid.len + queue.len +
-                  (queue.len > 0) + request->extra_bytes;
+                  request->extra_bytes;
     struct subscription *sub = malloc(size < sizeof *sub ? sizeof *sub : size);
 
     if (sub == NULL)
@@ -25,8 +25,6 @@ struct subscription *subscription_new(struct peer *peer, const struct subscripti
     if (queue.len > 0)
         memcpy(sub->text + pattern.len + sid.len, queue.data, queue.len);
     sub->entry.pattern_len = (uint32_t)pattern.len;
-    if (queue.len > 0)
-        sub->text[subscription_extra(sub) - 1] = false;
     return sub;
 }
 

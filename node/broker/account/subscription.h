@@ -3,7 +3,7 @@
  * Ownership  Owns its text: subject pattern, sid and queue group follow the struct in the same allocation.
  * Threads    Its client's shard changes it. While the account's interest is locked, any shard may read
  *            <entry>, <peer>, the queue group and a link's <weight>, which changes only under the lock.
- * Cost       44 bytes and its text. A node holds millions of them. */
+ * Cost       45 bytes and its text. A node holds millions of them. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_SUBSCRIPTION_H
 #define NATTER_NODE_BROKER_ACCOUNT_SUBSCRIPTION_H
 
@@ -30,7 +30,8 @@ struct subscription {
         uint32_t deliver_max; /* client: maximum set by UNSUB; 0: no limit */
         uint32_t weight;      /* route or leaf node: members of the queue group there */
     };
-    char text[]; /* pattern, sid, queue group; with a group, a byte for account_count_silent() */
+    bool is_counted_silent; /* see account_count_silent(); under the account's lock */
+    char text[];            /* the pattern, the sid, the queue group, and the <extra_bytes> */
 };
 
 static inline struct subscription *subscription_of(struct interest_entry *entry)
@@ -63,8 +64,7 @@ static inline struct bytes subscription_queue(const struct subscription *sub)
 /* Returns where the <extra_bytes> of its request begin in <text>. They are not initialised. Only its shard. */
 static inline size_t subscription_extra(const struct subscription *sub)
 {
-    return (size_t)(subscription_queue(sub).data - sub->text) + subscription_queue(sub).len +
-           !subscription_is_plain(sub);
+    return (size_t)(subscription_queue(sub).data - sub->text) + subscription_queue(sub).len;
 }
 
 /* The <weight> of a subscription of a route or leaf node, without INTEREST_WEIGHT_SILENT; at least 1. */
