@@ -66,11 +66,13 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
             struct source of_message = *from;
 
             of_message.stamp = stamp_of_message(from->stamp, index);
+            of_message.release_number += index;
             receive_across_accounts(shard, &of_message, message_subject(m, record->subject), m,
                                     block);
             return;
         }
         d->current.links = record->links;
+        d->source.release_number += index;
         if (from->stamp.version_ns != 0)
             d->source.stamp = stamp_of_message(from->stamp, index);
     }

@@ -256,7 +256,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
 
         if (c->peer.is_closing || subscription_is_exhausted(sub) || !stored_knows(c) ||
             !store_callbacks->reader_takes(
-                c, sub, d->source.account, d->source.stamp.version_ns + all.count - 1,
+                c, sub, d->source.account, d->source.release_number + all.count - 1,
                 bytes_of(last->tail, last->reply_len),
                 g->rule != NULL && c->peer.outbox.pending > WAITING_PASS_BYTES))
             continue;
@@ -723,6 +723,7 @@ __attribute__((noinline)) static uint32_t deliver_in_parts(struct shard *shard)
         d->batch.messages = whole.messages + at;
         d->batch.input_block = whole.input_block;
         d->source.stamp = stamp_of_message(from.stamp, at);
+        d->source.release_number = from.release_number + at;
         d->source.flags = from.flags;
         while (at < end)
             batch_add(&d->batch, &whole.messages[at++]);

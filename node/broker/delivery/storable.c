@@ -317,7 +317,7 @@ void delivery_publish_stored(struct shard *shard, struct account *account, unsig
     shard->trace = NULL;
     for (uint32_t done = 0; done < count;
          done += publish_stored_batch(shard, messages + done, count - done)) {
-        from.stamp.version_ns = is_for_readers ? number + done : 0;
+        from.release_number = number + done;
         if (!delivery_begin_batch(shard, &from, messages->subject, NULL))
             break;
         d->current.number = is_for_readers ? 0 : number;

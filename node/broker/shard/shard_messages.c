@@ -18,6 +18,7 @@ struct record_head {
     uint64_t number;
     uint64_t stamp;
     struct stamp stamp_of_first;
+    uint64_t release_number;
     uint16_t count; /* messages */
     uint16_t subject_max;
     uint32_t link_count;
@@ -103,6 +104,7 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
                                   .left_accounts = left_accounts,
                                   .stored_subject = take_part(&at, head.stored_len),
                                   .stamp = head.stamp_of_first,
+                                  .release_number = head.release_number,
                                   .kind = head.source_kind,
                                   .flags = head.flags,
                                   .reroutes = head.reroutes,
@@ -269,6 +271,7 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .client_ref = source->client_ref,
                                .number = batch->number,
                                .stamp_of_first = stamp_of_message(source->stamp, first),
+                               .release_number = source->release_number + first,
                                .stamp = batch->stamp,
                                .count = (uint16_t)count,
                                .subject_max = (uint16_t)batch->subject_max,

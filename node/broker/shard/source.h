@@ -100,8 +100,10 @@ struct source {
     struct bytes left_accounts; /* that it has left by service imports: see service_import.h */
     /* the subject that clients see, in messages of a JetStream consumer (jetstream.h); empty: none */
     struct bytes stored_subject;
-    struct stamp
-        stamp;     /* of the first message; for MESSAGE_FOR_READERS, its version is its number */
+    struct stamp stamp; /* of the first message */
+    /* Only meaningful with MESSAGE_FOR_READERS: the store numbers the messages that it releases to readers, and this is
+     * the number of the first one in the batch. */
+    uint64_t release_number;
     uint8_t kind;  /* enum source_kind */
     uint8_t flags; /* enum message_flag */
     uint8_t
