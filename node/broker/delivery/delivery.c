@@ -36,7 +36,7 @@ bool delivery_init(struct shard *shard, struct broker *broker, unsigned index, u
         return false;
     }
     d->shard = shard;
-    d->results.least_pending = SIZE_MAX;
+    d->pacing.least_pending = SIZE_MAX;
     shard->delivery = d;
     shard->closed_clients = &d->closed_clients;
     plan_cache_init(&d->plans, index);
@@ -165,12 +165,11 @@ void delivery_note_receivers(struct shard *shard, struct peer *from)
 {
     struct delivery *d = shard->delivery;
 
-    from->unconfirmed_shards |= d->results.receiver_shards;
-    if (d->results.receiver_shards != 0 || d->results.least_pending != SIZE_MAX)
-        pace_note_input(from, d->results.receiver_shards, d->results.least_pending,
-                        &d->results.fastest);
-    d->results.receiver_shards = 0;
-    d->results.least_pending = SIZE_MAX;
+    from->unconfirmed_shards |= d->pacing.receiver_shards;
+    if (d->pacing.receiver_shards != 0 || d->pacing.least_pending != SIZE_MAX)
+        pace_note_input(from, d->pacing.receiver_shards, d->pacing.least_pending,
+                        &d->pacing.fastest);
+    delivery_reset_pacing(d);
 }
 
 /* Writes the tail of a message in normal form, for a PUB with extra blanks or leading zeros. The
@@ -799,10 +798,8 @@ size_t delivery_publish_own(struct shard *shard, struct account *account, const 
 {
     struct source nobody = {.account = account, .kind = SOURCE_RESPONSE};
     struct delivery *d = shard->delivery;
-    uint64_t receiver_shards;
-    size_t least_pending;
+    struct delivery_pacing of_publisher;
     size_t pending = SIZE_MAX;
-    struct pace_consumer fastest;
 
     /* The node itself has chosen the subjects of its events. Only a reply subject can name a command. */
     if (account != &shard->broker->system ||
@@ -810,15 +807,13 @@ size_t delivery_publish_own(struct shard *shard, struct account *account, const 
         bytes_start_with(event->subject, bytes_of_str("$SYS.REQ.SERVER.")))
         nobody.flags = storable_answer_flags(event->subject);
     delivery_flush(shard);
-    receiver_shards = d->results.receiver_shards;
-    least_pending = d->results.least_pending;
-    fastest = d->results.fastest;
-    d->results.least_pending = SIZE_MAX;
+    /* The caller wants the backlog of this message's receivers. A client's input may be in progress, for example if
+     * this is its trace event, so that client's measurement is set aside. */
+    of_publisher = d->pacing;
+    delivery_reset_pacing(d);
     if (delivery_publish_at_once(shard, &nobody, event, NULL) > 0)
-        pending = d->results.least_pending == SIZE_MAX ? 0 : d->results.least_pending;
-    d->results.fastest = fastest;
-    d->results.receiver_shards = receiver_shards;
-    d->results.least_pending = least_pending;
+        pending = d->pacing.least_pending == SIZE_MAX ? 0 : d->pacing.least_pending;
+    d->pacing = of_publisher;
     return pending;
 }
 

@@ -71,7 +71,11 @@ struct delivery_results {
     uint32_t
         asked_shards; /* other shards that got them; their subscribers may have left meanwhile */
     bool had_no_subscribers;
-    /* for pacing: see delivery_note_receivers() */
+};
+
+/* How far the receivers of one publisher are behind. The batches of one read, or of one record from another shard, add
+ * to it. Afterwards shard/pace.h decides from it whether the publisher must pause. */
+struct delivery_pacing {
     size_t least_pending; /* bytes in the shortest outbox reached; SIZE_MAX: none was reached */
     struct pace_consumer fastest; /* the receiver with that outbox, if it is behind */
     uint64_t receiver_shards;     /* bit set of other shards that received messages */
@@ -123,6 +127,7 @@ struct delivery {
     uint64_t dated_ns; /* see client_backdate() */
     bool has_request;  /* a batch began with a request; the runtime resets it in each turn */
     struct delivery_results results;
+    struct delivery_pacing pacing;
     struct delivery_scratch scratch;
 
     /* the state of other modules */
@@ -238,20 +243,27 @@ static inline struct event delivery_event_of(struct bytes subject, const struct 
                           .tail = bytes_of(m->tail, m->tail_len)};
 }
 
+/* Forgets the receivers of the messages so far, so that they do not slow down the next publisher. */
+static inline void delivery_reset_pacing(struct delivery *d)
+{
+    d->pacing.receiver_shards = 0;
+    d->pacing.least_pending = SIZE_MAX;
+}
+
 /* Notes how many bytes a receiver has to take before these messages. The fastest receiver sets the publisher's pace.
  * <to> and <account>: see peer_pending(); <to> is NULL for an intake. */
 static inline void delivery_note_pending(struct delivery *d, size_t pending, const struct peer *to,
                                          const struct account *account)
 {
-    if (pending >= d->results.least_pending)
+    if (pending >= d->pacing.least_pending || !d->current.rule.paces_publisher)
         return;
     if (pending > PACE_BEHIND_BYTES) {
         if (to != NULL && to->is_person &&
             (to->blocked_ns != 0 || plan_receiver_count(d->current.plan) <= PACE_CROWD))
             return; /* only a crowd that reads may slow a backend down */
-        d->results.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};
+        d->pacing.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};
     }
-    d->results.least_pending = pending;
+    d->pacing.least_pending = pending;
 }
 
 /* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is

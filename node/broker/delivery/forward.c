@@ -445,7 +445,7 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     batch.next = chain->next;
     batch.at = chain->at;
     batch.count = chain->count;
-    d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
+    d->pacing.receiver_shards |= UINT64_C(1) << SHARD_HOME;
     shard_messages_send(shard, &batch);
 }
 

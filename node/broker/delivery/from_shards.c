@@ -147,14 +147,13 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
 /* Delivers the messages of a record, and tells the publisher's shard whether their receivers keep up. */
 static void receive_paced(struct shard *shard, unsigned from, struct shard_messages_record *record)
 {
-    struct delivery_results *results = &shard->delivery->results;
+    struct delivery *d = shard->delivery;
 
-    results->least_pending = SIZE_MAX;
+    d->pacing.least_pending = SIZE_MAX;
     receive_messages(shard, record);
     pace_note_record(shard, from, &record->source.client_ref, record->pace_mark,
-                     results->least_pending, &results->fastest);
-    results->least_pending = SIZE_MAX;
-    results->receiver_shards = 0; /* this shard does not read from the publisher */
+                     d->pacing.least_pending, &d->pacing.fastest);
+    delivery_reset_pacing(d);
 }
 
 static void receive_note(struct shard *shard, struct shard_messages_record *record)

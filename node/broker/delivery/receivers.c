@@ -53,9 +53,10 @@ static void allow_responses(struct shard *shard, struct client *to, const struct
     }
 }
 
-/* Appends the rendered messages to one subscriber's outbox, and applies the rules that concern their publisher. */
+/* Appends the rendered messages to one subscriber's outbox, and applies the rules that concern their publisher.
+ * <sets_pace>: the backlog of this subscriber may slow down the publisher. */
 static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
-                                  const struct selection *what)
+                                  const struct selection *what, bool sets_pace)
 {
     struct delivery *d = shard->delivery;
     struct peer *to = sub->peer;
@@ -63,7 +64,8 @@ static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
 
     if (subscription_is_exhausted(sub))
         return; /* its last message was this one, received by another import */
-    delivery_note_pending(d, to->outbox.pending, to, NULL);
+    if (sets_pace)
+        delivery_note_pending(d, to->outbox.pending, to, NULL);
     if (!subscriber_append(sub, &shard->renderer.message.subject, &d->batch, what)) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
@@ -83,7 +85,7 @@ __attribute__((noinline)) static void deliver_traced(struct shard *shard, struct
                                                      const struct selection *what)
 {
     if (!tracing_is_only(shard))
-        deliver_to_subscriber(shard, sub, what);
+        deliver_to_subscriber(shard, sub, what, true);
     tracing_note_subscriber(shard, sub, plan_subject_for(shard->delivery->current.plan, name));
 }
 
@@ -161,7 +163,7 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
     }
     for (; i < g->member_count; i = next_accepting_member(d, g, i + 1)) {
         if (shard->trace == NULL)
-            deliver_to_subscriber(shard, p->members[g->member_at + i], &all);
+            deliver_to_subscriber(shard, p->members[g->member_at + i], &all, true);
         else
             deliver_traced(shard, p->members[g->member_at + i], g->name, &all);
         reached++;
@@ -214,23 +216,21 @@ static void deliver_or_wait(struct shard *shard, const struct waiting_messages *
 {
     struct delivery *d = shard->delivery;
     struct client *c = client_of(what->sub->peer);
-    size_t least_pending = d->results.least_pending;
-    struct pace_consumer fastest = d->results.fastest;
+    /* A subscriber with a rule of slow_subscribers skips messages instead of slowing down the publisher. */
+    bool sets_pace = what->rule == NULL;
 
     if (!waiting_may_pass(c, what)) {
         if (c->peer.allows_responses)
             allow_responses(shard, c, passing);
         waiting_add(c, what);
-        delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes, &c->peer, NULL);
+        if (sets_pace)
+            delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes, &c->peer,
+                                  NULL);
     } else if (d->batch.piece_count > 0 ||
                batch_render(&d->batch, &shard->writer, what->form, passing)) {
-        deliver_to_subscriber(shard, what->sub, passing);
+        deliver_to_subscriber(shard, what->sub, passing, sets_pace);
     } else {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, passing->count, NULL);
-    }
-    if (what->rule != NULL) { /* it does not set the publisher's pace */
-        d->results.least_pending = least_pending;
-        d->results.fastest = fastest;
     }
 }
 
@@ -261,7 +261,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
                 g->rule != NULL && c->peer.outbox.pending > WAITING_PASS_BYTES))
             continue;
         if (d->batch.piece_count > 0 || render_for(shard, sub, g->name, &form, &all, 1))
-            deliver_to_subscriber(shard, sub, &all);
+            deliver_to_subscriber(shard, sub, &all, true);
         else
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
     }
@@ -404,7 +404,7 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
         return;
     }
     if (shard->trace == NULL)
-        deliver_to_subscriber(shard, member->sub, &chain);
+        deliver_to_subscriber(shard, member->sub, &chain, true);
     else
         deliver_traced(shard, member->sub, member->name, &chain);
     if (member->sub->peer->watch == WATCH_IDLE)
@@ -454,7 +454,7 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
                                  is_first ? SOURCE_SHARD_QUEUE : SOURCE_SHARD_REROUTED,
                                  plan_text(d->current.plan, q->name_at, q->name_len), first);
 
-    d->results.receiver_shards |= UINT64_C(1) << batch.to;
+    d->pacing.receiver_shards |= UINT64_C(1) << batch.to;
     if (d->current.plan->queue_count <= SEPARATE_QUEUES_MAX || !is_first ||
         batch.count < d->batch.count || !gather_queue(shard, &batch))
         shard_messages_send(shard, &batch);
@@ -500,7 +500,7 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
     if (shard->index == SHARD_HOME)
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
-        d->results.receiver_shards |= UINT64_C(1) << SHARD_HOME;
+        d->pacing.receiver_shards |= UINT64_C(1) << SHARD_HOME;
     if (c != NULL && client_protocols[c->port_kind].is_http && !tracing_is_only(shard)) {
         confirm_intake(c, q, &batch);
         return batch.count;
@@ -614,7 +614,8 @@ static uint32_t send_to_plain_shards(struct shard *shard)
         shard_messages_send(shard, &batch);
         count++;
     }
-    d->results.receiver_shards |= d->current.plan->plain_shards;
+    if (d->current.rule.paces_publisher)
+        d->pacing.receiver_shards |= d->current.plan->plain_shards;
     return count;
 }
 

@@ -293,20 +293,17 @@ static uint32_t publish_stored_batch(struct shard *shard, const struct event *me
     return count;
 }
 
-/* It may run at the end of another batch, whose publisher still needs the results. */
+/* The store may call this at the end of another batch, whose caller still needs that batch's source and trace. */
 void delivery_publish_stored(struct shard *shard, struct account *account, unsigned flags,
                              uint64_t number, const struct event *messages, uint32_t count)
 {
     bool is_for_readers = (flags & STORED_FOR_READERS) != 0;
     struct delivery *d = shard->delivery;
-    struct delivery_results results = d->results;
     struct current_batch current = d->current;
     struct source source = d->source;
     struct message_trace *trace = shard->trace;
     enum loss last_loss = shard->last_loss;
-    struct source from = {.account = account,
-                          .kind =
-                              (flags & STORED_ON_THIS_SHARD) != 0 ? SOURCE_SHARD : SOURCE_STORED};
+    struct source from = {.account = account, .kind = SOURCE_STORED};
 
     assert(current.plan == NULL);
     from.flags = is_for_readers                 ? MESSAGE_FOR_READERS
@@ -321,8 +318,9 @@ void delivery_publish_stored(struct shard *shard, struct account *account, unsig
         if (!delivery_begin_batch(shard, &from, messages->subject, NULL))
             break;
         d->current.number = is_for_readers ? 0 : number;
+        if ((flags & STORED_ON_THIS_SHARD) != 0)
+            d->current.rule.plain = TO_HERE;
     }
-    d->results = results;
     d->current = current;
     d->source = source;
     shard->trace = trace;

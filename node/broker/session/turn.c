@@ -175,8 +175,7 @@ static void run_modules(struct shard *home)
     }
     accounts->has_new_options = false;
     MODULES_CALL(turn_end, home);
-    home->delivery->results.receiver_shards = 0; /* their messages slow down no publisher */
-    home->delivery->results.least_pending = SIZE_MAX;
+    delivery_reset_pacing(home->delivery); /* their messages slow down no publisher */
 }
 
 void turn_tick(struct shard *shard, uint64_t now_ns)

@@ -68,6 +68,8 @@ struct source_rule {
     bool reroutes;             /* if no such member can receive it, another server may */
     bool is_stored;            /* as the subject's last value */
     bool calls_services;       /* of other accounts */
+    bool
+        paces_publisher; /* slow receivers can pause the connection that is being read: see pace.h */
 };
 
 extern const struct source_rule source_rules[SOURCE_KINDS];
