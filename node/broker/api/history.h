@@ -69,7 +69,7 @@ bool client_is_overtaken(struct client *client, struct bytes subject, uint64_t t
 void client_backdate(struct client *client, uint64_t time_ns);
 
 /* The next two concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all in
- * a protocol with <is_http>. See client_confirm_messages(). */
+ * a protocol with <confirms_publishes>. See client_confirm_messages(). */
 
 /* Returns the name of a limit that has kept one of these messages out of the store, or NULL. */
 const char *client_take_refusal(struct client *client);

@@ -61,6 +61,8 @@ struct protocol {
     bool (*claims)(const struct http_request *request);
     /* That request is its first input, and not an upgrade. It needs <logs_in_first>. */
     bool is_http;
+    /* It tells each publisher what has become of its messages, by client_await_intakes() and client_await_stored(). */
+    bool confirms_publishes;
 
     bool allows_non_tls;         /* the option allow_non_tls applies to its port */
     bool follows_verify_and_map; /* so does tls.verify_and_map, if the port verifies certificates */
@@ -188,6 +190,10 @@ void client_sleep(struct client *client, uint64_t wait_ns);
 /* Ends that wait in the next turn, if the client has one. */
 void client_wake(struct client *client);
 
+/* The node does not read from a sleeping client, so it does not notice when the other side closes the connection. While
+ * this is on, the node reads a little and keeps it for later. Use it for a long sleep, such as the wait for a reply. */
+void client_watch_for_close(struct client *client, bool is_on);
+
 /* With <is_http>: closes the client. A new one gets the connection, and the input that input() leaves now. No
  * output may be pending. */
 void client_hand_over(struct client *client);
@@ -286,7 +292,7 @@ char *client_reserve_subject(struct client *client, const struct event *message,
 /* Only in input(). Delivers its messages. Its output waits until no later message at this node can overtake them. */
 void client_confirm_messages(struct client *client);
 
-/* With <is_http>, client_state() begins with this. Only the broker uses it. */
+/* With <confirms_publishes>, client_state() begins with this. Only the broker uses it. */
 struct intake_results {
     int32_t open_count;
     enum loss loss;
@@ -296,7 +302,7 @@ struct intake_results {
 #define LOSS_UNCONFIRMED LOSS_ROUTE_CLOSED /* the message may have arrived nevertheless */
 
 /* Waits until work queues have taken the client's messages. Call it after client_confirm_messages(), and only with
- * <is_http>.
+ * <confirms_publishes>.
  *
  * If it returns false, the client sleeps until the results are there, or until <due_ns>. Call it again then. Otherwise
  * *loss says why a message was lost since the last result, or is LOSS_NONE. After LOSS_UNCONFIRMED, end the connection,

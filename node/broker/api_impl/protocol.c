@@ -235,6 +235,11 @@ void client_wake(struct client *c)
         client_sleep(c, 0);
 }
 
+void client_watch_for_close(struct client *c, bool is_on)
+{
+    c->watches_for_close = is_on;
+}
+
 void client_hand_over(struct client *c)
 {
     c->hands_over = true;

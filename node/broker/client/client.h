@@ -64,6 +64,7 @@ struct client {
     bool awaits_intakes : 1; /* it sleeps in client_await_intakes() */
     /* Work queues have yet to confirm some of its messages: see intake_confirm(). */
     bool has_open_results : 1;
+    bool watches_for_close : 1;  /* see client_watch_for_close() */
     uint32_t shed_at;            /* where client_shed() continues in <subs> */
     struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */

@@ -501,7 +501,7 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
         d->pacing.receiver_shards |= UINT64_C(1) << SHARD_HOME;
-    if (c != NULL && client_protocols[c->port_kind].is_http && !tracing_is_only(shard)) {
+    if (c != NULL && client_protocols[c->port_kind].confirms_publishes && !tracing_is_only(shard)) {
         confirm_intake(c, q, &batch);
         return batch.count;
     }

@@ -79,6 +79,7 @@ static const struct protocol protocols[] = {
      .is_served = is_served,
      .claims = http_claims,
      .is_http = true,
+     .confirms_publishes = true,
      .logs_in_first = true,
      .format = &http_format,
      .state_bytes = sizeof(struct http_client),

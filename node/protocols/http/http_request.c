@@ -387,9 +387,11 @@ static bool await_reply(struct http_client *h)
     if (x->has_no_responders)
         http_fail(h, 503, "no responders");
     if (x->status == 0 && now_ns < x->due_ns) {
+        client_watch_for_close(h->client, true);
         client_sleep(h->client, x->due_ns - now_ns);
         return false;
     }
+    client_watch_for_close(h->client, false);
     if ((inbox != NULL && !client_unsubscribe(h->client, inbox)) || !await_other_nodes(h))
         return false;
     /* This does nothing if the status is already set. */

@@ -64,13 +64,12 @@ static bool is_password_checked(const struct connection *conn)
     return login != NULL && login->verification != NULL;
 }
 
-/* Whether an HTTP request has subscribed to its inbox, and sleeps. */
-static bool awaits_reply(const struct connection *conn)
+/* Whether the client only sleeps, and its protocol has called client_watch_for_close(). */
+static bool watches_for_close(const struct connection *conn)
 {
     const struct client *c = client_of(conn->peer);
 
-    return c != NULL && client_protocols[c->port_kind].is_http &&
-           conn->peer->waits == WAIT_OPERATION && client_subscription_count(c) > 0;
+    return c != NULL && c->watches_for_close && conn->peer->waits == WAIT_OPERATION;
 }
 
 /* During these two long waits, a peer's input is kept. Read a little of it, to notice when the peer leaves. */
@@ -79,7 +78,7 @@ static bool accepts_input(const struct connection *conn)
     if (conn->peer->is_paused || peer_is_ending(conn->peer))
         return false;
     return !conn->was_waiting ||
-           ((is_password_checked(conn) || awaits_reply(conn)) && !conn->is_input_over &&
+           ((is_password_checked(conn) || watches_for_close(conn)) && !conn->is_input_over &&
             conn->cut_len < INPUT_UNAUTHENTICATED_BYTES);
 }
 
