@@ -188,6 +188,7 @@ struct subject_transform *subject_transform_new(struct bytes source, struct byte
     t = new_transform(source, subject_token_count(destination), destination.len);
     if (t == NULL) {
         snprintf(refusal->text, sizeof refusal->text, "out of memory");
+        refusal->lacks_memory = true;
         return NULL;
     }
     t->rules = rules;

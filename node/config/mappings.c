@@ -99,6 +99,12 @@ static bool set_refusal(struct transform_error *refusal, const char *text)
     return false;
 }
 
+static bool set_out_of_memory(struct transform_error *refusal)
+{
+    refusal->lacks_memory = true;
+    return set_refusal(refusal, "out of memory");
+}
+
 /* --- adding a mapping ------------------------------------------------------------------------ */
 
 /* Sums the weights up to <destinations[last]>, in the list that it belongs to. */
@@ -159,7 +165,7 @@ static struct mapping *mapping_new(enum transform_rules rules, struct bytes sour
         text_bytes += destinations[i].subject.len + destinations[i].cluster.len + 2;
     mapping = calloc(1, size + text_bytes);
     if (mapping == NULL) {
-        set_refusal(refusal, "out of memory");
+        set_out_of_memory(refusal);
         return NULL;
     }
     texts = (char *)mapping + size;
@@ -277,8 +283,7 @@ bool mappings_add(struct mappings *mappings, struct bytes source,
     if (!check_destinations(destinations, count, refusal))
         return false;
     mapping = mapping_new(mappings->rules, source, destinations, count, refusal);
-    return mapping != NULL &&
-           (insert_mapping(mappings, mapping) || set_refusal(refusal, "out of memory"));
+    return mapping != NULL && (insert_mapping(mappings, mapping) || set_out_of_memory(refusal));
 }
 
 bool mappings_refuse(struct mappings *mappings, struct bytes source)

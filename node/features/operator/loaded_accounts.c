@@ -13,8 +13,8 @@
 /* Linking any account costs about as much as so many imports. */
 #define IMPORTS_LIKE_AN_ACCOUNT 3
 
-#define NO_ROOM "the node has no room for the account"
-#define NODE_STOPS "the node stops"
+static const char no_room[] = "the node has no room for the account";
+static const char node_stops[] = "the node stops";
 
 #define FETCH_AGAIN_NS CLOCK_NS_A_SECOND
 /* Check an expiry at least this often, since somebody may set the wall clock. */
@@ -125,8 +125,7 @@ void loaded_accounts_note_freed(void *state)
 
 bool loaded_accounts_is_outage(const char *reason)
 {
-    return strcmp(reason, RESOLVER_NO_ANSWER) == 0 || strcmp(reason, NO_ROOM) == 0 ||
-           strcmp(reason, NODE_STOPS) == 0;
+    return reason == resolver_no_answer || reason == no_room || reason == node_stops;
 }
 
 static void call_waiters(struct loaded_account *entry, const char *reason)
@@ -327,7 +326,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     } else if (claims != NULL && entry->account == NULL) {
         entry->account = account_load(entry->all->home, entry->key, &entry->load);
         if (entry->account == NULL) {
-            reason = NO_ROOM;
+            reason = no_room;
         } else {
             account_view(entry->account).states[operator_slot] = entry;
             account_ref(entry->account);
@@ -568,7 +567,7 @@ void loaded_accounts_stop(struct loaded_accounts *all)
         timers_cancel(shard_view(all->home).timers, &entry->deadline.timer);
         account_links_stop(entry);
         begin_use(entry);
-        call_waiters(entry, NODE_STOPS);
+        call_waiters(entry, node_stops);
     }
 }
 

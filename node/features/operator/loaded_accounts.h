@@ -33,7 +33,8 @@ struct account_waiter {
     void (*done)(struct account_waiter *waiter, struct loaded_account *entry, const char *reason);
 };
 
-/* Whether such a <reason> is a failure of the node or its resolver, which says nothing about the account. */
+/* Whether such a <reason> is a failure of the node or its resolver, which says nothing about the account. Pass the
+ * pointer that done() has received, and not a copy of the text. */
 bool loaded_accounts_is_outage(const char *reason);
 
 /* A zeroed struct is that of a node without an operator. */

@@ -9,8 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define OUT_OF_MEMORY "out of memory"
-
 /* A token is read in parts, such as one export. require() and the JSON readers record what is wrong with the current
  * part, and end_part() then says whether to keep it. */
 struct reading {
@@ -32,7 +30,7 @@ static bool end_part(struct reading *r)
 {
     bool is_usable = !has_failed(r);
 
-    r->lacks_memory |= r->undecodable != NULL && strcmp(r->undecodable, OUT_OF_MEMORY) == 0;
+    r->lacks_memory |= r->undecodable == claims_out_of_memory;
     if (!is_usable && r->flaw[0] == '\0')
         snprintf(r->flaw, sizeof r->flaw, "%s",
                  r->undecodable != NULL ? r->undecodable : r->broken);
@@ -219,8 +217,7 @@ static void check_local_subject(struct reading *r, const struct wanted_import *w
     struct subject_transform *transform = subject_transform_new(
         bytes_of_str(wanted->subject), bytes_of_str(wanted->to), TRANSFORM_REVERSIBLE, &refusal);
 
-    if (strcmp(refusal.text, OUT_OF_MEMORY) == 0)
-        r->undecodable = OUT_OF_MEMORY;
+    r->lacks_memory |= refusal.lacks_memory;
     require(r, transform != NULL, "local subject \"%.100s\": %.200s", wanted->to, refusal.text);
     subject_transform_free(transform);
 }
@@ -282,7 +279,7 @@ static void check_overlaps(struct reading *r, char *const *patterns, size_t last
     const struct claimed_import *all = r->claims->imports;
 
     if (patterns[last] == NULL)
-        r->undecodable = OUT_OF_MEMORY;
+        r->undecodable = claims_out_of_memory;
     for (size_t i = 0; i < last && patterns[last] != NULL; i++) {
         require(r,
                 patterns[i] == NULL ||
@@ -361,8 +358,7 @@ static void read_mapping(struct reading *r, struct mappings *mappings, const cha
     }
     if (has_failed(r) || mappings_add(mappings, bytes_of_str(source), to, count, &refusal))
         return;
-    if (strcmp(refusal.text, OUT_OF_MEMORY) == 0)
-        r->undecodable = OUT_OF_MEMORY;
+    r->lacks_memory |= refusal.lacks_memory;
     require(r, false, "mapping \"%.100s\": %.200s", source, refusal.text);
 }
 
@@ -487,7 +483,7 @@ struct account_claims *account_claims_read(struct bytes token, const char **reas
     nats_jwt_fini(&jwt);
     if (*reason != NULL || (r.claims != NULL && !r.lacks_memory))
         return r.claims;
-    *reason = OUT_OF_MEMORY;
+    *reason = claims_out_of_memory;
     account_claims_unref(r.claims);
     return NULL;
 }

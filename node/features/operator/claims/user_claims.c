@@ -8,6 +8,8 @@
 #include <sodium.h>
 #include <stdlib.h>
 
+const char claims_out_of_memory[] = "out of memory";
+
 /* A user that was made from a token. It is constant once it is shared, so renew_user() makes a copy if the account's
  * default permissions or the node's settings change. The default permissions themselves are also kept in such a struct,
  * which all users without permissions share.
@@ -86,7 +88,7 @@ static const char *add_signer(struct account_claims *account, json_t *signer)
     if (json_is_object(signer))
         entry = json_pack("[Oo]", signer, new_digest(signer));
     return json_object_set_new(account->signers, key_of(signer), entry) == 0 ? NULL
-                                                                             : "out of memory";
+                                                                             : claims_out_of_memory;
 }
 
 /* --- users ------------------------------------------------------------------------------------ */
@@ -111,7 +113,7 @@ const char *user_claims_read_account(struct account_claims *account)
     struct claimed_user *u;
 
     if (json_array_size(signers) > 0 && (account->signers = json_object()) == NULL)
-        return "out of memory";
+        return claims_out_of_memory;
     for (size_t i = 0; i < json_array_size(signers); i++) {
         const char *flaw = add_signer(account, json_array_get(signers, i));
 
@@ -121,16 +123,16 @@ const char *user_claims_read_account(struct account_claims *account)
         return error;
     u = malloc(sizeof *u);
     if (u == NULL)
-        return "out of memory";
+        return claims_out_of_memory;
     *u = (struct claimed_user){.owner = {.references = 1, .free = free_user},
                                .user.owner = &u->owner};
     account->defaults = &u->user;
     if (!user_rights_grant_defaults(account->default_permissions, &u->granted, &error))
-        return "out of memory";
+        return claims_out_of_memory;
     u->user.permissions = u->granted.permissions;
     if (u->user.permissions != NULL &&
         (u->digest = new_digest(account->default_permissions)) == NULL)
-        return "out of memory";
+        return claims_out_of_memory;
     if (u->user.permissions == NULL) { /* nsc writes empty ones into each token */
         user_unref(account->defaults);
         account->defaults = NULL;
@@ -157,12 +159,13 @@ static const char *hide_callout(struct claimed_user *u, const struct auth *auth,
         return NULL;
     if (u->defaults != NULL &&
         !user_rights_grant_defaults(account->default_permissions, &u->granted, &flaw))
-        return "out of memory";
+        return claims_out_of_memory;
     if (u->granted.permissions == NULL)
         u->granted.permissions = calloc(1, sizeof *u->granted.permissions);
     u->user.permissions = u->granted.permissions;
-    return u->user.permissions != NULL && callout_deny(u->granted.permissions) ? NULL
-                                                                               : "out of memory";
+    return u->user.permissions != NULL && callout_deny(u->granted.permissions)
+               ? NULL
+               : claims_out_of_memory;
 }
 
 /* Gives <u> its first reference, and everything that can change while it is connected. */
@@ -284,7 +287,7 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
         user_rights_read(&rights, jwt->nats, -1);
     u = new_user(jwt, at);
     if (u == NULL) {
-        *reason = "out of memory";
+        *reason = claims_out_of_memory;
         return NULL;
     }
     u->digest = json_array_get(scope, 1);

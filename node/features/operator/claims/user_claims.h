@@ -68,8 +68,11 @@ enum status user_claims_judge(const struct user *user, const struct auth *auth,
 /* Whether <key> is the key of <account>, or one of its signing keys. For activations and answers of a callout. */
 bool user_claims_is_signer(const struct account_claims *account, const char *key);
 
+/* The one reason that is not the fault of the token. Callers recognize it by its address. */
+extern const char claims_out_of_memory[];
+
 /* For account_claims_read(): validates "signing_keys" and <default_permissions>, and sets <signers> and <defaults>.
- * Returns NULL, "out of memory", or why a part is unusable. */
+ * Returns NULL, claims_out_of_memory, or why a part is unusable. */
 const char *user_claims_read_account(struct account_claims *account);
 
 #endif

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/ip_network.h"
 #include "lib/base/time_zone.h"
+#include "node/features/operator/claims/user_claims.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -344,7 +345,7 @@ static const char *grant(const struct user_rights *r, struct granting g, struct 
     out->permissions = out->text == NULL ? NULL : calloc(1, sizeof *out->permissions);
     buffer_fini(&g.text);
     if (out->permissions == NULL || !fill_lists(out->permissions, g.counts, out->text))
-        return g.error != NULL ? g.error : "out of memory";
+        return g.error != NULL ? g.error : claims_out_of_memory;
     if (r->responses != NULL)
         permissions_allow_responses(out->permissions, r->responses_max, r->responses_ttl_ns);
     return NULL;

@@ -12,6 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+const char resolver_no_answer[] = "the resolver has got no answer";
+
 /* How often to check for new servers and expired tokens. */
 #define SYNC_LOOK_NS (500 * CLOCK_NS_A_MS)
 #define SYNC_RETRY_NS (10 * CLOCK_NS_A_SECOND) /* after the last token of an incomplete sync */
@@ -361,7 +363,7 @@ static bool continue_fetch(struct account_resolver *r, struct resolver_job *job)
         return true;
     }
     if (job->slow.is_refused || (job->has_asked && !job->is_answered && job->error == NULL)) {
-        reason = RESOLVER_NO_ANSWER;
+        reason = resolver_no_answer;
         note_problem(r, "fetch", job->key);
     }
     r->listener.fetched(r->listener.arg, job->key, is_gone ? NULL : job->claims, reason);

@@ -34,8 +34,8 @@ struct account_claims;
 struct account_resolver;
 struct shard;
 
-/* The reason of a fetch that leaves open whether the account exists. */
-#define RESOLVER_NO_ANSWER "the resolver has got no answer"
+/* The reason of a fetch that leaves open whether the account exists. Callers recognize it by its address. */
+extern const char resolver_no_answer[];
 
 /* The resolver calls these between other work, never during a delivery or from resolver_fetch(). They may fetch.
  * Arguments are valid until they return: take a reference to keep claims. */
