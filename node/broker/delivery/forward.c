@@ -117,12 +117,8 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
     if ((route != NULL && route->lane != NULL &&
          !lane_follow_interest(route, shard->delivery->source.account, outbox, &bytes)) ||
         (shard->delivery->source.stamp.version_ns != 0 && link->store.is_known &&
-         !append_stamp(link, outbox, what, &bytes))) {
-        peer_close(to, STATUS_OUT_OF_MEMORY);
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
-        return;
-    }
-    if (!peer_append_messages(to, outbox, &shard->delivery->batch, what)) {
+         !append_stamp(link, outbox, what, &bytes)) ||
+        !peer_append_messages(to, outbox, &shard->delivery->batch, what)) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
         return;

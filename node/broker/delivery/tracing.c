@@ -454,14 +454,6 @@ void tracing_note_others(struct shard *shard, const struct source *from, struct 
 
 /* --- other servers ---------------------------------------------------------------------------- */
 
-static struct event event_of(const struct message *m)
-{
-    return (struct event){.reply = bytes_of(m->tail, m->reply_len),
-                          .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
-                          .header_len = m->header_len,
-                          .has_headers = true};
-}
-
 /* Replaces the only message of the batch. */
 static void set_message(struct batch *batch, const struct message *m, struct block *input_block)
 {
@@ -477,7 +469,7 @@ static char *rewrite_message(struct shard *shard, struct bytes dest, struct byte
 {
     struct delivery *d = shard->delivery;
     struct message m = d->batch.messages[0];
-    struct event e = event_of(&m);
+    struct event e = delivery_event_of(d->current.subject, &m);
     char *tail = NULL;
     char *copy;
 
@@ -500,7 +492,7 @@ static char *rewrite_message(struct shard *shard, struct bytes dest, struct byte
 static char *add_hop(struct shard *shard, const struct peer *to, struct bytes hop)
 {
     struct delivery *d = shard->delivery;
-    struct event e = event_of(&d->batch.messages[0]);
+    struct event e = delivery_event_of(d->current.subject, &d->batch.messages[0]);
 
     if (d->tracing.copied_bytes >= COPIED_BYTES_MAX ||
         d->tracing.copied_header_bytes >= COPIED_HEADER_BYTES_MAX)
