@@ -19,7 +19,7 @@ struct further_page {
 };
 
 /* The members of a vacant account that nobody may use. Cursors and caches still read its index and its sets. */
-#define VACANT_BYTES (offsetof(struct account, holds) - offsetof(struct account, interest))
+#define VACANT_BYTES (offsetof(struct account, refs) - offsetof(struct account, interest))
 
 void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks)
 {
