@@ -148,7 +148,7 @@ static bool learns_loop(const struct leaf_view *view, const struct interest_sour
 
 /* A hub that is a nats-server closes the connection after interest in one of these subjects, unless it has wildcards.
  * It does not say whether its own configuration makes an exception. */
-static bool offends_hub(const struct leaf_view *view, struct bytes pattern)
+static bool is_fatal_at_hub(const struct leaf_view *view, struct bytes pattern)
 {
     return !view->is_natter &&
            (jetstream_stays_in_domain(pattern, true) ||
@@ -160,22 +160,22 @@ static bool offends_hub(const struct leaf_view *view, struct bytes pattern)
 bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,
                       struct bytes pattern)
 {
-    bool is_from_afar = source->origin != 0; /* from a leaf node or hub, of any node */
+    bool has_origin = source->origin != 0; /* from a leaf node or hub, of any node */
 
-    if (is_from_afar && view->origin == source->origin)
+    if (has_origin && view->origin == source->origin)
         return false;
     if (interest_is_for_loops(pattern))
         return learns_loop(view, source, pattern);
-    if (is_from_afar && view->is_isolated)
+    if (has_origin && view->is_isolated)
         return false;
-    if (is_from_afar && !view->may_answer_others && (!view->is_hub || view->is_restricted) &&
+    if (has_origin && !view->may_answer_others && (!view->is_hub || view->is_restricted) &&
         interest_is_for_answers(pattern))
         return false;
     if (view->is_hub)
-        return !source->is_hub && !source->is_node && !leaf_view_holds_back(view, pattern) &&
-               !offends_hub(view, pattern);
+        return !source->is_hub && !source->is_node && !leaf_view_blocks_js(view, pattern) &&
+               !is_fatal_at_hub(view, pattern);
     /* A leaf node decides itself whether it sends requests for streams here. */
-    return source->is_configured || !leaf_view_holds_back(view, pattern);
+    return source->is_configured || !leaf_view_blocks_js(view, pattern);
 }
 
 static void count_configured(struct leaf_interest *in, struct bytes pattern, struct bytes queue,

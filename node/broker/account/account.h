@@ -271,7 +271,7 @@ static inline bool leaf_view_is_guarded(const struct leaf_view *view)
 }
 
 /* Whether <subject>, or a pattern, is one of JetStream's that this connection keeps on its side. */
-static inline bool leaf_view_holds_back(const struct leaf_view *view, struct bytes subject)
+static inline bool leaf_view_blocks_js(const struct leaf_view *view, struct bytes subject)
 {
     return subject.len > 0 && subject.data[0] == '$' && !view->shares_jetstream &&
            jetstream_stays_in_domain(subject, view->is_in_system_account);

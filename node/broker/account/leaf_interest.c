@@ -11,7 +11,7 @@
 #define OVERHEAD_BYTES 32 /* of an entry, in the table and the allocator */
 
 /* The properties of a source that leaf_view_learns() looks at. 0: a client of this node. */
-enum { FROM_AFAR = 1, FROM_HUB = 2, FROM_NODE = 4, FROM_CONFIGURATION = 8 };
+enum { WITH_ORIGIN = 1, FROM_HUB = 2, FROM_NODE = 4, FROM_CONFIGURATION = 8 };
 
 /* The subscriptions of one kind. Those from afar are counted twice: in the sum of their kind, and with their origin. So
  * a connection only subtracts its own, however many others there are. */
@@ -178,7 +178,7 @@ static struct share share_of(const struct interest_source *source, struct bytes 
 {
     return (struct share){.origin = source->origin,
                           .hub_cid = interest_is_for_rings(pattern) ? source->hub_cid : 0,
-                          .kind = (source->origin != 0 ? FROM_AFAR : 0u) |
+                          .kind = (source->origin != 0 ? WITH_ORIGIN : 0u) |
                                   (source->is_hub ? FROM_HUB : 0u) |
                                   (source->is_node ? FROM_NODE : 0u) |
                                   (source->is_configured ? FROM_CONFIGURATION : 0u),
@@ -329,7 +329,7 @@ void leaf_interest_remove(struct leaf_interest *in, struct bytes pattern, struct
 static uint32_t learned_members(const struct leaf_view *view, const struct share *share,
                                 struct bytes pattern)
 {
-    struct interest_source source = {.origin = share->kind & FROM_AFAR ? view->origin ^ 2 : 0,
+    struct interest_source source = {.origin = share->kind & WITH_ORIGIN ? view->origin ^ 2 : 0,
                                      .is_hub = (share->kind & FROM_HUB) != 0,
                                      .is_node = (share->kind & FROM_NODE) != 0,
                                      .is_configured = (share->kind & FROM_CONFIGURATION) != 0,

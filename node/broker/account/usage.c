@@ -4,8 +4,8 @@
 #include <stddef.h>
 #include <string.h>
 
-static_assert(offsetof(struct shard_stats, held) == (SHARD_STATS_COUNT - 1) * sizeof(uint64_t),
-              "all members are uint64_t, and <held> is the last");
+static_assert(offsetof(struct shard_stats, delayed) == (SHARD_STATS_COUNT - 1) * sizeof(uint64_t),
+              "all members are uint64_t, and <delayed> is the last");
 
 void usage_publish(struct shard_stats_shown *shown, const struct shard_stats *stats)
 {

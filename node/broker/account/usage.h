@@ -34,7 +34,7 @@ struct shard_stats {
     uint64_t lane_in_bytes;
     uint64_t lane_out_msgs;
     uint64_t lane_out_bytes;
-    uint64_t held; /* messages delayed by a rate limit */
+    uint64_t delayed; /* messages delayed by a rate limit */
 };
 
 #define SHARD_STATS_COUNT (sizeof(struct shard_stats) / sizeof(uint64_t))

@@ -173,9 +173,9 @@ void delivery_note_receivers(struct shard *shard, struct peer *from)
 }
 
 /* Writes the tail of a message in normal form, for a PUB with extra blanks or leading zeros. The
- * text is in the writer's block. *held refers to that block until the batch is delivered. */
+ * text is in the writer's block. *block refers to that block until the batch is delivered. */
 static bool normalize_tail(struct shard *shard, const struct event *e, struct bytes *tail,
-                           struct block **held)
+                           struct block **block)
 {
     char *text = writer_reserve(&shard->writer, batch_tail_room(e));
 
@@ -184,8 +184,8 @@ static bool normalize_tail(struct shard *shard, const struct event *e, struct by
         return false;
     }
     *tail = bytes_of(text, batch_write_tail(e, text));
-    *held = shard->writer.block;
-    block_ref(*held);
+    *block = shard->writer.block;
+    block_ref(*block);
     writer_commit(&shard->writer, tail->len);
     return true;
 }
@@ -205,14 +205,14 @@ static inline void add_message(struct delivery *d, const struct event *e, struct
 static bool publish_normalized(struct shard *shard, const struct event *event)
 {
     struct delivery *d = shard->delivery;
-    struct block *held;
+    struct block *block;
     struct bytes tail;
 
-    if (!normalize_tail(shard, event, &tail, &held))
+    if (!normalize_tail(shard, event, &tail, &block))
         return false;
     add_message(d, event, tail);
     delivery_flush(shard);
-    block_unref(held);
+    block_unref(block);
     return true;
 }
 
@@ -387,7 +387,7 @@ static bool may_ask_twice(const struct shard *shard, const struct account *accou
 }
 
 /* Counts a message that only a leaf node or hub would have received. */
-static void count_held_back(struct shard *shard, struct account *account, struct bytes subject)
+static void count_js_blocked(struct shard *shard, struct account *account, struct bytes subject)
 {
     lost_count(shard, &(struct lost){.reason = LOSS_JETSTREAM_DOMAIN,
                                      .count = 1,
@@ -423,11 +423,11 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
 {
     struct delivery *d = shard->delivery;
     struct bytes tail = event->tail;
-    struct block *held = NULL;
+    struct block *block = NULL;
     uint32_t reached = 0;
     struct node_subscription *of_node;
     bool crosses_accounts;
-    bool is_held_back;
+    bool is_js_blocked;
     bool is_forwarded = may_ask_twice(shard, from->account, event->subject);
     uint32_t reached_there = is_forwarded ? service_import_forward(shard, from, event) : 0;
 
@@ -435,26 +435,26 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
         return reached_there; /* out of memory: the message is lost */
     of_node = choose_node_subscription(d);
     crosses_accounts = d->current.plan->crosses_accounts && !is_forwarded;
-    is_held_back = d->current.plan->is_held_back;
+    is_js_blocked = d->current.plan->is_js_blocked;
     if (reached_there > 0) /* otherwise both clusters would create the stream */
         d->current.rule.plain &= (uint8_t)~(TO_LEAF_NODES | TO_HUBS);
     if ((!d->current.plan->is_empty || d->source.queues.len > 0) &&
-        (tail.len > 0 || normalize_tail(shard, event, &tail, &held))) {
-        if (held != NULL)
-            d->batch.input_block = held;
+        (tail.len > 0 || normalize_tail(shard, event, &tail, &block))) {
+        if (block != NULL)
+            d->batch.input_block = block;
         add_message(d, event, tail);
         reached = deliver_batch(shard);
         end_batch(d);
     }
     d->current.plan = NULL;
-    if (held != NULL)
-        block_unref(held);
+    if (block != NULL)
+        block_unref(block);
     if (of_node != NULL)
         reached += !tracing_note_node(shard) || of_node->on_message(of_node, event);
     if (crosses_accounts)
         reached_there = service_import_forward(shard, from, event);
-    if (is_held_back && reached + reached_there == 0)
-        count_held_back(shard, from->account, event->subject);
+    if (is_js_blocked && reached + reached_there == 0)
+        count_js_blocked(shard, from->account, event->subject);
     return reached + reached_there;
 }
 
@@ -481,8 +481,8 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from
 }
 
 /* Not inlined, to keep delivery_publish() small. */
-__attribute__((noinline)) bool delivery_publish_alone(struct client *c, const struct event *event,
-                                                      struct block *input_block, uint8_t flags)
+__attribute__((noinline)) bool delivery_publish_singly(struct client *c, const struct event *event,
+                                                       struct block *input_block, uint8_t flags)
 {
     struct source from = {
         .peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT, .flags = flags};
@@ -518,8 +518,8 @@ __attribute__((noinline)) static bool publish_to_nobody(struct client *c, const 
     struct delivery *d = c->peer.shard->delivery;
 
     d->results.had_no_subscribers = true;
-    if (d->current.plan->is_held_back)
-        count_held_back(d->shard, c->account, event->subject);
+    if (d->current.plan->is_js_blocked)
+        count_js_blocked(d->shard, c->account, event->subject);
     if (c->no_responders && event->reply.len > 0) {
         d->current.plan = NULL;
         no_responders_send(c, event->reply);
@@ -545,7 +545,7 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
     struct delivery *d = c->peer.shard->delivery;
 
     if (d->current.plan->bypasses_batch) {
-        return d->current.plan->crosses_accounts ? delivery_publish_alone(c, event, input_block, 0)
+        return d->current.plan->crosses_accounts ? delivery_publish_singly(c, event, input_block, 0)
                                                  : publish_to_nobody(c, event);
     }
     if (event->tail.len == 0)
@@ -770,8 +770,8 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
         !begin_routed(peer, account, kind, event, input_block))
         return;
     if (d->current.plan->is_empty && d->source.queues.len == 0) {
-        if (d->current.plan->is_held_back)
-            count_held_back(d->shard, account, m->subject);
+        if (d->current.plan->is_js_blocked)
+            count_js_blocked(d->shard, account, m->subject);
         return;
     }
     add_message(d, m, m->tail);

@@ -299,8 +299,8 @@ void delivery_refuse_routed(struct peer *from, struct account *account, enum los
 
 /* Delivers a client's message at once, after the current batch, and answers "no responders" if nobody receives it.
  * <flags>: 0 or MESSAGE_RETAINED. False if the step may be over. */
-bool delivery_publish_alone(struct client *from, const struct event *event,
-                            struct block *input_block, uint8_t flags);
+bool delivery_publish_singly(struct client *from, const struct event *event,
+                             struct block *input_block, uint8_t flags);
 
 /* Delivers a message at once, after the current batch, in this account and in those that it reaches by
  * service imports. Returns the number of receivers. Does not send the "no responders" answer. */

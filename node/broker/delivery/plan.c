@@ -272,7 +272,7 @@ static enum leaf_crossing check_leaf(struct builder *builder, const struct leaf 
     builder->leafs[at].name = name;
     builder->leafs[at].crossing =
         leaf_rules_check(leaf, LEAF_OUTWARD, plan_subject_for(builder->plan, name));
-    builder->plan->is_held_back |= builder->leafs[at].crossing == LEAF_HELD_BACK;
+    builder->plan->is_js_blocked |= builder->leafs[at].crossing == LEAF_JS_BLOCKED;
     return builder->leafs[at].crossing;
 }
 
@@ -713,7 +713,7 @@ static void plan_clear(struct plan *p)
     p->copies = p->crowd = p->subscriber_count = 0;
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = p->has_importers = false;
-    p->is_stored = p->is_only_retained = p->may_wait = p->is_held_back = false;
+    p->is_stored = p->is_only_retained = p->may_wait = p->is_js_blocked = false;
     p->depends_on_left_accounts = false;
     p->has_too_many_wildcards = false;
 }

@@ -164,7 +164,7 @@ struct plan {
     /* a service import or a pending service reply matches: see service_import.h */
     bool crosses_accounts;
     bool bypasses_batch; /* one of the two above: do not add messages to the batch */
-    bool is_held_back;   /* from a leaf node or hub with interest: see LEAF_HELD_BACK */
+    bool is_js_blocked;  /* from a leaf node or hub with interest: see LEAF_JS_BLOCKED */
     /* deliver each message before the next one: a client receives several copies of each, which
      * must arrive in order, or a subscription ends soon */
     bool delivers_singly;

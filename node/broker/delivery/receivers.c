@@ -661,7 +661,7 @@ static void deliver_queues(struct shard *shard, struct tally *tally)
 }
 
 /* Notes the requests in a batch that only other shards have got, in case all of them report that nobody received it.
- * For messages that reach several accounts, and traced ones, delivery_publish_alone() does this. */
+ * For messages that reach several accounts, and traced ones, delivery_publish_singly() does this. */
 static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t copies_before)
 {
     struct delivery *d = shard->delivery;

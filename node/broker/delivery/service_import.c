@@ -181,12 +181,12 @@ struct service_target {
     bool allows_trace;
 };
 
-/* Writes the request as the exporting account sees it. *held refers to the block that contains
+/* Writes the request as the exporting account sees it. *block refers to the block that contains
  * it. False if that fails. Nothing leaves without the description of its client: nats-server takes such a request for
  * one of the system account, which may do anything. */
 static bool write_request(struct shard *shard, const struct source *from, const struct event *e,
                           const struct service_target *target, struct event *out,
-                          struct block **held)
+                          struct block **block)
 {
     bool is_known = from->peer != NULL && from->peer->type != PEER_ROUTE;
     char *info = is_known ? write_request_info(shard, from, target->account) : NULL;
@@ -210,8 +210,8 @@ static bool write_request(struct shard *shard, const struct source *from, const 
         out->header_len = (uint32_t)(at - out->payload.data);
         at = append_text(at, bytes_after(e->payload, e->header_len));
         out->payload.len = (size_t)(at - out->payload.data);
-        *held = shard->writer.block;
-        block_ref(*held);
+        *block = shard->writer.block;
+        block_ref(*block);
         writer_commit(&shard->writer, (size_t)(at - text));
     }
     free(info);
@@ -236,17 +236,17 @@ static uint32_t send_request(struct shard *shard, const struct source *from, con
     struct trace_crossing crossing = {
         .from = from->account, .subject = e->subject, .allows_trace = target->allows_trace};
     struct event request;
-    struct block *held;
+    struct block *block;
     uint32_t reached;
 
-    if (!write_request(shard, from, e, target, &request, &held)) {
+    if (!write_request(shard, from, e, target, &request, &block)) {
         log_ratelimited(LOG_WARN, "request.refused", "account=\"%s\" reason=\"%s\"",
                         from->account->name,
                         "out of memory, or the name of its user is not valid UTF-8");
         return lose(shard, LOSS_IMPORT_FAILED, from, e);
     }
-    reached = tracing_publish_across(shard, &crossing, &there, &request, held);
-    block_unref(held);
+    reached = tracing_publish_across(shard, &crossing, &there, &request, block);
+    block_unref(block);
     return reached;
 }
 

@@ -260,7 +260,7 @@ static uint32_t publish_stored_batch(struct shard *shard, const struct event *me
                                      uint32_t count)
 {
     struct delivery *d = shard->delivery;
-    struct block *held;
+    struct block *block;
     size_t room = 0;
     size_t len = 0;
     char *text;
@@ -285,11 +285,11 @@ static uint32_t publish_stored_batch(struct shard *shard, const struct event *me
         batch_add(&d->batch, &m);
         len += m.tail_len;
     }
-    d->batch.input_block = held = shard->writer.block;
-    block_ref(held);
+    d->batch.input_block = block = shard->writer.block;
+    block_ref(block);
     writer_commit(&shard->writer, len);
     delivery_flush(shard);
-    block_unref(held);
+    block_unref(block);
     return count;
 }
 

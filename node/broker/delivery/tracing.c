@@ -385,7 +385,7 @@ static const char *find_server_denial(struct others *others, struct peer *to)
 
     if (to->type == PEER_LEAF) {
         others->listed_bytes += leaf_of(to)->rules.listed_bytes[LEAF_OUTWARD];
-        if (leaf_view_holds_back(&leaf_of(to)->told, others->subject))
+        if (leaf_view_blocks_js(&leaf_of(to)->view, others->subject))
             return "requests for JetStream cross leaf connections only with a domain";
         return leaf_rules_check(leaf_of(to), LEAF_OUTWARD, others->subject) == LEAF_CROSSES
                    ? NULL
@@ -576,8 +576,8 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
 
 /* Returns a destination in the other account, from which events come back to the one that tracing_begin() has checked.
  * Empty when out of memory. */
-static struct bytes add_way_back(struct shard *shard, struct account *there,
-                                 char out[SERVICE_REPLY_SUBJECT_LEN])
+static struct bytes add_return_path(struct shard *shard, struct account *there,
+                                    char out[SERVICE_REPLY_SUBJECT_LEN])
 {
     struct service_reply return_path = {.from = there,
                                         .to = shard->trace->account,
@@ -595,7 +595,7 @@ uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing
 {
     struct trace_headers headers = {0};
     struct event event = *e;
-    char way_back[SERVICE_REPLY_SUBJECT_LEN];
+    char return_subject[SERVICE_REPLY_SUBJECT_LEN];
     struct bytes dest = {0};
     uint32_t reached;
     char *copy;
@@ -605,7 +605,7 @@ uint32_t tracing_publish_across(struct shard *shard, const struct trace_crossing
     if (headers.dest.len == 0)
         return delivery_publish_at_once(shard, there, e, input_block);
     if (shard->trace != NULL && crossing->allows_trace)
-        dest = add_way_back(shard, there->account, way_back);
+        dest = add_return_path(shard, there->account, return_subject);
     if (shard->trace != NULL) {
         add_entry(shard,
                   &(struct trace_entry){.step = TRACE_SERVICE_IMPORT,

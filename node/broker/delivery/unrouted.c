@@ -47,7 +47,7 @@ static void publish_copy(struct shard *shard, const struct source *source, const
     struct source from = *source;
     struct event copy = {.kind = EVENT_PUBLISH, .subject = how->subject, .has_headers = true};
     size_t max = how->payload_max;
-    struct block *held;
+    struct block *block;
 
     from.left_accounts.len = 0;
     from.flags = how->flags;
@@ -56,11 +56,11 @@ static void publish_copy(struct shard *shard, const struct source *source, const
         (copy.payload.len > max && !write_payload(shard, e, how, false, &copy)) ||
         copy.payload.len > max)
         return;
-    held = shard->writer.block;
-    block_ref(held);
+    block = shard->writer.block;
+    block_ref(block);
     writer_commit(&shard->writer, copy.payload.len);
-    delivery_publish_at_once(shard, &from, &copy, held);
-    block_unref(held);
+    delivery_publish_at_once(shard, &from, &copy, block);
+    block_unref(block);
 }
 
 bool unrouted_publish(struct client *c, const struct event *e)

@@ -30,7 +30,7 @@ enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *c
 {
     struct shard *shard = leaf->peer.shard;
 
-    if (leaf->told.is_withdrawn)
+    if (leaf->view.is_withdrawn)
         return STATUS_OK;
     shard->has_new_interest = true;
     shard->has_system_changes |= leaf->account == &shard->broker->system;
@@ -125,7 +125,7 @@ static bool has_come_from_another_leaf(const struct leaf *leaf, struct bytes sub
         struct interest_source source = source_of_subscription(sub);
 
         has_come = !link_is_gone(sub->peer) && source.origin != 0 &&
-                   source.origin != leaf->told.origin && !source.is_hub;
+                   source.origin != leaf->view.origin && !source.is_hub;
     }
     account_read_end(leaf->account);
     return has_come;
@@ -136,7 +136,7 @@ bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)
     if (!interest_is_for_loops(subject))
         return false;
     return is_own_subject(leaf, subject) || is_ring_subject_of_cluster(leaf, subject) ||
-           ((!leaf->is_hub || leaf->told.is_restricted) &&
+           ((!leaf->is_hub || leaf->view.is_restricted) &&
             has_come_from_another_leaf(leaf, subject));
 }
 
@@ -161,7 +161,7 @@ static void write_change(const struct leaf *leaf, struct buffer *text,
     if (!link_interest_fits(change, 0))
         return;
     buffer_put_str(text, change->weight > 0 ? "LS+ " : "LS- ");
-    if (leaf_view_is_guarded(&leaf->told) && bytes_skip(&rest, INTEREST_HUB_PREFIX) &&
+    if (leaf_view_is_guarded(&leaf->view) && bytes_skip(&rest, INTEREST_HUB_PREFIX) &&
         bytes_to_u64(rest, UINT64_MAX, &number))
         buffer_printf(text, INTEREST_ECHO_PREFIX "%llu\r\n", echo_of(number));
     else
@@ -188,7 +188,7 @@ static void send_text(struct leaf *leaf, struct buffer *text)
 {
     struct bytes rest = buffer_bytes(text);
 
-    if (text->has_failed || leaf->told.has_failed)
+    if (text->has_failed || leaf->view.has_failed)
         peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
     while (rest.len > 0 && !leaf->peer.is_closing) {
         size_t len = rest.len < SENT_TOGETHER_BYTES ? rest.len : SENT_TOGETHER_BYTES;
@@ -222,8 +222,8 @@ static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t 
 
         if (what->weight > 0 && !concerns_other_side(leaf, what->pattern))
             what->weight = 0;
-        if (!leaf_interest_note_told(&account->leaf_interest, &leaf->told, &changes[i]))
-            leaf->told.has_failed = true;
+        if (!leaf_interest_note_told(&account->leaf_interest, &leaf->view, &changes[i]))
+            leaf->view.has_failed = true;
         else if (what->weight != what->told && !leaf->peer.is_closing)
             write_change(leaf, &text, what);
     }
@@ -240,7 +240,7 @@ static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t 
 
 static bool has_changes(const struct leaf *leaf)
 {
-    return atomic_load_explicit(&leaf->told.is_behind, memory_order_relaxed);
+    return atomic_load_explicit(&leaf->view.is_behind, memory_order_relaxed);
 }
 
 static void send_next_changes(struct leaf *leaf)
@@ -250,7 +250,7 @@ static void send_next_changes(struct leaf *leaf)
     uint32_t count;
 
     account_write(account);
-    count = leaf_interest_take(&account->leaf_interest, &leaf->told, changes, TAKEN_TOGETHER);
+    count = leaf_interest_take(&account->leaf_interest, &leaf->view, changes, TAKEN_TOGETHER);
     leaf->backlog_count = has_changes(leaf) ? leaf->backlog_count + count : 0;
     account_write_end(account);
     send_taken(leaf, changes, count);
@@ -323,7 +323,7 @@ void leaf_send_reply_interest(struct leaf *leaf, struct bytes reply)
     for (uint32_t i = 0; i < patterns.count; i++) {
         const struct subscription *sub = (const struct subscription *)patterns.entries[i];
 
-        count += leaf_interest_take_subject(&account->leaf_interest, &leaf->told,
+        count += leaf_interest_take_subject(&account->leaf_interest, &leaf->view,
                                             subscription_pattern(sub), &changes[count]);
     }
     account_write_end(account);
@@ -360,7 +360,7 @@ static bool attach_view(struct leaf *leaf)
         leaf_interest_fini(in);
         return false;
     }
-    leaf_interest_attach(in, &leaf->told);
+    leaf_interest_attach(in, &leaf->view);
     if (in->views->next == NULL)
         account_count_configured(leaf->account, true);
     leaf->first_count = table_count(&in->entries);
@@ -377,13 +377,13 @@ static bool shares_jetstream(const struct leaf *leaf)
 
 bool leaf_has_outdated_rules(const struct leaf *leaf)
 {
-    return leaf->account != NULL && leaf->told.shares_jetstream != shares_jetstream(leaf);
+    return leaf->account != NULL && leaf->view.shares_jetstream != shares_jetstream(leaf);
 }
 
 static void init_view(struct leaf *leaf, struct bytes cluster)
 {
     const struct shard *shard = leaf->peer.shard;
-    struct leaf_view *view = &leaf->told;
+    struct leaf_view *view = &leaf->view;
 
     view->origin = interest_origin(cluster);
     view->cid = leaf->peer.cid;
@@ -424,13 +424,13 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
 
 static void end_interest(struct leaf *leaf)
 {
-    if (leaf->told.is_withdrawn)
+    if (leaf->view.is_withdrawn)
         return;
-    leaf->told.is_withdrawn = true;
+    leaf->view.is_withdrawn = true;
     leaf->has_learned = true;
     account_write(leaf->account);
     if (leaf->has_view)
-        leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->told);
+        leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->view);
     account_write_end(leaf->account);
     link_end_interest(&leaf->link);
     leaf->peer.shard->has_system_changes = true;
@@ -441,7 +441,7 @@ void leaf_withdraw(struct leaf *leaf)
 {
     struct buffer text = {.max = SIZE_MAX};
 
-    if (leaf->told.is_withdrawn)
+    if (leaf->view.is_withdrawn)
         return;
     if (leaf->has_learned)
         write_own_subjects(leaf, &text, 0);
@@ -476,16 +476,16 @@ bool leaf_shed(struct peer *p)
         return false;
     if (!leaf->has_view)
         return true;
-    while (leaf->told.told_count > 0) {
+    while (leaf->view.told_count > 0) {
         send_next_changes(leaf);
-        if (leaf->told.told_count > 0 && step_is_over(p->shard, 1))
+        if (leaf->view.told_count > 0 && step_is_over(p->shard, 1))
             return false;
     }
     in = &account->leaf_interest;
     account_write(account);
     if (in->views->next == NULL)
         account_count_configured(account, false);
-    leaf_interest_detach(in, &leaf->told);
+    leaf_interest_detach(in, &leaf->view);
     account_write_end(account);
     leaf->has_view = false;
     return true;
@@ -500,7 +500,7 @@ void leaf_set_rules(struct leaf *leaf, struct leaf_rules *rules)
     leaf->rules = *rules;
     if (leaf->account != NULL) {
         if (before.listed_bytes[LEAF_INWARD] > 0 || rules->listed_bytes[LEAF_INWARD] > 0)
-            leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->told);
+            leaf_interest_rewind(&leaf->account->leaf_interest, &leaf->view);
         link_unlock(&leaf->link, true);
     }
     *rules = (struct leaf_rules){0};
@@ -581,5 +581,5 @@ void leaf_check(const struct peer *p)
 
     link_interest_check(p);
     assert(p->shard == leaf->leafnodes->home);
-    assert(leaf->has_view || leaf->told.told_count == 0);
+    assert(leaf->has_view || leaf->view.told_count == 0);
 }

@@ -28,7 +28,7 @@
  * session/leaf_session.h handles the operations.
  *
  * Ownership  A leaf owns the other side's subscriptions.
- * Threads    The home shard's. All shards move <told.position>, with the account locked for writing.
+ * Threads    The home shard's. All shards move <view.position>, with the account locked for writing.
  * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond
  *            LINK_PROTOCOL_PENDING_MAX of changes the connection closes. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_H
@@ -70,8 +70,8 @@ struct leaf {
     struct leaf *next; /* in <leafnodes> */
     struct leaf **back;
     struct account *account; /* link.account, but NULL again when it closes */
-    struct leaf_view told;   /* what the other side knows of the account's interest */
-    bool has_view;    /* <told> is attached to the account, which lasts until leaf_shed() is done */
+    struct leaf_view view;   /* what the other side knows of the account's interest */
+    bool has_view;    /* <view> is attached to the account, which lasts until leaf_shed() is done */
     bool has_learned; /* the first LS+ were sent */
     bool has_ring_subject;  /* it announces this node's */
     bool has_hub_subject;   /* the same */
@@ -176,8 +176,8 @@ bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
 struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster);
 
 /* Connects the leaf to its account: from then on it learns of the interest there. <cluster> is the name of a leaf
- * node's cluster, or else names this connection. Set <rules> before, and from the handshake told.is_isolated,
- * told.is_restricted and told.domain. False when out of memory. */
+ * node's cluster, or else names this connection. Set <rules> before, and from the handshake view.is_isolated,
+ * view.is_restricted and view.domain. False when out of memory. */
 bool leaf_register(struct leaf *leaf, struct account *account, struct bytes cluster);
 
 /* Sets the other side's interest in a subject. <weight> 0: none.
@@ -223,7 +223,7 @@ struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const 
 static inline bool leaf_is_behind(const struct leaf *leaf)
 {
     return !leaf->peer.is_closing &&
-           (atomic_load_explicit(&leaf->told.is_behind, memory_order_relaxed) ||
+           (atomic_load_explicit(&leaf->view.is_behind, memory_order_relaxed) ||
             leaf->link.shed_account != NULL);
 }
 

@@ -159,8 +159,8 @@ enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction
                                     struct bytes subject)
 {
     /* A hub accepts these subjects: the leaf node decides whether it sends them. */
-    if ((direction == LEAF_OUTWARD || leaf->is_hub) && leaf_view_holds_back(&leaf->told, subject))
-        return LEAF_HELD_BACK;
+    if ((direction == LEAF_OUTWARD || leaf->is_hub) && leaf_view_blocks_js(&leaf->view, subject))
+        return LEAF_JS_BLOCKED;
     if (leaf->rules.listed_bytes[direction] == 0 || is_permitted(&leaf->rules, direction, subject))
         return LEAF_CROSSES;
     return LEAF_DENIED;

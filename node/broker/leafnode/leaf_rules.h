@@ -45,8 +45,8 @@ char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direc
 
 enum leaf_crossing {
     LEAF_CROSSES,
-    LEAF_DENIED,   /* by the permissions */
-    LEAF_HELD_BACK /* it is one of JetStream's subjects, and names no domain */
+    LEAF_DENIED,    /* by the permissions */
+    LEAF_JS_BLOCKED /* it is one of JetStream's subjects, and names no domain */
 };
 
 /* Whether a message to <subject> may cross the connection. <subject> is the one on the wire. */

@@ -107,7 +107,7 @@ bool login_rate_limit_allows(struct peer *p, size_t bytes)
     }
     memcpy(state->reserved, reserved, sizeof reserved);
     state->bytes = bytes;
-    shard->stats.held++;
+    shard->stats.delayed++;
     state->is_paid = true;
     return false;
 }

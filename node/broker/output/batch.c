@@ -218,8 +218,8 @@ static inline size_t unchanged_len(const struct form *form, const struct message
 }
 
 /* Writes "MSG subject sid reply ", with the reply as <reply_cut> says. */
-__attribute__((noinline)) static char *put_stored_prefix(char *at, const struct form *form,
-                                                         const struct message *m, bool has_headers)
+__attribute__((noinline)) static char *put_cut_prefix(char *at, const struct form *form,
+                                                      const struct message *m, bool has_headers)
 {
     at = put_prefix(at, form, m, has_headers);
     if (form->reply_cut == BATCH_WHOLE_REPLY || m->reply_len == 0)
@@ -270,7 +270,7 @@ static inline char *put_head(char *at, const struct form *form, const struct mes
 {
     if (form->server_letter != '\0')
         return put_routed_head(at, form, m, has_headers);
-    return form->reply_cut > 0 ? put_stored_prefix(at, form, m, has_headers)
+    return form->reply_cut > 0 ? put_cut_prefix(at, form, m, has_headers)
                                : put_prefix(at, form, m, has_headers);
 }
 

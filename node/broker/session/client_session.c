@@ -375,15 +375,15 @@ static bool may_publish(struct client *c, struct bytes subject)
 }
 
 /* A message with a trace or with flags is a batch of its own. False if it is refused. */
-__attribute__((noinline)) static bool publish_alone(struct client *c, struct event *e,
-                                                    struct block *input_block, unsigned flags)
+__attribute__((noinline)) static bool publish_singly(struct client *c, struct event *e,
+                                                     struct block *input_block, unsigned flags)
 {
     delivery_flush(c->peer.shard);
     if (!check_publish(c, e) || !may_publish(c, e->subject))
         return false;
     client_send_ok(c);
-    delivery_publish_alone(c, e, input_block,
-                           (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
+    delivery_publish_singly(c, e, input_block,
+                            (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
     return true;
 }
 
@@ -398,7 +398,7 @@ static bool publish_held_value(struct client *c, struct event *e)
     (void)client_take_refusal(c); /* of an earlier message */
     if (store_callbacks == NULL || !store_callbacks->is_presence(c->account, e->subject)) {
         denial.more = ", which is not stored with ends_with_client";
-    } else if (!publish_alone(c, e, NULL, 0)) {
+    } else if (!publish_singly(c, e, NULL, 0)) {
         if (c->peer.shard->last_loss != LOSS_RATE_LIMIT)
             return false;
         denial.more = ", since a rate limit has dropped it";
@@ -496,7 +496,7 @@ __attribute__((noinline)) static bool publish_traced(struct client *c, struct ev
         client_send_ok(c);
         return true;
     }
-    return publish_alone(c, e, NULL, flags);
+    return publish_singly(c, e, NULL, flags);
 }
 
 /* Returns the receivers of an admitted message: see struct published. */
@@ -547,7 +547,7 @@ struct published client_session_publish(struct client *c, struct event *e,
     if (is_traced)
         is_admitted = publish_traced(c, e, flags);
     else if ((flags & PUBLISH_RETAINED) != 0)
-        is_admitted = publish_alone(c, e, input_block, flags);
+        is_admitted = publish_singly(c, e, input_block, flags);
     else if ((is_admitted = admit_message(c, d, e, input_block, &is_new_subject)))
         result.receivers = add_to_batch(c, d, e, input_block);
     if (!is_admitted)

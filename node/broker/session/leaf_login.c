@@ -74,7 +74,7 @@ bool leaf_login_set_permissions(struct leaf *leaf)
     bool is_done = leaf_rules_add_user(&rules, permissions) &&
                    leaf_rules_add(&rules, LEAF_OUTWARD, &leaf->connect->permissions);
 
-    leaf->told.is_restricted = !permissions_have_same_lists(permissions, NULL);
+    leaf->view.is_restricted = !permissions_have_same_lists(permissions, NULL);
     if (is_done)
         leaf_set_rules(leaf, &rules);
     leaf_rules_fini(&rules);

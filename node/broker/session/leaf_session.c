@@ -169,7 +169,7 @@ static enum status enter_account(struct leaf *leaf, struct account *account, con
  * replaces only its own connections. */
 static bool may_replace(const struct leaf *leaf, const struct leaf *earlier)
 {
-    return !leaf->told.is_restricted || login_is_same_user(&leaf->login, &earlier->login);
+    return !leaf->view.is_restricted || login_is_same_user(&leaf->login, &earlier->login);
 }
 
 /* A leaf node that connects again replaces its earlier connection, which may be dead. Old nats-servers do not name
@@ -178,7 +178,7 @@ static void close_duplicates(const struct leaf *leaf)
 {
     for (struct leaf *l = leaf->leafnodes->first; l != NULL; l = l->next) {
         if (l != leaf && l->account != NULL && l->account == leaf->account && l->dial == NULL &&
-            (l->told.origin == leaf->told.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
+            (l->view.origin == leaf->view.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
             strcmp(l->name, leaf->name) == 0 &&
             strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l))
             peer_close(&l->peer, STATUS_DUPLICATE_LEAF);
@@ -241,8 +241,8 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
     leaf->link.store.is_known = leaf->is_natter && connect->value_versions;
-    leaf->told.is_isolated = connect->isolate;
-    leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
+    leaf->view.is_isolated = connect->isolate;
+    leaf->view.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
     st = enter_account(leaf, account, cluster);
     if (st != STATUS_OK)
         return st;
@@ -381,7 +381,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     leaf->is_natter = link_check_protocol(&leaf->link, info->natter_proto);
     leaf->proto = info->proto;
     leaf->link.store.is_known = info->value_versions && store_callbacks != NULL;
-    leaf->told.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
+    leaf->view.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->link.has_connected = true;
     if (!leaf->peer.is_in_handshake)
@@ -446,7 +446,7 @@ static enum status break_ring(struct leaf *hub, const char *cluster)
 {
     struct leaf *below;
 
-    while ((below = leaf_find_below(hub, cluster)) != NULL && below->told.is_restricted)
+    while ((below = leaf_find_below(hub, cluster)) != NULL && below->view.is_restricted)
         peer_close(&below->peer, refuse_loop(below));
     return below == NULL ? STATUS_OK : refuse_loop(hub);
 }
@@ -459,7 +459,7 @@ static enum status enter_remote_account(struct leaf *leaf, const struct server_i
 
     snprintf(leaf->remote_account, sizeof leaf->remote_account, "%s",
              text_or_empty(info->remote_account));
-    leaf->told.is_isolated = leaf->remote->is_isolated;
+    leaf->view.is_isolated = leaf->remote->is_isolated;
     st = enter_account(leaf, broker_account(broker, bytes_of_str(leaf->remote->account)), cluster);
     return st == STATUS_OK && leaf->is_hub ? break_ring(leaf, cluster) : st;
 }
@@ -541,7 +541,7 @@ static bool is_needless(const struct leaf *leaf, const struct interest_change *c
 {
     if (interest_is_for_loops(change->pattern)) {
         return change->queue.len > 0 ||
-               (leaf_view_is_guarded(&leaf->told) &&
+               (leaf_view_is_guarded(&leaf->view) &&
                 bytes_start_with(change->pattern, bytes_of_str(INTEREST_ECHO_PREFIX)));
     }
     return leaf->dial == NULL && !subject_has_wildcard(change->pattern) &&
@@ -621,7 +621,7 @@ static enum status on_message(struct link *link, const struct route_event *e,
                                                             .subject = e->message.subject,
                                                             .size = e->message.payload.len});
     }
-    if (crossing == LEAF_HELD_BACK) {
+    if (crossing == LEAF_JS_BLOCKED) {
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_JETSTREAM_DOMAIN, &e->message);
     } else if (crossing == LEAF_DENIED) { /* old hubs do not filter */
         delivery_refuse_routed(&leaf->peer, leaf->account,

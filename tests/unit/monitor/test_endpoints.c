@@ -372,7 +372,7 @@ Test(endpoints, metrics_show_the_counters)
         .started_wall_ns = UINT64_C(1700000000999999999),
         .mem_bytes = 5000000,
         .cpu_percent = 12.5,
-        .sum = {.in_msgs = 1, .out_bytes = UINT64_MAX, .slow_consumers = 3, .held = 5}};
+        .sum = {.in_msgs = 1, .out_bytes = UINT64_MAX, .slow_consumers = 3, .delayed = 5}};
     facts.certificates = (struct tls_report){
         .certificates = {{"clients", 1797596468}}, .count = 1, .is_stale = true};
     work_budget_charge(&fixture.broker.global.work_budget, 0, 1500000000);

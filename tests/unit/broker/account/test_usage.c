@@ -33,7 +33,7 @@ Test(usage, counters_of_all_shards_add_up)
     cr_expect_eq(sum_published().out_msgs, 3);
     cr_expect_eq(sum_published().out_bytes, 6);
     cr_expect_eq(sum_published().forwarded, 2);
-    cr_expect_eq(sum_published().held, 0);
+    cr_expect_eq(sum_published().delayed, 0);
 }
 
 Test(usage, counters_are_visible_after_usage_show)

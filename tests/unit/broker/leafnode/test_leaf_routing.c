@@ -82,7 +82,7 @@ Test(leaf_routing_shards, leaf_node_may_close_during_its_own_request)
     fake_leaf_say(north, "LS+ ask.7\r\n");
     fixture.is_still = true;
     say(join_as(1, "eve"), "SUB new 1\r\n");
-    west->told.has_failed = true;
+    west->view.has_failed = true;
     fake_leaf_say(west, "LMSG ask.7 2\r\nhi\r\n");
     cr_expect_eq(west->peer.status, STATUS_OUT_OF_MEMORY);
     cr_expect_eq(count_of(heard(ali), "{\"acc\":\"WEB\"}"), 1);

@@ -61,7 +61,7 @@ Test(login_rate_limit, delays_messages_above_the_limit)
     say(from, "PING\r\n");
     cr_expect_eq(count_messages(to), 5);
     cr_expect(peer_is_waiting(&from->peer));
-    cr_expect_eq(fixture.shards[1]->stats.held, 1);
+    cr_expect_eq(fixture.shards[1]->stats.delayed, 1);
     pass(0.35);
     cr_expect_eq(count_messages(to), 3);
     pass(1.3);
