@@ -58,7 +58,8 @@ uint32_t account_payload_max(const struct account *account, int64_t node_max)
     return (uint32_t)(max >= 0 && max < node_max ? max : node_max);
 }
 
-/* A token always sets max_leafnodes, so there -1 means no limit at all. */
+/* Without max_leafnodes, leaf nodes count towards max_connections. An account from a JWT (it has a label) is an
+ * exception: its JWT always sets max_leafnodes, so there -1 means no limit at all. */
 static bool counts_leafs_as_clients(const struct account *account)
 {
     return atomic_load(&account->max_leafnodes) < 0 && account_label(account) == NULL;
@@ -97,6 +98,8 @@ void account_leave(struct account *account)
 
 /* --- interest -------------------------------------------------------------------------------- */
 
+/* If other nodes must be told of a change, pushes the account onto the node's lock-free list of changed accounts.
+ * The home shard empties that list, and sends the RS+ and RS- lines. */
 static void list_if_changed(struct account *account)
 {
     struct account_changes *changes = account->changes;
@@ -111,7 +114,7 @@ static void list_if_changed(struct account *account)
     atomic_store_explicit(&account->interest_count, ++account->listings, memory_order_release);
 }
 
-/* Of this node's clients. */
+/* The source of each subscription of this node's clients. */
 static const struct interest_source own_client = {.members = 1};
 
 bool interest_is_for_answers(struct bytes pattern)
@@ -122,14 +125,15 @@ bool interest_is_for_answers(struct bytes pattern)
            !subject_is_star(server) && subject_is_tail(pattern);
 }
 
-/* A client that subscribes to a loop subject could make a server close its leaf connection. */
+/* Whether a loop subject comes from a client or from the configuration, and not from a server. Such interest is
+ * never announced. Otherwise a client could subscribe to a server's loop subject, and that server would see a ring. */
 static bool is_forged_loop(const struct interest_source *source, struct bytes pattern)
 {
     return interest_is_for_loops(pattern) && source->origin == 0 && !source->is_node;
 }
 
-/* A leaf node could send the loop subject of another server back, which would then close its connection. So a guarded
- * one learns only the echoes (leaf.h) of the hub subjects that other leaf nodes have from their further hubs. */
+/* Whether the connection <view> learns of a loop subject (account.h). The subject must travel far enough to return
+ * around a real ring, but must never return to its maker if there is no ring. */
 static bool learns_loop(const struct leaf_view *view, const struct interest_source *source,
                         struct bytes pattern)
 {
@@ -137,17 +141,26 @@ static bool learns_loop(const struct leaf_view *view, const struct interest_sour
 
     if (is_forged_loop(source, pattern) || (is_ring && !view->is_natter))
         return false;
+    /* A guarded connection learns only hub subjects that have come up from leaf nodes. That is enough to find this
+     * ring: the leaf nodes A and B both connect to this hub and to a second hub H. H's hub subject comes here
+     * through A. We pass it to B, as an echo that B cannot abuse. B passes the echo to H, which recognizes it. */
     if (leaf_view_is_guarded(view))
         return !source->is_hub && bytes_start_with(pattern, bytes_of_str(INTEREST_HUB_PREFIX));
+    /* An unguarded leaf node learns all loop subjects. */
     if (!view->is_hub)
         return true;
-    if (is_ring) /* between hubs in one direction only, so that only the newer connection is closed */
+    /* A ring subject from one hub goes only to hubs that were connected later (cids grow). If it went both ways,
+     * both connections of a ring would be closed. For other sources, <hub_cid> is 0. */
+    if (is_ring)
         return view->cid >= source->hub_cid;
+    /* The remaining loop subjects go to a hub if they come from our leaf nodes or from another hub. Those from other
+     * nodes do not, because these nodes have their own connections to the hub. */
     return source->is_hub ? !view->returns_loops : !source->is_node;
 }
 
-/* A hub that is a nats-server closes the connection after interest in one of these subjects, unless it has wildcards.
- * It does not say whether its own configuration makes an exception. */
+/* Whether the hub would close the connection if we announced <pattern>. A nats-server does so for a JetStream
+ * subject without wildcards that it keeps to itself, such as "$JS.API.INFO", or that names its own domain. Its
+ * configuration may make an exception, but it does not tell us. */
 static bool is_fatal_at_hub(const struct leaf_view *view, struct bytes pattern)
 {
     return !view->is_natter &&
@@ -162,27 +175,32 @@ bool leaf_view_learns(const struct leaf_view *view, const struct interest_source
 {
     bool has_origin = source->origin != 0; /* from a leaf node or hub, of any node */
 
+    /* Interest never returns to the cluster that it comes from. */
     if (has_origin && view->origin == source->origin)
         return false;
     if (interest_is_for_loops(pattern))
         return learns_loop(view, source, pattern);
     if (has_origin && view->is_isolated)
         return false;
+    /* Responses to "_R_.x1Yz0a.>" are accepted whatever the permissions. So a leaf node that may not publish there
+     * must not even learn this prefix of another leaf node. */
     if (has_origin && !view->may_answer_others && (!view->is_hub || view->is_restricted) &&
         interest_is_for_answers(pattern))
         return false;
     if (view->is_hub)
         return !source->is_hub && !source->is_node && !leaf_view_blocks_js(view, pattern) &&
                !is_fatal_at_hub(view, pattern);
-    /* A leaf node decides itself whether it sends requests for streams here. */
+    /* A leaf node learns that this account imports or maps JetStream's subjects, but not that a client subscribes to
+     * them. The leaf node decides itself whether it sends such requests here. */
     return source->is_configured || !leaf_view_blocks_js(view, pattern);
 }
 
 static void count_configured(struct leaf_interest *in, struct bytes pattern, struct bytes queue,
                              bool is_from_system, bool is_added)
 {
-    /* The other side has a system account of its own, but a leaf node may want this cluster's streams. Hubs learn
-     * nothing that comes from a node. */
+    /* Of the services that an account imports from the system account, only the JetStream API is announced: the
+     * other side has a system account of its own, but a leaf node may want this cluster's streams. <is_node> keeps
+     * this interest from hubs. */
     struct interest_source source = {
         .is_configured = true, .is_node = is_from_system, .members = 1};
 
@@ -191,6 +209,7 @@ static void count_configured(struct leaf_interest *in, struct bytes pattern, str
     if (!is_added) {
         leaf_interest_remove(in, pattern, queue, &source);
     } else if (!leaf_interest_add(in, pattern, queue, &source)) {
+        /* Out of memory. Wake all connections, so that they see this flag and close. */
         in->is_incomplete = true;
         for (struct leaf_view *view = in->views; view != NULL; view = view->next)
             leaf_interest_rewind(in, view);
@@ -250,7 +269,7 @@ static void remove_for_leafs(struct account *account, const struct subscription 
                              subscription_queue(sub), source);
 }
 
-/* Whether other nodes of the cluster learn of it. Each of them has its own connection to the hub. */
+/* Whether the other nodes of the cluster learn of the subscription: see the table in account.h. */
 static bool is_for_nodes(const struct account *account, const struct subscription *sub,
                          const struct interest_source *source)
 {
@@ -258,7 +277,7 @@ static bool is_for_nodes(const struct account *account, const struct subscriptio
            !is_forged_loop(source, subscription_pattern(sub));
 }
 
-/* What other nodes learn of it. */
+/* Describes the subscription as local_interest.h counts it. */
 static struct interest_change announcement_of(const struct subscription *sub,
                                               const struct interest_source *source)
 {
@@ -268,7 +287,8 @@ static struct interest_change announcement_of(const struct subscription *sub,
                                     .weight = source->members};
 }
 
-/* False, without a change, when out of memory. */
+/* Counts the subscription in <leaf_interest> and <local_interest>; the lines are sent later. False, without a
+ * change, when out of memory. */
 static bool announce(struct account *account, const struct subscription *sub,
                      const struct interest_source *source)
 {
@@ -345,7 +365,7 @@ static void count_subscription(const struct account *account, const struct inter
                                   memory_order_relaxed);
 }
 
-/* Such interest concerns the plans of all subjects. */
+/* A subscription to INTEREST_RETAINED asks for the retained messages of all subjects, so it invalidates all plans. */
 static void note_retaining(struct account *account, const struct subscription *sub)
 {
     if (interest_is_for_retained(subscription_pattern(sub)))
@@ -416,7 +436,9 @@ void account_count_silent(struct account *account, struct subscription *sub, boo
         return;
     interest_touch(&account->interest, &sub->entry);
     rule = key_rules_find(atomic_load(&account->key_rules), what.pattern, what.queue);
-    if (rule != NULL) /* silence must not move keys */
+    /* In a group that is partitioned by key, a silent member keeps its keys, or they would move at each hiccup. Only
+     * with single_active does another member take over. */
+    if (rule != NULL)
         is_silent &= rule->is_single_active;
     if (is_silent == sub->is_counted_silent)
         return;

@@ -4,6 +4,23 @@
  * the global account "$G". Servers use the system account "$SYS". The configuration can define more accounts
  * (accounts.h).
  *
+ * Every subscription enters and leaves through account.c, which keeps three tables in step:
+ *
+ *     <interest>         all subscriptions, also those of other servers. Messages are matched against this table.
+ *     <local_interest>   the part that the node announces to the other nodes of its cluster (RS+)
+ *     <leaf_interest>    the part that it may announce to leaf nodes and hubs (LS+)
+ *
+ * Clients call account_subscribe(), and links call account_add_from(). The source of a subscription decides which
+ * servers learn of it:
+ *
+ *     source          other nodes   leaf nodes   hubs
+ *     a client        yes           yes          yes
+ *     a leaf node     yes           the others   yes
+ *     another node    no            yes          no      that node has its own routes and its own hub connections
+ *     a hub           no            yes          no
+ *
+ * leaf_view_learns() has the exceptions. README.md defines the terms.
+ *
  * Threads    The shards share the interest table. With one shard there is no lock. With more, a shard takes the
  *            account's own lock to change the table or to build a plan, but not to deliver by a plan. Any thread may
  *            use limits, mappings and counters. accounts.h manages the pointers to other accounts. */
@@ -36,7 +53,9 @@ struct account_changes {
 
 /* Where interest comes from. It decides who learns of it. */
 struct interest_source {
-    uint64_t origin; /* the link that it came from, or another to the same cluster; 0: none */
+    /* interest_origin() of the leaf node's cluster or the hub that the interest comes from, directly or through
+     * another node. 0: the subscriber is in this node's own cluster. */
+    uint64_t origin;
     struct bytes
         cluster; /* the name of that cluster, if other nodes learn of the interest; otherwise empty */
     bool is_hub;        /* it came from a hub: only leaf nodes learn of it */
@@ -50,13 +69,21 @@ struct interest_source {
  * not subscribed in that account, so its own connections there must learn of the interest, too. */
 static inline struct interest_source interest_source_imported(struct interest_source source)
 {
-    source.origin = UINT64_MAX; /* from afar, but from no cluster */
+    source.origin = UINT64_MAX; /* it has an origin, but one that equals no connection's */
     source.cluster = bytes_of("", 0);
     return source;
 }
 
-/* Loop subjects show whether leaf connections form a ring. Only natter learns of those that are ring subjects: see
- * leafnode/leaf.h. */
+/* Loop detection. If leaf connections form a ring, messages circle in it. So each server announces interest in
+ * subjects that nobody can guess, and closes a connection on which such a subject comes back. All these are *loop
+ * subjects*:
+ *
+ *     $LDS.<random>      the ordinary one, as in nats-server. Only the node that made it recognizes it.
+ *     $LDS.natter.<n>    a *ring subject*. Every node of the maker's cluster recognizes it. Only natter is sent these.
+ *     $LDS.hub.<n>       a *hub subject*. It is like a ring subject, but the maker sends it on guarded connections.
+ *     $LDS.echo.<hash>   an *echo*: the hash of another server's hub subject, which a guarded connection gets instead.
+ *
+ * See leaf_view_is_guarded() below. leafnode/leaf.h has examples. */
 #define INTEREST_LOOP_PREFIX "$LDS."
 #define INTEREST_RING_PREFIX INTEREST_LOOP_PREFIX "natter."
 #define INTEREST_HUB_PREFIX INTEREST_LOOP_PREFIX "hub."
@@ -91,10 +118,13 @@ struct leaf_view {
     uint64_t origin; /* identifies the other side's cluster */
     uint64_t cid;
     bool is_hub;
+    /* The other side is natter, and not a nats-server. */
     bool is_natter;
     bool is_isolated;   /* it learns no interest of other leaf nodes and hubs */
     bool is_restricted; /* it has logged in here with permissions, so its claims are not trusted */
-    bool returns_loops; /* it may pass loop subjects to the other nodes of this cluster */
+    /* The other side is a nats-server before 2.11, and this node has a cluster. That server would pass our loop
+     * subjects to the other nodes of our cluster, which would look like a ring. */
+    bool returns_loops;
     bool
         may_answer_others; /* its permissions allow answers to the service imports of other leaf nodes */
     bool is_in_system_account;
@@ -116,9 +146,12 @@ struct account {
     uint32_t index;           /* its place in accounts.h; a later account may get it again */
     struct interest interest; /* subscriptions of this node's clients and of other nodes */
     struct local_interest local_interest; /* what other nodes are told */
-    bool has_cluster;                /* the node may have routes, so maintain <local_interest> */
-    _Atomic uint64_t interest_count; /* <listings> after its last one, or 0: see cluster/lane.h */
-    uint64_t listings;               /* in <changes>, of all accounts that have had its index */
+    bool has_cluster; /* the node may have routes, so maintain <local_interest> */
+    /* <listings> counts how often the account has entered <changes>; a new account with the same index continues the
+     * count. <interest_count> is the copy that other shards read, and 0 until the first change. A lane uses it so
+     * that a message does not overtake an earlier RS+: see cluster/lane.h. */
+    _Atomic uint64_t interest_count;
+    uint64_t listings;                  /* see above */
     struct leaf_interest leaf_interest; /* what leaf nodes and hubs are told */
     struct account_lock lock;
     _Atomic(void *) states[MODULES_MAX]; /* of the modules */
@@ -246,8 +279,9 @@ void account_remove_from(struct account *account, struct subscription *sub,
 void account_change_weight(struct account *account, struct subscription *sub,
                            const struct interest_source *source, uint32_t weight);
 
-/* Counts a client's subscription among the silent members of its queue group, or no longer, and invalidates its plans.
- * Does nothing without a group. The caller holds the lock for writing. */
+/* Counts a client's subscription among the silent members of its queue group, or no longer, and invalidates its
+ * plans. A member is silent while its client does not answer PINGs: see client/silent_member.h. Does nothing without
+ * a group, or if the subscription is not announced. The caller holds the lock for writing. */
 void account_count_silent(struct account *account, struct subscription *sub, bool is_silent);
 
 /* Keeps a subscription of a client, or of the node itself, from all other servers, or announces it again. False,
@@ -255,8 +289,10 @@ void account_count_silent(struct account *account, struct subscription *sub, boo
 bool account_set_announced(struct account *account, struct subscription *sub, bool is_announced);
 bool account_is_announced(const struct account *account, const struct subscription *sub);
 
-/* If <sub> is a client's and has a queue group, calls on_member() of the features, and hides or announces it. It must
- * not count as silent meanwhile. The caller holds the lock for writing. */
+/* Tells the features, by on_member(), that a client's member of a queue group was added or is being removed. A
+ * feature can ask to hide the member from other servers. A work queue does so, because it takes the group's messages
+ * in place of its workers. The member must not be counted as silent during the call. The caller holds the lock for
+ * writing. */
 void account_note_member(struct account *account, struct subscription *sub, bool is_added);
 
 /* Whether a leaf connection learns of interest in <pattern> from this source. Its permissions may have long lists, so
@@ -264,22 +300,27 @@ void account_note_member(struct account *account, struct subscription *sub, bool
 bool leaf_view_learns(const struct leaf_view *view, const struct interest_source *source,
                       struct bytes pattern);
 
-/* Whether the loop subjects of other servers are hidden from it. A restricted one could claim to be a hub. */
+/* Whether the connection is *guarded*: it does not learn the loop subjects of other servers. With the loop subject
+ * of server X, a hostile leaf node could fake a ring and get X disconnected. Guarded are isolated leaf nodes, and
+ * all connections whose user has permissions. The latter are guarded even as hubs, since a server can just claim
+ * that role. */
 static inline bool leaf_view_is_guarded(const struct leaf_view *view)
 {
     return view->is_restricted || (view->is_isolated && !view->is_hub);
 }
 
-/* Whether <subject>, or a pattern, is one of JetStream's that this connection keeps on its side. */
+/* Whether <subject>, or a pattern, is one of JetStream's that must not cross this connection. Both sides may have
+ * streams, so "$JS.API.INFO" stays on its side. A request that names a domain, such as "$JS.hub.API.INFO", crosses. */
 static inline bool leaf_view_blocks_js(const struct leaf_view *view, struct bytes subject)
 {
     return subject.len > 0 && subject.data[0] == '$' && !view->shares_jetstream &&
            jetstream_stays_in_domain(subject, view->is_in_system_account);
 }
 
-/* Adds or removes the subjects that the configuration gives a meaning, in <leaf_interest>: requests to the node,
- * sources of mappings, and services of other accounts. Does nothing while the account has no leaf connection. The
- * caller holds the lock for writing. */
+/* Some subjects have a receiver although no client subscribes: those of the node's own subscriptions, the sources of
+ * mappings, and imported services. Leaf nodes must learn of them, or they would never send such messages here. This
+ * function adds them all to <leaf_interest>, or removes them. It does nothing while the account has no leaf
+ * connection. The caller holds the lock for writing. */
 void account_count_configured(struct account *account, bool is_added);
 
 /* For node_subscribe() and node_unsubscribe(). False, without a change, when out of memory. */

@@ -29,6 +29,7 @@ void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks
                                   .pages = {&accounts->first_page}};
 }
 
+/* Ends the store's subscriptions, and lets each module free its state of the account. */
 static void free_stores(struct account *account)
 {
     account_set_stored(account, NULL, 0);
@@ -192,7 +193,7 @@ static struct account_page *new_page(void)
     return (struct account_page *)further;
 }
 
-/* False at the limit, or when out of memory. */
+/* Adds one more struct to the vacant ones, with a new page if needed. False at the limit, or when out of memory. */
 static bool add_vacant(struct accounts *accounts)
 {
     struct account_page **page;
@@ -218,7 +219,7 @@ static bool add_vacant(struct accounts *accounts)
     return true;
 }
 
-/* NULL when out of memory. */
+/* Turns the first vacant struct into the account <name>. NULL when out of memory. */
 static struct account *take_vacant(struct accounts *accounts, struct bytes name)
 {
     struct account *account = accounts->vacant;
@@ -347,7 +348,8 @@ bool account_configure(struct account *account, const struct auth_account *confi
                                       account, configured, has_clients);
 }
 
-/* Passes <has_new_streams> on to the importers of such accounts. False if there were none. */
+/* If the stream imports of an account have changed, the chains of imports through it have changed, too. So this sets
+ * <has_new_streams> in its importers. Returns whether it has set any; the caller repeats it until it has not. */
 static bool pass_on_new_streams(struct accounts *accounts)
 {
     bool is_passed = false;
@@ -394,7 +396,8 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
     return is_complete;
 }
 
-/* Subscriptions count for other nodes only from now on, so the store subscribes again. */
+/* The store's subscriptions were made before local_interest was maintained. They are made again, so that other nodes
+ * learn of them. */
 void accounts_join_cluster(struct accounts *accounts)
 {
     accounts->has_cluster = true;

@@ -5,7 +5,11 @@
  *
  * session/idle_accounts.h frees accounts that are unused. Their structs stay, vacant, and the next new accounts take
  * them, with their indexes. So a walk may pause at an account that is freed meanwhile. It must then ask
- * account_is_in(), and can go on from there. Everybody else who keeps a pointer must hold the account.
+ * account_is_in(), and can go on from there. Everybody else who keeps a pointer must call account_ref().
+ *
+ * Each account has an index. An account is found by its index in *pages* of ACCOUNTS_A_PAGE, and by its name in two
+ * hash tables: a small one for the first page, and a large one that is allocated with the second page. Pages and
+ * tables never move or grow, which is why readers need no lock.
  *
  * Ownership  Owns all accounts except those given to accounts_adopt().
  * Threads    Any shard may look up an account, and walk through all, without a lock. <lock> is only for creating an
@@ -66,8 +70,9 @@ struct accounts {
     struct account_changes changes;
     struct store_settings store_settings;
     void *store_state; /* of the module with the store */
-    uint32_t
-        readers; /* home shard: pages that keep pointers to any accounts. None is freed meanwhile */
+    /* Monitoring requests in progress that keep pointers to accounts. No account is freed meanwhile. Only for the
+     * home shard. */
+    uint32_t readers;
     bool has_new_options; /* the home shard has yet to call account_configured() of the modules */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
     _Atomic(struct account *) *_Atomic more_buckets;     /* NULL until there is a second page */
@@ -88,7 +93,8 @@ struct account *accounts_find(const struct accounts *accounts, struct bytes name
  * runs out, or if the name is invalid (account_name_is_good()). */
 struct account *accounts_take(struct accounts *accounts, struct bytes name);
 
-/* Frees an account that nothing uses or holds. Only while all shards are stopped: see session/idle_accounts.h. */
+/* Frees an account that is unused and has no references. Only while all shards are stopped: see
+ * session/idle_accounts.h. */
 void accounts_free(struct accounts *accounts, struct account *account);
 
 /* Begins the idle time of the account again. Any shard. */

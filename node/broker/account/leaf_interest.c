@@ -13,8 +13,10 @@
 /* The properties of a source that leaf_view_learns() looks at. 0: a client of this node. */
 enum { WITH_ORIGIN = 1, FROM_HUB = 2, FROM_NODE = 4, FROM_CONFIGURATION = 8 };
 
-/* The subscriptions of one kind. Those from afar are counted twice: in the sum of their kind, and with their origin. So
- * a connection only subtracts its own, however many others there are. */
+/* A *share* counts the subscriptions of an entry that have the same kind of source. Those with an origin are counted
+ * twice: in the sum of their kind, and under their origin. For example, the leaf nodes A and B have 2 and 3 members
+ * of a queue group. The shares are then (sum, 5), (A, 2) and (B, 3), and A is told 5 - 2 = 3. So a connection only
+ * subtracts its own share, however many other connections there are. */
 struct share {
     uint64_t origin;  /* 0: the sum */
     uint64_t hub_cid; /* only for ring subjects */
@@ -33,7 +35,7 @@ struct leaf_interest_entry {
     } told;
     uint32_t word_count;
     uint32_t share_count;
-    uint32_t clients; /* the share of kind 0, which most entries have alone */
+    uint32_t clients; /* the share of kind 0; most entries have no other, and need no array */
     uint32_t refs;    /* connections that have told of it, or have taken it */
     uint16_t pattern_len;
     uint16_t queue_len;
@@ -72,6 +74,7 @@ static void wake_view(struct leaf_interest *in, struct leaf_view *view,
     atomic_store_explicit(view->has_changes, true, memory_order_release);
 }
 
+/* Makes <e> the newest entry, and wakes the connections that were up to date. */
 static void append_entry(struct leaf_interest *in, struct leaf_interest_entry *e)
 {
     QUEUE_ADD(in, e);
@@ -84,6 +87,7 @@ static void append_entry(struct leaf_interest *in, struct leaf_interest_entry *e
     }
 }
 
+/* Takes <e> out of the list. Connections that would have looked at it next move on to its successor. */
 static void unlink_entry(struct leaf_interest *in, struct leaf_interest_entry *e)
 {
     for (struct leaf_view *view = in->views; e->is_position && view != NULL; view = view->next) {
@@ -325,7 +329,9 @@ void leaf_interest_remove(struct leaf_interest *in, struct bytes pattern, struct
 
 /* --- what a connection learns ----------------------------------------------------------------- */
 
-/* Returns the members that the connection would learn of if they came from another cluster than its own. */
+/* Returns the members of <share> if the connection learns of this kind of source, or else 0. The share's origin is
+ * ignored here, because weight_for() subtracts the connection's own shares. "origin ^ 2" stands for any other
+ * origin; it is never 0, since origins are odd. */
 static uint32_t learned_members(const struct leaf_view *view, const struct share *share,
                                 struct bytes pattern)
 {
@@ -338,6 +344,7 @@ static uint32_t learned_members(const struct leaf_view *view, const struct share
     return share->members > 0 && leaf_view_learns(view, &source, pattern) ? share->members : 0;
 }
 
+/* Returns the weight that the connection should announce: all sums, minus what has come from its own cluster. */
 static uint32_t weight_for(const struct leaf_view *view, const struct leaf_interest_entry *e)
 {
     struct bytes pattern = name_of(e).pattern;
@@ -354,6 +361,7 @@ static uint32_t weight_for(const struct leaf_view *view, const struct leaf_inter
     return e->queue_len == 0 ? weight > 0 : weight;
 }
 
+/* Returns the connection's index in <told>. It has a whole word there for a queue group, and otherwise one bit. */
 static uint32_t word_of(const struct leaf_interest_entry *e, const struct leaf_view *view)
 {
     return e->queue_len > 0 ? view->slot : view->slot / WORD_BITS;

@@ -12,6 +12,14 @@
  * it has told the other side. So a login, a change of permissions and the end of a connection are all the same walk,
  * which can stop anywhere. Changes that cancel out are never sent.
  *
+ * A *view* (struct leaf_view) is one connection. The *weight* is the number in its LS+ line: the members of a queue
+ * group, or 1 without a group; 0 means LS-. A connection has *told* an entry if the last weight that it sent was not
+ * 0.
+ *
+ * account.c adds and removes interest. leafnode/leaf.c sends it in three steps, so that it can check long lists of
+ * permissions without the lock: leaf_interest_take(), leaf_interest_note_told() for each entry, and
+ * leaf_interest_release().
+ *
  * Ownership  Owns its entries. An entry stays until no connection has told of it any more.
  * Threads    The caller holds the account's lock for writing, unless a function says otherwise. Any shard adds and
  *            removes interest. Only the home shard calls the functions that take a view.

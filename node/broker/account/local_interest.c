@@ -15,7 +15,7 @@ struct local_interest_entry {
     uint32_t count;      /* subscriptions with this origin */
     uint32_t announced;  /* the weight that other nodes were told last */
     uint32_t total;      /* subscriptions with any origin; only in the entry without one */
-    uint32_t total_told; /* the same as <announced> */
+    uint32_t total_told; /* the total that other nodes were told last */
     uint32_t refs;       /* the table, and callers of local_interest_keep() */
     uint16_t silent;     /* of <count>; only in the entry without an origin */
     uint16_t pattern_len;
@@ -269,6 +269,8 @@ static struct local_interest_entry *take_first_changed(struct local_interest *in
     return first;
 }
 
+/* Removes an entry whose last subscriber has gone. It stays in <spent> until the next call of
+ * local_interest_take_change(), because the caller still needs its strings for the RS- line. */
 static void remove_announced(struct local_interest *interest, struct local_interest_entry *e)
 {
     for (struct local_interest_walk *walk = interest->walks; walk != NULL; walk = walk->next) {

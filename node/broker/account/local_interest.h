@@ -8,6 +8,10 @@
  * Subscriptions behind leaf nodes are also counted for each cluster of leaf nodes, their <origin>. Newer nodes learn
  * these numbers beside that of this node's own clients; others learn only the total.
  *
+ * For example, the queue group "w" on "jobs" has 1 member among this node's clients, and 3 behind the leaf cluster
+ * "edge". That makes two entries: one without an origin, with the count 1 and the total 4, and one for "edge" with
+ * the count 3. account.c does the counting, and cluster/interest_sync.c takes the changes and sends them.
+ *
  * Maintained only on nodes that can have routes.
  *
  * Ownership  Owns its entries.
@@ -115,9 +119,9 @@ void local_interest_release(struct local_interest_entry *entry);
 /* Returns the subject, queue group and origin of an entry. */
 struct interest_change local_interest_entry_name(const struct local_interest_entry *entry);
 
-/* Iterate over everything that other nodes were told, until local_interest_next() returns false. The walk finds each
- * entry once that they know of from its beginning until its turn, and no other. Only the shard that takes the changes
- * may walk, and it needs no lock for that. End each walk. */
+/* Iterate over everything that other nodes were told, until local_interest_next() returns false. A walk may take many
+ * turns. It returns each entry once that was announced when the walk began, unless the entry is withdrawn before the
+ * walk reaches it. Only the shard that takes the changes may walk, and it needs no lock for that. End each walk. */
 void local_interest_begin_walk(struct local_interest *interest, struct local_interest_walk *walk);
 bool local_interest_next(struct local_interest_walk *walk, struct interest_change *out);
 void local_interest_end_walk(struct local_interest_walk *walk);

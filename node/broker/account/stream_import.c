@@ -82,7 +82,8 @@ struct import_change {
     uint64_t at_ns;
 };
 
-/* The exporter is locked. Without memory, the change stays anonymous. */
+/* Records who has invalidated the exporter's plans, for stream_import_who_changed(). The exporter is locked. If
+ * memory runs out, nothing is recorded. */
 static void note_change(const struct importer *importer, const struct stream_import *imported)
 {
     struct account *exporter = imported->account;
@@ -357,7 +358,8 @@ stream_import_find(const struct table *table, const struct subscription *origina
     uint32_t collisions = table_collisions;
     const struct stream_import *found = table_find(table, hash_of(original), is_accepted, &search);
 
-    table_collisions = collisions; /* the others of this subscription were counted, too */
+    /* All imports of one subscription have the same hash on purpose, so they must not count as collisions. */
+    table_collisions = collisions;
     return found;
 }
 

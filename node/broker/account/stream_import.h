@@ -80,8 +80,10 @@ void stream_import_touch(const struct importer *importer, const struct subscript
 /* The same for all subscriptions. The caller has locked the accounts: see stream_import_lock(). */
 void stream_import_touch_all(const struct importer *importer);
 
-/* Returns an importer that has changed the stamp <at> of <exporter> since its import_change_count was <count>, and not
- * before <since_ns>; or NULL. Locks <exporter> for reading. */
+/* Finds the account to charge for rebuilding a plan: an importer that subscribes and unsubscribes all the time must
+ * not get the exporter throttled. Returns the importer that has last invalidated the plan's stamp <at> in
+ * <exporter>, or NULL. Only changes count that were made after import_change_count was <count>, and not before
+ * <since_ns>. Locks <exporter> for reading. */
 struct account *stream_import_who_changed(struct account *exporter, struct interest_stamp_at at,
                                           uint64_t count, uint64_t since_ns);
 

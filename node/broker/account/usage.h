@@ -50,6 +50,7 @@ void usage_publish(struct shard_stats_shown *shown, const struct shard_stats *st
 /* Adds to published counters. Any thread, unless another thread calls usage_publish() on them. */
 void usage_gather(struct shard_stats_shown *shown, const struct shard_stats *more);
 
+/* Adds each counter of <more> to <sum>. */
 void usage_sum(struct shard_stats *sum, const struct shard_stats *more);
 
 /* Adds published counters to <sum>. Any thread. */

@@ -9,6 +9,10 @@
  *     delivery_publish_routed()    delivers, since other accounts need the route, and asks the other node to
  *                                  throttle the account, too
  *
+ * Work is *heavy* if it takes much longer than its messages ordinarily do, such as matching a subject against
+ * thousands of wildcards. For example, 1 ms of heavy work adds a pause of 3 ms, and 10 ms add 120 ms. Pauses add up,
+ * and take effect once they reach WORK_TOLERANCE_NS.
+ *
  * Threads   any */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_WORK_BUDGET_H
 #define NATTER_NODE_BROKER_ACCOUNT_WORK_BUDGET_H
@@ -19,8 +23,8 @@
 
 #define WORK_PAUSE_MAX_MS 1000
 
-/* The pause is twice as long as the work, and three times after work of this length. That grows with the square: a long
- * piece of work delays others more than many short ones. */
+/* The pause is 2 * work + work * work / WORK_LONG_NS. It grows with the square, because one long piece of work
+ * delays other accounts more than many short ones. */
 #define WORK_LONG_NS UINT64_C(1000000)
 
 /* An account that is throttled for so long has had more than a single slow message. */

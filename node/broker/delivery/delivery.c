@@ -216,8 +216,9 @@ static bool publish_normalized(struct shard *shard, const struct event *event)
     return true;
 }
 
-/* Returns the account that pays for a message that has left others: the publisher's, or for an answer that of the
- * requester, which has chosen the receivers. */
+/* Returns the account that pays for a message that has come through a service import. For a request, that is the
+ * account where it was first published. A response is already back in the requester's account, which pays because it
+ * has chosen the reply subject, and so the receivers. */
 static struct account *payer_of_import(const struct shard *shard, const struct source *from,
                                        struct bytes subject)
 {
@@ -226,8 +227,9 @@ static struct account *payer_of_import(const struct shard *shard, const struct s
     return service_import_first_account(shard, from->left_accounts);
 }
 
-/* Notes that this shard is needed for an account whose client is elsewhere, and lets the publisher's account pay from
- * now on. <m>: the first message, if a link has just counted it; otherwise NULL. */
+/* Call it before a message from another server or shard. It marks the account as active on this shard (sharing.h),
+ * and charges the following work to the publisher's account. <m> is the message if a link has just parsed it, so
+ * that the previous payer is not charged for the parsing; otherwise NULL. */
 static inline void begin_work_for(struct shard *shard, const struct source *from,
                                   struct bytes subject, const struct event *m)
 {
@@ -245,7 +247,7 @@ static inline void begin_work_for(struct shard *shard, const struct source *from
     shard->step.ordinary_ns += step_ordinary_ns(1, m == NULL ? 0 : m->payload.len);
 }
 
-/* A leaf connection has computed it already. */
+/* Returns the hash of the message's origin. A leaf connection has it cached. */
 static inline uint64_t origin_id_of(const struct source *from)
 {
     if (from->origin.len > 0 && from->peer != NULL && from->peer->type == PEER_LEAF)
@@ -260,9 +262,10 @@ bool delivery_comes_from_twin(const struct delivery *d, uint64_t cid)
     return from != NULL && from->type == PEER_LEAF && leaf_of(from)->twin_cid == cid;
 }
 
-/* Starts a batch for <subject> from d->source, after the last one was delivered. <copy>: that of the last source.
- * <has_links>: another shard has chosen the receivers. False when out of memory: the first message is lost. Inlined:
- * clients with many subjects begin one for each message. */
+/* Starts a batch for <subject> from d->source, after the last one was delivered. <copy>: client_ref.copy of the
+ * previous batch, since that counter runs on across batches (no_responders.h). <has_links>: another shard has chosen
+ * the receivers. False when out of memory: the first message is lost. Inlined: clients with many subjects begin one for
+ * each message. */
 __attribute__((always_inline)) static inline bool open_batch(struct shard *shard, uint32_t copy,
                                                              struct bytes subject,
                                                              struct block *input_block,
@@ -317,8 +320,8 @@ bool delivery_begin_batch(struct shard *shard, const struct source *from, struct
     return begin_batch(shard, from, subject, input_block);
 }
 
-/* To compare the receivers of two subjects takes a third of the time of a message. If that was in vain so often, do it
- * only once for as many subjects. */
+/* plan_fits() takes a third of the time of a message, which is wasted if each subject has other receivers. So after
+ * this many failures in a row, only every MISFITS_MAX-th subject is tried, until one fits again. */
 #define MISFITS_MAX 8
 
 static bool fits_plan(struct delivery *d, struct bytes subject)
@@ -377,7 +380,9 @@ bool delivery_begin(struct client *c, const struct event *event, struct block *i
 
 /* --- messages that reach several accounts ----------------------------------------------------- */
 
-/* Whether the message asks for streams, and both this cluster and another one may have some. */
+/* Whether this is a JetStream request that could reach two clusters: this one by a service import, and another over
+ * a leaf connection. publish_at_once() then tries the import first, and uses leaf connections only if nobody has
+ * received the request. */
 static bool may_ask_twice(const struct shard *shard, const struct account *account,
                           struct bytes subject)
 {
@@ -386,7 +391,8 @@ static bool may_ask_twice(const struct shard *shard, const struct account *accou
            service_import_matches(account, subject);
 }
 
-/* Counts a message that only a leaf node or hub would have received. */
+/* Counts a message to one of JetStream's subjects as lost: only a leaf node or hub has interest, and the subject
+ * must not cross to it. */
 static void count_js_blocked(struct shard *shard, struct account *account, struct bytes subject)
 {
     lost_count(shard, &(struct lost){.reason = LOSS_JETSTREAM_DOMAIN,
@@ -395,8 +401,13 @@ static void count_js_blocked(struct shard *shard, struct account *account, struc
                                      .subject = subject});
 }
 
-/* Returns the node's own subscription if it gets the message that begins the batch. If another server has chosen it in
- * a queue group, that group is then served. */
+/* Returns the node's own subscription, such as that to $SYS.REQ.SERVER.PING, if it gets the message that begins the
+ * batch; otherwise NULL. It never gets responses: a client could otherwise run a command by naming it as a reply
+ * subject.
+ *
+ * If the subscription is in a queue group, it gets a client's message only when the plan has no other member. It
+ * gets another server's message if that names only this group. The name is then removed, so that the message is not
+ * rerouted. */
 static struct node_subscription *choose_node_subscription(struct delivery *d)
 {
     struct node_subscription *sub = d->current.plan->node_subscription;
@@ -418,6 +429,8 @@ static struct node_subscription *choose_node_subscription(struct delivery *d)
     return sub;
 }
 
+/* Delivers one message to its subscribers, then to the node's own subscription, then to other accounts. The last two
+ * may publish, which can replace the plan. So the plan's flags are copied first. */
 static uint32_t publish_at_once(struct shard *shard, const struct source *from,
                                 const struct event *event, struct block *input_block)
 {
@@ -599,6 +612,7 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
     }
     if (queue_reroute_is_needed(shard->delivery->current.plan, from->queues))
         shard->delivery->current.limit = 1; /* each message may be much work */
+    /* An LVER line (api/store.h) has announced versions for the next few messages. The batch must end with them. */
     if (from->stamp.version_ns != 0 &&
         shard->delivery->current.limit > link_stamps_left(link_of(from->peer)))
         shard->delivery->current.limit = (uint32_t)link_stamps_left(link_of(from->peer));
@@ -653,7 +667,8 @@ publish_traced(const struct source *from, const struct mappings *mappings, const
     tracing_end(from->peer->shard);
 }
 
-/* Changes the kind of a source if its message is only for a queue group. */
+/* Reads from the names of the queue groups whether another server has rerouted the message (queue_reroute.h). If so,
+ * changes the kind of the source, so that plain subscriptions do not get the message a second time. */
 static void note_reroutes(struct source *from)
 {
     from->reroutes = queue_reroute_read_mark(from->queues);
@@ -663,7 +678,9 @@ static void note_reroutes(struct source *from)
         from->kind = from->kind == SOURCE_ROUTE ? SOURCE_ROUTE_REROUTED : SOURCE_LEAF_REROUTED;
 }
 
-/* Removes the mark and the left accounts from the names in a message. A leaf connection can only send a mark. */
+/* Other servers send a mark (storable.h) and the left accounts (service_import.h) as if they were queue groups, as
+ * in "_sys_.* _sys_.WEB workers". Removes both from *queues, sets *flags from the mark, and returns the left
+ * accounts. A leaf connection can only send a mark. */
 static inline struct bytes take_left_accounts(const struct peer *from, struct bytes *queues,
                                               uint8_t *flags)
 {
@@ -672,7 +689,8 @@ static inline struct bytes take_left_accounts(const struct peer *from, struct by
                                                        : bytes_of("", 0);
 }
 
-/* Whether readers would take the reply subject for an id: see api/history.h. */
+/* The store gives readers the id of a kept message in its reply subject (api/history.h). Returns whether a message
+ * from another server imitates such an id. */
 static inline bool has_forged_id(const struct event *m)
 {
     return m->reply.len > 0 && m->reply.data[0] == '$' && catch_up_is_subject(m->reply);
@@ -801,7 +819,9 @@ size_t delivery_publish_own(struct shard *shard, struct account *account, const 
     struct delivery_pacing of_publisher;
     size_t pending = SIZE_MAX;
 
-    /* The node itself has chosen the subjects of its events. Only a reply subject can name a command. */
+    /* The subject is usually a reply subject that a client has chosen. So the message is flagged as an answer, which
+     * is not stored and runs no command. The node's own events below "$SYS." need no flag. "$SYS.REQ.SERVER." has
+     * the commands, and is never the subject of an event. */
     if (account != &shard->broker->system ||
         !bytes_start_with(event->subject, bytes_of_str("$SYS.")) ||
         bytes_start_with(event->subject, bytes_of_str("$SYS.REQ.SERVER.")))

@@ -9,6 +9,18 @@
  *     delivery_publish(event)   adds a message
  *     delivery_flush()          delivers the batch: deliver_batch() in receivers.h
  *
+ * There is one entry for each kind of publisher:
+ *
+ *     a client         delivery_begin() and delivery_publish(), from session/client_session.c
+ *     another server   delivery_publish_routed(), from the sessions of routes and leaf connections
+ *     another shard    delivery_receive(), in from_shards.c
+ *     the node itself  delivery_publish_own() (api/feature.h) and delivery_publish_stored() (api/store.h)
+ *
+ * A shard has only one current batch, in struct delivery. So a message that causes further messages cannot wait in
+ * the batch: a request to an imported service or to the node, or a traced message. delivery_publish_at_once()
+ * delivers such a message as a batch of one, and publishes the further messages afterwards. README.md defines the
+ * terms.
+ *
  * Owns      the plans of a shard, and scratch memory for the batch.
  * Threads   one shard's.
  * Limits    BATCH_MAX messages in a batch. */
@@ -57,8 +69,9 @@ struct current_batch {
     struct source_rule rule; /* who in the plan may receive it */
     uint64_t origin_id;      /* interest_origin() of its origin */
     struct bytes subject;    /* of the last message */
-    uint16_t subject_len;    /* the same, if it is not the plan's subject; otherwise 0 */
-    uint32_t limit;          /* deliver the batch when it has this many messages */
+    uint16_t
+        subject_len; /* its length, if the batch has gone on with another subject than the plan's; or 0 */
+    uint32_t limit;   /* deliver the batch when it has this many messages */
     uint32_t misfits; /* subjects in a row that did not fit the plan before: see continue_batch() */
     uint64_t number;  /* of a stored batch, also from another shard: see struct arrival */
     struct bytes links;  /* TO_NAMED_LINKS: their cids, eight bytes each */
@@ -172,7 +185,7 @@ static inline bool delivery_may_reach(const struct delivery *d, const struct sub
 /* Whether the current batch comes from a hub, and <cid> is the other connection of a move: see session/leaf_move.h. */
 bool delivery_comes_from_twin(const struct delivery *d, uint64_t cid);
 
-/* Whether the current batch would return to where it came from, if it went to the link <cid> for the sake of the
+/* Whether the current batch would return to where it came from, if it went to the link <cid> for subscribers in the
  * cluster <origin> (interest_origin(), or 0). <place> is the link's TO_ flag. <is_imported>: the link's account imports
  * the subject as a stream. A route carries all accounts, so a message may return there in another one.
  *
@@ -250,8 +263,12 @@ static inline void delivery_reset_pacing(struct delivery *d)
     d->pacing.least_pending = SIZE_MAX;
 }
 
-/* Notes how many bytes a receiver has to take before these messages. The fastest receiver sets the publisher's pace.
- * <to> and <account>: see peer_pending(); <to> is NULL for an intake. */
+/* Notes that a receiver had <pending> bytes of unsent output before this batch. Only the smallest backlog is kept: a
+ * publisher is paused only if even its fastest receiver is behind. <to> and <account>: see peer_pending(); <to> is
+ * NULL for an intake.
+ *
+ * Persons (end users with a token) count as behind only if they are many, and their sockets still accept data.
+ * Otherwise one stalled browser could slow down the backend that publishes to it. */
 static inline void delivery_note_pending(struct delivery *d, size_t pending, const struct peer *to,
                                          const struct account *account)
 {
@@ -260,7 +277,7 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending, con
     if (pending > PACE_BEHIND_BYTES) {
         if (to != NULL && to->is_person &&
             (to->blocked_ns != 0 || plan_receiver_count(d->current.plan) <= PACE_CROWD))
-            return; /* only a crowd that reads may slow a backend down */
+            return;
         d->pacing.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};
     }
     d->pacing.least_pending = pending;
@@ -318,7 +335,7 @@ void delivery_note_receivers(struct shard *shard, struct peer *from);
 /* Handles one record from shard <from>. <record> may be freed afterwards. */
 void delivery_receive(struct shard *shard, unsigned from, struct bytes record);
 
-/* Does d->store_work. No batch may be pending. */
+/* Calls the store's callbacks that d->store_work asks for. They may publish, so no batch may be pending. */
 void delivery_call_store(struct delivery *d, struct account *account, struct bytes subject);
 
 /* For delivery_receive(). The first function lets the publisher's account pay from now on: see step.h. The second one

@@ -23,7 +23,7 @@
 /* Room for sizes and separators in a line. */
 #define LINE_SLACK 64
 
-/* Routes that get the same bytes. */
+/* Links, both routes and leaf connections, that get the same messages with the same subject and queue groups. */
 struct route_targets {
     uint64_t *cids;
     uint32_t count;
@@ -43,9 +43,10 @@ static size_t rendered_bytes(const struct batch *batch)
     return bytes;
 }
 
-/* Returns the account whose turn the messages wait for. Requests to the system account, such as those for streams, wait
- * for the turn of their client's account, or one account could delay the requests of all. But the other node must learn
- * before them where to send the responses. */
+/* A busy route has a queue for each account (route_queue.h). Returns the account in whose queue the batch waits,
+ * which is usually its own. But all accounts send their JetStream requests through the system account, where a flood
+ * from one would delay those of all. So such a request waits in the queue of the requester's account. The exception
+ * is while the system account has unsent interest: the request must not overtake the RS+ for its response. */
 static const struct account *waiting_account(const struct shard *shard, const struct route *route)
 {
     const struct delivery *d = shard->delivery;
@@ -59,6 +60,8 @@ static const struct account *waiting_account(const struct shard *shard, const st
     return first_account == NULL ? d->source.account : first_account;
 }
 
+/* Counts messages that the link cannot take. If they are stored values, the store is told that the leaf connection
+ * has missed them. */
 static void drop_for_link(struct shard *shard, struct link *link, enum loss reason, uint32_t count)
 {
     link->dropped += count;
@@ -71,7 +74,8 @@ static void drop_for_link(struct shard *shard, struct link *link, enum loss reas
         lane_publish(route_of(&link->peer));
 }
 
-/* Appends LVER (api/store.h), and adds its length to *bytes. False when out of memory. */
+/* Appends an LVER line (api/store.h), which gives the versions of the stored messages that follow. A leaf connection
+ * gets only the first two numbers. Adds the line's length to *bytes. False when out of memory. */
 __attribute__((noinline)) static bool append_stamp(struct link *link, struct outbox *outbox,
                                                    const struct selection *what, size_t *bytes)
 {
@@ -142,6 +146,7 @@ static bool fits(const struct link *link, const struct form *form, uint64_t size
                LINK_SENT_LINE_MAX;
 }
 
+/* Renders a chain of messages for this one link, and appends it. */
 static void append_chain(struct link *link, const struct form *form, const uint16_t *next,
                          uint16_t first)
 {
@@ -391,7 +396,8 @@ static void append_to_routes(struct shard *shard, const struct route_targets *ta
 
 /* --- on any shard ----------------------------------------------------------------------------- */
 
-/* Sends to the targets for which this shard has lanes, and returns the others. Overwrites the cids. */
+/* Sends to the targets for which this shard has lanes, and returns the other targets. It partitions targets->cids in
+ * place, with the cids of the lanes first, so a caller must fill in the cids again before it reuses them. */
 static struct route_targets send_on_lanes(struct shard *shard, const struct route_targets *targets,
                                           const struct selection *chain)
 {
@@ -445,8 +451,8 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     shard_messages_send(shard, &batch);
 }
 
-/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Neighbours
- * that know the subject by the same name get the same bytes. */
+/* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Consecutive links in the
+ * plan that know the subject by the same name get the same bytes. */
 static uint32_t forward_plain(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -555,9 +561,10 @@ static void send_for_queue_only(struct shard *shard, struct route_targets *targe
         delivery_lose(shard, LOSS_TOO_LARGE, span->count, to);
 }
 
-/* Sends the messages in <span> to one node. If not all group names fit, sends further copies for
- * the others. Plain subscriptions must not receive these, so each repeats the name of one group (queue_reroute.h). Only
- * natter nodes understand that. */
+/* Sends the messages in <span> to link <r> of the plan, for the groups in <queues>. If the names do not fit into one
+ * line, further copies carry the rest. That is harmless if the link has no plain subscriptions. Otherwise these must
+ * not receive the copies, so each copy names one group twice, as in "| w w" (queue_reroute.h). Only natter nodes
+ * understand that; for other servers the remaining groups lose the messages. */
 static void send_with_queues(struct shard *shard, uint32_t r, struct queue_set queues,
                              const struct selection *span)
 {
@@ -709,6 +716,8 @@ uint32_t forward_to_named(struct shard *shard)
     for (uint32_t i = 0; i < count; i++) {
         struct peer *to = shard_find(shard, d->scratch.targets[i]);
 
+        /* Count the work that the home shard does for the other shard, which decides whether that shard gets a lane. If
+         * its lane has just broken, drop the messages, since they would overtake those on the lane. */
         if (to != NULL && to->type == PEER_ROUTE && lanes_carry(shard->broker, d->source.account) &&
             !lanes_note_work(route_of(to), d->current.from_shard,
                              lane_work(all.count, d->batch.payload_bytes))) {

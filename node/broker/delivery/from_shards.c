@@ -1,4 +1,12 @@
-/* Records from other shards: see delivery_receive() in delivery.h. */
+/* from_shards: handles the records that other shards send to this one. delivery.h declares delivery_receive().
+ *
+ * A *record* (shard/shard_messages.h) is one entry in the ring between two shards. Most records carry a batch: the
+ * publisher's shard has seen in its plan that this shard has receivers. This shard finds its own plan, forms the
+ * batch again, and delivers it. The other records are notes of modules, reports for pacing and for "no responders",
+ * and fences, by which a client learns that its earlier records have been handled.
+ *
+ * Two different things are called a stamp here. record->stamp is the version of the account's interest with which
+ * the sender's plan was built. source.stamp is the version of a stored message (api/store.h). */
 #include "node/broker/account/account.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/shard/broker.h"
@@ -96,6 +104,11 @@ static inline struct block *take_message(struct shard *shard, struct shard_messa
     return block;
 }
 
+/* Delivers the messages of a record. If they have changed a last value, record->number identifies that change.
+ * Another shard may have changed the value again while the record was in the ring, so the store is asked whether the
+ * change is still current. An outdated stored value or notice, which has a record to itself, is dropped. Live
+ * messages are always delivered, and the store then repeats the current value if subscribers would otherwise end up
+ * with an old one. */
 static void receive_messages(struct shard *shard, struct shard_messages_record *record)
 {
     struct delivery *d = shard->delivery;
@@ -156,6 +169,7 @@ static void receive_paced(struct shard *shard, unsigned from, struct shard_messa
     delivery_reset_pacing(d);
 }
 
+/* Passes a module's note (api/intake.h) to that module. Its payload is missing if the sender has run out of memory. */
 static void receive_note(struct shard *shard, struct shard_messages_record *record)
 {
     struct message payload;

@@ -46,12 +46,12 @@ struct builder {
     struct plan_cache *cache;
     struct plan *plan;
     enum queue_affinity affinity;
-    bool has_intakes;                     /* among the matches */
-    bool has_overlaps;                    /* a client that takes one copy has several matches */
-    bool goes_to_routes;                  /* messages may go to other nodes */
-    bool depends_on_subject;              /* other subjects may need another plan */
-    const struct import *import;          /* the last one; NULL: none, or a chain of imports */
-    struct plan_name imported;            /* the subject's name by that import */
+    bool has_intakes;            /* among the matches */
+    bool has_overlaps;           /* a client that takes one copy has several matches */
+    bool goes_to_routes;         /* messages may go to other nodes */
+    bool depends_on_subject;     /* other subjects may need another plan */
+    const struct import *import; /* that was applied last; NULL: none, or a chain of imports */
+    struct plan_name imported;   /* the subject's name by that import */
     struct plan_name names[RECENT_NAMES]; /* names in other accounts that were found last; a ring */
     uint32_t name_count;
     struct {
@@ -175,7 +175,7 @@ static void find_rule(struct builder *builder, struct plan_match *match)
                                   slow_rules_overlap(rules, subscription_pattern(match->sub));
 }
 
-/* Other shards decide that for their own clients. */
+/* Calls find_rule() for a client of this shard whose messages may wait (client/waiting.h). */
 static inline void note_waiting(struct builder *builder, struct plan_match *match)
 {
     const struct client *c = (const struct client *)match->sub->peer;
@@ -366,7 +366,7 @@ static int compare_numbers(uint64_t a, uint64_t b)
     return a < b ? -1 : a > b;
 }
 
-/* Users may have equal rules. */
+/* Rules are compared by id, so that users with equal rules can share a group. */
 static uint64_t rule_id(const struct plan_match *match)
 {
     return match->rule == NULL ? 0 : match->rule->id;
@@ -887,7 +887,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
     if (!p->is_general || shard->delivery->batch.count >= p->mixed_max ||
         (atomic_load(&account->imports) != NULL && service_import_matches(account, subject)))
         return false;
-    /* Leaf connections hold back some of these subjects, and the node answers others itself. */
+    /* JetStream's subjects do not cross leaf connections, and the node answers others itself. */
     if (subject.data[0] == '$' &&
         ((p->link_places & (TO_LEAF_NODES | TO_HUBS)) != 0 ||
          system_service_find(shard->broker, account, subject) != SYSTEM_SERVICE_NONE))
@@ -905,7 +905,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
            (account->node_subscriptions == NULL ||
             account_find_node_subscription(account, subject) == NULL);
     account_read_end(account);
-    /* Nodes with a pattern that fits are visited again and again, which takes little time. */
+    /* The tree nodes of fitting patterns are in the processor's cache, so they do not count as work. */
     if (!fits || visited > patterns.count)
         step_count(shard, fits ? visited - patterns.count : visited);
     return fits;

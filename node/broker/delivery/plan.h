@@ -11,6 +11,28 @@
  *
  * A subscriber that imports the subject from another account sees the subject's name in its own account.
  *
+ * delivery.c calls plan_find() at the start of each batch. If the cache has no current plan, plan_build() makes one:
+ *
+ *   1. Collect. collect_match() sees each subscription that matches the subject. It applies permissions, filters and
+ *      stream imports, and adds a struct plan_match for each subscription that may receive the subject.
+ *   2. Sort. compare_matches() brings together the matches that get the same bytes, or are in the same queue group.
+ *   3. Fill in. add_groups() and add_queues() turn each run of matches into an item of the plan's arrays.
+ *   4. Limit. plan_work.c decides how many messages a batch may have.
+ *
+ * A plan points only to subscriptions of its own shard, because other shards may free theirs at any time. It names
+ * links by their cids. A member that ends in _at is an index into another array of the plan.
+ *
+ * The *stamp* tells whether a plan is current. The interest table counts its changes, and the stamp is the state of
+ * those counters that concern the subject (lib/nats/interest.h).
+ *
+ * A plan is *general* if it is also right for other subjects that match the same patterns. If the only subscription
+ * is "orders.*", then "orders.1" and "orders.2" can share one batch: see plan_fits(). Any rule that looks at the
+ * subject itself, such as a permission, must prevent that by setting <depends_on_subject> in the builder.
+ *
+ * The *tier* of a queue member is its distance: 0 for this node's clients, 0 to 2 for other nodes according to the
+ * option queue_affinity, and PLAN_LEAF_TIER behind leaf connections. A plan keeps the nearest tier, and the next as
+ * a fallback.
+ *
  * Owns      its arrays, which the next plan in the same slot reuses.
  * Threads   one shard's. Building a plan reads the account's interest under its lock (account_read()).
  * Cost      Building a plan with very many matches is heavy work: see step.h. The publisher pays, unless an account
@@ -161,10 +183,10 @@ struct plan {
     uint32_t route_prefix_len;
     bool is_empty;               /* no subscribers, here or on other nodes */
     bool has_too_many_wildcards; /* receivers may be missing: deliver_batch() counts the loss */
-    /* a service import or a pending service reply matches: see service_import.h */
+    /* A service import, a pending service reply, or a service of the node itself matches: see service_import.h. */
     bool crosses_accounts;
-    bool bypasses_batch; /* one of the two above: do not add messages to the batch */
-    bool is_js_blocked;  /* from a leaf node or hub with interest: see LEAF_JS_BLOCKED */
+    bool bypasses_batch; /* <is_empty> or <crosses_accounts>: do not add messages to the batch */
+    bool is_js_blocked;  /* a leaf node or hub has interest, but see LEAF_JS_BLOCKED */
     /* deliver each message before the next one: a client receives several copies of each, which
      * must arrive in order, or a subscription ends soon */
     bool delivers_singly;
@@ -172,7 +194,7 @@ struct plan {
     bool is_stored;        /* the node keeps the last value of the subject: see storable.h */
     bool is_only_retained; /* it is stored only because the messages have the retain flag */
     bool may_wait;         /* messages may have to wait at a subscription: see waiting.h */
-    bool is_special;       /* one of these two */
+    bool is_special;       /* <is_stored> or <may_wait> */
     bool checks_replies;   /* an importer on this shard has last values: see storable.h */
     bool depends_on_left_accounts; /* there are stream imports */
     bool is_for_retained;          /* messages with MESSAGE_RETAINED */
@@ -191,7 +213,7 @@ struct plan {
     uint32_t queue_member_count, remote_count, member_count, text_len;
     uint32_t subscriber_count; /* plain subscriptions of the account on all shards */
     struct node_subscription *node_subscription; /* on this shard; it sets <crosses_accounts> */
-    bool has_importers; /* on any shard, a client of another account has one */
+    bool has_importers; /* on any shard, a client of another account has a plain subscription */
 };
 
 /* A subscription that matches the subject, while a plan is being built. For a subscription on another shard,
@@ -250,7 +272,7 @@ struct plan *plan_for_links(struct shard *shard, struct account *account, struct
 /* Returns the queue group <name>, or NULL. Takes logarithmic time: another node may name thousands. */
 struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
 
-/* For plan.c. <kept> may be NULL. */
+/* For plan.c, in plan_memory.c: the memory in a plan's arrays, and freeing it. <kept> may be NULL. */
 size_t plan_bytes(const struct plan *p);
 void plan_free(struct plan *p);
 void plan_free_all_except(struct plan_cache *cache, const struct plan *kept);
@@ -263,10 +285,14 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache);
 /* For plan.c, after each attempt to build <p>: counts that work for the step. */
 void plan_count_build(const struct plan *p, struct shard *shard);
 
-/* A node delivers all that a route brings, while the messages of other accounts wait behind it. So a publisher must not
- * get far ahead of a crowd (INTEREST_CROWD_MIN) on another node. It pays in advance: for each plain subscriber with
- * each message, and for each member of a queue group with each subject. The price is below the real work, and an
- * account that has the node to itself pays nothing. The first function ends the build of a plan with links. */
+/* A *crowd* is at least INTEREST_CROWD_MIN subscribers of one pattern on another node. A message to a crowd is cheap
+ * here, but much work there, and the messages of other accounts wait behind it on the route. So the publisher's
+ * account is charged here in advance: for each plain subscriber with each message, and for each member of a queue
+ * group with each new plan. The price is below the real work, and an account that has always been alone (sharing.h)
+ * pays nothing.
+ *
+ * plan_note_crowds() ends the build of a plan with links, and sets <crowd>. plan_charge_crowd() charges for
+ * <receivers>. */
 void plan_note_crowds(struct plan *p, struct shard *shard, const struct plan_cache *cache);
 void plan_charge_crowd(struct shard *shard, uint64_t receivers);
 

@@ -1,4 +1,7 @@
-/* Some clients take one copy of a message, however many of their subscriptions match: see rank() in api/format.h. */
+/* Some clients take one copy of a message, however many of their subscriptions match. For example, an MQTT client
+ * with the filters "a/#" and "a/b" gets "a/b" once. The client's format gives each such subscription a rank
+ * (api/format.h). While plan.c builds a plan, this file keeps only the match with the lowest rank. plan.h declares
+ * the functions. */
 #include "node/broker/delivery/plan.h"
 
 #include "node/broker/account/subscription.h"

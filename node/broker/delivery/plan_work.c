@@ -1,4 +1,9 @@
-/* How much work the messages of a plan are: see plan.h. */
+/* plan_work: estimates how much work the messages of a plan are. plan.c calls it while it builds a plan, and plan.h
+ * declares the functions.
+ *
+ * A shard cannot interrupt the delivery of a batch, and its other connections wait meanwhile. So a plan with many
+ * receivers gets shorter batches. The functions here also report work to shard/step.h, in *visits* (units of less
+ * than a microsecond), and choose the account that is charged for it. */
 #include "lib/base/clock.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
@@ -15,8 +20,9 @@
 #define CROWD_NS_A_RECEIVER UINT64_C(10)
 #define CROWD_BATCH_MAX 32768 /* deliveries that are paid at once */
 
-/* If clients receive very many copies of each message, one message is much work. A client is recognized by one bit, so
- * the number of clients is an estimate. */
+/* Detects clients that multiply each message by many matching subscriptions: on average four or more for each
+ * client. Such messages are delivered one by one, and each copy counts as work. Clients are counted by setting one
+ * bit for the hash of each cid, so their number is an estimate. */
 void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count)
 {
     uint64_t seen[COPIES_SEEN_BITS / 64] = {0};
@@ -58,7 +64,8 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
                          (p->has_ending ? p->queue_member_count : 0);
 
     p->checks_replies = p->depends_on_left_accounts && has_importer_with_values(cache);
-    /* A link with only queue groups gets some of the messages, but a stamp needs consecutive ones. */
+    /* A link with only queue groups gets some of the messages, but one LVER line (api/store.h) can only give versions
+     * to consecutive messages. */
     p->delivers_singly |= p->is_stored && p->link_count > p->plain_link_count;
     p->batch_max = p->delivers_singly ? 1 : BATCH_MAX;
     p->mixed_max = BATCH_MAX;
@@ -68,7 +75,8 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
     p->batch_visits = 0;
     if (receivers < RECEIVERS_COUNTED_MIN)
         return;
-    /* However many they are, that is ordinary work. */
+    /* A large fan-out is legitimate. Count only enough visits to make the shard read its clock, and not so many that
+     * the work counts as heavy. */
     p->batch_visits =
         (uint16_t)(receivers < STEP_VISITS_A_READING ? receivers : STEP_VISITS_A_READING);
     if (p->delivers_singly)

@@ -204,7 +204,8 @@ static bool may_receive(const struct delivery *d, const struct plan_queue *q,
                                                       p->links[remote->at].name.len > 0));
 }
 
-/* Returns the candidate for <key> among those that can receive the batch, or NULL. */
+/* Returns the candidate for <key> among those that can receive the batch, or NULL. For each rank it finds the best
+ * other node, and the best receiver at this node. The other node wins if it beats the score of this node as a whole. */
 static const struct key_candidate *find_best(struct shard *shard, const struct plan_queue *q,
                                              uint64_t key)
 {
@@ -264,7 +265,8 @@ uint64_t queue_key_place(const struct plan *p, const struct plan_queue *q, uint6
 
         if (c->id == node && c->weight > 0) {
             double score = score_of(q, c, key);
-            uint64_t bits; /* have the order of the scores, and no sign */
+            /* Positive doubles have the same order as their bits. The result sorts by rank, then by falling score. */
+            uint64_t bits;
 
             memcpy(&bits, &score, sizeof bits);
             return (uint64_t)c->rank << 62 | (INT64_MAX - bits) >> 1;

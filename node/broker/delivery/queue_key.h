@@ -1,5 +1,10 @@
 /* queue_key: chooses the member of a queue group by a key, if the account has a rule for it (node/config/key_rules.h).
  *
+ * Messages with the same key reach the same member. The key is a token of the subject or a header, such as the 7 in
+ * "orders.7.paid". In rendezvous hashing, each *candidate* gets a score from the hash of its id and the key, and the
+ * highest score wins. So when a member leaves, only the keys that it has won need a new winner. plan.c lists the
+ * candidates when it builds a plan, and queue_member.c calls queue_key_choose() for each batch.
+ *
  * Other nodes know only how many members a node has. So rendezvous hashing chooses twice: the node, by its server id
  * and that number, and then the member, among those on all shards of that node. Each shard and node that the message
  * passes makes the same choice among the places that the source allows, so the message needs no mark.
@@ -24,7 +29,9 @@ struct plan_cache;
 struct plan_queue;
 struct shard;
 
-/* A member on any shard, a leaf connection, or a node. A group begins with this node, once for each rank. */
+/* A member on any shard, a leaf connection, or a node. Its <rank> says whether the members are clients, behind leaf
+ * nodes, or behind hubs. The first three candidates of a group stand for this node itself, one for each rank, with
+ * the weight that other nodes know. */
 struct key_candidate {
     uint64_t id;
     uint64_t cid;

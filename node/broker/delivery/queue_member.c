@@ -15,8 +15,8 @@ static uint32_t find_remote(const struct plan *p, const struct plan_queue *q, ui
     return q->local_count + at;
 }
 
-/* Whether all members at this distance may receive the batch, so that their sum in the plan can be used. The origin of
- * a message may have some of those behind leaf nodes. */
+/* Whether all members at this distance may receive the batch, so that their sum in the plan can be used. That is not
+ * so for far members if the message has an origin: some of them may be in the cluster that it comes from. */
 static bool allows_tier(const struct delivery *d, unsigned tier)
 {
     return (d->current.rule.members & TO_NODES) != 0 &&
@@ -31,7 +31,8 @@ static uint32_t count_equal_remotes(const struct delivery *d, const struct plan_
     return (d->current.rule.members & TO_SHARDS) != 0 ? q->shard_weight : 0;
 }
 
-/* Chooses among the members behind leaf nodes and hubs, of this node or of others. */
+/* Chooses among the members behind leaf nodes and hubs, of this node or of others. Some are ruled out for this
+ * message, so the sum of the weights is not known in advance, and the loop uses reservoir sampling. */
 static uint32_t choose_far_member(struct shard *shard, const struct plan_queue *q)
 {
     const struct delivery *d = shard->delivery;
@@ -112,8 +113,8 @@ static inline __attribute__((always_inline)) uint32_t choose_member(struct shard
     return pick != QUEUE_MEMBER_NONE ? pick : choose_elsewhere(shard, q, equal);
 }
 
-/* Chooses among the first <members> on other shards and servers, without the silent ones. They compete with <others>:
- * QUEUE_MEMBER_NONE stands for those. */
+/* Chooses a remote by its answering members, among the first remotes that together have <members>. <others> local
+ * members take part in the draw. Returns QUEUE_MEMBER_NONE if one of these wins, or if nobody answers. */
 static uint32_t choose_answering_remote(struct shard *shard, const struct plan_queue *q,
                                         uint32_t members, uint32_t others)
 {
@@ -150,7 +151,9 @@ choose_answering(struct shard *shard, const struct plan_queue *q, uint32_t equal
     return chosen != QUEUE_MEMBER_NONE ? chosen : choose_member(shard, q, equal);
 }
 
-/* Other nodes send this one the share of all its members, unless all are silent. A minority must not get all that. */
+/* Whether to skip silent members: only if they are at most half of the group, and of this node's members. Other
+ * nodes go on sending this node the share of all its members, unless all are silent. So if 9 of 10 here were
+ * skipped, the last one would get ten times its load. */
 static bool avoids_silent(const struct plan_queue *q)
 {
     return q->all.silent > 0 && q->all.silent <= q->all.answering &&

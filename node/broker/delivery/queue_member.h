@@ -8,6 +8,12 @@
  * Silent members (client/silent_member.h) get only the messages that no other member can receive. But if most
  * members are silent, they are probably just busy. None is skipped then, or one worker would get a whole burst.
  *
+ * The plan lists the members on this shard one by one. For each other shard or server it has one *remote*, whose
+ * *weight* is the number of members there. With 2 members here, 3 on another shard and 4 on another node, a random
+ * number below 9 chooses: 0 and 1 are the local members, 2 to 4 the shard, and 5 to 8 the node. That shard or node
+ * then chooses among its own members. A *tier* is a distance (plan.h), and *far* members are behind leaf
+ * connections.
+ *
  * Threads   the shard's. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_QUEUE_MEMBER_H
 #define NATTER_NODE_BROKER_DELIVERY_QUEUE_MEMBER_H

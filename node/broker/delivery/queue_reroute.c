@@ -53,6 +53,7 @@ static uint64_t digest_of(const struct message *m)
     return bytes_digest(bytes_of(m->tail + m->tail_len - 2 - len, len), 0);
 }
 
+/* Each node computes the same place for a server, from its id and from the message's digest or key. */
 static struct place place_of(const struct search *search, const char *server_id)
 {
     struct bytes id = bytes_of_str(server_id);
@@ -89,6 +90,9 @@ static bool may_return(const struct delivery *d)
     return d->current.rule.groups != GROUPS_ALL;
 }
 
+/* Keeps the first node after search->from that has a member of the group. A nats-server may send the message back if
+ * this node announces a member, so it is skipped then. Members in the message's own origin count only behind a
+ * natter node, which keeps the message from the plain subscriptions that have already had it. */
 static bool find_next_node(struct interest_entry *entry, void *arg)
 {
     struct search *search = arg;
@@ -123,6 +127,8 @@ static const struct plan_queue *find_keyed(const struct delivery *d, struct byte
     return q != NULL && q->key_rule != NULL && queue_reroute_may_cross(d) ? q : NULL;
 }
 
+/* Returns the route to the next node in the message's order, or NULL. A message that <was_rerouted> by another node
+ * goes only to nodes after this one. */
 static struct route *choose_next_node(struct shard *shard, struct bytes queue,
                                       const struct message *m, bool was_rerouted)
 {
@@ -177,9 +183,15 @@ struct leaf_search {
     int rank;                             /* of <found> */
 };
 
-/* How well the message goes there; 0: it must not. natter delivers it only to the queue group, so it may go to a hub
- * even from another node of this cluster, and as a last resort back to the cluster that it comes from. It returns to
- * its sender only once: the repeated name shows that it has been there. */
+/* Rates the leaf connection of <sub> as the next hop. The highest rank wins:
+ *
+ *     3  it leads to a cluster that the message does not come from
+ *     2  it leads to another server of the cluster that the message comes from
+ *     1  it has sent the message, which has not been rerouted yet; so a message returns at most once
+ *     0  the message must not go there
+ *
+ * A nats-server would also deliver the message to its plain subscriptions. So it gets no message that it may have
+ * seen: none from its own cluster, and as a hub none from another node, which has its own connection to that hub. */
 static int rank_of(const struct leaf_search *search, const struct subscription *sub)
 {
     const struct leaf *leaf = leaf_of(sub->peer);
@@ -223,8 +235,8 @@ static bool find_leaf(struct interest_entry *entry, void *arg)
     return true;
 }
 
-/* Looks for a leaf node or hub with members of the group. A client here may have just joined the group, or may not
- * receive the message; rank_of() and the limit of crossings end its way. */
+/* Looks for the best leaf node or hub with members of the group. The other side may send the message back if this
+ * node announces a member, too. That cannot go on for ever, because of rank_of() and QUEUE_REROUTE_CROSSINGS_MAX. */
 static struct leaf_search choose_leaf(struct shard *shard, struct bytes queue)
 {
     struct delivery *d = shard->delivery;
@@ -277,6 +289,7 @@ struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct pee
 {
     const struct leaf *leaf = leaf_of(to);
     bool is_counted = leaf != NULL || find_keyed(d, bytes_of(d->scratch.names, len - 1)) != NULL;
+    /* The name once, plus the repetitions so far (at least one), plus one if this hop counts towards the limit. */
     size_t count = (d->source.reroutes > 0 ? d->source.reroutes : 1u) + (is_counted ? 2u : 1u);
 
     if (leaf != NULL ? !leaf->is_natter : !route_is_natter(route_of(to)))
@@ -298,8 +311,8 @@ static uint32_t send_to_home(struct shard *shard, struct bytes names, uint16_t f
     return batch.count;
 }
 
-/* Counts a chain of messages as lost. A renamed message goes to all groups, also to those whose only members are where
- * it comes from. */
+/* Counts a chain of messages as lost, unless a mapping or an import has renamed them. A renamed message is offered
+ * to all groups, also to those whose only members are on the sender's side, so finding no member is no loss. */
 static void lose_chain(struct shard *shard, enum loss reason, uint16_t first)
 {
     const struct delivery *d = shard->delivery;

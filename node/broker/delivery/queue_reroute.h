@@ -12,12 +12,17 @@
  * first one, and from there only to later ones. nats-servers do not know the repeated name and may send the
  * message back, so they get it only from nodes without any matching member.
  *
- * If no other node has members, the message goes to a leaf node or hub that has, or back to the one that sent it.
- * Clusters have no such order. So the name is repeated once more for each leaf connection, and the message crosses at
- * most QUEUE_REROUTE_CROSSINGS_MAX.
+ * A leaf node or hub of this node that has members is tried before the other nodes. The one that sent the message gets
+ * it back only if no other node has members. There is no common order across clusters. So the name is repeated once
+ * more for each leaf connection, and the message crosses at most QUEUE_REROUTE_CROSSINGS_MAX.
+ *
+ * The repeated name is called the *mark* here, and source.reroutes is the number of repetitions. receivers.c calls
+ * queue_reroute() if the plan has the group but no member can receive the message, and queue_reroute_absent() for
+ * groups that are not in the plan.
  *
  * A message with a key takes the nodes in the order for that key (queue_key.h), so it reaches the key's next member.
- * Nodes may disagree on that order. So these routes count like leaf connections, and at the limit the payload decides.
+ * Nodes may disagree on that order. So each such hop also repeats the name once more. When the limit is reached, the
+ * order by payload takes over, which always ends.
  *
  * Threads   the shard's. Only the home shard knows the other nodes; other shards hand it the messages.
  * Costs     a search of the account's interest for each message. */

@@ -26,7 +26,8 @@
 
 /* --- one outbox ------------------------------------------------------------------------------- */
 
-/* The end of each reply that clients do not receive. */
+/* Returns how many bytes to cut from the end of each reply subject. Between servers, a JetStream consumer appends
+ * "@" and the message's original subject, which clients must not see. */
 static size_t reply_cut(const struct delivery *d, bool hides_replies)
 {
     if (d->source.stored_subject.len > 0)
@@ -99,8 +100,10 @@ static inline uint32_t next_accepting_member(const struct delivery *d, const str
     return i;
 }
 
-/* See subscriber_set_form(). A format with a prefix gets JetStream's messages under the subject that it has subscribed
- * to. An importer gets a request without its reply subject if a response could change one of its values. */
+/* Completes <form> for the subscribers that get the same bytes as <sub>: see subscriber_set_form(). A message of a
+ * JetStream consumer appears under its original subject, except in formats without write(), which keep the subject
+ * that the client has subscribed to. An importer gets a request without its reply subject if a response could change
+ * one of its last values. False when out of memory. */
 static inline bool set_form(struct delivery *d, const struct subscription *sub,
                             struct plan_name name, struct form *form)
 {
@@ -190,7 +193,8 @@ static void store_batch(struct shard *shard)
     d->current.plan->plain_shards |= shards & ~(UINT64_C(1) << shard->index);
 }
 
-/* Whether a batch from another shard may have been stored before a subscription here began. */
+/* Whether a batch from another shard may have been stored before a subscription here began. That subscription has
+ * then got the value from the store, and must not get it again. */
 static bool may_be_replayed(const struct shard *shard)
 {
     const struct delivery *d = shard->delivery;
@@ -199,7 +203,8 @@ static bool may_be_replayed(const struct shard *shard)
            d->current.number <= shard->replayed_number;
 }
 
-/* Whether <sub> gets the batch from the store instead, or takes nothing of its kind. */
+/* Whether <sub> must not get the batch: it takes no stored values and notices, or the store has already sent it this
+ * change. */
 static bool is_left_out(const struct delivery *d, const struct subscription *sub)
 {
     unsigned flags = d->source.flags;
@@ -277,7 +282,8 @@ static void release_payloads(struct block **payloads, uint32_t count)
     }
 }
 
-/* The same as deliver_group(), for subscribers that may have a rule, or get stored messages. */
+/* The same as deliver_group(), for subscribers whose messages may wait, or that get stored messages. <payloads> has
+ * a slot for each of the <count> messages, so that all waiting subscribers share one copy of a large payload. */
 static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_group *g,
                                       struct block **payloads, uint32_t count)
 {
@@ -298,6 +304,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)what.count * g->member_count, NULL);
         return g->member_count;
     }
+    /* A rule with an interval lets only the newest message of the batch pass. */
     if (g->rule != NULL && g->rule->every_ns != 0) {
         d->scratch.next[what.count - 1] = BATCH_END;
         passing = batch_select_chain(&d->batch, &form, d->scratch.next, (uint16_t)(what.count - 1));
@@ -354,7 +361,7 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
             reached += deliver_waiting_group(shard, &p->groups[i], payloads, count);
     }
     release_payloads(payloads, count);
-    /* However many they are, that is ordinary work. */
+    /* A large fan-out is no heavy work. Count only enough visits to make the shard read its clock. */
     step_count(shard,
                p->member_count < STEP_VISITS_A_READING ? p->member_count : STEP_VISITS_A_READING);
     return reached;
@@ -365,8 +372,9 @@ static uint32_t deliver_plain(struct shard *shard, const struct plan *p)
 {
     uint32_t reached = 0;
 
-    if (p->is_special ||
-        shard->delivery->source.flags > MESSAGE_MARKS) { /* a reload may have ended the rule */
+    /* The flags above MESSAGE_MARKS are set by the store. Such a batch needs the slow path even with an ordinary
+     * plan, since a reload may just have removed the subject from the store. */
+    if (p->is_special || shard->delivery->source.flags > MESSAGE_MARKS) {
         bool is_delivered;
 
         reached = deliver_special(shard, &is_delivered);
@@ -460,7 +468,9 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
         shard_messages_send(shard, &batch);
 }
 
-/* Gives the chain to the feature on this shard, so that the client can learn of a loss. */
+/* Gives a chain to the intake's feature for a publisher that wants a confirmation, such as an HTTP POST. The feature
+ * reports a loss at once, or leaves note.cid set and calls intake_confirm() later. A client with a subscription
+ * awaits a reply instead, so it asks for no later result. */
 static void confirm_intake(struct client *c, const struct plan_queue *q,
                            const struct shard_batch *batch)
 {
@@ -481,7 +491,8 @@ static void confirm_intake(struct client *c, const struct plan_queue *q,
     }
 }
 
-/* Returns the number of messages in the chain. */
+/* Gives the chain that begins at <first> to the group's intake, which lives on the home shard. Returns the number of
+ * messages that it gets. An intake never gets back a message that it has published itself. */
 static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *q, uint16_t first)
 {
     struct delivery *d = shard->delivery;
@@ -494,7 +505,8 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
 
     if (batch.count == 0 || d->source.kind == SOURCE_INTAKE)
         return 0;
-    /* A nats-server drops the mark, so the intakes of two of its leaf nodes would exchange a message for ever. */
+    /* A nats-server does not pass on that a message was rerouted. Assume that it was, or the intakes of two of its leaf
+     * nodes would exchange the message for ever. */
     if (leaf != NULL && leaf->is_hub && !leaf->is_natter)
         batch.source.reroutes = 1;
     if (shard->index == SHARD_HOME)
@@ -557,6 +569,7 @@ static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
     if (d->source.peer != NULL)
         d->source.client_ref.copy++;
     queue_member_choose(shard, q, &d->batch, d->scratch.chosen);
+    /* Go backwards and prepend, so that each chain has its messages in order. */
     for (uint32_t i = d->batch.count; i-- > 0;) {
         uint32_t member = d->scratch.chosen[i];
 
@@ -766,6 +779,7 @@ uint32_t deliver_batch(struct shard *shard)
 
 /* --- subscriptions with a maximum ------------------------------------------------------------- */
 
+/* A value of sub->delivered that marks a subscription which is about to be dropped. */
 #define SEEN UINT64_MAX
 
 /* Returns <sub> if it has received its maximum. Returns NULL the second time: stream imports can

@@ -31,8 +31,9 @@ static const struct import_list *services_of(const struct account *account)
     return imports == NULL ? NULL : &imports->of[IMPORT_SERVICE];
 }
 
-/* Whether a request to <subject> goes to this service. The system account does not answer all JetStream requests: those
- * would wait there in vain. */
+/* Whether a request to <subject> goes to this service. Accounts import the JetStream API from the system account,
+ * but nats-servers answer some of its requests in the client's own account. Those are not imported, since nobody
+ * would answer them in the system account. */
 static bool is_for_service(const struct import *import, struct bytes subject)
 {
     return subject_matches(subject_transform_source(import->outward), subject) &&
@@ -122,6 +123,7 @@ bool service_import_has_left(struct bytes left_accounts, const struct account *a
 
 /* --- the header that describes the client ----------------------------------------------------- */
 
+/* <is_shared>: the import has "share: true", so the service may learn who the client is, and not only its account. */
 static void describe_client(const struct client *c, bool is_shared, struct request_info *info)
 {
     info->account = c->account->name;
@@ -182,8 +184,8 @@ struct service_target {
 };
 
 /* Writes the request as the exporting account sees it. *block refers to the block that contains
- * it. False if that fails. Nothing leaves without the description of its client: nats-server takes such a request for
- * one of the system account, which may do anything. */
+ * it. False if that fails. A request is never sent without the header that describes its client: nats-server would take
+ * it for a request of the system account, which may do anything. A header of that name from the client is removed. */
 static bool write_request(struct shard *shard, const struct source *from, const struct event *e,
                           const struct service_target *target, struct event *out,
                           struct block **block)
@@ -218,8 +220,9 @@ static bool write_request(struct shard *shard, const struct source *from, const 
     return text != NULL;
 }
 
-/* Sends the request to the exporting account. A hub has sent it to each node of this cluster, so each serves only its
- * own clients and leaf nodes. The request keeps only the origin of a hub: see delivery_would_return(). */
+/* Sends the request to the exporting account. If it comes from a hub, that hub has sent it to each node of this
+ * cluster. So each node serves only its own clients and leaf connections, and the request keeps its origin, so that it
+ * does not go back to the hub: see delivery_would_return(). */
 static uint32_t send_request(struct shard *shard, const struct source *from, const struct event *e,
                              const struct service_target *target)
 {
@@ -250,7 +253,8 @@ static uint32_t send_request(struct shard *shard, const struct source *from, con
     return reached;
 }
 
-/* A request can wait so long in a work queue. The default threshold begins after that. */
+/* A request can wait this long in a work queue. If the exporter has had one, this time is added to the default time
+ * limit for the response. */
 #define INTAKE_WAIT_NS ((int64_t)(CLOCK_NS_A_SECOND * 60 * INTAKE_WAIT_MINUTES_MAX))
 
 /* Sends a request to one service. Waits for a response only if somebody received the request. */
@@ -313,8 +317,9 @@ static enum loss find_service(struct shard *shard, const struct import *import,
     return apply_exporter_mappings(shard, target, text) ? LOSS_NONE : LOSS_MAPPING;
 }
 
-/* Whether nats-servers would take the request for one of the system account: without headers they do not see where it
- * comes from. */
+/* Whether a JetStream request must be refused because it would run with the rights of the system account. That is so
+ * if its subject is reserved for operators, or if this node sends no headers, so that nats-servers cannot see whose
+ * request it is. */
 static bool is_for_operators(const struct shard *shard, const struct service_target *target)
 {
     return target->account == &shard->broker->system &&
@@ -342,7 +347,8 @@ bool service_import_may_respond(const struct client *c, struct bytes reply)
            !permissions_deny_by_name(c->login.permissions, reply);
 }
 
-/* Sends the client an error if it must not receive responses at <reply>. Leaf nodes get none. */
+/* Returns true if the requester is denied publishing to <reply>, so that it cannot make the service publish there
+ * for it. A client also gets an error; a leaf node does not. */
 static bool reject_reply(const struct source *from, struct bytes reply)
 {
     struct client *c = from->hops > 0 || from->peer == NULL ? NULL : client_of(from->peer);
@@ -360,8 +366,9 @@ static bool reject_reply(const struct source *from, struct bytes reply)
 
 #define REQUEST_ELSEWHERE_NS (650 * CLOCK_NS_A_US)
 
-/* Every account imports requests about itself from the system account. All nodes may respond. The account pays for that
- * in advance: each request is too little work to count as heavy there, but a flood of them fills the routes. */
+/* Forwards a request such as $SYS.REQ.ACCOUNT.PING.CONNZ to the system account, restricted to the requester's
+ * account. All nodes may respond. The account pays for that in advance: each request is too little work to count as
+ * heavy on the other nodes, but a flood of them fills the routes. */
 static uint32_t request_about_account(struct shard *shard, const struct source *from,
                                       const struct event *e)
 {
@@ -388,7 +395,7 @@ static uint32_t request_system_service(struct shard *shard, const struct source 
                : 0;
 }
 
-/* The request got no answer. Says why once: the client only learns that nobody responds. */
+/* Nobody has received a JetStream request. Logs the reason once, because the client only sees "no responders". */
 static void note_lack_of_jetstream(struct shard *shard, const struct source *from,
                                    struct bytes subject)
 {
@@ -451,7 +458,7 @@ static uint32_t forward_request(struct shard *shard, const struct source *from,
     if (reject_reply(from, e->reply))
         return lose(shard, LOSS_PUBLISH_DENIED, from, e);
     reached = from->peer != NULL && from->peer->type == PEER_LEAF
-                  ? 0 /* they are about the client itself and its account */
+                  ? 0 /* the node's own services are only for its clients */
                   : request_system_service(shard, from, e);
     if (outer != NULL)
         return reached + request_imported_services(shard, from, e, outer);
@@ -465,8 +472,8 @@ static uint32_t forward_request(struct shard *shard, const struct source *from,
 /* --- responses -------------------------------------------------------------------------------- */
 
 /* Publishes a response in the account of its request. If the response has a reply subject
- * itself, that becomes a request in the other direction. Only that of a stored message stays as it is: clients read the
- * message's number from it. */
+ * itself, that becomes a request in the other direction. Only a JetStream acknowledgement subject ($JS.ACK...) stays as
+ * it is: clients read the message's number from it. */
 static uint32_t publish_response(struct shard *shard, const struct source *from,
                                  const struct event *e, const struct service_reply *return_path)
 {
@@ -505,6 +512,8 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
     return reached;
 }
 
+/* Handles a message to a "_R_." subject: finds its pending request, and publishes the response. The request ends
+ * with its first response, or with an empty one if the export allows several. */
 static uint32_t forward_response(struct shard *shard, const struct source *from,
                                  const struct event *e)
 {

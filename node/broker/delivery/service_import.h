@@ -9,8 +9,12 @@
  *
  * The client's shard does all of this. Other nodes only see ordinary interest and messages in each account.
  *
+ * delivery.c calls service_import_forward() after it has delivered a message in its own account. That function
+ * publishes the message in the next account, which may import the service from a third. So the calls nest, and
+ * source.hops counts their depth. A struct import_walk records the chain, and stops cycles.
+ *
  * A message that left an account by a service import must not return there by a stream import: subscribers
- * there already have it. So it carries the names of these accounts to other shards and nodes.
+ * there already have it. So it carries the names of these *left accounts* to other shards and nodes.
  * On a route they stand before the queue groups, in a form that nats-servers take for groups without members:
  *
  *     RMSG SHOP stock.7 | _sys_.WEB workers 2

@@ -27,7 +27,7 @@ struct pending_request {
 
 /* The pending requests of one account's clients. */
 struct requester {
-    struct account *account; /* held while there are any */
+    struct account *account; /* referenced while there are any */
     struct pending_request *oldest;
     struct pending_request *newest;
     uint32_t count;
@@ -213,7 +213,8 @@ static void watch_listener(struct shard *shard, struct listener *listener)
                    shard->now_ns + (uint64_t)shard->options->account_idle_ns);
 }
 
-/* The subscription would keep an unused account for good, also on other nodes. */
+/* Ends the subscription once all its requests have timed out. Otherwise it would keep an unused account from being
+ * freed, also on other nodes. A configured account is never freed, so its subscription stays. */
 static void on_listener_due(struct deadline *deadline, uint64_t now_ns)
 {
     struct listener *listener = (struct listener *)deadline;

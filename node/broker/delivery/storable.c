@@ -99,6 +99,7 @@ uint32_t storable_count_alike(const struct delivery *d, const struct message *me
     return alike;
 }
 
+/* The publisher belongs to another account, so it is checked like a user who may publish nothing. */
 bool storable_replies_reach(struct shard *shard, const struct account *importer)
 {
     static const struct permissions none = {.answers_only = true};
@@ -174,6 +175,8 @@ static bool clean_message(struct shard *shard, struct message *m, char *out)
     return true;
 }
 
+/* Removes the headers that only the store may set, and adds the header of a deletion. Changed messages get new tails
+ * in d->scratch.cleaned. The batch is filled again, so that its sums are right. */
 static void clean_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;

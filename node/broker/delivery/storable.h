@@ -1,5 +1,9 @@
 /* storable: which messages become last values, and with which headers.
  *
+ * This file stands between delivery and the store (api/store.h), in both directions. receivers.c passes incoming
+ * batches to storable_store_batch(). The store sends its own messages through delivery_publish_stored(). A message
+ * with an empty body is a *deletion*: it removes the value of its subject.
+ *
  * Only somebody who may publish to a subject changes its value. So these messages are delivered, but never stored:
  *
  *   - requests, which are all messages with a reply subject,
@@ -12,7 +16,9 @@
  *
  *     RMSG SHOP prices.tea | _sys_. 2             LMSG prices.tea | _sys_.* 2
  *
- * The response of a client is a plain publish. So the requester needs the permission: see storable_allows_reply().
+ * The response of a client is a plain publish, and is stored. A requester could abuse that: with the reply subject
+ * "prices.tea", it would make a service overwrite that value. So the requester itself needs the permission to publish
+ * there: see storable_allows_reply().
  *
  * A retained message has a plan of its own, which also lists the servers with interest in INTEREST_RETAINED. So it
  * travels once, under its own subject and with the permissions for that. It loses the flag when it goes to a service of
@@ -34,9 +40,10 @@ struct delivery;
 struct message;
 struct permissions;
 
-/* False if a response to <reply> could change a value, and the requester with <permissions> may not. A subject that the
- * account maps could lead to any value. Call it only if the account keeps values, or for a person with a
- * token. A person cannot make a service publish anywhere else than to its inbox, or to where it may publish itself. */
+/* Whether a requester with <permissions> may use the reply subject <reply>. It may not if a response could change a
+ * last value that the requester may not publish itself. A subject that the account maps could lead to any value, so
+ * it is refused, too. A person (an end user with a token) may only name its own inbox, or a subject that it may
+ * publish to. Call the function only if the account keeps values, or for a person. */
 bool storable_allows_reply(struct shard *shard, const struct account *account,
                            const struct permissions *permissions, struct bytes reply);
 

@@ -19,8 +19,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The most bytes in the copies of one message that have a hop, and in their headers, which may consist of very short
- * lines. Untraced messages share their bytes among all receivers. */
+/* Each server needs its own copy of a traced message, because the hop header differs. These limit the bytes of all
+ * copies of one message. Headers have a lower limit, since they are parsed line by line. */
 #define COPIED_BYTES_MAX ((size_t)16 << 20)
 #define COPIED_HEADER_BYTES_MAX ((size_t)128 << 10)
 
@@ -138,8 +138,8 @@ static const char *find_obstacle(struct peer *from, const struct event *e,
         return "its headers are too large";
     if (headers->is_ambiguous)
         return "its destination is ambiguous";
-    /* It has not checked its client's permission, nor changed the destination if the message has entered another
-     * account. */
+    /* A server without tracing has not checked its client's permission for the destination, nor changed the destination
+     * if the message has entered another account. */
     if (from->type == PEER_ROUTE && !is_tracing_server(from))
         return "it comes from a server that does not trace";
     if (from->type == PEER_LEAF &&
@@ -489,6 +489,7 @@ static char *rewrite_message(struct shard *shard, struct bytes dest, struct byte
     return tail;
 }
 
+/* Writes <hop> into the headers of the batch's message. Returns memory to free, or NULL if a limit prevents it. */
 static char *add_hop(struct shard *shard, const struct peer *to, struct bytes hop)
 {
     struct delivery *d = shard->delivery;

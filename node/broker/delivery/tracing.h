@@ -1,5 +1,10 @@
 /* tracing: follows a message that asks for a trace (lib/nats/trace_headers.h), and reports what happens to it.
  *
+ * The header Nats-Trace-Dest names the *destination*: the subject to which each server on the way publishes one JSON
+ * *event*, with an *entry* for each thing that it has done with the message. With Nats-Trace-Only, the message takes
+ * its way but reaches no client. Each copy for another server gets a *hop* header, such as "1.2" for the second copy
+ * that the server behind hop 1 has sent, so that a tool can join the events into a tree.
+ *
  * The parsers mark such a message as EVENT_TRACED. It is delivered alone, by the same code as any other, while
  * shard->trace is set. That code calls the functions here, which add entries to the trace. Records for other shards
  * take the trace with them.
@@ -48,7 +53,7 @@ bool tracing_begin(struct peer *from, struct account *account, struct event *e);
 /* Delivers the current batch, and ends this shard's part of the trace, if there is one. */
 void tracing_end(struct shard *shard);
 
-/* Whether the current message must reach no client. */
+/* Whether the current message has Nats-Trace-Only, and so must reach no client. */
 static inline bool tracing_is_only(const struct shard *shard)
 {
     return shard->trace != NULL && shard->trace->is_only;

@@ -72,7 +72,8 @@ bool unrouted_publish(struct client *c, const struct event *e)
 
     if (unrouted == NULL)
         return true;
-    /* A service import refuses a denied reply subject. It may also stop a trace, although the service is there. */
+    /* No copy if a service import has stopped the message, for a denied reply subject or because it is only a trace.
+     * The service may well have subscribers. */
     if ((tracing_is_only(shard) || !service_import_may_respond(c, e->reply)) &&
         service_import_matches(c->account, e->subject))
         return true;
@@ -98,7 +99,8 @@ void unrouted_publish_dead_letter(struct shard *shard, const struct lost *lost,
                                   const struct event *message, struct bytes subject)
 {
     static const char mark[] = "\n" UNROUTED_HEADER_PREFIX "Reason:";
-    /* With all of MESSAGE_EXPIRY_HEADER, these would be too long for headers_find(). */
+    /* "Mqtt-Message-" is a prefix of MESSAGE_EXPIRY_HEADER. With the whole name, the list would be too long for
+     * headers_find(). */
     static const char *const dropped[] = {OWN_HEADERS, JOB_TTL_HEADER, "Mqtt-Message-",
                                           ROLLUP_HEADER, NULL};
     struct unrouted_copy how = {subject, loss_name(lost->reason),

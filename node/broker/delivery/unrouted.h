@@ -8,6 +8,9 @@
  * message has at most one copy, whatever the configurations of the servers are. The copy is not mapped, and needs no
  * permission of the sender.
  *
+ * unrouted.c also publishes the *dead letters* of work queues, with the same headers: copies of jobs that a queue
+ * has given up. A message that already has these headers gets no dead letter, so that copies cannot circle.
+ *
  * Threads   the shard's.
  * Costs     messages without subscribers: one branch. With the option, a search as in mappings.h and two copies of the
  *           payload, which are charged to the sender (step.h).

@@ -20,7 +20,8 @@
 #define TAKEN_TOGETHER 64 /* entries of the account's interest, while others wait for the lock */
 #define BYTES_A_VISIT 256 /* of lines: see step.h */
 
-/* A turn, or a message, is worth so many entries: for all connections of an account together, and at least for each. */
+/* Limits for the entries of interest that are sent in one turn, or ahead of one message. The connections of an
+ * account share the first number, but each may send at least the second. */
 #define ENTRIES_A_ROUND 32768
 #define ENTRIES_A_TURN_MIN 256
 
@@ -90,7 +91,8 @@ static bool is_own_subject(const struct leaf *leaf, struct bytes subject)
     return bytes_equal_str(subject, own);
 }
 
-/* Also true for a hub subject, and for its echo. */
+/* Whether <subject> is the ring subject, the hub subject or the echo of any node of this cluster. A node's ring
+ * subject and hub subject end in the same number, so comparing the echoes covers all three. */
 static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes subject)
 {
     const struct broker *broker = leaf->peer.shard->broker;
@@ -111,7 +113,8 @@ static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes sub
     return echo_of(ring_number(leaf, broker->server_id, broker->loop_secret)) == echo;
 }
 
-/* In a tree, only one way leads down to a server. */
+/* Whether the account already has this loop subject from another cluster of leaf nodes. Two ways then lead down to
+ * the server that made it, which cannot happen in a tree. */
 static bool has_come_from_another_leaf(const struct leaf *leaf, struct bytes subject)
 {
     struct interest_entry *first;
@@ -151,7 +154,7 @@ struct leaf *leaf_find_below(const struct leaf *hub, const char *cluster)
 
 /* --- what the other side learns --------------------------------------------------------------- */
 
-/* A guarded leaf node gets the echo instead of another hub's subject. */
+/* Appends the LS+ or LS- line for a change. A guarded leaf node gets the echo instead of another hub's subject. */
 static void write_change(const struct leaf *leaf, struct buffer *text,
                          const struct interest_change *change)
 {
@@ -168,6 +171,7 @@ static void write_change(const struct leaf *leaf, struct buffer *text,
         interest_change_write(text, change);
 }
 
+/* Announces this node's loop subjects, or withdraws them if <weight> is 0. */
 static void write_own_subjects(const struct leaf *leaf, struct buffer *text, uint32_t weight)
 {
     const struct broker *broker = leaf->peer.shard->broker;
@@ -199,6 +203,7 @@ static void send_text(struct leaf *leaf, struct buffer *text)
     buffer_fini(text);
 }
 
+/* Whether to announce <pattern>. Interest is useless if the other side may send no message that matches it. */
 static bool concerns_other_side(const struct leaf *leaf, struct bytes pattern)
 {
     if (interest_is_for_retained(pattern)) /* a nats-server would close for lack of permission */
@@ -207,8 +212,8 @@ static bool concerns_other_side(const struct leaf *leaf, struct bytes pattern)
                                               leaf_rules_concern(&leaf->rules, pattern));
 }
 
-/* Sends those of the changes that are news to the other side, and releases all. Permissions may take long, so this does
- * not hold the lock meanwhile. */
+/* Sends those entries whose weight differs from what the other side knows, and then releases all of them. Checking
+ * the permissions may take long, so the account is not locked meanwhile. */
 static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t count)
 {
     struct account *account = leaf->link.account;
@@ -347,7 +352,9 @@ static bool count_existing(struct interest_entry *entry, void *arg)
     return in->is_kept;
 }
 
-/* The account has yet to count its interest if a reload has added the node's first hub. The caller holds the lock. */
+/* Lets the connection follow the account's leaf_interest. A node without leaf connections does not maintain that
+ * table. So if a reload has added the node's first hub, the table is filled now. The caller holds the lock. False
+ * when out of memory. */
 static bool attach_view(struct leaf *leaf)
 {
     struct leaf_interest *in = &leaf->account->leaf_interest;
@@ -390,7 +397,7 @@ static void init_view(struct leaf *leaf, struct bytes cluster)
     view->is_hub = leaf->is_hub;
     view->is_natter = leaf->is_natter;
     view->is_isolated |= shard->options->leafnode_isolate;
-    /* nats-servers that trace, from 2.11 on, do not */
+    /* Only nats-servers before 2.11 return loop subjects. We recognize them by their lack of message tracing. */
     view->returns_loops =
         leaf->account->has_cluster && !leaf->is_natter && leaf->proto < TRACE_PROTOCOL;
     view->may_answer_others = permissions_may_publish_some(&leaf->rules.permissions,
@@ -422,6 +429,8 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
     return leaf->has_view;
 }
 
+/* Begins to remove the interest in both directions. The view walks all entries again, and now finds the weight 0 for
+ * each. */
 static void end_interest(struct leaf *leaf)
 {
     if (leaf->view.is_withdrawn)
@@ -476,6 +485,8 @@ bool leaf_shed(struct peer *p)
         return false;
     if (!leaf->has_view)
         return true;
+    /* Each announced entry has a reference from this connection. The walk releases these, and sends nothing if the
+     * connection is closing. */
     while (leaf->view.told_count > 0) {
         send_next_changes(leaf);
         if (leaf->view.told_count > 0 && step_is_over(p->shard, 1))
@@ -536,7 +547,7 @@ struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const 
 
     if (broker->leafnode_url == NULL)
         return (struct server_urls){.items = items};
-    /* Older routes follow in the list, and replace newer ones. */
+    /* The list has the newest routes first. Older ones overwrite them in <items>, so the result seldom changes. */
     for (struct route *r = cluster_first_node(broker->cluster); r != NULL;
          r = cluster_next_node(r)) {
         const struct server_urls *urls = &r->info.leafnode_urls;

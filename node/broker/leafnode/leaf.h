@@ -14,18 +14,30 @@
  * steps (shard/step.h), when it is its turn. Changes precede later messages, unless the connection is very far behind:
  * then only the interest in their reply subjects does.
  *
- * Rings are found by interest that returns. The loop subject of NATS finds those that return to the same node. A node
- * with a cluster or several hubs also announces a ring subject (INTEREST_RING_PREFIX), which all nodes of its cluster
- * recognize. That one also passes from other nodes and hubs to hubs. nats-servers never learn of it: old ones return
- * such subjects to the cluster that they come from. A hub also closes a leaf node that sends a loop subject that it has
- * from another one. So a leaf node that returns the subject of another only cuts off itself.
+ * Loop detection. Leaf connections must form a tree, because messages would circle in a ring. A server finds a ring
+ * by announcing interest in a subject that nobody can guess. If that interest comes back, the server closes the
+ * connection that has brought it. There are three kinds of these *loop subjects*:
  *
- * Leaf nodes with permissions do not learn the subjects of each other, which would show a ring through two hubs. So
- * their hub announces a hub subject (INTEREST_HUB_PREFIX) to them. It passes all servers, and the hub's whole cluster
- * recognizes it. The second hub gives such leaf nodes only its hash, the echo (INTEREST_ECHO_PREFIX). The first hub
- * recognizes that as well, but no hub passes on an echo from them. So they learn nothing that could close another.
+ * 1. "$LDS.<random>" is the one of NATS. It finds a ring that returns to the same node, such as A -> B -> C -> A. A
+ * hub also closes a leaf node that announces a loop subject which the hub already has from another cluster of leaf
+ * nodes. So a leaf node that replays the subject of another one only disconnects itself.
  *
- * session/leaf_session.h handles the operations.
+ * 2. A ring can also leave a cluster at one node, and return at another. So a node with a cluster, or with several
+ * hubs, also announces a *ring subject*, "$LDS.natter.<n>", which all nodes of its cluster recognize. Unlike other
+ * interest, it is also passed from other nodes and from hubs to hubs. nats-servers never get it: old ones return
+ * such subjects to the cluster that they come from, which would look like a ring.
+ *
+ * 3. A leaf node that has permissions or is isolated is *guarded*. It does not learn the loop subjects of other
+ * servers, with which it could get them disconnected. That would hide the ring in which two guarded leaf nodes, A
+ * and B, both connect to the hubs H1 and H2. So a hub announces a *hub subject* to its guarded leaf nodes:
+ *
+ *     H1 --$LDS.hub.<n>--> A --$LDS.hub.<n>--> H2 --$LDS.echo.<hash>--> B --$LDS.echo.<hash>--> H1
+ *
+ * H2 gives B only a hash of the subject, called its *echo*. H1's cluster recognizes the echo, and closes B. B cannot
+ * use the echo against A, because no hub passes an echo on to a guarded leaf node.
+ *
+ * session/leaf_session.h has the handshake and the operations, and calls the functions here in this order:
+ * leaf_register() after the login, leaf_set_interest() for each LS+ and LS-, then leaf_unregister() and leaf_shed().
  *
  * Ownership  A leaf owns the other side's subscriptions.
  * Threads    The home shard's. All shards move <view.position>, with the account locked for writing.
@@ -73,9 +85,10 @@ struct leaf {
     struct leaf_view view;   /* what the other side knows of the account's interest */
     bool has_view;    /* <view> is attached to the account, which lasts until leaf_shed() is done */
     bool has_learned; /* the first LS+ were sent */
-    bool has_ring_subject;  /* it announces this node's */
-    bool has_hub_subject;   /* the same */
-    uint32_t first_count;   /* entries of its first list that it has yet to look at */
+    bool has_ring_subject; /* this node announces its ring subject on the connection */
+    bool has_hub_subject;  /* this node announces its hub subject on the connection */
+    /* How many of the entries that the account's interest had at the login are still to be sent. */
+    uint32_t first_count;
     uint64_t backlog_count; /* entries that it has looked at since it was last up to date */
     enum handover_stage handover;
     struct fence_waiter fence; /* see leaf_handover_fence() */
@@ -93,11 +106,12 @@ struct leaf {
     void *dial;                 /* for leaf_callbacks */
     bool needs_tls;             /* whatever the first INFO says, which is not encrypted */
     uint64_t pause_ns;          /* at least, before it connects again */
-    bool is_hub_leaving;        /* so another node of the hub expects this one at once */
-    bool is_replaced;           /* for that, leaf_callbacks.closed() has been called early */
-    bool is_hub;                /* the other side is the hub */
-    bool is_natter;             /* the other side is natter with the same NATTER_PROTOCOL */
-    int64_t proto;              /* of the other side: see TRACE_PROTOCOL */
+    /* The hub node drains or stops, so this node dials another one without a pause. */
+    bool is_hub_leaving;
+    bool is_replaced; /* for that, leaf_callbacks.closed() has been called early */
+    bool is_hub;      /* the other side is the hub */
+    bool is_natter;   /* the other side is natter with the same NATTER_PROTOCOL */
+    int64_t proto;    /* of the other side: see TRACE_PROTOCOL */
     char name[SERVER_INFO_NAME_MAX + 1];
     char cluster[SERVER_INFO_NAME_MAX + 1];    /* of the other side, as other nodes know it */
     uint64_t origin;                           /* interest_origin() of that name */
@@ -227,7 +241,8 @@ static inline bool leaf_is_behind(const struct leaf *leaf)
             leaf->link.shed_account != NULL);
 }
 
-/* Does that for one step, and asks for another turn if that is not enough. Call it only if leaf_is_behind(). */
+/* Sends or removes interest for one step, and asks for another turn if that is not enough. Call it only if
+ * leaf_is_behind(). */
 void leaf_catch_up(struct leaf *leaf);
 
 /* Lets all leafs catch up, or ask for a turn once the step is over. Call it at the end of a turn. */

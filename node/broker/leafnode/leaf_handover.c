@@ -10,7 +10,8 @@
 
 /* --- a node that drains ----------------------------------------------------------------------- */
 
-/* If this node advertises no address for leaf nodes, the others probably do not either. */
+/* Whether another node of the cluster could take the leaf nodes. It must advertise an address for them, unless this
+ * node advertises none either: the leaf nodes then probably have the addresses in their configuration. */
 static bool has_other_node(const struct broker *broker)
 {
     for (struct route *r = cluster_first_node(broker->cluster); r != NULL;
@@ -36,7 +37,8 @@ static void send_lame_duck(struct leaf *leaf)
     peer_send(&leaf->peer, bytes_of_str("INFO {\"ldm\":true}\r\n"));
 }
 
-/* All leaf nodes that have moved share one PING on each route. */
+/* Advances the connections that wait for a timeout or for the routes. To *flush* the routes is to send a PING on
+ * each and await the PONGs. All leaf nodes that have moved meanwhile share one flush. */
 static void advance_waiting(struct leafnodes *leafnodes, uint64_t now_ns)
 {
     struct cluster *cluster = leafnodes->home->broker->cluster;

@@ -9,17 +9,24 @@
  *               <--------------------  PING
  *          PONG -------------------->  both sides have read all messages; the node closes the connection
  *
+ * leaf->handover has the stage of each connection. A timer, hand_over_next(), advances it:
+ *
+ *     TO_ASK -> ASKED -> MOVED -> FLUSHING -> TO_WITHDRAW -> WITHDRAWN -> closed
+ *
+ * A nats-server begins at TO_WITHDRAW, and a leaf node that does not answer in time skips from ASKED to there.
+ *
  * Only natter's leaf nodes take the first two steps, and they have LEAF_HANDOVER_MOVE_NS for them. With
  * others the old connection ends before the new one begins, or subscribers would receive messages twice. No message is
  * lost on the connection, and queue groups use their other members meanwhile.
  *
  * A leaf node that moves gets messages on both connections, and must know when all copies have arrived. So it sends
- * LEAF_FENCE. The hub node returns the line after a fence (cluster/fence.h).
+ * LEAF_FENCE. The hub node makes a round trip to all other nodes (a *fence*: cluster/fence.h), and then sends the same
+ * line back. All that these nodes had sent before has been passed on by then.
  *
- * If the line fails silently instead, the old node still has the interest of the leaf node, and chooses it for queue
- * messages. But a leaf node announces its loop subject (leaf.h) on each new connection, and other nodes learn that with
- * the name of its cluster. They then probe their own connections to that cluster. A leaf node that is alive answers and
- * stays, so nobody can cut it off by using its name.
+ * If the network fails silently instead, and the leaf node connects to another node, the old node still has the
+ * interest of the leaf node, and chooses it for queue messages. But a leaf node announces its loop subject (leaf.h) on
+ * each new connection, and other nodes learn that with the name of its cluster. They then probe their own connections
+ * to that cluster. A leaf node that is alive answers and stays, so nobody can cut it off by using its name.
  *
  * Threads   the home shard's. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_HANDOVER_H

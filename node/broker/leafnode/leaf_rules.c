@@ -62,6 +62,8 @@ static bool add_list(struct leaf_rules *rules, enum leaf_direction direction, bo
     return is_done;
 }
 
+/* An empty allow list means "allow all". So two cases need an explicit denial of ">": a user who may only send
+ * responses, and one whose allowed subscriptions all name queue groups, which add_list() leaves out. */
 bool leaf_rules_add_user(struct leaf_rules *rules, const struct permissions *p)
 {
     if (p == NULL)
@@ -166,8 +168,10 @@ enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction
     return LEAF_DENIED;
 }
 
-/* The server that makes up such subjects subscribes to them before it sends a request. So a subscription that is the
- * only one with its pattern belongs to that server, or to one on the way there. */
+/* Whether <sub> is the subscription, such as "_R_.x1Yz0a.>", with which the other side awaits the responses of the
+ * services that it imports. These responses cross without an entry in "allow", so an eavesdropper must not qualify.
+ * A server subscribes to its random prefix before anybody else can know it. So the subscription is genuine if no
+ * other has the same pattern. entry.next is the ring of all subscriptions with that pattern. */
 static bool awaits_own_answers(const struct subscription *sub)
 {
     struct interest_entry *other = sub->entry.next;

@@ -66,7 +66,9 @@ static inline struct bytes visible_reply(const struct form *form, const struct m
     return bytes_of(m->tail, m->reply_len > form->reply_cut ? m->reply_len - form->reply_cut : 0);
 }
 
-/* The head stands for the reply and the headers. So a frame never has the block itself, and form->headers is false. */
+/* Writes the part of a frame that precedes the body. The format encodes the reply subject and the headers there in
+ * its own way, so form->headers is false. Returns 0 if the message is too large. With a NULL <out>, it only checks
+ * that. */
 static inline size_t write_frame_head(const struct form *form, const struct message *m, char *out)
 {
     struct renderer *r = form->renderer;
@@ -89,6 +91,7 @@ uint32_t batch_keep_fitting(const struct batch *batch, const struct form *form,
     uint16_t *link = &first;
     struct outgoing bare = {.variant = form->renderer->message.variant};
 
+    /* The usual case: if all messages together would fit into one frame, each of them fits. */
     if (form->renderer->format->write_head(&bare, form->prefix,
                                            selection->tail_bytes + FORMAT_HEAD_EXTRA, NULL) > 0)
         return 0;
@@ -229,7 +232,8 @@ __attribute__((noinline)) static char *put_cut_prefix(char *at, const struct for
     return at;
 }
 
-/* Writes everything before the unchanged end of the tail. */
+/* Writes everything before the unchanged end of the tail, for another server: "RMSG account subject + reply queues
+ * ". See struct form. */
 static char *put_routed_prefix(char *at, const struct form *form, const struct message *m,
                                bool has_headers)
 {
@@ -315,7 +319,7 @@ static inline char *put_message(char *at, const struct form *form, const struct 
     return put_short_bytes(at, m->tail, m->tail_len);
 }
 
-/* Without the payload if that <is_shared>. */
+/* Writes a frame. With <is_shared>, it writes only the head, because the body becomes a piece of its own. */
 static inline char *put_framed(char *at, const struct form *form, const struct message *m,
                                bool is_shared)
 {
@@ -352,6 +356,7 @@ static size_t head_bytes_max(const struct batch *batch, const struct form *form)
            batch->subject_max;
 }
 
+/* Whether the payload is so large that outboxes refer to the input block instead of a copy. */
 static bool shares_tail(const struct batch *batch, const struct form *form, const struct message *m)
 {
     return m->tail_len >= BATCH_SHARE_BYTES && batch->input_block != NULL &&
@@ -469,6 +474,8 @@ __attribute__((noinline)) static bool render_frames(struct batch *batch, struct 
     return render(batch, writer, form, selection, true);
 }
 
+/* Lets the format append one message to the renderer's text. A reply subject with CATCH_UP_PREFIX carries the id of
+ * a kept message: see api/history.h. */
 static void write_whole(const struct form *form, const struct message *m)
 {
     struct renderer *r = form->renderer;
@@ -509,7 +516,8 @@ struct block *batch_render_alone(const struct form *form, const struct message *
     return block;
 }
 
-/* Each piece has whole messages. */
+/* batch_render() for FORM_WHOLE. The sizes are not known in advance, so the text is collected in a buffer, and then
+ * copied to the writer. No message is split between pieces. */
 __attribute__((noinline)) static bool render_whole(struct batch *batch, struct writer *writer,
                                                    const struct form *form,
                                                    const struct selection *selection)

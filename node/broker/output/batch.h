@@ -9,6 +9,13 @@
  * outboxes. Short messages are copied into the writer's block. Tails of BATCH_SHARE_BYTES and more are not
  * copied: their pieces refer to the block that they were read into.
  *
+ * A *form* (struct form) describes the text that one group of receivers needs, and a *selection* says which messages
+ * they get. A selection is the whole batch, or a *chain*: a list of message indexes, where next[i] follows i, and
+ * BATCH_END ends it. delivery/receivers.c and delivery/forward.c call batch_render(), append the pieces to each
+ * outbox, and call batch_drop_pieces().
+ *
+ * A tail ends with the headers, the body and CR LF. So the headers begin at tail + tail_len - 2 - size.
+ *
  * Ownership  Owns its arrays. A piece holds a reference to its block until batch_drop_pieces().
  * Threads    Its shard's.
  * Limits     BATCH_MAX messages. */
@@ -75,7 +82,10 @@ struct renderer {
     struct buffer text; /* for format->write() */
 };
 
-/* The three shapes in api/format.h. NATS has the first. */
+/* How a protocol writes a message: see api/format.h.
+ *   FORM_PREFIXED  a constant prefix, followed by the tail, as in NATS
+ *   FORM_FRAMED    a head that format->write_head() writes for each message, followed by the bare body, as in MQTT
+ *   FORM_WHOLE     format->write() writes all of it, as for server-sent events */
 enum __attribute__((packed)) form_shape { FORM_PREFIXED, FORM_FRAMED, FORM_WHOLE };
 
 /* How to render messages for one group of receivers.

@@ -68,7 +68,8 @@ struct outbox {
 bool outbox_append(struct outbox *o, struct slice_pool *slices, struct block *block,
                    const char *data, size_t len);
 
-/* Notes that the message with this number begins in the bytes just appended. Marking the first of a batch is enough. */
+/* Notes that the message with this number begins in the bytes just appended. The marks let the node count the lost
+ * messages when the connection closes. Marking the first of a batch is enough. */
 static inline void outbox_mark(struct outbox *o, uint64_t number)
 {
     if (o->last->is_marked)
@@ -103,7 +104,9 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
  * <pending> plus OUTBOX_OWN_BYTES. Slices handled by an earlier call cost nothing. Does nothing if
  * memory runs out. False if there are too many slices for one call.
  *
- * It leaves slices that a crowd shares. Set <compacted> to NULL now and then: the others may have written theirs. */
+ * It does not copy from a block that so many outboxes share that their copies would need more memory than the block.
+ * Set <compacted> to NULL now and then to have such slices checked again: the other outboxes may have been written
+ * meanwhile. */
 #define OUTBOX_PIN_FACTOR 8
 #define OUTBOX_COMPACT_MAX 4096
 #define OUTBOX_OWN_BYTES ((size_t)4 << 10)

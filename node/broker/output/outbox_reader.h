@@ -1,5 +1,9 @@
 /* outbox_reader: finds the messages in the outbox of a route, without changing it.
  *
+ * An outbox has only bytes. When a route drops its output, the node parses these bytes to count the lost messages of
+ * each account. The last number in the line of a message is the size of its payload, which the reader skips. LVAL, a
+ * stored value for the other node, has a payload too, but is no message.
+ *
  * The first message may have been written in part. Its rest is read as lines, which usually begin no message.
  *
  * Threads   the outbox's. */
