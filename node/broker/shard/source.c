@@ -13,7 +13,7 @@
  * node, so a queue group could get one copy from each of them. */
 /* clang-format off */
 const struct source_rule source_rules[SOURCE_KINDS] = {
-    /*                          plain           groups        members                   reroutes stored services paces */
+    /*                          plain           groups        members                   reroutes stored services pace */
     [SOURCE_CLIENT]          = {EVERYWHERE,     GROUPS_ALL,   EVERYWHERE,               false,   true,  true,    true},
     [SOURCE_RESPONSE]        = {EVERYWHERE,     GROUPS_ALL,   EVERYWHERE,               false,   true,  false,   true},
     [SOURCE_ROUTE]           = {BELOW,          GROUPS_NAMED, BELOW,                    true,    true,  false,   true},
