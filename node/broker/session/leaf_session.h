@@ -16,7 +16,7 @@
  * - This node has dialled it: handle_info(), send_connect(), enter_remote_account().
  *
  * Both ways end in enter_account(), so <account> is NULL during the handshake. <is_hub> says that the other side is the
- * hub. That is usually the dialled side, but the configuration of a remote can swap the roles. <told> has the facts
+ * hub. That is usually the dialled side, but the configuration of a remote can swap the roles. <view> has the facts
  * that decide which interest the other side learns. A *restricted* leaf node is one whose user has permissions.
  *
  * Leaf connections must not form a *ring*, in which messages would circle. To detect one, servers announce interest in
