@@ -80,10 +80,11 @@ static enum status begin_for_node(struct exchange *x, struct bytes words)
         const struct sequence *sequence = sequences_find(sequences, (uint32_t)progress.id);
 
         /* Go back to the holes that the other node has skipped if it wants all, or if this node has more of them. */
-        if (sequence != NULL)
+        if (sequence != NULL) {
             has->items[sequence - sequences->items].time_ns =
                 wants_values || sequence->complete_ns > progress.complete_ns ? progress.complete_ns
                                                                              : progress.settled_ns;
+        }
     }
     buffer_put_u64(&done, sequences->horizon_ns);
     for (uint32_t i = 0; i < sequences->count; i++) {
@@ -173,10 +174,11 @@ static void write_line(const struct exchange *x, struct portion *p, const struct
 static void write_tombstone(const struct exchange *x, struct portion *p, const struct subject *s,
                             uint32_t sequence_id, uint64_t time_ns)
 {
-    if (exchange_is_route(x) && (sequence_id & SEQUENCE_LOCAL) == 0)
+    if (exchange_is_route(x) && (sequence_id & SEQUENCE_LOCAL) == 0) {
         write_line(x, p, s, "gone",
                    (const uint64_t[NUMBERS]){[SEQUENCE] = sequence_id, [TIME] = time_ns},
                    bytes_of("", 0));
+    }
 }
 
 /* Writes one entry. A kept message that exceeds the partner's max_payload becomes a tombstone, so its readers get a
