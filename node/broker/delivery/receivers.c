@@ -55,9 +55,11 @@ static void allow_responses(struct shard *shard, struct client *to, const struct
 }
 
 /* Appends the rendered messages to one subscriber's outbox, and applies the rules that concern their publisher.
- * <sets_pace>: the backlog of this subscriber may slow down the publisher. */
-static void deliver_to_subscriber(struct shard *shard, struct subscription *sub,
-                                  const struct selection *what, bool sets_pace)
+ * <sets_pace>: the backlog of this subscriber may slow down the publisher. Inlined, so that a constant <sets_pace>
+ * costs nothing. */
+__attribute__((always_inline)) static inline void
+deliver_to_subscriber(struct shard *shard, struct subscription *sub, const struct selection *what,
+                      bool sets_pace)
 {
     struct delivery *d = shard->delivery;
     struct peer *to = sub->peer;
