@@ -2,11 +2,12 @@
 // dns: a daemon that answers DNS queries, and instances for it to find.
 
 const { connect } = require('nats');
-const { run, until } = require('../../harness');
+const { freePort, onFreePorts, run, until } = require('../../harness');
 
-// Starts a daemon with these options of its block `dns`, and sets its dnsPort.
+// Starts a daemon with these options of its block `dns`, and sets its dnsPort. The daemon binds its UDP port only when
+// it can answer. Until then the kernel could give a port of its own choice to another socket, so the test chooses one.
 async function dnsDaemon(cluster, options = 'host: 127.0.0.1, accounts: ["$G"]') {
-    const daemon = await cluster.daemon({ lines: `dns { port: -1, ${options} }` });
+    const daemon = await onFreePorts(async () => cluster.daemon({ lines: `dns { port: ${await freePort()}, ${options} }` }));
     daemon.dnsPort = Number((await until(() => daemon.log.match(/dns\.open.* port=(\d+)/)))[1]);
     return daemon;
 }
