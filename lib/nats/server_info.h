@@ -33,6 +33,7 @@
  * clients have one token less. So a false daemon cannot read a client's replies by choosing that client's inbox as
  * its id. */
 #define SERVER_INFO_LOOKUPD_INBOX "lookupd."
+#define SERVER_INFO_LOOKUPD_INBOXES "_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"
 
 /* On this subject, a node tells a lookup daemon about the client that runs a micro-service. The daemon does not
  * subscribe to the subject, so a forged message from a client is never forwarded to it. */

@@ -135,7 +135,7 @@ static enum subscribe_verdict check_denied(const struct permission_list *list, s
  * of these inboxes explicitly. */
 static bool is_inbox_of_lookupd(struct bytes pattern)
 {
-    return subject_covers(bytes_of_str("_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"), pattern);
+    return subject_covers(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), pattern);
 }
 
 static bool is_allowed_for_person(const struct permissions *p, struct bytes pattern,

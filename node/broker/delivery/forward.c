@@ -14,6 +14,7 @@
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 
@@ -725,7 +726,7 @@ uint32_t forward_to_named(struct shard *shard)
             to = NULL;
         }
         if (to == NULL || to->is_closing) /* since the other shard chose it */
-            delivery_lose(shard, LOSS_ROUTE_CLOSED, all.count, to);
+            delivery_lose(shard, lost_reason_of_closed_link(targets.subject), all.count, to);
     }
     targets.cids = d->scratch.targets;
     if (d->source.reroutes == 0) {

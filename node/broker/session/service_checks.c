@@ -56,7 +56,7 @@ static bool is_check(const struct event *message)
     struct bytes subject = message->subject;
 
     return skip_operation(&subject) &&
-           subject_matches(bytes_of_str("_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"), message->reply);
+           subject_matches(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), message->reply);
 }
 
 /* Whether the permissions of a client or leaf node let it receive the request, and answer it. */

@@ -2,6 +2,8 @@
 
 #include "lib/base/log.h"
 #include "lib/nats/message_trace.h"
+#include "lib/nats/server_info.h"
+#include "lib/nats/subject.h"
 #include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -90,6 +92,13 @@ uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
     return count;
 }
 
+enum loss lost_reason_of_closed_link(struct bytes subject)
+{
+    bool is_for_lookupd = subject_matches(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), subject);
+
+    return is_for_lookupd ? LOSS_CONNECTION_CLOSED : LOSS_ROUTE_CLOSED;
+}
+
 enum loss lost_reason_of_closing(const struct peer *p)
 {
     switch (p->is_closing ? p->status : STATUS_SHUTDOWN) {
@@ -101,7 +110,7 @@ enum loss lost_reason_of_closing(const struct peer *p)
         return LOSS_SHUTDOWN;
     default:
         if (p->type != PEER_CLIENT)
-            return LOSS_ROUTE_CLOSED;
+            return p->is_lookupd ? LOSS_CONNECTION_CLOSED : LOSS_ROUTE_CLOSED;
         return status_fate(p->status) == CLOSES_SLOW ? LOSS_SLOW_CONSUMER : LOSS_CONNECTION_CLOSED;
     }
 }

@@ -209,6 +209,7 @@ struct peer {
     uint64_t cid;
     enum status status; /* why it closes: see peer_close() and peer_close_in_order() */
     uint16_t pings_out; /* PINGs unanswered since it last showed signs of life */
+    bool is_lookupd;    /* a route to a lookup daemon, which carries no messages of users */
     struct peer *next;
     struct peer **back; /* see list.h */
     uint64_t number;    /* order in the shard's list, where the highest comes first */

@@ -512,3 +512,22 @@ Test(lost, account_that_must_make_room_on_a_route_has_the_loss)
     cr_expect_eq(losses_in("SHOP")->by_reason[LOSS_ROUTE_FULL], 40 - got);
     cr_expect_eq(usage_lost_total(losses_in("WEB")), 0);
 }
+
+/* One answer waits in the outbox, and one is on its way from another shard. */
+Test(lost, answers_to_a_lookup_daemon_that_has_left_are_routine)
+{
+    struct fake_route *daemon = fake_route_connects("l");
+    struct client *instance = join(1);
+
+    daemon->more = ",\"lookupd\":true";
+    fake_route_introduces_itself(daemon);
+    fake_route_say(daemon, "RS+ $G _INBOX.id-l.lookupd.*\r\n");
+    say(instance, "PUB _INBOX.id-l.lookupd.1 0\r\n\r\n");
+    fixture.is_still = true;
+    say(instance, "PUB _INBOX.id-l.lookupd.2 0\r\n\r\n");
+    fake_route_leaves(daemon);
+    fixture.is_still = false;
+    pass(1);
+    cr_expect_eq(losses_in("$G")->by_reason[LOSS_ROUTE_CLOSED], 0);
+    cr_expect_eq(losses_in("$G")->by_reason[LOSS_CONNECTION_CLOSED], 2);
+}
