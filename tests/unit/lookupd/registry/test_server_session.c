@@ -32,6 +32,20 @@ Test(server_session, operations_between_nodes_are_ignored)
     cr_expect_str_eq(hears(a), "PONG\r\n");
 }
 
+/* See docs/reference/compatibility.md. */
+Test(server_session, later_version_may_send_new_fields_and_verbs_but_no_new_operation)
+{
+    struct server *a = server_registers_with(
+        "a", "shop", ",\"natter_proto\":1,\"new_block\":{\"list\":[1.5,null]}");
+
+    hears(a);
+    says(a, "MOD new_module ANY words\r\nPING\r\n");
+    cr_expect_str_eq(hears(a), "PONG\r\n");
+    cr_expect_not_null(member_of(a));
+    says(a, "NEW words\r\n");
+    cr_expect_eq(count_of(hears(a), "-ERR"), 1);
+}
+
 Test(server_session, connect_is_answered_with_info_and_the_same_cluster)
 {
     struct server *a = server_dials("a");
