@@ -8,6 +8,7 @@ const { Dashboard } = require('./dashboard.js');
 const { Problems } = require('./problems.js');
 const { COLUMNS, RECOVERY_MS, ROWS, SPREAD_MS, openIn } = require('./promises.js');
 const SABOTAGES = require('./sabotages.js');
+const VERSIONS = require('./versions.js');
 
 const IS_HELM = process.env.NATTER_SITE === 'helm';
 const { Site } = require(IS_HELM ? './helm-site.js' : './site.js');
@@ -30,17 +31,17 @@ function forkRow(name) {
     return { name, ask, end: () => { child.kill('SIGKILL'); return ended; } };
 }
 
-// Returns the cells of one column, by row. <name> is that of a column, or of a sabotage.
+// Returns the cells of one column, by row. <name> is that of a column, of a sabotage, or of a change of versions.
 async function runColumn(site, name, names) {
-    const sabotage = SABOTAGES[name];
-    const column = COLUMNS[sabotage?.column ?? name];
+    const variant = SABOTAGES[name] ?? VERSIONS[name];
+    const column = COLUMNS[variant?.column ?? name];
     const rows = names.filter((row) => row !== 'problems').map(forkRow);
     const askAll = (...args) => Promise.all(rows.map((row) => row.ask(...args)));
     const problems = new Problems(site, column);
     const noticed = () => problems.expectFailure();
     const dashboard = name === 'update' && !IS_HELM ? new Dashboard() : null;
     try {
-        await site.start();
+        await site.start(variant?.firstVersion);
         await dashboard?.start();
         let expiry;
         for (const row of rows) { // one after another, so that the proxy gives each node some clients of each row
@@ -54,7 +55,7 @@ async function runColumn(site, name, names) {
         const event = { begin: Date.now(), owners: Object.fromEntries(queues.map(({ subject, owner }) => [subject, owner])) };
         if (!IS_HELM) problems.watch(); // kubectl is too slow for that
         await askAll('announce', event);
-        await Promise.all([expiry, sabotage?.event(site, noticed) ?? (name === 'burst' ? askAll('burst') : site[name](noticed))]);
+        await Promise.all([expiry, variant?.event(site, noticed) ?? (name === 'burst' ? askAll('burst') : site[name](noticed))]);
         event.end = Date.now();
         await pause(column.harms ? RECOVERY_MS + JUDGED_MS : AFTERMATH_MS);
         const [cells] = await Promise.all([askAll('finish', event), problems.expectNone()]);
@@ -85,10 +86,10 @@ function judge(row, column, { traffic, allowed, broken, examples, seconds }) {
 
 async function main(words) {
     const isSabotage = words[0] === '--sabotage' && Boolean(words.shift());
-    const events = isSabotage ? SABOTAGES : COLUMNS;
+    const events = isSabotage ? SABOTAGES : process.env.NATTER_OLDER ? VERSIONS : COLUMNS;
     const [rows, columns] = [Object.keys(ROWS), Site.columns ?? Object.keys(events)];
     if (!words.every((word) => rows.includes(word) || columns.includes(word))) {
-        console.error(`usage: tests/day/run [--sabotage] [ROW | COLUMN]...\n  rows: ${rows.join(' ')}`
+        console.error(`usage: tests/day/run [--sabotage | --from COMMIT] [ROW | COLUMN]...\n  rows: ${rows.join(' ')}`
             + `\n  columns: ${columns.join(' ')}`);
         return 2;
     }

@@ -51,8 +51,8 @@ class Site {
     };
     servers = [];
 
-    async start() {
-        await Promise.all([this.render(), this.platform.start(this.secrets.certificate)]);
+    async start(version) {
+        await Promise.all([this.useVersion(version), this.platform.start(this.secrets.certificate)]);
         this.writeTokens(PODS, Date.now() + HOUR_MS);
         await Promise.all([DAEMON, NODE].flatMap((kind) => Array.from({ length: this.spec(kind).replicas }, () => this.add(kind))));
         await until(async () => Object.values(await this.askDaemons('nodes')).every((nodes) => nodes.length === 3));
@@ -187,10 +187,16 @@ class Site {
 
     spec(kind) { return find(this.objects, 'Deployment', kind.deployment).spec; }
 
+    // New servers get the programs and the chart of <version>. The default is this checkout, by PATH.
+    async useVersion(version = { bin: '', chart: CHART }) {
+        this.version = version;
+        await this.render();
+    }
+
     async render() {
         const file = path.join(process.env.TMPDIR, 'values.json');
         fs.writeFileSync(file, JSON.stringify(this.values));
-        this.objects = parse((await promisify(execFile)('helm', ['template', 'natter', CHART, '--namespace=natter', '--values', file])).stdout);
+        this.objects = parse((await promisify(execFile)('helm', ['template', 'natter', this.version.chart, '--namespace=natter', '--values', file])).stdout);
     }
 
     writeTokens(pods, expiresAt) {
@@ -223,7 +229,7 @@ class Site {
         }
         this.servers.push(server);
         this.platform.writeHosts(this.servers.filter(({ isRemoved }) => !isRemoved));
-        server.start([inside(pod), kind.program, ...args]);
+        server.start([inside(pod), path.join(this.version.bin, kind.program), ...args]);
         if (this.isInstalled) await pause(1000 * (container.readinessProbe.initialDelaySeconds ?? 0));
         await this.admit(server);
         if (this.isInstalled) await pause(1000 * minReadySeconds);
