@@ -191,8 +191,9 @@ static void write_option_row(const struct settings_program *program, FILE *out,
     write_option_names(out, option);
     fputs(" | ", out);
     write_flag_names(out, option->flags);
-    fprintf(out, " | %s | %s | %s | %s.%s |\n", expected, by_default,
-            option->is_reloadable ? "yes" : "restart", option->help,
+    fprintf(out, " | %s | %s | %s | %s%s.%s |\n", expected, by_default,
+            option->is_reloadable ? "yes" : "restart",
+            option->is_unstable ? "**[Unstable](compatibility.md).** " : "", option->help,
             option->zero_is_default ? " 0 means the default." : "");
 }
 

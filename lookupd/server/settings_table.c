@@ -146,7 +146,7 @@ static const struct option options_table[] = {
              "port, 0 closes it"},
     {"gate.timeout", NULL, NULL, NULL, SECTION_GATE, OPTION_DURATION, FIELD(gate_timeout_ns),
      .default_number = 2 * SECONDS, .min = MILLISECONDS, .max = DAYS, .zero_is_default = true,
-     .seconds = SECONDS_ACCEPTED, .is_reloadable = true,
+     .seconds = SECONDS_ACCEPTED, .is_reloadable = true, .is_unstable = true,
      .help = "Time limit for a client at the gate to send CONNECT. A number means seconds"},
     {"gate.no_tls", NULL, NULL, NULL, SECTION_GATE, OPTION_BOOL, FIELD(gate_no_tls),
      .is_reloadable = true,
@@ -158,7 +158,7 @@ static const struct option options_table[] = {
              "spread. The default port is that of the gate"},
     {"gate.advertise_after", NULL, NULL, NULL, SECTION_GATE, OPTION_DURATION,
      FIELD(gate_advertise_after_ns), .min = 0, .max = DAYS, .seconds = SECONDS_ACCEPTED,
-     .default_label = "at once",
+     .default_label = "at once", .is_unstable = true,
      .help = "Only advertise gates when the daemon has run for this long: until then, a load "
              "balancer may send no clients to it. A number means seconds"},
     {"gate.balance", NULL, "gate_balance", NULL, SECTION_GATE, OPTION_BOOL, FIELD(gate_balance),
@@ -169,7 +169,7 @@ static const struct option options_table[] = {
          "back to the gate"},
     {"gate.balance_after", NULL, "gate_balance_after", NULL, SECTION_GATE, OPTION_DURATION,
      FIELD(gate_balance_after_ns), .default_number = 30 * SECONDS, .min = 0, .max = DAYS,
-     .seconds = SECONDS_ACCEPTED, .is_reloadable = true,
+     .seconds = SECONDS_ACCEPTED, .is_reloadable = true, .is_unstable = true,
      .help = "Balance only when no node has joined or been stopping for this long. Make it longer "
              "than the pauses of a rolling update. A number means seconds"},
     WEBSOCKET_LISTEN_OPTIONS(SECTION_GATE),

@@ -180,7 +180,7 @@ static const struct option options_table[] = {
     {"http_base_path", NULL, NULL, NULL, SECTION_MONITORING, OPTION_TEXT, FIELD(http_base_path),
      .default_label = "none", .help = "Serve monitoring only below this path, such as \"/natter\""},
     {"no_traffic_stats", NULL, NULL, NULL, SECTION_MONITORING, OPTION_BOOL, FIELD(no_traffic_stats),
-     .is_reloadable = true,
+     .is_reloadable = true, .is_unstable = true,
      .help = "Do not count the busiest subjects and clients, and messages without subscribers"},
 
     /* threads and memory */
@@ -190,7 +190,7 @@ static const struct option options_table[] = {
          "Number of threads that carry messages. 0 means one per available processor, also when "
          "a container gets more or fewer"},
     {"no_polling", NULL, NULL, NULL, SECTION_RESOURCES, OPTION_BOOL, FIELD(no_polling),
-     .is_reloadable = true,
+     .is_reloadable = true, .is_unstable = true,
      .help = "Sleep at once after a request, instead of polling up to 50 microseconds for its "
              "response"},
     {"max_memory", NULL, "max_memory", "<size>", SECTION_RESOURCES, OPTION_SIZE,
@@ -339,6 +339,7 @@ static const struct option options_table[] = {
              "data is waiting"},
     {"account_idle_time", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION, FIELD(account_idle_ns),
      .default_number = 5 * MINUTES, .min = 0, .max = DURATION_MAX, .is_reloadable = true,
+     .is_unstable = true,
      .help = "Free an account that has been unused for this long, unless it is configured. 0 means "
              "never"},
     {"lame_duck_duration", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION,
@@ -448,7 +449,7 @@ static const struct option options_table[] = {
              "forgotten. See cluster.forget_after"},
     {"cluster.forget_after", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_DURATION,
      FIELD(cluster_forget_after_ns), .default_number = 10 * MINUTES, .min = SECONDS,
-     .max = DURATION_MAX, .is_reloadable = true,
+     .max = DURATION_MAX, .is_reloadable = true, .is_unstable = true,
      .help = "Forget a node found through other nodes if it cannot be reached for this long"},
     {"cluster.max_pending", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_SIZE,
      FIELD(cluster_max_pending), .default_number = 64 * MIB, .min = 1, .max = 1024 * GIB,
