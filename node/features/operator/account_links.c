@@ -337,6 +337,7 @@ void account_links_sweep(struct shard *home)
      * again, together with its exporters. */
     for (; unused != NULL; unused = unused->next_changed) {
         loaded_accounts_publish(unused, NULL);
+        all->flawed_count -= unused->claims->flaw != NULL;
         account_claims_unref(unused->claims);
         unused->claims = NULL;
         ref_exporters(unused);

@@ -102,6 +102,9 @@ static bool has_same(const struct account_claims *a, const struct account_claims
 
 bool linked_account_has_same_exports(const struct account_claims *a, const struct account_claims *b)
 {
-    return a == b ||
-           (a != NULL && b != NULL && has_same(a, b, "exports") && has_same(a, b, "signing_keys"));
+    if (a == NULL || b == NULL || a == b)
+        return a == b;
+    /* An export that the limits forbid is unusable, and is a flaw. Without a flaw, the limits do not matter here. */
+    return has_same(a, b, "exports") && has_same(a, b, "signing_keys") &&
+           ((a->flaw == NULL && b->flaw == NULL) || has_same(a, b, "limits"));
 }

@@ -135,8 +135,8 @@ TestSuite(account_links, .init = start, .fini = finish);
 
 static struct account_claims *store(const char *name, const char *outer, const char *inner)
 {
-    const char *token =
-        signed_token_with("O", name, "account", outer, UNLIMITED_ACCOUNT ",%s", inner);
+    const char *limits = strstr(inner, "limits") != NULL ? "" : test_json(UNLIMITED_ACCOUNT ",");
+    const char *token = signed_token_with("O", name, "account", outer, "%s%s", limits, inner);
     size_t place = place_of(test_key(name));
     const char *error;
 
@@ -354,6 +354,35 @@ Test(account_links, a_change_touches_only_the_importers_of_changed_exports)
 }
 
 /* --- cycles and limits ------------------------------------------------------------------------ */
+
+Test(account_links, an_import_ends_when_the_limits_of_the_exporter_forbid_its_export)
+{
+    struct client *shop, *web;
+
+    push("Ashop", "");
+    push("Aweb", both("Ashop", "a"));
+    shop = log_in(0, "Ashop", "");
+    web = log_in(1, "Aweb", "SUB a 1\r\n");
+    cr_assert_eq(arrivals(shop, "a", web), 1);
+    push_with("Ashop", "",
+              test_json(EXPORTS_ALL
+                        ",'limits':{'exports':0,'conn':-1,'subs':-1,'payload':-1,'data':-1}"));
+    wait_for(1);
+    cr_expect_eq(arrivals(shop, "a", web), 0);
+    cr_expect_str_empty(heard(shop));
+}
+
+Test(account_links, a_flawed_importer_no_longer_counts_when_it_is_freed)
+{
+    const struct loaded_accounts *all = loaded_accounts_of(fixture.shards[SHARD_HOME]);
+
+    push("Ashop", "");
+    push_with("Aweb", "", test_json("'signing_keys':['none'],'imports':[%s]", both("Ashop", "a")));
+    leave(log_in(1, "Aweb", ""));
+    cr_assert_eq(all->flawed_count, 1);
+    free_unused();
+    cr_expect_eq(all->flawed_count, 0);
+}
 
 Test(account_links, a_cycle_delivers_each_message_once)
 {
