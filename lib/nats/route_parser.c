@@ -250,6 +250,7 @@ static const struct line_operation leaf_operations[] = {
     {"LVER", LINE_ARGUMENTS, ROUTE_VERSION, 0, read_text},
     {"LVAL", LINE_ACCOUNT, ROUTE_VALUE, 2, read_value},
     {"LVSYNC", LINE_ACCOUNT, ROUTE_VALUE_SYNC, 0, read_value_sync},
+    {"MOD", LINE_ARGUMENTS, ROUTE_IGNORED, 0, NULL}, /* for later versions */
 };
 
 static const struct line_dialect leaf_dialect = {leaf_operations, sizeof leaf_operations /

@@ -138,7 +138,8 @@ struct module {
     /* The link to another node has been registered, or has closed. It may close without having been registered. */
     void (*link_opened)(struct link *link);
     void (*link_closed)(struct link *link);
-    /* Handles what its counterpart has sent with link_send_line(). An error closes the link. */
+    /* Handles what its counterpart has sent with link_send_line(). An error closes the link. It must ignore unknown
+     * verbs, which a later version may send. */
     enum status (*on_line)(struct link *link, struct bytes words);
     /* The same for link_send_message(), if this node has the account. message->args has the words, and then the reply
      * subject if there is one. Ask route_permissions_import(). */

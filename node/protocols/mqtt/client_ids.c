@@ -191,8 +191,9 @@ enum status client_ids_on_line(struct link *link, struct bytes words)
     struct client_id_claim claim = {0}, *own;
     struct bytes key, stamp, user;
 
-    if (!bytes_skip(&words, "CLAIM ") || !bytes_take_word(&words, &key) ||
-        key.len != 2 * sizeof claim.key ||
+    if (!bytes_skip(&words, "CLAIM "))
+        return STATUS_OK; /* a verb of a later version */
+    if (!bytes_take_word(&words, &key) || key.len != 2 * sizeof claim.key ||
         sodium_hex2bin(claim.key, sizeof claim.key, key.data, key.len, NULL, NULL, NULL) != 0 ||
         !bytes_take_word(&words, &stamp) || !bytes_to_u64(stamp, UINT64_MAX, &claim.stamp) ||
         (bytes_take_word(&words, &user) && !bytes_to_u64(user, UINT64_MAX, &claim.user)))

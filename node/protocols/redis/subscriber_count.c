@@ -244,9 +244,10 @@ enum status subscriber_count_on_line(struct link *link, struct bytes words)
     struct count_question *q;
     uint64_t id, count;
 
-    if (!(is_question ? bytes_take_word(&words, &account) : bytes_skip(&words, "TALLY ")) ||
-        !bytes_take_word(&words, &word) || !bytes_to_u64(word, UINT64_MAX, &id) ||
-        !bytes_take_word(&words, &word))
+    if (!is_question && !bytes_skip(&words, "TALLY "))
+        return STATUS_OK; /* a verb of a later version */
+    if ((is_question && !bytes_take_word(&words, &account)) || !bytes_take_word(&words, &word) ||
+        !bytes_to_u64(word, UINT64_MAX, &id) || !bytes_take_word(&words, &word))
         return STATUS_BAD_ARGUMENTS;
     if (is_question) {
         if (word.len != 1 || !bytes_take_word(&words, &subject))
