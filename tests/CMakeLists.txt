@@ -1,5 +1,16 @@
 include(${CMAKE_SOURCE_DIR}/cmake/tests.cmake) # natter_add_test
 
+# natter_find_tests(<variable> <pattern> [<name>...])
+#
+# Sets the variable to the names of the files that match the pattern, without folder and extensions: js/auth.test.js
+# gives "auth". It leaves out the given names, which the caller adds in another way. Each build looks for new files.
+function(natter_find_tests variable pattern)
+    file(GLOB names CONFIGURE_DEPENDS ${pattern})
+    list(TRANSFORM names REPLACE "^.*/([^./]+)[^/]*$" "\\1")
+    list(REMOVE_ITEM names ${ARGN})
+    set(${variable} ${names} PARENT_SCOPE)
+endfunction()
+
 if(NATTER_COVERAGE) # only the lines of the programs count
     set_property(DIRECTORY PROPERTY COMPILE_OPTIONS "")
     add_compile_definitions(NATTER_COVERAGE)

@@ -75,3 +75,12 @@ target_sources(fuzz_monitor PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fi
 
 natter_fuzz(access natter_lookupd_console natter::sodium)
 target_link_options(fuzz_access PRIVATE LINKER:--wrap=http_exchange_ip,--wrap=http_exchange_wait,--wrap=http_wait_end)
+
+# A target that is not named above gets the broker, and the libraries that the broker uses.
+natter_find_tests(names fuzz_*.c)
+list(TRANSFORM names REPLACE "^fuzz_" "")
+foreach(name ${names})
+    if(NOT TARGET fuzz_${name})
+        natter_fuzz(${name} natter_broker)
+    endif()
+endforeach()

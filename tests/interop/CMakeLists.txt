@@ -28,29 +28,30 @@ endfunction()
 # The same program as system/cluster/messages, where all servers are natter nodes.
 natter_interop_run(messages SHARDS ${shard_counts} COMMAND $<TARGET_FILE:test_cluster_messages>)
 
-foreach(name accounts interest membership told hello wire monitoring tls leafnodes)
-    natter_system_criterion(test_mixed_${name} ${NATS_LIBRARY})
-    target_sources(test_mixed_${name} PRIVATE ${CMAKE_SOURCE_DIR}/tests/system/mixed.c fake_peer.c)
-    target_link_libraries(test_mixed_${name} PRIVATE natter::jansson)
-    natter_interop_run(${name} SHARDS ${shard_counts} COMMAND $<TARGET_FILE:test_mixed_${name}>)
+natter_find_tests(programs test_*.c)
+foreach(program ${programs})
+    string(REGEX REPLACE "^test_(mixed_)?" "" name ${program})
+    natter_system_criterion(${program} ${NATS_LIBRARY})
+    target_sources(${program} PRIVATE ${CMAKE_SOURCE_DIR}/tests/system/mixed.c fake_peer.c)
+    target_link_libraries(${program} PRIVATE natter::jansson)
+    natter_interop_run(${name} SHARDS ${shard_counts} COMMAND $<TARGET_FILE:${program}>)
 endforeach()
 target_link_libraries(test_mixed_tls PRIVATE natter_tls_keys)
 target_link_libraries(test_mixed_monitoring PRIVATE natter_tls_keys)
 target_link_libraries(test_mixed_leafnodes PRIVATE natter_tls_keys)
 
-foreach(name auth_callout system_account trace jetstream jetstream_accounts jetstream_leafnodes jetstream_restarts work_queues
-        defaults hubs operator_jetstream operator_leafnodes)
-    natter_interop_run(${name} SHARDS 2 LABELS clients COMMAND ${CMAKE_COMMAND} -E env
-        NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
-        ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_${name}.test.js)
+set(js ${CMAKE_SOURCE_DIR}/tests/system/js)
+set(js_test env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
+    NATTER_CLI=$<TARGET_FILE:natter> ${js}/run)
+natter_find_tests(files ${js}/mixed_*.test.js mixed_confirm mixed_resolver)
+foreach(file ${files})
+    string(REGEX REPLACE "^mixed_" "" name ${file})
+    natter_interop_run(${name} SHARDS 2 LABELS clients COMMAND ${js_test} ${file}.test.js)
 endforeach()
-natter_interop_run(operator_imports SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env
-    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run operator_imports.test.js)
-natter_interop_run(resolver SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env
-    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_resolver.test.js)
-natter_interop_run(redis SHARDS 2 LABELS clients COMMAND ${CMAKE_COMMAND} -E env
-    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run redis_cluster.test.js)
-natter_interop_run(mqtt_retained SHARDS 2 LABELS clients COMMAND ${CMAKE_COMMAND} -E env
-    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mqtt_retained.test.js)
-natter_interop_run(confirm SHARDS 2 LABELS clients slow COMMAND ${CMAKE_COMMAND} -E env
-    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/system/js/run mixed_confirm.test.js)
+natter_interop_run(confirm SHARDS 2 LABELS clients slow COMMAND ${js_test} mixed_confirm.test.js)
+natter_interop_run(resolver SHARDS 2 LABELS clients slow COMMAND ${js_test} mixed_resolver.test.js)
+
+# These files are system tests, too.
+natter_interop_run(operator_imports SHARDS 2 LABELS clients slow COMMAND ${js_test} operator_imports.test.js)
+natter_interop_run(redis SHARDS 2 LABELS clients COMMAND ${js_test} redis_cluster.test.js)
+natter_interop_run(mqtt_retained SHARDS 2 LABELS clients COMMAND ${js_test} mqtt_retained.test.js)

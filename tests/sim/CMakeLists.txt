@@ -53,7 +53,9 @@ if(NOT NATTER_SANITIZE)
     include(mutations.cmake)
 endif()
 
-foreach(test catch_up cluster joining leafnodes lookupd presence)
+natter_find_tests(tests test_*.c)
+list(TRANSFORM tests REPLACE "^test_" "")
+foreach(test ${tests})
     add_executable(test_sim_${test} test_${test}.c)
     target_link_libraries(test_sim_${test} PRIVATE natter_sim natter_broker natter_lookupd_discovery
         natter_flags PkgConfig::CRITERION)

@@ -92,21 +92,8 @@ set_property(TEST system/strangers APPEND PROPERTY ENVIRONMENT NATTER_SHARDS=2)
 natter_system_criterion(test_tls_peers natter_net natter::mbedtls natter_tls_keys)
 natter_add_test(system/tls_peers LABELS system clients COMMAND $<TARGET_FILE:test_tls_peers>)
 
-natter_system_criterion(test_operation)
-natter_system_test(operation COMMAND $<TARGET_FILE:test_operation>)
-
-natter_system_criterion(test_flush)
-natter_system_test(flush COMMAND $<TARGET_FILE:test_flush>)
-natter_system_criterion(test_drain)
-natter_system_test(drain COMMAND $<TARGET_FILE:test_drain>)
-natter_system_criterion(test_leave)
-natter_system_test(leave COMMAND $<TARGET_FILE:test_leave>)
-
 natter_system_criterion(test_logging natter::jansson)
 natter_system_test(logging COMMAND $<TARGET_FILE:test_logging>)
-
-natter_system_criterion(test_reload)
-natter_system_test(reload COMMAND $<TARGET_FILE:test_reload>)
 
 # Both servers as services of systemd.
 natter_system_criterion(test_service)
@@ -147,15 +134,6 @@ if(NOT NATTER_SANITIZE)
         endif()
     endforeach()
 endif()
-
-natter_system_criterion(test_pressure)
-natter_system_test(pressure COMMAND $<TARGET_FILE:test_pressure>)
-
-natter_system_criterion(test_real_time)
-natter_system_test(real_time COMMAND $<TARGET_FILE:test_real_time>)
-
-natter_system_criterion(test_rates)
-natter_system_test(rates COMMAND $<TARGET_FILE:test_rates>)
 
 if(NATS_LIBRARY)
     natter_system_criterion(test_libnats ${NATS_LIBRARY} natter::jansson)
@@ -227,32 +205,51 @@ else()
     message(STATUS "libnats is missing: the tests that need it are not built")
 endif()
 
-foreach(name auth clients http hub_update system_account system_account_cluster tls websocket)
-    natter_system_test(js/${name} LABELS clients COMMAND ${CMAKE_COMMAND} -E env
-        NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> ${CMAKE_CURRENT_SOURCE_DIR}/js/run ${name}.test.js)
+# All other files test_<name>.c need only the helpers of natter_test_node.
+natter_find_tests(names test_*.c)
+if(NOT NATS_LIBRARY)
+    list(FILTER names EXCLUDE REGEX "^test_(libnats|auth|gate_clients|tls|bursts|cluster_)")
+endif()
+foreach(program ${names})
+    if(NOT TARGET ${program})
+        string(REGEX REPLACE "^test_" "" name ${program})
+        natter_system_criterion(${program})
+        natter_system_test(${name} COMMAND $<TARGET_FILE:${program}>)
+    endif()
 endforeach()
-set(js_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
-    ${CMAKE_CURRENT_SOURCE_DIR}/js/run)
-foreach(name auth_callout compression confirmed_order history http_limits idle_accounts joining operator_changes
-    operator_imports operator_logins operator_rules proxy_protocol mqtt_logins redis_logins resolver login_outages people
-    leaf_admission script side_doors work_queues)
-    natter_add_test(system/js/${name} LABELS system clients COMMAND ${js_test} ${name}.test.js)
+
+# --- Tests in JavaScript. A file is named here only if it differs from the others in its folder.
+
+set(with_programs env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
+    NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>)
+set(js_test ${with_programs} NATTER_SHARDS=2 ${CMAKE_CURRENT_SOURCE_DIR}/js/run)
+set(lookupd_test ${with_programs} NATTER_SHARDS=2 ${CMAKE_CURRENT_SOURCE_DIR}/lookupd/run)
+
+# natter_js_tests(<folder> LABELS <label>... [SLOW <name>...] [EXCEPT <name>...])
+#
+# Adds system/<folder>/<name>, with two shards, for each file <folder>/<name>.test.js.
+function(natter_js_tests folder)
+    cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "LABELS;SLOW;EXCEPT")
+    natter_find_tests(names ${folder}/*.test.js ${arg_EXCEPT})
+    foreach(name ${names})
+        set(labels system ${arg_LABELS})
+        if(name IN_LIST arg_SLOW)
+            list(APPEND labels slow)
+        endif()
+        natter_add_test(system/${folder}/${name} LABELS ${labels}
+            COMMAND ${with_programs} NATTER_SHARDS=2 ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/run ${name}.test.js)
+    endforeach()
+endfunction()
+
+set(also_with_one_shard auth clients http hub_update system_account system_account_cluster tls websocket)
+foreach(name ${also_with_one_shard})
+    natter_system_test(js/${name} LABELS clients
+        COMMAND ${with_programs} ${CMAKE_CURRENT_SOURCE_DIR}/js/run ${name}.test.js)
 endforeach()
-foreach(name cluster compare delivery faults)
-    natter_add_test(system/js/redis_${name} LABELS system clients COMMAND ${js_test} redis_${name}.test.js)
-endforeach()
-natter_add_test(system/js/mqtt_compare LABELS system clients COMMAND ${js_test} mqtt_compare.test.js)
-natter_add_test(system/js/mqtt_bridge LABELS system clients COMMAND ${js_test} mqtt_bridge.test.js)
-natter_add_test(system/js/message_cost LABELS system clients COMMAND ${js_test} message_cost.test.js)
+natter_find_tests(with_nats_server js/mixed_*.test.js) # tests/interop adds these
+natter_js_tests(js LABELS clients SLOW mqtt_reconnects proxy_balancers resolver_url token_keys
+    EXCEPT ${also_with_one_shard} ${with_nats_server} callout_outage crowds memory)
 natter_timed_test(message_cost COMMAND ${js_test} message_cost.test.js)
-natter_add_test(system/js/unsupported LABELS system clients COMMAND ${js_test} unsupported.test.js)
-natter_add_test(system/js/mqtt_delivery LABELS system clients COMMAND ${js_test} mqtt_delivery.test.js)
-natter_add_test(system/js/mqtt_faults LABELS system clients COMMAND ${js_test} mqtt_faults.test.js)
-natter_add_test(system/js/mqtt_retained LABELS system clients COMMAND ${js_test} mqtt_retained.test.js)
-natter_add_test(system/js/mqtt_client_ids LABELS system clients COMMAND ${js_test} mqtt_client_ids.test.js)
-natter_add_test(system/js/mqtt_wills LABELS system clients COMMAND ${js_test} mqtt_wills.test.js)
-natter_add_test(system/js/mqtt_random LABELS system clients COMMAND ${js_test} mqtt_random.test.js)
-natter_add_test(system/js/mqtt_reconnects LABELS system clients slow COMMAND ${js_test} mqtt_reconnects.test.js)
 if(NOT NATTER_SANITIZE) # login_outages runs the same code
     natter_add_test(system/js/callout_outage LABELS system clients slow COMMAND ${js_test} callout_outage.test.js)
 endif()
@@ -263,36 +260,15 @@ foreach(word NATS WebSocket events Redis MQTT)
 endforeach()
 natter_add_test(system/js/crowds/others LABELS system clients slow
     COMMAND ${js_test} "--test-name-pattern=^delivers (?!a burst)" crowds.test.js)
-natter_add_test(system/js/resolver_url LABELS system clients slow COMMAND ${js_test} resolver_url.test.js)
-natter_add_test(system/js/proxy_balancers LABELS system clients slow COMMAND ${js_test} proxy_balancers.test.js)
-natter_add_test(system/js/operator_clients LABELS system clients COMMAND ${js_test} operator_clients.test.js)
-
-# The keys of tokens, with other libraries and a real OpenID provider.
-natter_add_test(system/js/token_keys LABELS system clients slow COMMAND ${CMAKE_COMMAND} -E env NATTER_SHARDS=2
-    NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_CLI=$<TARGET_FILE:natter>
-    ${CMAKE_CURRENT_SOURCE_DIR}/js/run token_keys.test.js)
 
 # Lookup daemons with nodes and clients. The number of shards makes no difference.
-set(lookupd_test ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
-    NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>
-    ${CMAKE_CURRENT_SOURCE_DIR}/lookupd/run)
-foreach(name membership readiness gate websocket api access tls tls_trust non_tls operate relay incidents discovery
-    operator streams)
-    natter_add_test(system/lookupd/${name} LABELS system clients lookupd COMMAND ${lookupd_test} ${name}.test.js)
-endforeach()
-natter_add_test(system/lookupd/redis_port LABELS system clients lookupd COMMAND ${lookupd_test} redis_port.test.js)
-natter_add_test(system/lookupd/mqtt_port LABELS system clients lookupd COMMAND ${lookupd_test} mqtt_port.test.js)
-natter_add_test(system/lookupd/public LABELS system clients lookupd slow COMMAND ${lookupd_test} public.test.js)
-natter_add_test(system/lookupd/health LABELS system clients lookupd slow COMMAND ${lookupd_test} health.test.js)
-natter_add_test(system/lookupd/dns LABELS system clients lookupd COMMAND ${lookupd_test} dns.test.js)
-natter_add_test(system/lookupd/dns_peers LABELS system clients lookupd slow COMMAND ${lookupd_test} dns_peers.test.js)
+natter_js_tests(lookupd LABELS clients lookupd SLOW dns_peers health origin public EXCEPT discovery_tools)
 natter_add_test(system/lookupd/discovery_tools LABELS system clients lookupd slow
     COMMAND ${lookupd_test}_with_tools discovery_tools.test.js)
 natter_timed_test(lookupd/discovery COMMAND ${lookupd_test} "--test-name-pattern=blocking|within" discovery.test.js)
 natter_timed_test(lookupd/membership COMMAND ${lookupd_test} "--test-name-pattern=within|are gone" membership.test.js)
 natter_timed_test(lookupd/api COMMAND ${lookupd_test} --test-name-pattern=within api.test.js)
 natter_timed_test(greeting COMMAND ${js_test} --test-name-pattern=natter.greets mixed_defaults.test.js)
-natter_add_test(system/lookupd/origin LABELS system clients lookupd slow COMMAND ${lookupd_test} origin.test.js)
 
 # Nodes at their memory limit. A sanitizer needs memory of its own, and replaces the allocator that the node asks.
 if(NOT NATTER_SANITIZE)
@@ -307,45 +283,23 @@ if(NOT NATTER_SANITIZE)
 endif()
 
 # Libraries and frameworks for Redis and MQTT.
-foreach(name applications mqtt socket_io tools)
-    natter_add_test(system/frameworks/${name} LABELS system clients slow COMMAND ${CMAKE_COMMAND} -E env NATTER_SHARDS=2
-        NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
-        ${CMAKE_CURRENT_SOURCE_DIR}/frameworks/run ${name}.test.js)
-endforeach()
+natter_js_tests(frameworks LABELS clients slow EXCEPT full_node)
 
-# The web page of the lookup daemon, in Chromium.
+# Web pages in Chromium: that of the lookup daemon, the examples, and the guides.
 if(NOT NATTER_SANITIZE)
+    set(page_run ${CMAKE_CURRENT_SOURCE_DIR}/page/run)
     natter_add_test(system/page LABELS system lookupd slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> NATTER_SHARDS=2
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run page.test.js)
-    natter_add_test(system/page/incidents LABELS system lookupd slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run incidents.test.js)
-    natter_add_test(system/page/compression LABELS system clients slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run compression.test.js)
+        COMMAND ${with_programs} NATTER_SHARDS=2 ${page_run} page.test.js)
     natter_add_test(system/page/mqtt LABELS system clients slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node> NATTER_SHARDS=2
-            NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run mqtt.test.js)
-    natter_add_test(system/page/prices LABELS system docs slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run prices.test.js)
-    natter_add_test(system/page/chat LABELS system docs slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run chat.test.js)
-    natter_add_test(system/page/guide LABELS system docs slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run guide.test.js)
-    natter_add_test(system/page/production LABELS system docs slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run production.test.js)
-    natter_add_test(system/page/clients LABELS system lookupd slow
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_NODE_DEFAULT=$<TARGET_FILE:natter-node>
-            NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd>
-            ${CMAKE_CURRENT_SOURCE_DIR}/page/run clients.test.js)
+        COMMAND ${with_programs} NATTER_SHARDS=2 ${page_run} mqtt.test.js)
+    natter_find_tests(names page/*.test.js page mqtt)
+    foreach(name ${names})
+        natter_add_test(system/page/${name} LABELS system slow COMMAND ${with_programs} ${page_run} ${name}.test.js)
+    endforeach()
+    set_property(TEST system/page/clients system/page/incidents APPEND PROPERTY LABELS lookupd)
+    set_property(TEST system/page/compression APPEND PROPERTY LABELS clients)
+    set_property(TEST system/page/chat system/page/guide system/page/prices system/page/production
+        APPEND PROPERTY LABELS docs)
 endif()
 
 # A short soak test; tests/system/soak runs long ones.

@@ -21,6 +21,7 @@ endfunction()
 
 function(natter_unit_tests folder)
     file(GLOB files CONFIGURE_DEPENDS ${folder}/test_*.c)
+    set_property(DIRECTORY APPEND PROPERTY added_folders ${folder})
     list(JOIN threaded "|" pattern)
     foreach(file ${files})
         get_filename_component(name ${file} NAME_WE)
@@ -122,6 +123,20 @@ target_sources(test_dns PRIVATE lookupd/discovery/services.c)
 # These check pages generated from the tables of options.
 foreach(name test_settings_table test_lookupd_settings)
     target_compile_definitions(${name} PRIVATE NATTER_DOCS="${CMAKE_SOURCE_DIR}/docs/reference")
+endforeach()
+
+# A folder that is not named above, such as that of a new feature, gets the libraries and the fixture of its server.
+file(GLOB_RECURSE folders CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.c)
+list(TRANSFORM folders REPLACE "/[^/]*$" "")
+list(REMOVE_DUPLICATES folders)
+get_directory_property(added_folders added_folders)
+list(REMOVE_ITEM folders ${added_folders})
+foreach(folder ${folders})
+    if(folder MATCHES "^lookupd")
+        natter_unit_tests(${folder} natter_lookupd_fixture natter_out_of_memory natter_lookupd_server natter::jansson)
+    else()
+        natter_unit_tests(${folder} natter_broker_fixture natter_out_of_memory natter_broker natter::jansson)
+    endif()
 endforeach()
 
 # Checks the harness itself: these programs have errors on purpose, and each must fail with a sanitizer's report.

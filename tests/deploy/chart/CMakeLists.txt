@@ -1,5 +1,6 @@
 # The Helm chart and the plain manifests. ./install fetches what they need.
-foreach(name chart changes play kubernetes streams day)
+natter_find_tests(names *.test.js)
+foreach(name ${names})
     natter_add_test(deploy/chart/${name} LABELS deploy slow TIMEOUT 1800 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run ${name}.test.js)
     set_property(TEST deploy/chart/${name} APPEND PROPERTY ENVIRONMENT
         NATTER_NODE=$<TARGET_FILE:natter-node> NATTER_LOOKUPD=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>)
