@@ -8,7 +8,7 @@ const { newFolder } = require('./files.js');
 const { accepts } = require('./network.js');
 const { TIMEOUT_MS, until } = require('./wait.js');
 
-const bin = process.env.NATTER_BIN ?? path.resolve('build/debug/bin');
+const bin = process.env.NATTER_BIN ?? path.join(__dirname, '../../build/release/bin');
 const programs = {
     daemon: process.env.NATTER_LOOKUPD_PROGRAM || path.join(bin, 'natter-lookupd'),
     node: process.env.NATTER_NODE || process.env.NATTER_NODE_DEFAULT || path.join(bin, 'natter-node'),

@@ -12,7 +12,7 @@ const https = require('node:https');
 const net = require('node:net');
 const path = require('node:path');
 const jose = require('jose');
-const { TIMEOUT_MS, freePort, makeKeys, newFolder, onFreePorts, startServer, until } = require('../../harness');
+const { TIMEOUT_MS, freePort, makeKeys, newFolder, onFreePorts, programs, startServer, until } = require('../../harness');
 
 const ACCEPTED = 'PONG';
 const REFUSED = "-ERR 'Authorization Violation'";
@@ -93,7 +93,7 @@ async function serve(answer, certificate) {
     return Object.assign(web, { answer, times: [], origin, url: `${origin}/jwks` });
 }
 
-const natter = (args, input) => spawnSync(process.env.NATTER_CLI, ['token', ...args], { input, encoding: 'utf8' });
+const natter = (args, input) => spawnSync(programs.natter, ['token', ...args], { input, encoding: 'utf8' });
 const hasPyJwt = spawnSync(PYTHON, ['-c', 'import jwt, cryptography']).status === 0;
 
 describe('keys in files', () => {
@@ -169,7 +169,7 @@ describe('sources of keys', { concurrency: true }, () => {
             [{ jwks_url: 'https://a/\r\nX: y' }, /expected https/],
             [{ jwks_url: 'http://id.example.com/', jwks_allow_http: true }, /is valid/],
         ]) {
-            const checked = spawnSync(process.env.NATTER_NODE_DEFAULT, ['-t', '-c', configure('check', entry)], { encoding: 'utf8' });
+            const checked = spawnSync(programs.node, ['-t', '-c', configure('check', entry)], { encoding: 'utf8' });
             assert.match(checked.stdout + checked.stderr, error);
         }
     });
