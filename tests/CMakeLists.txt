@@ -72,6 +72,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         add_subdirectory(tidy)
         natter_add_test(tidy/limits LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/limit_test)
         natter_add_test(tidy/runner LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run_test)
+        natter_add_test(tidy/every_file_runs LABELS tidy
+            COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/find ${CMAKE_BINARY_DIR} --unused)
         natter_add_test(tidy/guarantees LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/day/guarantees.js)
     endif()
 endif()
