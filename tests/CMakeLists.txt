@@ -28,9 +28,9 @@ if(NOT CRITERION_FOUND)
     return()
 endif()
 
-add_library(natter_without_git OBJECT unit/support/without_git.c)
-target_link_libraries(natter_without_git PRIVATE natter_flags)
-target_link_libraries(PkgConfig::CRITERION INTERFACE natter_without_git $<TARGET_OBJECTS:natter_without_git>)
+add_library(natter_criterion_fixes OBJECT unit/support/without_git.c unit/support/stay_nice.c)
+target_link_libraries(natter_criterion_fixes PRIVATE natter_flags)
+target_link_libraries(PkgConfig::CRITERION INTERFACE natter_criterion_fixes $<TARGET_OBJECTS:natter_criterion_fixes>)
 
 if(NATTER_FUZZ)
     add_subdirectory(fuzz)

@@ -228,11 +228,18 @@ set(lookupd_test ${with_programs} NATTER_SHARDS=2 ${CMAKE_CURRENT_SOURCE_DIR}/lo
 # natter_js_tests(<folder> LABELS <label>... [SLOW <name>...] [EXCEPT <name>...])
 #
 # Adds system/<folder>/<name>, with two shards, for each file <folder>/<name>.test.js.
+#
+# A file that does not mention NATTER_SANITIZED checks the same in every build. It gets the label same_in_asan, and
+# tests/run --all runs it only with AddressSanitizer.
 function(natter_js_tests folder)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "LABELS;SLOW;EXCEPT")
     natter_find_tests(names ${folder}/*.test.js ${arg_EXCEPT})
     foreach(name ${names})
         set(labels system ${arg_LABELS})
+        file(STRINGS ${folder}/${name}.test.js differences REGEX NATTER_SANITIZED)
+        if(NOT differences)
+            list(APPEND labels same_in_asan)
+        endif()
         if(name IN_LIST arg_SLOW)
             list(APPEND labels slow)
         endif()

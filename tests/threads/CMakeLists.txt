@@ -3,3 +3,4 @@ add_executable(natter-threads main.c traffic.c clients.c nodes.c nomads.c proxy.
 target_link_libraries(natter-threads PRIVATE natter_runtime natter_flags Threads::Threads)
 add_dependencies(natter_threaded_tests natter-threads)
 natter_add_test(system/threads LABELS system threads COMMAND $<TARGET_FILE:natter-threads>)
+set_tests_properties(system/threads PROPERTIES COST 30) # ctest starts costly tests first
