@@ -2,7 +2,7 @@
 #
 # add_test() for tests of every kind. A test that cannot run here exits with 77 and says why; it is counted as skipped.
 #
-# - TIMEOUT only catches hangs, and is 600 seconds by default. Then tests/limit ends all processes of the test.
+# - TIMEOUT only catches hangs, and is usually 600 seconds. Then tests/limit ends all processes of the test.
 # - Tests of whole programs get a network of their own (tests/own-network).
 # - In a build with sanitizers, a report about any process of the test fails it (tests/unit/support/run_sanitized).
 #
@@ -14,7 +14,9 @@
 function(natter_add_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT" "LABELS;COMMAND")
     set(is_timed OFF)
-    if(NOT arg_TIMEOUT)
+    if(NOT arg_TIMEOUT AND name MATCHES "^(unit|sim|tidy)/")
+        set(arg_TIMEOUT 1200) # beside tests/day, many of them get little processor time for 13 minutes
+    elseif(NOT arg_TIMEOUT)
         set(arg_TIMEOUT 600)
     endif()
     if(NATTER_SANITIZE)
