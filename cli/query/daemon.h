@@ -75,8 +75,8 @@ struct daemon {
     const struct command_common *common; /* for the credentials and TLS files */
     CURL *curl;
     bool never_gives_up;
-    char
-        index[24]; /* of the last answer, even of a 404, for blocking queries; empty: it had none */
+    /* Of the last answer, even of a 404, for blocking queries; empty: it had none. */
+    char index[24];
     size_t taken_bytes; /* total size of the previous answers */
 };
 

@@ -55,8 +55,8 @@ enum transform_rules {
 /* Why a transform is invalid, in nats-server's words where it has the same error. */
 struct transform_error {
     char text[320];
-    bool
-        lacks_memory; /* the transform may be valid; only ever set, so start with a zeroed struct */
+    /* The transform may be valid; only ever set, so start with a zeroed struct. */
+    bool lacks_memory;
 };
 
 struct subject_transform;

@@ -28,8 +28,8 @@
 
 struct dialler_result {
     int fd; /* the connected socket, owned by the callee; -1 after a failure */
-    struct address_ip
-        peer; /* the address that was dialled last; without an IP if the name has none */
+    /* The address that was dialled last; without an IP if the name has none. */
+    struct address_ip peer;
     struct net_error error; /* after a failure: why */
 };
 

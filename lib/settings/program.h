@@ -73,12 +73,12 @@ struct option {
     enum option_type type;
     size_t offset; /* of its field in struct options */
 
-    int64_t
-        default_number;   /* OPTION_SEEDS: the port of a URL without one; 0: the port is required */
-    int64_t min;          /* of numbers */
-    int64_t max;          /* of numbers */
-    bool is_capped;       /* lowers a number above <max> to <max>, with a warning */
-    bool zero_is_default; /* 0 selects the default, as in nats-server */
+    /* OPTION_SEEDS: the port of a URL without one; 0: the port is required. */
+    int64_t default_number;
+    int64_t min;               /* of numbers */
+    int64_t max;               /* of numbers */
+    bool is_capped;            /* lowers a number above <max> to <max>, with a warning */
+    bool zero_is_default;      /* 0 selects the default, as in nats-server */
     const char *default_text;  /* NULL: texts are empty by default */
     const char *default_label; /* shown instead of the default value: "standard error"; or NULL */
 

@@ -30,8 +30,8 @@ struct preamble {
 struct compression {
     struct websocket_deflater deflater;
     struct buffer unsent; /* the rest of a frame that the socket has not accepted */
-    size_t
-        text_left; /* of that frame: the writer offers these bytes again, until they count as written */
+    /* Of that frame: the writer offers these bytes again, until they count as written. */
+    size_t text_left;
     struct websocket_inflater *inflater; /* NULL between messages */
 };
 

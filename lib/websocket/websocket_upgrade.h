@@ -25,8 +25,8 @@ struct websocket_upgrade {
     const char *refusal;     /* why the request was rejected, for the log; a constant */
     bool is_leafnode;        /* the path is that for leaf nodes */
     bool allows_compression; /* the caller may set it before the request arrives */
-    bool
-        allows_mqtt; /* the same, if the request is that of an MQTT client; otherwise it gets 404 */
+    /* The same, if the request is that of an MQTT client; otherwise it gets 404. */
+    bool allows_mqtt;
     bool is_compressed; /* the response agrees to permessage-deflate; only for NATS clients */
 };
 

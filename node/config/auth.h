@@ -91,8 +91,8 @@ struct auth {
     size_t account_count;
     /* NULL: none. If every user is in this account, other clients may still connect without credentials. */
     const char *system_account;
-    bool
-        has_jetstream; /* the node is in a cluster, and has a system account to reach its streams */
+    /* The node is in a cluster, and has a system account to reach its streams. */
+    bool has_jetstream;
     const char *js_domain;             /* of that cluster; NULL: none */
     struct json_t *default_js_domains; /* by the account's name; may be NULL */
     struct table by_name;              /* users with a name */

@@ -34,8 +34,8 @@ struct credentials_result {
     const struct user *user; /* NULL: reject the client even if the hash matches */
     const char *hash;        /* belongs to the auth configuration */
     const char *given;       /* belongs to the caller's credentials */
-    const struct token_login
-        *token; /* for verify_callbacks: check this in place of a hash; or NULL */
+    /* For verify_callbacks: check this in place of a hash; or NULL. */
+    const struct token_login *token;
 };
 
 enum credentials_verdict credentials_check(const struct auth *auth,

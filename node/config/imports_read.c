@@ -20,8 +20,8 @@ struct reading {
     struct export *exports;
     uint32_t count;
     uint32_t cap;
-    const struct conf_value
-        *response; /* a field about responses in the current export; NULL: none */
+    /* A field about responses in the current export; NULL: none. */
+    const struct conf_value *response;
 };
 
 /* --- accounts -------------------------------------------------------------------------------- */

@@ -30,8 +30,8 @@ enum slow_action { SLOW_DISCONNECT, SLOW_DROP_OLDEST, SLOW_KEEP_LATEST };
 struct slow_rule {
     struct bytes subject; /* a pattern */
     enum slow_action action;
-    uint64_t
-        every_ns; /* SLOW_KEEP_LATEST: at most one message of each subject in this time; or 0 */
+    /* SLOW_KEEP_LATEST: at most one message of each subject in this time; or 0. */
+    uint64_t every_ns;
     size_t pending_max;             /* bytes that wait for one subscription */
     uint64_t id;                    /* the same for equal rules, also after a reload; never 0 */
     char text[SLOW_RULE_TEXT_SIZE]; /* for monitoring: "prices.>: keep latest, every 100ms" */

@@ -62,14 +62,14 @@ struct user {
     enum auth_kind kind;      /* how it logs in */
     bool is_issued;           /* it was made at login, so no configuration lists it */
     bool is_mapped;           /* verify_and_map applies to it */
-    bool
-        has_limits; /* <max_subscriptions> and <max_payload> apply, beside those of node and account */
+    /* <max_subscriptions> and <max_payload> apply, beside those of node and account. */
+    bool has_limits;
     bool is_person;    /* from a token, and neither a backend nor a leaf node */
     bool names_sender; /* sender_header: the node adds <name> to each message */
     uint8_t confirms;  /* enum confirms */
-    const char
-        *origin;      /* who vouches for <name>: an entry of tokens, or a callout; otherwise NULL */
-    const char *name; /* empty for nkey users, and if no user name is required */
+    /* Who vouches for <name>: an entry of tokens, or a callout; otherwise NULL. */
+    const char *origin;
+    const char *name;     /* empty for nkey users, and if no user name is required */
     const char *password; /* or the token; plain text or a bcrypt hash; empty if none is required */
     const char *nkey;     /* public key as text; empty for other users */
     uint8_t key[NKEY_BYTES];

@@ -192,8 +192,8 @@ static bool read_output(const struct child *child, struct buffer *out)
 /* Waits for the end of the command, which may come later than the end of its output. */
 static int wait_for_end(const struct child *child)
 {
-    int end =
-        (int)syscall(SYS_pidfd_open, child->pid, 0); /* glibc has pidfd_open() only since 2.36 */
+    /* glibc has pidfd_open() only since 2.36. */
+    int end = (int)syscall(SYS_pidfd_open, child->pid, 0);
     int status = 0;
 
     if (clock_now_ns() >= child->deadline_ns || (end >= 0 && !wait_for_file(child, end)))

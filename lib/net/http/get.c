@@ -16,8 +16,8 @@ struct http_get {
     struct dialler dialler;
     struct channels channels;
     http_library_parser parser;
-    size_t
-        framing_bytes; /* received since the last part of the body: the head, chunk sizes, trailers */
+    /* Received since the last part of the body: the head, chunk sizes, trailers. */
+    size_t framing_bytes;
     struct buffer body;
     ev_timer end; /* the deadline; fires at once when there is a result */
     bool has_result;

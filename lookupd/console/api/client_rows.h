@@ -42,8 +42,8 @@ struct member;
 
 struct client_rows {
     char search[CLIENT_ROWS_SEARCH_SIZE]; /* part of a name, user or address; "" for all clients */
-    char subject
-        [CLIENT_ROWS_SUBJECT_SIZE];   /* if not "", rows list the subscriptions that overlap it */
+    /* If not "", rows list the subscriptions that overlap it. */
+    char subject[CLIENT_ROWS_SUBJECT_SIZE];
     char type[CLIENT_ROWS_TYPE_SIZE]; /* only clients of this protocol; "": all */
     uint64_t cid;          /* if not 0, only this client is wanted, with all its subscriptions */
     const char *account;   /* only its clients; "": all */

@@ -91,10 +91,10 @@ struct directory_query {
     unsigned statuses; /* a set of DIRECTORY_STATUS() */
     bool is_remote;    /* the asker is on another machine than the daemon */
     bool ignores_case; /* of name, tag and zone, as DNS does */
-    bool
-        wants_empty; /* directory_services() also visits services that are down and have no instance left */
-    uint32_t
-        rotation; /* the instances of a service begin with this one, modulo their number; to spread load */
+    /* directory_services() also visits services that are down and have no instance left. */
+    bool wants_empty;
+    /* The instances of a service begin with this one, modulo their number; to spread load. */
+    uint32_t rotation;
 };
 
 /* False if the directory is not known, or is blind and has nothing for the query. Also if a query with a name finds no

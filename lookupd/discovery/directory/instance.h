@@ -58,8 +58,8 @@ struct instance_address {
 struct instance_profile {
     struct bytes version;
     struct bytes description;
-    struct bytes
-        metadata; /* the members of a JSON object, all strings: "\"port\":\"80\",\"tags\":\"a,b\"" */
+    /* The members of a JSON object, all strings: "\"port\":\"80\",\"tags\":\"a,b\"". */
+    struct bytes metadata;
     struct bytes tags;    /* between MICRO_TAG_SEPARATOR; none is empty or has blanks around it */
     struct bytes address; /* as in the metadata; use instance.address */
     uint16_t port;        /* 0: none */

@@ -57,8 +57,8 @@ struct instances {
     uint64_t partial_since_wall_ns; /* since when it hears only some nodes */
     uint64_t first_join_ns;
     uint64_t settle_end_ns; /* when to stop waiting for the answers of new instances */
-    uint64_t
-        settle_due_ns; /* when to see whether the directory is known; 0: it is, or there is no node */
+    /* When to see whether the directory is known; 0: it is, or there is no node. */
+    uint64_t settle_due_ns;
 };
 
 /* Becomes the watcher of a registry that has no members yet. Call instances_fini() when it has none left. */

@@ -29,8 +29,8 @@ struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
                                const struct dns_options *options, const char *host, int number);
 
 /* These accept NULL for a closed port, whose number is 0. */
-void dns_port_serve(
-    struct dns_port *port); /* logs a failure; further calls try again, or do nothing */
+/* Logs a failure; further calls try again, or do nothing. */
+void dns_port_serve(struct dns_port *port);
 void dns_port_set_options(struct dns_port *port, const struct dns_options *options);
 unsigned dns_port_number(const struct dns_port *port);
 void dns_port_close(struct dns_port *port);

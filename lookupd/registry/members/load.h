@@ -42,11 +42,11 @@ struct load {
     uint64_t slow_consumers;
     uint64_t all[LOAD_COUNTERS];        /* of clients, routes and leaf nodes */
     uint64_t of_clients[LOAD_COUNTERS]; /* a part of these; of old nats-servers, with leaf nodes */
-    uint64_t of_routes
-        [LOAD_COUNTERS]; /* another part, with routes that have closed since the first report */
+    /* Another part, with routes that have closed since the first report. */
+    uint64_t of_routes[LOAD_COUNTERS];
     struct load_listed listed;
-    double unlisted_rates
-        [LOAD_COUNTERS]; /* per second: what the report assigns neither to clients nor to routes */
+    /* Per second: what the report assigns neither to clients nor to routes. */
+    double unlisted_rates[LOAD_COUNTERS];
     char started[LOAD_TIME_SIZE]; /* when the server started, in its own words; "" if unknown */
 };
 

@@ -36,8 +36,8 @@ typedef void request_answered_fn(void *arg, uint32_t tag, struct bytes json);
 
 /* The client that runs a micro-service, as its node reports it. The texts are valid during the call. */
 struct request_client {
-    bool
-        is_denied; /* permissions keep it from answering, so the request ends now, without an answer */
+    /* Permissions keep it from answering, so the request ends now, without an answer. */
+    bool is_denied;
     uint64_t user;     /* a hash of its name; 0: it has none */
     uint64_t cid;      /* 0: the client is not known, and the texts are empty */
     struct bytes ip;   /* at most REQUEST_CLIENT_IP_MAX bytes */

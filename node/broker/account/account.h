@@ -56,8 +56,8 @@ struct interest_source {
     /* interest_origin() of the leaf node's cluster or the hub that the interest comes from, directly or through
      * another node. 0: the subscriber is in this node's own cluster. */
     uint64_t origin;
-    struct bytes
-        cluster; /* the name of that cluster, if other nodes learn of the interest; otherwise empty */
+    /* The name of that cluster, if other nodes learn of the interest; otherwise empty. */
+    struct bytes cluster;
     bool is_hub;        /* it came from a hub: only leaf nodes learn of it */
     bool is_node;       /* it came from another node of the cluster: only leaf nodes learn of it */
     bool is_configured; /* it is the source of a mapping, or a service that the account imports */
@@ -125,8 +125,8 @@ struct leaf_view {
     /* The other side is a nats-server before 2.11, and this node has a cluster. That server would pass our loop
      * subjects to the other nodes of our cluster, which would look like a ring. */
     bool returns_loops;
-    bool
-        may_answer_others; /* its permissions allow answers to the service imports of other leaf nodes */
+    /* Its permissions allow answers to the service imports of other leaf nodes. */
+    bool may_answer_others;
     bool is_in_system_account;
     bool shares_jetstream; /* default_js_domain is "" for the account */
     uint64_t domain;       /* interest_origin() of the other side's JetStream domain */

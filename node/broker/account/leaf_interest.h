@@ -38,8 +38,8 @@ struct leaf_interest {
     bool is_kept;        /* otherwise it is empty, and the account does not call it */
     bool is_incomplete;  /* memory ran out for a configured subject: the connections must close */
     bool has_idle_views; /* some may be up to date */
-    struct leaf_view
-        *views; /* in the order of their <slot>; only the home shard changes the list */
+    /* In the order of their <slot>; only the home shard changes the list. */
+    struct leaf_view *views;
     struct table entries;
     struct leaf_interest_entry *oldest;
     struct leaf_interest_entry *newest;

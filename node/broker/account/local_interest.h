@@ -46,8 +46,8 @@ struct local_interest_entry;
 struct interest_change {
     struct bytes pattern;
     struct bytes queue; /* empty: subscriptions without a queue group */
-    struct bytes
-        origin; /* the cluster of leaf nodes that it comes from; empty: this node's own clients */
+    /* The cluster of leaf nodes that it comes from; empty: this node's own clients. */
+    struct bytes origin;
     /* members of the queue group, or 1 without a group; 0: no subscribers any more */
     uint32_t weight;
     uint32_t told; /* the weight that other nodes were told before */

@@ -21,10 +21,10 @@ struct subscription {
     struct peer *peer;
     union {
         uint64_t delivered; /* messages so far; never above a non-zero <deliver_max> */
-        const struct stream_import
-            *stream_import; /* of an imported one; NULL for a leaf connection's own */
-        uint64_t
-            origin; /* route: the cluster of leaf nodes behind the other node (interest_origin()); 0: none */
+        /* Of an imported one; NULL for a leaf connection's own. */
+        const struct stream_import *stream_import;
+        /* Route: the cluster of leaf nodes behind the other node (interest_origin()); 0: none. */
+        uint64_t origin;
     };
     union {
         uint32_t deliver_max; /* client: maximum set by UNSUB; 0: no limit */

@@ -591,8 +591,8 @@ bool client_shed(struct peer *p)
         struct subscription *sub = table_next(&c->subs, &c->shed_at);
 
         if (sub == NULL) {
-            c->shed_at =
-                0; /* the table has become smaller, or removed items have moved others back */
+            /* The table has become smaller, or removed items have moved others back. */
+            c->shed_at = 0;
             if (count > 0)
                 break;
             continue;

@@ -165,8 +165,8 @@ const struct client_facts *closed_clients_at(const struct closed_clients *closed
 const struct client_facts *closed_clients_find(const struct closed_clients *closed,
                                                uint64_t close_number, uint64_t cid)
 {
-    uint64_t after =
-        closed->total - close_number; /* clients closed since; wraps around for future numbers */
+    /* Clients closed since; wraps around for future numbers. */
+    uint64_t after = closed->total - close_number;
     const struct client_facts *facts;
 
     if (close_number == 0 || after >= closed->count)

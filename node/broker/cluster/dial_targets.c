@@ -418,8 +418,8 @@ void dial_targets_tick(struct dial_targets *targets, uint64_t now_ns)
 uint64_t dial_targets_next_due(const struct dial_targets *targets)
 {
     uint64_t kept_since = kept_since_ns(targets);
-    bool can_dial =
-        count_free_dials(targets) > 0; /* otherwise something happens when a dial ends */
+    /* Without a free dial, the next one can only start when another has ended. */
+    bool can_dial = count_free_dials(targets) > 0;
     uint64_t due_ns = NEVER;
 
     for (const struct seed *seed = targets->seeds; seed != NULL; seed = seed->next)

@@ -731,8 +731,8 @@ void lanes_while_stopped(struct cluster *cluster)
 
     cluster->home->broker->has_moved_peers = false;
     if (cluster->lanes != NULL)
-        interest_sync_changes(
-            cluster); /* each MARK that a lane may wait for precedes the barrier */
+        /* Each MARK that a lane may wait for precedes the barrier. */
+        interest_sync_changes(cluster);
     for (struct lanes *lanes = cluster->lanes, *next; lanes != NULL; lanes = next) {
         next = lanes->next;
         if (lanes->route != NULL && atomic_load(&lanes->shared.failure) != STATUS_OK)

@@ -69,8 +69,8 @@ struct current_batch {
     struct source_rule rule; /* who in the plan may receive it */
     uint64_t origin_id;      /* interest_origin() of its origin */
     struct bytes subject;    /* of the last message */
-    uint16_t
-        subject_len; /* its length, if the batch has gone on with another subject than the plan's; or 0 */
+    /* Its length, if the batch has gone on with another subject than the plan's; or 0. */
+    uint16_t subject_len;
     uint32_t limit;   /* deliver the batch when it has this many messages */
     uint32_t misfits; /* subjects in a row that did not fit the plan before: see continue_batch() */
     uint64_t number;  /* of a stored batch, also from another shard: see struct arrival */
@@ -81,8 +81,8 @@ struct current_batch {
 /* The outcome of the last messages. A caller resets a member before it publishes, and reads it afterwards. */
 struct delivery_results {
     uint32_t reached; /* receivers that certainly got them */
-    uint32_t
-        asked_shards; /* other shards that got them; their subscribers may have left meanwhile */
+    /* Other shards that got them; their subscribers may have left meanwhile. */
+    uint32_t asked_shards;
     bool had_no_subscribers;
 };
 
@@ -200,8 +200,8 @@ static inline bool delivery_would_return(const struct delivery *d, unsigned plac
     if (origin == 0 || origin != d->current.origin_id)
         return false;
     if (!is_imported && d->source.left_accounts.len == 0)
-        return place !=
-               TO_HUBS; /* two connections of one account to a hub lead to different accounts */
+        /* Two connections of one account to a hub lead to different accounts. */
+        return place != TO_HUBS;
     return place == TO_HUBS && (d->current.rule.plain & TO_NODES) == 0; /* it comes from a hub */
 }
 

@@ -180,8 +180,8 @@ static void receive_note(struct shard *shard, struct shard_messages_record *reco
     note.message.payload.data = payload.tail;
     step_set_payer(shard, note.account);
     shard->step.ordinary_ns += step_ordinary_ns(1, payload.tail_len);
-    shard->has_new_interest |=
-        shard->index == SHARD_HOME; /* so turn_end() of the module runs soon */
+    /* This makes turn_end() of the module run soon. */
+    shard->has_new_interest |= shard->index == SHARD_HOME;
     if (payload.tail_len == note.message.payload.len)
         modules[note.slot].module->on_note(shard, &note);
     else

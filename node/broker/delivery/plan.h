@@ -115,8 +115,8 @@ struct plan_queue {
     uint32_t silent_count;       /* the last ones of <local_count>: see silent_member.h */
     struct member_count all;     /* here and everywhere else */
     struct member_count at_node; /* on all shards of this node */
-    struct intake
-        *intake; /* takes what no member in the plan can receive; only the home shard may read it */
+    /* Takes what no member in the plan can receive; only the home shard may read it. */
+    struct intake *intake;
     unsigned intake_slot;
     uint64_t named_in; /* the last batch that named it: see struct delivery_scratch */
 
@@ -137,8 +137,8 @@ struct plan_remote {
     uint32_t weight; /* members there */
     uint32_t silent; /* those of them that are known to be silent */
     bool is_link;
-    bool
-        is_far; /* behind a leaf node or hub, of this node or of another one; <is_link> is set, too */
+    /* Behind a leaf node or hub, of this node or of another one; <is_link> is set, too. */
+    bool is_far;
     uint64_t origin; /* the cluster of leaf nodes that they belong to; 0: none */
 };
 
@@ -148,8 +148,8 @@ struct plan_link {
     /* Its plain subscriptions all belong to this cluster of leaf nodes (interest_origin()), which needs no messages of
      * its own. 0: others, too. */
     uint64_t origin;
-    struct plan_name
-        name; /* a leaf connection is listed once for each name that its account has for the subject */
+    /* A leaf connection is listed once for each name that its account has for the subject. */
+    struct plan_name name;
     uint8_t place;       /* TO_NODES, TO_LEAF_NODES or TO_HUBS: see source.h */
     bool is_natter_node; /* only set if it has members of a queue group */
 };

@@ -27,8 +27,8 @@ enum leaf_direction { LEAF_INWARD, LEAF_OUTWARD };
 
 struct leaf_rules {
     struct permissions permissions; /* only the four lists, without queue groups */
-    struct permission_list
-        denied_groups;      /* the entries of subscribe.deny that name a queue group */
+    /* The entries of subscribe.deny that name a queue group. */
+    struct permission_list denied_groups;
     size_t listed_bytes[2]; /* by direction; 0: there are no lists */
 };
 

@@ -68,8 +68,8 @@ struct source_rule {
     bool reroutes;             /* if no such member can receive it, another server may */
     bool is_stored;            /* as the subject's last value */
     bool calls_services;       /* of other accounts */
-    bool
-        paces_publisher; /* slow receivers can pause the connection that is being read: see pace.h */
+    /* Slow receivers can pause the connection that is being read: see pace.h. */
+    bool paces_publisher;
 };
 
 extern const struct source_rule source_rules[SOURCE_KINDS];
@@ -95,8 +95,8 @@ struct client_ref {
 struct source {
     struct account *account;
     struct peer *peer; /* the publisher; NULL: it is not on this shard, or the node itself */
-    struct client_ref
-        client_ref;      /* the same, as other shards know it; delivery fills it in from <peer> */
+    /* The same, as other shards know it; delivery fills it in from <peer>. */
+    struct client_ref client_ref;
     struct bytes queues; /* the queue groups that the sender has named, separated by blanks */
     struct bytes origin; /* the cluster of leaf nodes or hubs that it comes from; empty: none */
     struct bytes left_accounts; /* that it has left by service imports: see service_import.h */
@@ -108,9 +108,9 @@ struct source {
     uint64_t release_number;
     uint8_t kind;  /* enum source_kind */
     uint8_t flags; /* enum message_flag */
-    uint8_t
-        reroutes; /* 0; 1 once a server has rerouted it; one more for each leaf connection since */
-    uint8_t hops; /* accounts that it has come through on this shard */
+    /* 0; 1 once a server has rerouted it; one more for each leaf connection since. */
+    uint8_t reroutes;
+    uint8_t hops;   /* accounts that it has come through on this shard */
     bool is_shared; /* a request to another account describes the client in full */
 };
 

@@ -54,8 +54,8 @@ struct shard;
 /* Provided by the runtime, or by tests. Only differences between readings matter. */
 struct step_clock {
     uint64_t (*now_ns)(const struct shard *shard); /* monotonic */
-    uint64_t (*thread_ns)(
-        const struct shard *shard); /* stands still while the thread does not run */
+    /* Stands still while the thread does not run. */
+    uint64_t (*thread_ns)(const struct shard *shard);
 };
 
 struct shard_step {

@@ -382,8 +382,8 @@ static enum status on_have(struct exchange *x, struct bytes words)
 
         if (sequence != NULL && is_new) {
             sequence->is_requested |= progress.settled_ns > sequence->settled_ns;
-            sequence->is_folded &=
-                (sequence->id & SEQUENCE_NODE_MASK) != x->node_id; /* it has not ended after all */
+            /* If the sequence belongs to that node, it has not ended after all. */
+            sequence->is_folded &= (sequence->id & SEQUENCE_NODE_MASK) != x->node_id;
         }
         /* The partner may be able to fill a hole that was skipped, or that is being requested. */
         if (sequence != NULL && progress.complete_ns > sequence->complete_ns)

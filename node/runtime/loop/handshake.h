@@ -39,16 +39,16 @@ struct handshake_terms {
      * plaintext. */
     int64_t first_ns;
     enum transport transport; /* starts after TLS */
-    struct bytes
-        received; /* without <context>: the beginning of the request, if it was read already */
+    /* Without <context>: the beginning of the request, if it was read already. */
+    struct bytes received;
     bool is_from_proxy; /* a PROXY header may come first */
     /* only for dialled connections; <context> is a client context then, and with WebSocket, this node requests the
      * upgrade */
     const char *server_name;       /* name expected in the server certificate */
     const char *server_other_name; /* accepted instead; may be NULL */
     const char *server_address;    /* IP address accepted instead of the name; may be NULL */
-    const char
-        *websocket_url; /* for that request: see websocket_request(); NULL without WebSocket */
+    /* For that request: see websocket_request(); NULL without WebSocket. */
+    const char *websocket_url;
     int64_t upgrade_ns; /* time limit for its answer */
 };
 

@@ -65,8 +65,8 @@ static bool begin_websocket(struct connection *conn, struct bytes received,
     if (st != STATUS_OK || !websocket_stream_begin(&conn->stream, &rules.origins))
         return false;
     if (client_protocol_is_module(client_of(conn->peer)->port_kind)) {
-        websocket_stream_allow_subprotocol(
-            &conn->stream); /* compression looks for the lines of NATS */
+        /* Compression looks for the lines of NATS. */
+        websocket_stream_allow_subprotocol(&conn->stream);
     } else if (options->websocket_compression) {
         websocket_stream_allow_compression(&conn->stream);
     }

@@ -86,8 +86,8 @@ static void check_again_if_fetched(struct ev_loop *loop, ev_timer *timer, int ev
     if (!keys->has_fetch_failed &&
         password_thread_add(v->thread, &v->slow.check, v->slow.check.item.network))
         return;
-    v->slow.check.result =
-        PASSWORD_REFUSED; /* the token may be right, so let the client try again */
+    /* The token may be right, so let the client try again. */
+    v->slow.check.result = PASSWORD_REFUSED;
     post_result(&v->slow.check);
 }
 

@@ -33,8 +33,8 @@ struct linking {
 /* Returns false when out of memory. The account is usable even then, but lacks a part of its imports or mappings. */
 bool linked_account_init(struct linked_account *linked, struct account_claims *claims,
                          const struct linking *with);
-void linked_account_fini(
-    struct linked_account *linked); /* accepts a zeroed struct, and leaves one */
+/* Accepts a zeroed struct, and leaves one. */
+void linked_account_fini(struct linked_account *linked);
 
 /* Whether two versions of an account's claims have the same exports and signing keys. Either may be NULL. */
 bool linked_account_has_same_exports(const struct account_claims *a,

@@ -42,8 +42,8 @@ struct resolver_options {
 };
 
 struct operator_trust {
-    json_t
-        *keys; /* an object: each key that may sign accounts, and whether its operator is strict */
+    /* An object: each key that may sign accounts, and whether its operator is strict. */
+    json_t *keys;
     /* An object: the key of each account in resolver_preload, and its token. The token is well signed, and is for that
      * key. It may still be invalid, expired or foreign. */
     json_t *preload;

@@ -17,8 +17,8 @@
 
 struct user_claims {
     struct nats_jwt jwt;
-    bool
-        has_proof; /* the client has signed the nonce. An auth callout sets it for the token in its answer */
+    /* The client has signed the nonce. An auth callout sets it for the token in its answer. */
+    bool has_proof;
 };
 
 /* Decodes <token>, and checks its signature and that of the nonce, which takes about 0.15 ms. <nonce> and <signature>
