@@ -31,6 +31,7 @@ void token_keys_free(struct token_keys *first)
         jwt_keys_unref(first->current);
 }
 
+/* "Key" means the name of an option here, as in auth_is_key(). */
 bool token_keys_is_key(const struct conf_value *value)
 {
     return auth_is_key(
@@ -45,6 +46,7 @@ static const char *check_url(const struct token_keys *keys, bool allows_http)
     bool is_valid = (is_plain || bytes_skip(&rest, "https://")) && bytes_is_word(rest);
     struct bytes host = bytes_take_until(&rest, '/');
 
+    /* Without the test for '@', "http://localhost:x@example.com/" would pass as a loopback address below. */
     if (!is_valid || host.len == 0 || memchr(host.data, '@', host.len) != NULL)
         return "expected https://HOST/PATH";
     if (!is_plain || allows_http)
@@ -136,7 +138,8 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
         reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys);
     if (reason != NULL)
         auth_report(r, source->place, "%s: %s", source->key, reason);
-    /* If the previous entry has the same ServiceAccount, use its keys, so that the node fetches them only once. */
+    /* If the previous entry has the same ServiceAccount, use its keys, so that the node fetches them only once. Its CA
+     * file then applies, too. The new struct leaves the list, and is freed with the configuration. */
     if (keys->token_file != NULL && keys->next != NULL &&
         text_equal(keys->token_file, keys->next->token_file))
         keys = r->auth->token_keys = keys->next;

@@ -105,9 +105,10 @@ static bool listen_on_port(struct client_port *port)
 }
 
 /* True if the node is unready only because of its modules, and one of these lets the NATS port serve clients
- * meanwhile. */
+ * meanwhile. admission.c sets <module_reason> only once the node has finished waiting for other nodes. */
 static bool module_serves_unready(const struct cluster *cluster)
 {
+    /* This loops over the modules that have the callback unready(). */
     MODULES_WITH (entry, unready) {
         if (entry->module->serves_while_unready && entry->module->unready(cluster->home) != NULL)
             return cluster->admission.module_reason != NULL;
@@ -121,6 +122,8 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
     struct node *node = watcher->data;
     const struct cluster *cluster = node->broker.cluster;
     bool is_ready = cluster == NULL || cluster->admission.is_ready;
+    /* An unready node counts as "cannot join" in three cases: the other nodes refuse it or do not answer, it waits for
+     * their keys (key_sharing.h), or it waits for a module that lets it serve clients meanwhile. */
     bool expects_to_join = !is_ready && !admission_is_alone(&cluster->admission) &&
                            !cluster->admission.waits_for_keys && !module_serves_unready(cluster);
 
@@ -129,11 +132,14 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
     atomic_store(&node->broker.expects_to_join, expects_to_join);
     if (is_ready)
         ev_prepare_stop(loop, watcher);
+    /* <greets_clients> is set once joining has made no progress for ADMISSION_GREET_NS. The NATS port then opens
+     * early. */
     if (expects_to_join && !cluster->admission.greets_clients)
         return;
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         struct client_port *port = &node->client_ports[kind];
 
+        /* Skip the ports that are not open, that accept already, or that must still wait. */
         if (port->acceptor.listener == NULL || port->acceptor.accept != NULL ||
             (expects_to_join && kind != PORT_NATS))
             continue;
@@ -226,6 +232,7 @@ bool client_ports_open(struct node *node)
     }
     client_ports_name_urls(node);
     ev_prepare_init(&node->joining, follow_admission);
+    /* Run after the worker's watcher for the end of the turn, to see its changes before the loop sleeps. */
     ev_set_priority(&node->joining, EV_MINPRI);
     node->joining.data = node;
     ev_prepare_start(node->workers[0].loop, &node->joining);

@@ -348,6 +348,7 @@ void client_limit_subscription(struct client *c, struct subscription *sub, uint3
 {
     if (max == 0 && !waiting_flush(c, sub)) {
         stored_forget(c, sub); /* stored messages must not follow newer ones */
+        /* Continue in the next turn. */
         if (!peer_wait_until(&c->peer, WAIT_OPERATION, c->peer.shard->now_ns + 1))
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
         return;

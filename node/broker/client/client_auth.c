@@ -25,8 +25,8 @@ static enum status enter_account(struct client *c, const char *name)
     return client_subscription_count(c) > 0 ? STATUS_ACCOUNT_CHANGED : client_join(c, account);
 }
 
-/* Removes the subscriptions that are no longer allowed. Only NATS can report that, so other clients must connect
- * again. */
+/* Removes the subscriptions that are no longer allowed. Only NATS can report that, so other clients must connect again.
+ * They are closed with STATUS_ACCOUNT_CHANGED, although their account is the same. */
 static enum status drop_denied_subscriptions(struct client *c)
 {
     uint32_t count = client_subscription_count(c);
@@ -70,6 +70,7 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
     login_set_user(&c->peer, user);
     tokens_count_subscriptions(user, client_subscription_count(c));
     c->peer.allows_responses = c->login.permissions != NULL && c->login.permissions->has_responses;
+    /* Messages arrive without their reply subjects if the protocol or the permissions demand that. */
     c->peer.hides_replies = !format_gets_all_parts(c->peer.kind->format) ||
                             permissions_hide_replies(c->login.permissions);
     c->may_wait = c->waiting != NULL || slow_rules_exist(client_slow_rules(c));
@@ -77,7 +78,8 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
         waiting_rules_changed(c);
     if (!is_unchanged && (was_in_plans || c->login.permissions != NULL || c->may_wait) &&
         client_subscription_count(c) > 0)
-        client_regroup(&c->peer);
+        client_regroup(&c->peer); /* touches all its subscriptions */
+    /* Decide again whether each message of the client needs a check, or may take the fast path. */
     client_set_checked(c);
 }
 
@@ -240,6 +242,7 @@ bool client_auth_asks_for_credentials(struct client *c)
 {
     const struct user *user;
 
+    /* <sole> is the built-in user. It is the default here if only the system account has users. */
     return login_is_required(&c->peer) && (!login_find_default_user(&c->peer, &user) ||
                                            user == &c->peer.shard->options->auth->sole);
 }
@@ -270,6 +273,7 @@ void client_auth_options_changed(struct client *c)
     enum status st;
 
     client_set_checked(c);
+    /* Such a client is above a limit of connections, and has only stayed to get the refusal in its own protocol. */
     if (c->login.is_turned_away)
         peer_close(p, STATUS_TOO_MANY_CONNECTIONS);
     if (p->is_closing || (!c->login.is_admitted && login_is_required(p)))

@@ -21,9 +21,9 @@ extern const struct login_rules client_login_rules;
  *   STATUS_ACCOUNT_FULL   no authentication is required, and the account is full */
 enum status client_auth_begin(struct client *c);
 
-/* The value of auth_required in INFO: credentials are required, or optional but useful. False if
- * the configuration names a user for clients without credentials, since some client libraries send
- * theirs only if it is true. */
+/* Returns the value of auth_required in INFO. It is false without authentication, and if no_auth_user applies to the
+ * client. If only the system account has users, credentials are optional, but the value is true: some client libraries
+ * would not send their credentials otherwise. */
 bool client_auth_asks_for_credentials(struct client *c);
 
 /* For a protocol that has only a user name and a password: stores them as if they had come in CONNECT. Each is missing
@@ -34,7 +34,8 @@ bool client_auth_asks_for_credentials(struct client *c);
 enum status client_auth_set_credentials(struct client *c, struct bytes user, struct bytes password,
                                         bool may_be_token);
 
-/* Call this after a reload, also for a closing client. Afterwards the old configuration may be freed. */
+/* Call this after a reload, also for a closing client. A client that is closing afterwards may still have its old user,
+ * so free that client before the old configuration, as runtime/reload.c does. */
 void client_auth_options_changed(struct client *c);
 
 struct login_request;

@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Other shards read the name for INFO and for subject mappings, so it changes under the broker's
- * lock. */
+/* Other shards read the name for INFO and for subject mappings, so it changes under the broker's lock. <cluster_names>
+ * counts the changes, so that a shard notices when its copy is out of date. */
 static void set_name(struct cluster *cluster, const char *name)
 {
     struct broker *broker = cluster->home->broker;
@@ -81,7 +81,8 @@ enum status cluster_name_agree(struct cluster *cluster, struct route *route, con
         log_event(LOG_INFO, "cluster.renamed", "from=%s to=%s peer=\"%s\"", cluster->name, name,
                   route_name(route));
         set_name(cluster, name);
-        /* membership.c sends INFO once it is known whether the name is configured */
+        /* Routes get the new INFO later, once membership.c knows whether the name is configured. The callback updates
+         * the INFO for clients. */
         cluster->info_number++;
         cluster->callbacks.info_changed(cluster->callbacks.arg);
         return STATUS_OK;

@@ -2,7 +2,7 @@
  *
  * The operator configures the name. A node without a configured name generates one, and adopts that of
  * another node: a configured name, or else the greater of two. Its INFO tells the other nodes, which adopt the name,
- * too. A node that cannot closes the route.
+ * too. A node that cannot adopt the name closes the route.
  *
  * A node keeps an adopted name while it has a route to a node with this name configured. After that it adopts
  * the next one, so it follows a cluster that is renamed node by node. Nodes with different configured names

@@ -65,7 +65,8 @@ static bool is_receiver(const struct route *route, enum receivers receivers, enu
            (receivers != NO_NODES && route_is_natter(route) == (receivers == NATTER_NODES));
 }
 
-/* The same change for nodes that do not know origins. */
+/* The same change for nodes that do not know origins. A change with an origin has totals of 0, so these nodes get no
+ * line for it. Its members count in the total of a separate change, which has no origin. */
 static struct interest_change total_of(const struct interest_change *change)
 {
     struct interest_change total = *change;
@@ -75,8 +76,9 @@ static struct interest_change total_of(const struct interest_change *change)
     return total;
 }
 
-/* The same change for nats-servers. natter also uses the weight to say that all members of a group are silent, or that
- * a plain pattern has very many subscribers. nats-servers get the weight 1 in both cases. */
+/* The same change for nats-servers. natter also uses the weight to say that all members of a group are silent
+ * (client/silent_member.h), or that a plain pattern has very many subscribers. nats-servers get the weight 1 in both
+ * cases. */
 static struct interest_change for_nats_servers(const struct interest_change *change)
 {
     struct interest_change plain = *change;
@@ -212,7 +214,9 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
 #define CHARGED_CHANGES_MAX 1000
 
 /* A token bucket: 5,000 changes at once and 20,000 per second are free. That is more than one person can cause with the
- * default limits (PERSON_NS_A_SUBSCRIPTION in client.c), so one end user cannot get the whole account throttled. */
+ * default limits (PERSON_NS_A_SUBSCRIPTION in client.c), so one end user cannot get the whole account throttled.
+ *
+ * The bucket is stored as the time at which it is full again. So these two are refill times, and not processor time. */
 #define CREDIT_NS (250 * CLOCK_NS_A_MS)
 #define CREDIT_NS_A_CHANGE UINT64_C(50000)
 
@@ -295,6 +299,8 @@ static void sync_account(struct cluster *cluster, struct account *account)
     }
     charge_changes(cluster, account, count);
     send_lines(cluster, account, &lines);
+    /* Messages on lanes, the extra connections of other shards, must not overtake this interest. The other node delays
+     * them until it has read this MARK line: see lane.h. */
     for (struct route *r = cluster->routes; r != NULL && cluster->lane_count > 0; r = r->next) {
         if (!lanes_mark_interest(r, account, atomic_load(&account->interest_count)))
             r->interest_form = INTEREST_LOST;
@@ -347,6 +353,8 @@ static void update_interest(struct interest_lines *lines, const struct cluster *
     write_interest(lines, cluster, account, change);
 }
 
+/* Announces all interest of the account again. An account with changes stays in the list of changed accounts, so
+ * sync_account() still sends its MARK line later. */
 static void update_account(struct cluster *cluster, struct account *account)
 {
     struct local_interest_walk walk;
@@ -379,8 +387,10 @@ void interest_sync_permissions(struct cluster *cluster)
 /* --- all interest, for one route --------------------------------------------------------------- */
 
 #define BYTES_A_VISIT 256 /* of lines: see step.h */
-#define FIRST_VISITS                                                                               \
-    1024 /* so that a route never waits for little interest, even if the step is over */
+
+/* A new route gets this much interest at once, even if the step has no time left. So on a node with few subscriptions,
+ * the route need not wait for another turn. */
+#define FIRST_VISITS 1024
 
 /* Moves the route's position in the initial interest to the start of <account>. NULL ends the walk. */
 static void walk_account(struct route *route, struct account *account)
@@ -399,7 +409,8 @@ static bool goes_on(struct shard *home, int64_t *least_visits, size_t visits)
     return !step_is_over(home, visits) || *least_visits > 0;
 }
 
-/* Sends the next interest of one account. False if the step is over. */
+/* Sends the next interest of one account. False if the step is over. The walk needs no lock: it reads only what was
+ * already announced, and only this shard changes that. Taking changes does need the lock. */
 static bool send_next_interest(struct cluster *cluster, struct route *route, int64_t *least_visits)
 {
     struct account *account = route->synced_account;
@@ -419,6 +430,8 @@ static bool send_next_interest(struct cluster *cluster, struct route *route, int
     return has_time && goes_on(cluster->home, least_visits, 1);
 }
 
+/* Sends interest until the step is over. If some is left, the route waits until now_ns + 1, which means the next
+ * turn. */
 static void send_for_a_step(struct cluster *cluster, struct route *route, int64_t least_visits)
 {
     begin_with_lines(cluster, route);

@@ -35,6 +35,8 @@ bool route_permissions_announce(const struct shard *shard, const struct account 
 {
     const struct permissions *p = permissions_for(shard, account);
 
+    /* One special pattern asks for all retained MQTT messages. Announcing it allows nothing more, since the permissions
+     * apply to the subject of each such message. */
     return p == NULL || interest_is_for_retained(pattern) ||
            permissions_may_publish_some(p, pattern);
 }
@@ -47,6 +49,7 @@ bool route_permissions_export(const struct shard *shard, const struct account *a
     return p == NULL || permissions_may_subscribe(p, subject, bytes_of_str("")) != SUBSCRIBE_DENIED;
 }
 
+/* <list> contains patterns. INFO uses struct server_urls for these lists of strings, too. */
 static bool list_matches(const struct server_urls *list, struct bytes subject)
 {
     for (size_t i = 0; i < list->count; i++) {

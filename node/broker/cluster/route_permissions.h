@@ -8,7 +8,8 @@
  * describe what other nodes may do here. api/feature.h declares route_permissions_import() and
  * route_permissions_export().
  *
- * Threads   any. Reads only constant data in the options, and allocates nothing.
+ * Threads   any. The options are constant, and nothing is allocated. The functions with a <route> also read its INFO,
+ *           which the home shard replaces under link_lock().
  * Costs     a branch without cluster.permissions. Otherwise a comparison with each entry for every message that
  *           arrives. Messages to other nodes are checked when their plan is built. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_ROUTE_PERMISSIONS_H
@@ -29,7 +30,8 @@ bool route_permissions_restrict(const struct shard *shard);
 bool route_permissions_announce(const struct shard *shard, const struct account *account,
                                 struct bytes pattern);
 
-/* Whether this node or the one at <route> restricts any subject. The account must be locked. */
+/* Whether this node or the one at <route> restricts any subject. The caller must have locked the account in which it
+ * has found the interest of the route. */
 bool route_permissions_concern(const struct shard *shard, const struct route *route);
 
 /* Whether the node at <route> accepts messages to <subject>. The account must be locked. */

@@ -14,7 +14,8 @@
 
 static_assert(HEADERS_NO_RESPONDERS_LEN == 16, "the sizes below say so");
 
-/* After so many matches of other clients, and as many as the client has subscriptions, its own are searched instead. */
+/* The search for an inbox begins in the account's interest, where many other clients may match, too. After OTHERS_MIN
+ * plus the client's number of subscriptions, it gives up, since searching the client's own table is cheaper. */
 #define OTHERS_MIN 16
 
 struct responder_search {
@@ -29,6 +30,8 @@ static bool find_own_plain(struct interest_entry *entry, void *arg)
     struct responder_search *search = arg;
     struct subscription *sub = subscription_of(entry);
 
+    /* Unlike c->subs, the interest also contains subscriptions that the node has made for imports. Those have no
+     * sid. */
     if (sub->peer == &search->c->peer && subscription_is_plain(sub) && subscription_has_sid(sub))
         search->found = sub;
     return search->found == NULL && ++search->looked_at < search->looked_at_max;
@@ -37,6 +40,7 @@ static bool find_own_plain(struct interest_entry *entry, void *arg)
 struct subscription *no_responders_find_inbox(struct client *c, struct bytes reply)
 {
     struct responder_search search = {.c = c, .looked_at_max = OTHERS_MIN + table_count(&c->subs)};
+    /* interest_match() takes this as its limit, and replaces it by the number of visits that it has made. */
     uint32_t visited = INTEREST_VISITS_MAX;
     struct subscription *sub;
 
@@ -61,6 +65,7 @@ void no_responders_send(struct client *c, struct bytes reply)
 
     if (inbox == NULL)
         return;
+    /* A client with a format speaks another protocol than NATS, whose module writes the answer. */
     if (c->peer.kind->format != NULL) {
         client_protocols[c->port_kind].notify(c, NOTICE_NO_RESPONDERS, bytes_of("", 0));
         return;
@@ -74,7 +79,9 @@ void no_responders_send(struct client *c, struct bytes reply)
 
 /* --- requests that went to other shards ------------------------------------------------------- */
 
-/* The bits for numbers after <before>, up to and including <last>. */
+/* Returns the bits for numbers after <before>, up to and including <last>. With 64 or more copies, all bits are set.
+ * The range may cover a whole batch of requests, so the bits only say which reports can belong to a request. <left>
+ * says how many reports the request needs. */
 static uint64_t copies_between(uint32_t before, uint32_t last)
 {
     uint64_t copies = 0;

@@ -53,7 +53,7 @@ struct no_responders {
 void no_responders_send(struct client *c, struct bytes reply);
 
 /* Notes that a request of <c> went only to other shards, of which up to <reports> may report that nobody
- * received it. <copies_before>: d->source.client_ref.copy before the request was sent. */
+ * received it. <copies_before>: shard->delivery->source.client_ref.copy before the request was sent. */
 void no_responders_expect(struct client *c, struct bytes reply, uint32_t reports,
                           uint32_t copies_before);
 
@@ -62,7 +62,8 @@ void no_responders_expect(struct client *c, struct bytes reply, uint32_t reports
 void no_responders_report(struct shard *shard, const struct client_ref *client_ref,
                           struct bytes reply);
 
-/* Handles one report. Answers the client after the last one. Unknown clients and requests are ignored. */
+/* Receives one report of no_responders_report(), on the client's shard. Answers the client after the last one. Unknown
+ * clients and requests are ignored. */
 void no_responders_reported(struct shard *shard, const struct client_ref *client_ref,
                             struct bytes reply);
 

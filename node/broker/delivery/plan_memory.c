@@ -31,7 +31,8 @@ size_t plan_bytes(const struct plan *p)
            p->member_cap * sizeof(struct subscription *) + p->candidate_cap * sizeof *p->candidates;
 }
 
-/* Skips slots that were never used, so that they take no memory. */
+/* Skips slots that were never used: writing zeros to them would make the kernel allocate their pages. The same test
+ * covers a cache whose <plans> are still NULL. <for_links> is in no slot, and stays. */
 void plan_free_all_except(struct plan_cache *cache, const struct plan *kept)
 {
     for (size_t i = 0; i < PLAN_CACHE_SLOTS; i++) {

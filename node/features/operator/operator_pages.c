@@ -1,4 +1,5 @@
-/* What /varz and /accountz show of the operator and of the tokens of accounts. */
+/* What /varz and /accountz show of the operator and of the tokens of accounts. operator_state.h declares the functions,
+ * and the monitor calls them through the table in operator_module.c. */
 #include "lib/base/clock.h"
 #include "lib/json/page.h"
 #include "node/features/operator/operator_state.h"
@@ -36,6 +37,8 @@ static void put_claimed_terms(struct page *page, const struct account_claims *cl
         page_open(page, NULL, '{');
         page_str(page, "subject", e->subject);
         page_str(page, "type", e->kind == IMPORT_SERVICE ? "service" : "stream");
+        /* Only an export that requires an activation token has a <restriction>, which is the JSON of its
+         * revocations. */
         page_flag(page, "token_req", e->restriction != NULL);
         put_revocations(page, "revoked_activations", e->restriction);
         page_close(page, '}');
@@ -44,6 +47,7 @@ static void put_claimed_terms(struct page *page, const struct account_claims *cl
     put_revocations(page, "revoked_user", claims->revocations);
     page_open(page, "limits", '{');
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+        /* A negative number means no limit. A missing or invalid one is shown as 0, so <error> is not needed. */
         int64_t limit = nats_jwt_number(nats_jwt_member(claims->nats, "limits"), limits[i], &error);
         char text[32];
 
@@ -61,6 +65,7 @@ void operator_put_account(struct page *page, struct account *account)
     bool is_expired = claims == NULL && entry != NULL && entry->ending == STATUS_ACCOUNT_EXPIRED;
 
     page_flag(page, "expired", is_expired);
+    /* An account is incomplete while the node lacks its token. An account whose name is no nkey needs no token. */
     page_flag(page, "complete",
               claims != NULL || is_expired ||
                   !nkey_is_valid(NKEY_ACCOUNT, account_view(account).name));

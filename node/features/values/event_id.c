@@ -1,3 +1,18 @@
+/* event_id.h describes the format. This file compares the following times of a sequence (sequences.h has a diagram):
+ *
+ *     first_ns      the earliest time in the sequence that this node knows of
+ *     released_ns   readers may have the messages up to here
+ *     settled_ns    each message up to here has arrived, or was skipped. For a folded sequence, this is its end
+ *     known_ns      some node has messages up to here
+ *
+ * released_ns <= settled_ns <= known_ns always holds, and settled_ns < known_ns means that there is a hole.
+ *
+ * For example, the sequences A and B have ended at 10 and 20 and are folded, and a reader has C up to 35. Its id lists
+ * (C, 35), with the floor 20 and the digest d(A, 10) + d(B, 20). The node that reads the id subtracts d() for each
+ * unlisted sequence that ends by 20 in its own store. If that node has A only up to 8, or also has a sequence that has
+ * ended at 15, the result is not 0. The node then cannot tell which messages the reader has.
+ *
+ * Nodes fold at different moments, so the reading node goes by the floor and never by its own <is_folded>. */
 #include "node/features/values/event_id.h"
 
 #include "node/features/values/exchange.h"
@@ -62,12 +77,14 @@ static void write_id(const struct id *id, struct buffer *out)
         at = put_digits(at, id->digest, DIGEST_LEN);
     }
     for (uint32_t i = 0; i < id->count; i++) {
-        at = put_digits(at, id->listed[i].sequence_id >> 2, SEQUENCE_LEN); /* without its kind */
+        /* The lowest two bits of the id are the kind, which is always SEQUENCE_KEPT here. */
+        at = put_digits(at, id->listed[i].sequence_id >> 2, SEQUENCE_LEN);
         at = put_digits(at, id->listed[i].time_ns, TIME_LEN);
     }
     buffer_put(out, bytes_of(text, (size_t)(at - text)));
 }
 
+/* Returns the time up to which the reader has the sequence with the index <i>. */
 static uint64_t reached_ns(const struct sequences *sequences, const struct version_vector *position,
                            uint32_t i)
 {
@@ -98,6 +115,8 @@ void event_id_write(const struct store *store, const struct version_vector *posi
         const struct sequence *sequence = &sequences->items[i];
         uint64_t time_ns = reached_ns(sequences, position, i);
 
+        /* A sequence of which the reader has nothing yet is left out, unless it begins by the floor: the reading node
+         * could then mistake it for a folded one. */
         if (!sequence_is_kept(sequence->id) || sequence->first_ns > max_of(time_ns, id.floor_ns))
             continue;
         if (sequence->is_folded && time_ns >= sequence->settled_ns)
@@ -122,6 +141,7 @@ void event_id_fold_sequences(struct store *store)
         if (!sequence_is_kept(sequence->id) || sequence->is_folded)
             continue;
         listed++;
+        /* A sequence with a hole has not reached its end. */
         if (sequence->known_ns > sequence->settled_ns)
             continue;
         if (sequence->settled_ns + QUIET_NS < store->wall_ns &&
@@ -219,6 +239,8 @@ enum id_result event_id_read(const struct store *store, struct bytes text,
     } while (id.account != digest_account(store));
     result = check_listed(sequences, &id, &is_foreign);
     listed = (struct version_vector){NEVER, id.listed, id.count};
+    /* The default applies to sequences that the store learns of later. Those begin at the horizon, and a later default
+     * would make the reader skip their first messages. */
     position->default_ns = min_of(id.default_ns, sequences->horizon_ns);
     for (uint32_t i = 0; i < sequences->count; i++) {
         const struct sequence *sequence = &sequences->items[i];
@@ -227,7 +249,9 @@ enum id_result event_id_read(const struct store *store, struct bytes text,
         /* NEVER means that the id does not list the sequence. If such a sequence goes on after the floor, it is new
          * to the reader. Otherwise it should be a folded one, and subtracting all of these must leave a digest of 0. */
         if (time_ns == NEVER && (sequence->id & SEQUENCE_LOCAL) != 0) {
-            time_ns = is_foreign ? NEVER : id.floor_ns; /* it has had the other copies */
+            /* A reader that comes from another node has had that node's copies of these messages. As a result, NEVER
+             * means all messages: it becomes <released_ns> below, as it does for a folded sequence. */
+            time_ns = is_foreign ? NEVER : id.floor_ns;
         } else if (time_ns == NEVER && sequence->settled_ns > id.floor_ns) {
             time_ns = id.default_ns;
         } else if (time_ns == NEVER && sequence_is_kept(sequence->id)) {
@@ -237,5 +261,7 @@ enum id_result event_id_read(const struct store *store, struct bytes text,
     }
     if (result != ID_IS_KNOWN || id.digest == 0)
         return result;
+    /* The digests differ. event_id_fold_sequences() keeps the list one below its limit, if necessary by folding
+     * sequences that have not ended. With a list of that length, this is the likely cause. */
     return id.count + 1 >= EVENT_ID_SEQUENCES_MAX ? ID_WAS_TOO_LONG : ID_IS_AHEAD;
 }

@@ -20,6 +20,8 @@
 
 #define EVENT_ID_SEQUENCES_MAX 32
 
+/* With ID_IS_KNOWN, the reader can resume. With ID_IS_EARLY, reader.c waits and reads the id again. It does the same
+ * with ID_IS_AHEAD, but reports a gap after a deadline. The other results mean a gap at once. */
 enum id_result {
     ID_IS_KNOWN,
     ID_IS_EARLY, /* it names messages that this node is about to release */
@@ -28,12 +30,14 @@ enum id_result {
     ID_WAS_TOO_LONG
 };
 
-/* Appends the part for the store's account, or nothing if it does not fit. <position> is aligned; NULL stands for all
- * that was released. */
+/* Appends the part for the store's account, or nothing if it does not fit. <position> must be *aligned* by
+ * version_vector_align(), so that its item i belongs to the store's sequence i. NULL stands for all that was
+ * released. */
 void event_id_write(const struct store *store, const struct version_vector *position,
                     struct buffer *out);
 
-/* Accepts any bytes. Sets the times of an aligned position, also if the result means a gap. */
+/* Accepts any bytes. Sets the times of an aligned position, also if the result means a gap. But if the text has no
+ * valid part for the store's account, it returns ID_IS_FOREIGN and leaves the position unchanged. */
 enum id_result event_id_read(const struct store *store, struct bytes text,
                              struct version_vector *position);
 

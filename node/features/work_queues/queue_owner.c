@@ -12,6 +12,17 @@
  *     GOT count         so many more jobs have arrived; it only serves to count jobs that are perhaps lost
  *     TAKEN receipt     the owner has a job whose publisher waits: see receipts.c
  *
+ * The ranks are, from lowest to highest: stopping, draining, unready (still joining the cluster), and ready.
+ *
+ * These fields of queue.h are easy to confuse:
+ *
+ *     q->owner          the node that owns the queue, or NULL if this node does
+ *     q->owned_by       the module's state in the queue's account; it has nothing to do with the owner
+ *     q->announces      this node announces the group
+ *     NODE_ANNOUNCES    in node->flags: the other node does so, according to its last NODE line
+ *     node->announces   the same for plans, but cleared later: see settle_node()
+ *     q->told           the rank and flags of our last NODE line, or -1 if the queue is not shared
+ *
  * docs/internals/cluster-protocol.md has the details. */
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"
@@ -76,7 +87,8 @@ static void put_number(struct buffer *line, uint64_t number)
     buffer_put_u64(line, number);
 }
 
-/* Sends "account subject group verb a b", and for a worker <w> " cid late pattern". <link> may be NULL. */
+/* Sends "account subject group verb a b", and for a worker <w> " cid late pattern". A worker is late if its last job
+ * has timed out and may still run. <link> may be NULL. */
 static void send_line(const struct work_queue *q, struct link *link, const char *verb,
                       const uint64_t numbers[2], const struct job_worker *w)
 {
@@ -263,8 +275,11 @@ static void set_owner(struct work_queue *q, struct queue_node *owner)
     q->owned_since_ns = queue_now_ns(q);
 }
 
-/* Locks the account for writing, and invalidates the broker's cached lists of receivers (plans). Call it before
- * changing anything that stands_in_for() reads. The caller unlocks. */
+/* Locks the account for writing, and invalidates the broker's cached lists of receivers (plans). The caller unlocks.
+ *
+ * Any shard that builds a plan asks stands_in_for() in work_queues.c whether the queue takes the place of a member. So
+ * call this before changing what that function reads: q->has_workers, the list q->nodes, or <cid> and <announces> of a
+ * node. */
 static void lock_plans(struct work_queue *q)
 {
     account_lock_write(q->owned_by->lock);
@@ -364,6 +379,7 @@ static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
 void queue_owner_set_pressure(struct work_queue *q)
 {
     uint64_t of_owner = q->owner == NULL ? 0 : q->owner->flags;
+    /* Slowing publishers only helps while the queue advances, which means that a job has recently left it. */
     bool slows = q->stats.bytes > (uint64_t)q->rule.max_pending / 2 &&
                  queue_now_ns(q) < q->advancing_until_ns;
     bool is_full = jobs_are_at_limit(q) || (of_owner & NODE_IS_FULL) != 0;
@@ -387,6 +403,9 @@ bool queue_owner_is_sought(struct work_queue *q)
     const struct work_node *work = q->owned_by->node;
     struct link *link = NULL;
 
+    /* A node seeks a new owner only if it is leaving, and still owns a queue with waiting jobs. That is only needed in
+     * operator mode (auth_is_external()), where other nodes lack the queue until they load the account. A node that
+     * stops gives up after LOADING_NS. */
     if (work->rank > RANK_DRAINING || q->owner != NULL || q->is_removed || q->stats.depth == 0 ||
         !auth_is_external(shard_view(home).options->auth) ||
         (work->is_stopping && queue_now_ns(q) >= work->stopping_since_ns + LOADING_NS))
@@ -406,6 +425,8 @@ void queue_owner_update(struct work_queue *q)
     bool has_workers;
     int state = -1;
 
+    /* A reload has removed the rule, and the queue only stays until <retire_ns>. A lower rank lets another node take
+     * over meanwhile. */
     if (q->retire_ns != 0 && rank > RANK_DRAINING)
         rank = RANK_DRAINING;
     choose_owner(q, (uint64_t)rank);
@@ -565,6 +586,7 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         char key[AUTH_ACCOUNT_NAME_MAX + 1];
 
         snprintf(key, sizeof key, "%.*s", BYTES_ARG(name));
+        /* With true, this call starts to load the account, which gives this node the queue. */
         account_is_loading(link_view(link).shard, key, true);
     }
     account = shard_find_account(link_view(link).shard, name);
@@ -639,7 +661,9 @@ void queue_owner_hand_over(struct work_queue *q)
     bool may_wait = true;
     struct job *job;
 
-    workers_take_changes(q); /* no job may follow NOTE_FENCE to a client that has left */
+    /* First dismiss the workers that have left. workers.c may already have told their shard that no more jobs will come
+     * (NOTE_FENCE), and a job sent after that could count as lost. */
+    workers_take_changes(q);
     while ((job = q->arriving.oldest) != NULL) {
         struct job_worker *w = find_worker(q, NULL, job->worker_id);
 

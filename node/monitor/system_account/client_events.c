@@ -14,7 +14,7 @@
 
 /* --- events ------------------------------------------------------------------------------------ */
 
-/* Returns NULL before the login. */
+/* Returns NULL before the login, even if a client is already in the account of the default user. */
 static const struct account *account_of(struct peer *p)
 {
     if (leaf_of(p) != NULL)
@@ -47,6 +47,8 @@ static void describe_peer(struct peer *p, struct event_client *event)
         event->user = refused->user != NULL ? refused->user : refused->nkey;
 }
 
+/* Returns the JSON of an event, which system_event_publish() frees. "sent" and "received" are from the point of view of
+ * the client, so "sent" is what came in here. */
 static char *write_event(struct peer *p, const char *reason)
 {
     const struct account *account = account_of(p);
@@ -103,6 +105,7 @@ void client_events_begin(struct peer *p)
 void client_events_end(struct peer *p)
 {
     struct leaf *leaf = leaf_of(p);
+    /* This is status_reason(), unless an auth callout has refused the peer and given its own text. */
     const char *reason = login_closing_reason(login_of(p), p);
 
     if (leaf == NULL && client_of(p)->is_logged_in) {

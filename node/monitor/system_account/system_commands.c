@@ -100,6 +100,8 @@ static void kick_or_move(struct shard *home, const struct system_question *quest
 
     if (is_kick && kick_user(home, question, answer))
         return;
+    /* This is a security check. A request for one account must not name a cid, which could belong to another
+     * account. */
     if (question->account.len > 0) {
         refuse(answer, 400, "user must be the name of a user");
         return;
@@ -160,6 +162,7 @@ static void collect_cids(void *context, struct shard *shard)
     }
 }
 
+/* All shards take their cids from one counter, so a higher cid is a newer connection. */
 static int compare_newest_first(const void *a, const void *b)
 {
     uint64_t one = *(const uint64_t *)a;

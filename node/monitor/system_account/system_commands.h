@@ -1,6 +1,7 @@
 /* system_commands: requests in the system account that change something, and closing clients on any shard.
  *
- * Threads   the home shard's. It waits for the other shards, which do their part between two turns. */
+ * Threads   the home shard's. It waits for the other shards, which do their part between two turns.
+ *           visit_all() runs on one shard after another, so the visitors share their context without a lock. */
 #ifndef NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_SYSTEM_COMMANDS_H
 #define NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_SYSTEM_COMMANDS_H
 

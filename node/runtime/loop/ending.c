@@ -69,6 +69,8 @@ static void write_unsent(struct connection *conn)
 {
     struct ending *ending = conn->ending;
     bool is_full = false;
+    /* 0: the other side has been told why the connection ends. STREAM_AGAIN: more must be written first. Any other
+     * value: no close frame can be sent, which is the normal result for a stream that is no WebSocket. */
     ssize_t said_close = STREAM_AGAIN;
 
     for (uint64_t end_ns = clock_now_ns() + CONNECTION_WRITE_NS;
@@ -115,11 +117,13 @@ void ending_begin(struct connection *conn)
     bool has_reason = conn->peer->kind->explain != NULL;
     struct ending *ending;
 
+    /* A session also ends with this status to pass its socket on to a new client, for an HTTP request. */
     if (conn->peer->status == STATUS_PEER_CLOSED && http_port_reopen(conn))
         return;
 
     ending = conn->handshake == NULL || is_refused ? make_ending(conn) : NULL;
-    /* Some protocols tell even a slow consumer why it was closed. */
+    /* Decide whether closing discards what the kernel has not sent yet. A protocol that explains the end does so even
+     * to a slow consumer, so its output is only discarded when memory has run out. */
     if (has_reason ? conn->peer->status == STATUS_OUT_OF_MEMORY
                    : status_discards_output(conn->peer->status))
         tcp_socket_discard_on_close(conn->stream.fd);
@@ -128,7 +132,8 @@ void ending_begin(struct connection *conn)
         return;
     }
     ending->has_reason = has_reason;
-    /* Keep reading if the protocol has sent a reason: the body of a refused HTTP request may still arrive. */
+    /* Keep reading if the other side may still read our output (peer_may_read_on()). Also do so if the protocol has
+     * sent a reason: the body of a refused HTTP request may still arrive. */
     conn->is_input_over = !has_reason && !peer_may_read_on(ending->why);
     conn->peer->unsent_to = is_refused ? NULL : &ending->unsent;
     handshake_end(conn);
@@ -159,6 +164,7 @@ static bool end_output(struct connection *conn)
 {
     bool is_encrypted = websocket_stream_below(&conn->stream)->transport != NULL;
 
+    /* Only clients have an account here. */
     if (conn->ending->account != NULL && is_encrypted &&
         !tcp_socket_is_quiet(conn->stream.fd, TLS_END_DELAY_MS))
         return false;
@@ -175,6 +181,7 @@ static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
+    /* If this process was suspended or got no processor time, the other side gets a new deadline. */
     if (!ending->is_written &&
         keepalive_was_stopped(&conn->worker->shard, ending->ends_by_ns, clock_now_ns()))
         start_write_deadline(conn);

@@ -6,7 +6,7 @@
  *     ending_begin() --> write_unsent() --> start_lingering() --> end_output() --> connection_abort()
  *
  * connection_flush() starts this sequence. The wait for the other side is called *lingering*. All input is
- * discarded.
+ * discarded. connection_abort() closes the socket and frees the connection, also at a normal end.
  *
  * Threads   the connection's worker
  * Limits    write_deadline for the output, then a second; LINGERING_MAX connections of unauthenticated peers */

@@ -28,8 +28,11 @@ bool resolver_job_read(struct resolver_job *job, struct bytes token)
 
     job->error = resolver_job_peek(job, token, &jwt);
     nats_jwt_fini(&jwt);
+    /* So far the token only claims to have a trusted issuer. account_claims_read() verifies the signature. */
     if (job->error != NULL || (job->claims = account_claims_read(token, &job->error)) == NULL)
         return false;
+    /* A flaw is an invalid part of a correctly signed token, such as one bad export. The token still applies. Refusing
+     * it would keep the previous token in force, although the new one may revoke a user. */
     if (job->claims->flaw != NULL)
         log_ratelimited(LOG_WARN, "resolver.unusable", "account=%s reason=\"%s\"", job->key,
                         job->claims->flaw);

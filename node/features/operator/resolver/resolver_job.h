@@ -48,11 +48,12 @@ struct resolver_job {
     struct buffer in;
     struct buffer out;
     struct account_claims *claims;
-    const char *error;  /* a constant text; NULL: none */
-    uint32_t failures;  /* DELETE: accounts whose files have stayed */
-    uint32_t at, slots; /* PACK: its place in the table of accounts */
-    /* UPDATE: do not store the token, since the account is not in use. A cache clears this if it has a file for the
-     * account. */
+    const char *error; /* a constant text; NULL: none */
+    uint32_t failures; /* DELETE: accounts whose files have stayed */
+    /* PACK: its place in the table of accounts, and the size of that table. It starts again if the size changes. */
+    uint32_t at, slots;
+    /* UPDATE: do not store the token, since the account is not in use. A resolver of the type "cache" clears this if it
+     * has a file for the account. */
     bool is_skipped;
     bool is_answered;   /* FETCH: the URL or the other servers have said whether they know it */
     bool is_unfinished; /* work() needs the job again */
@@ -63,6 +64,7 @@ struct resolver_job {
     uint32_t awaited;     /* servers that have not answered */
     struct http_get *get; /* a request to the URL; or NULL */
     size_t bytes;         /* its part of the backlog */
+    /* FETCH: the IP network of the client that needs the account. Networks take turns. */
     uint64_t network;
     struct fair_item item;
     struct account_resolver *resolver;
@@ -80,7 +82,8 @@ const char *resolver_job_peek(struct resolver_job *job, struct bytes token, stru
 /* Sets <claims> or <error>. True if a trusted key has signed the token for this account. */
 bool resolver_job_read(struct resolver_job *job, struct bytes token);
 
-/* Home shard: ends a request to the URL or to other servers. <token> is empty if they have none. */
+/* In resolver.c, on the home shard: ends a request to the URL or to other servers. <token> is empty if they have
+ * none. */
 void resolver_job_answer(struct resolver_job *job, struct bytes token);
 
 #endif
