@@ -15,8 +15,8 @@
 
 #define JWT_BYTES_MAX 16384
 #define JWT_LEEWAY_S 30 /* for "nbf": the issuer's clock may be this much ahead */
-#define JWT_TIME_MAX_S                                                                             \
-    INT64_C(4000000000) /* later times count as this, so nanoseconds fit into 63 bits */
+/* Later times count as this, so nanoseconds fit into 63 bits. */
+#define JWT_TIME_MAX_S INT64_C(4000000000)
 
 /* Why a token is refused. */
 enum jwt_result {

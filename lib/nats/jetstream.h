@@ -15,8 +15,8 @@
 
 #define JETSTREAM_API_PREFIX "$JS.API."
 #define JETSTREAM_API JETSTREAM_API_PREFIX ">"
-#define JETSTREAM_RAFT_PREFIX                                                                      \
-    "$NRG."                     /* the servers elect leaders and copy streams with these subjects */
+/* The servers elect leaders and copy streams with these subjects. */
+#define JETSTREAM_RAFT_PREFIX "$NRG."
 #define JETSTREAM_DOMAIN_MAX 64 /* bytes */
 
 /* Whether nats-servers answer requests to <subject> in the client's own account, not in the system account. */

@@ -24,8 +24,8 @@ struct people {
 };
 
 /* The limits of one person at this node. -1: none. */
-#define TOKEN_LIMIT_DEFAULT                                                                        \
-    (-2) /* the value below for people, and none for backends and leaf nodes */
+/* The value below for people, and none for backends and leaf nodes. */
+#define TOKEN_LIMIT_DEFAULT (-2)
 #define PERSON_CONNECTIONS 50
 #define PERSON_SUBSCRIPTIONS 1000
 #define PERSON_PAYLOAD_BYTES 65536

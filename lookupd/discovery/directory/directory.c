@@ -7,9 +7,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#define HOST_NAME_BYTES                                                                            \
-    1024              /* to resolve an address; this also keeps a user below RESOLVER_WAITING_MAX */
-#define NAME_COPIES 4 /* the names of an instance are also in its subject and its requests */
+/* To resolve an address; this also keeps a user below RESOLVER_WAITING_MAX. */
+#define HOST_NAME_BYTES 1024
+#define NAME_COPIES 4     /* the names of an instance are also in its subject and its requests */
 #define OVERHEAD_BYTES 96 /* of an instance or a service, in lists, timers and the allocator */
 #define INDEX_MAX ((UINT64_C(1) << 53) - 1)
 

@@ -16,8 +16,8 @@
 
 #define SLOT_NS (50 * CLOCK_NS_A_MS) /* instances are asked in batches, to save system calls */
 #define SWEEP_NS (500 * CLOCK_NS_A_MS)
-#define EMPTY_SERVICES_BYTES                                                                       \
-    ((size_t)4 << 20) /* when services take more, empty ones are not kept */
+/* When services take more, empty ones are not kept. */
+#define EMPTY_SERVICES_BYTES ((size_t)4 << 20)
 
 /* Spare bytes for directory_has_room(). */
 #define NEW_INSTANCE_BYTES 32768 /* more than a new instance and its service take */

@@ -16,8 +16,8 @@
 #include "lookupd/discovery/directory/directory.h"
 #include "lookupd/registry/members/registry.h"
 
-#define INSTANCES_BATCH_MAX                                                                        \
-    1000 /* are asked in 50 ms, so a full directory takes less than the interval */
+/* So many are asked in 50 ms, so a full directory takes less than the interval. */
+#define INSTANCES_BATCH_MAX 1000
 #define INSTANCES_INTERVAL_NS (4 * CLOCK_NS_A_SECOND)
 /* A client library subscribes to several subjects for a service. All of them exist after this time. */
 #define INSTANCES_DELAY_NS (100 * CLOCK_NS_A_MS)
@@ -29,8 +29,8 @@
 /* A node that has another daemon of the same host name finds this one only at its next DNS lookup, within ten seconds.
  * The daemon waits this long for nodes that the registered ones have routes to. */
 #define INSTANCES_LATE_NODES_NS (12 * CLOCK_NS_A_SECOND)
-#define INSTANCES_LASTING_NS                                                                       \
-    (30 * CLOCK_NS_A_SECOND) /* trouble that lasts so long is an incident */
+/* Trouble that lasts so long is an incident. */
+#define INSTANCES_LASTING_NS (30 * CLOCK_NS_A_SECOND)
 /* A service without any instance is down for this time. Then it counts as stopped on purpose, and is forgotten. */
 #define INSTANCES_MISSED_NS (600 * CLOCK_NS_A_SECOND)
 

@@ -102,7 +102,7 @@ static bool stop_at_first(struct interest_entry *entry, void *arg)
 
 bool account_has_interest(struct shard *shard, struct account *account, struct bytes subject)
 {
-    uint32_t visited = INTEREST_VISITS_MAX;
+    uint32_t visited = INTEREST_VISITS_MAX; /* in: the limit; out: the visits made */
     bool has_none;
 
     account_read(account);

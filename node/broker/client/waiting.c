@@ -218,6 +218,7 @@ static void settle_queue(struct client *c, struct waiting_queue *q)
         return;
     }
     update_turn(w, q);
+    /* A timer for now_ns + 1 fires in the next iteration of the event loop. */
     if (q->has_turn && c->peer.outbox.pending == 0)
         is_set = timers_set(&w->shard->timers, &q->deadline.timer, c->peer.shard->now_ns + 1);
     else if (q->delayed.oldest != NULL && !timer_is_set(&q->deadline.timer))

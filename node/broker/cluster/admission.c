@@ -277,6 +277,7 @@ static void check_wait(struct cluster *cluster, uint64_t now_ns)
 
     if (!admission->waits_for_nodes || now_ns < admission->wait_until_ns)
         return;
+    /* The deadline does not count if this process was suspended. */
     if (keepalive_was_stopped(cluster->home, admission->wait_until_ns, now_ns))
         begin_wait(cluster, now_ns);
     else

@@ -723,7 +723,7 @@ static bool collect_matches(struct builder *builder, struct account *account)
 {
     struct plan_cache *cache = builder->cache;
     struct bytes subject = plan_subject(builder->plan);
-    uint32_t visited = INTEREST_VISITS_MAX;
+    uint32_t visited = INTEREST_VISITS_MAX; /* in: the limit; out: the visits made */
     bool has_memory = interest_match(&account->interest, subject, collect_match, builder, &visited);
 
     if (visited > INTEREST_VISITS_MAX) {

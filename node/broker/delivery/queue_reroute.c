@@ -136,7 +136,7 @@ static struct route *choose_next_node(struct shard *shard, struct bytes queue,
     struct bytes subject = shard->delivery->current.subject;
     struct search search = {
         .shard = shard, .queue = queue, .keyed = find_keyed(shard->delivery, queue)};
-    uint32_t visited = INTEREST_VISITS_MAX;
+    uint32_t visited = INTEREST_VISITS_MAX; /* in: the limit; out: the visits made */
 
     if (!route_permissions_export(shard, account, subject))
         return NULL;
@@ -242,7 +242,7 @@ static struct leaf_search choose_leaf(struct shard *shard, struct bytes queue)
     struct delivery *d = shard->delivery;
     struct account *account = d->source.account;
     struct leaf_search search = {.delivery = d, .queue = queue, .from = sender_of(shard)};
-    uint32_t visited = INTEREST_VISITS_MAX;
+    uint32_t visited = INTEREST_VISITS_MAX; /* in: the limit; out: the visits made */
 
     if (shard->broker->leafnodes == NULL || !queue_reroute_may_cross(d))
         return search;

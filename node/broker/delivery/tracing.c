@@ -442,7 +442,7 @@ static bool note_other(struct interest_entry *entry, void *arg)
 void tracing_note_others(struct shard *shard, const struct source *from, struct bytes subject)
 {
     struct others others = {.shard = shard, .from = from, .subject = subject};
-    uint32_t visited = INTEREST_VISITS_MAX;
+    uint32_t visited = INTEREST_VISITS_MAX; /* in: the limit; out: the visits made */
 
     if (shard->trace == NULL)
         return;

@@ -320,7 +320,7 @@ void leaf_send_reply_interest(struct leaf *leaf, struct bytes reply)
     struct account *account = leaf->link.account;
     struct leaf_change changes[INTEREST_PATTERNS_MAX];
     struct interest_patterns patterns = {0};
-    uint32_t visited = INTEREST_VISITS_MAX;
+    uint32_t visited = INTEREST_VISITS_MAX; /* in: the limit; out: the visits made */
     uint32_t count = 0;
 
     account_write(account);

@@ -31,8 +31,8 @@
 
 #include <stdio.h>
 
-#define HEARTBEAT_NS                                                                               \
-    (20 * CLOCK_NS_A_SECOND) /* proxies close a connection after 30 to 60 s of silence */
+/* Proxies close a connection after 30 to 60 s of silence. */
+#define HEARTBEAT_NS (20 * CLOCK_NS_A_SECOND)
 #define SYSTEM_QUEUE "_sys_" /* reserved for servers */
 
 /* --- SUB and UNSUB ---------------------------------------------------------------------------- */

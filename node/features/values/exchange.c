@@ -466,6 +466,7 @@ static void answer_without_rules(struct partner *partner, struct bytes account, 
     char name[NAME_SIZE];
 
     snprintf(name, sizeof name, "%.*s", BYTES_ARG(account));
+    /* If its last argument is true, account_is_loading() also starts to load the account. */
     if (partner->account == NULL && !bytes_start_with(words, bytes_of_str("HOLD")))
         is_loading =
             account_is_loading(partner->home, name, memchr(words.data, ':', words.len) != NULL);

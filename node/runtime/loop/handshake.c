@@ -396,6 +396,7 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
     if (peer_is_closing(conn->peer))
         return;
     shard->now_ns = clock_now_ns();
+    /* The deadline does not count if this process was suspended. */
     if (keepalive_was_stopped(shard, handshake->due_ns, shard->now_ns) ||
         tls_queue_delays(&handshake->due, shard->now_ns)) {
         /* The process was suspended, or is busy with other handshakes: the other side may have answered in time. */
