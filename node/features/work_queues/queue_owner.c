@@ -622,21 +622,21 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
 }
 
 /* The positions of the numbers that send_job() writes. */
-enum { JOB_WORKER, JOB_BIT, JOB_REFUSED, JOB_STAMP, JOB_AGE, JOB_FLAGS, JOB_NUMBERS };
+enum { FIELD_WORKER, FIELD_BIT, FIELD_REFUSED, FIELD_STAMP, FIELD_AGE, FIELD_FLAGS, FIELD_COUNT };
 
 /* Converts the job's age to an arrival time on this node's clock. The network's delay varies, which could swap two jobs
  * of one sender. So a job with a later stamp than the previous one also gets a later time here. */
 static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
-                           const uint64_t numbers[JOB_NUMBERS])
+                           const uint64_t numbers[FIELD_COUNT])
 {
     uint64_t now_ns = queue_now_ns(q);
-    uint64_t arrived_ns = now_ns > numbers[JOB_AGE] ? now_ns - numbers[JOB_AGE] : 0;
+    uint64_t arrived_ns = now_ns > numbers[FIELD_AGE] ? now_ns - numbers[FIELD_AGE] : 0;
 
     if (from == NULL)
         return arrived_ns;
-    if (numbers[JOB_STAMP] >= from->last_stamp && arrived_ns <= from->last_arrived_ns)
+    if (numbers[FIELD_STAMP] >= from->last_stamp && arrived_ns <= from->last_arrived_ns)
         arrived_ns = from->last_arrived_ns + 1;
-    from->last_stamp = numbers[JOB_STAMP];
+    from->last_stamp = numbers[FIELD_STAMP];
     from->last_arrived_ns = arrived_ns;
     return arrived_ns;
 }
@@ -689,16 +689,16 @@ void queue_owner_hand_over(struct work_queue *q)
 /* A job for an unknown worker, or from a node that is no longer our owner, was sent on stale credit. It goes into the
  * queue, and LEFT cancels that credit. */
 static void receive_job(struct work_queue *q, struct link *link, struct job *job,
-                        const uint64_t numbers[JOB_NUMBERS])
+                        const uint64_t numbers[FIELD_COUNT])
 {
     struct queue_node *from = *find_node(q, link);
 
     if (from != NULL && from->got++ == 0)
         from->report_ns = queue_now_ns(q) + REPORT_NS;
-    job->worker_id = numbers[JOB_WORKER];
-    job->worker_bit = numbers[JOB_BIT] % 64;
-    job->flags = (uint8_t)numbers[JOB_FLAGS];
-    job->refused = numbers[JOB_REFUSED];
+    job->worker_id = numbers[FIELD_WORKER];
+    job->worker_bit = numbers[FIELD_BIT] % 64;
+    job->flags = (uint8_t)numbers[FIELD_FLAGS];
+    job->refused = numbers[FIELD_REFUSED];
     q->has_refusals |= job->refused != 0;
     queue_mark_dirty(q);
     if (job->worker_id == 0 || (find_worker(q, NULL, job->worker_id) != NULL && q->owner != NULL &&
@@ -723,17 +723,17 @@ enum status queue_owner_on_job(struct link *link, struct account *account,
     struct job_sender sender = {.link_cid = link_view(link).cid};
     enum loss loss = LOSS_OUT_OF_MEMORY;
     struct bytes words = message->args;
-    uint64_t numbers[JOB_NUMBERS];
+    uint64_t numbers[FIELD_COUNT];
     struct work_queue *q;
     struct bytes group;
     struct job *job;
 
     if (!bytes_take_word(&words, &group) || group.len > WORK_QUEUE_NAME_MAX ||
-        !take_numbers(&words, numbers, JOB_NUMBERS))
+        !take_numbers(&words, numbers, FIELD_COUNT))
         return STATUS_BAD_ARGUMENTS;
     if (!bytes_take_word(&words, &e.reply))
         e.reply = bytes_of("", 0);
-    sender.id = numbers[JOB_WORKER] == 0 ? numbers[JOB_BIT] : 0;
+    sender.id = numbers[FIELD_WORKER] == 0 ? numbers[FIELD_BIT] : 0;
     q = queue_find(account, e.subject, group, subject_matches);
     if (e.reply.len > CONTROL_LINE_BYTES_MAX) {
         e.reply.len = 0;
