@@ -141,7 +141,7 @@ Test(mqtt_will, one_user_leaves_room_for_the_wills_of_others)
     struct mqtt_node *node = module_state(fixture.shards[0], mqtt_slot);
 
     watch_with(USERS("{user: u, password: x}"));
-    node->held_bytes = ((size_t)64 << 20) - 10000;
+    node->delayed_bytes = ((size_t)64 << 20) - 10000;
     for (int i = 0; i < 20; i++)
         cut(open_device(1, OF_USER("u", .will_delay_s = 99)));
     cr_assert_gt(wills_within(0), 0);
@@ -240,7 +240,7 @@ Test(mqtt_will, too_many_wills_get_no_delay)
 {
     struct mqtt_node *node = module_state(fixture.shards[0], mqtt_slot);
 
-    node->held_bytes = ((size_t)64 << 20) - 1;
+    node->delayed_bytes = ((size_t)64 << 20) - 1;
     cut(open_device(1, DEVICE(.will_delay_s = 1)));
     cr_assert_null(modules[mqtt_slot].module->problem(fixture.shards[0]));
     cut(open_device(1, DEVICE(.will_delay_s = 1)));
