@@ -36,7 +36,9 @@ static bool handle_packet(struct mqtt_client *m, const struct mqtt_packet *packe
     uint16_t id;
 
     client_begin_operation(m->client);
-    if (packet->type != MQTT_PUBREL && !mqtt_send_delayed_acks(m))
+    /* Other packets go ahead, so that all retained messages of one read share a round trip to the other nodes. */
+    if ((packet->type == MQTT_PINGREQ || packet->type == MQTT_DISCONNECT) &&
+        !mqtt_send_delayed_acks(m))
         return false;
     switch (packet->type) {
     case MQTT_CONNECT:

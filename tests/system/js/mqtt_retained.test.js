@@ -254,6 +254,17 @@ itAlone('a retained message does not get the refusal of an earlier value', async
     assert.deepEqual([type, reason], ['puback', 0]);
 });
 
+itAlone('subscriptions between retained messages do not each wait for the other nodes', async (t) => {
+    const node = await mqttNode(t, 'one');
+    await publish(await mqttNode(t, 'two', { seed: node }), 'a', 'r/a=1');
+    await untilRetained(node, 'r/#', ['r/a=1']);
+    const device = await join(node);
+    const state = (id) => mqtt.encode.publish(`state/${id}`, '1', { ...RETAIN, qos: 1, id });
+    device.write(state(1) + mqtt.encode.subscribe('set', { id: 2 }) + state(3) + mqtt.encode.unsubscribe('set', { id: 4 }) +
+        mqtt.encode.pingreq());
+    for (const type of ['suback', 'unsuback', 'puback', 'puback', 'pingresp']) assert.equal((await device.next()).type, type);
+});
+
 itAlone('a reload that sets max_retained_bytes to 0 drops the retained messages, and another one keeps new ones', async (t) => {
     const node = await mqttNode(t, 'reloaded', { more: 'max_retained_bytes: 5000' });
     const file = node.config;
