@@ -128,11 +128,12 @@ struct session_view {
     uint32_t control_line_max; /* bytes; the longest subject */
     uint32_t payload_max;      /* bytes */
     uint32_t subscription_count;
-    uint64_t expires_ns;  /* the end of its login, on the clock of timers; UINT64_MAX: never */
-    size_t pending_bytes; /* of its output */
-    bool is_admitted;     /* it has a user, perhaps the one for clients without credentials */
-    bool is_logged_in;    /* client_login() has succeeded */
-    bool is_turned_away;  /* client_login() will fail for a limit of connections */
+    uint64_t expires_ns;   /* the end of its login, on the clock of timers; UINT64_MAX: never */
+    uint64_t connected_ns; /* on the same clock */
+    size_t pending_bytes;  /* of its output */
+    bool is_admitted;      /* it has a user, perhaps the one for clients without credentials */
+    bool is_logged_in;     /* client_login() has succeeded */
+    bool is_turned_away;   /* client_login() will fail for a limit of connections */
     bool is_encrypted;
     bool has_certificate; /* that may name its user */
 };

@@ -58,6 +58,7 @@ struct session_view session_view(const struct client *c)
                                  .subscription_count = table_count(&c->subs),
                                  .expires_ns =
                                      c->peer.expires_ns == 0 ? UINT64_MAX : c->peer.expires_ns,
+                                 .connected_ns = c->peer.started_ns,
                                  .pending_bytes = c->peer.outbox.pending,
                                  .is_admitted = c->login.is_admitted,
                                  .is_logged_in = c->is_logged_in,

@@ -107,11 +107,20 @@ void mqtt_will_note_input(struct mqtt_client *m)
 
 void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic)
 {
-    if (m->will == NULL || !bytes_equal(topic, bytes_of(m->will->text, m->will->topic_len)))
-        return;
-    m->will->has_status = true;
-    if (mqtt_input_age_ns(client_view(m->client).shard) > 0)
-        client_backdate(m->client, m->will->alive_ns);
+    struct shard *shard = client_view(m->client).shard;
+    uint64_t age_ns = mqtt_input_age_ns(shard);
+    uint64_t sent_ns = shard_view(shard).now_ns - age_ns;
+    bool is_status =
+        m->will != NULL && bytes_equal(topic, bytes_of(m->will->text, m->will->topic_len));
+    /* A device that gets no PINGRESP may give up after half of its keep-alive. The hang has begun at most one pulse
+     * after <sent_ns>. */
+    bool may_have_left = age_ns > m->keep_alive_s * CLOCK_NS_A_SECOND / 2 &&
+                         session_view(m->client).connected_ns <= sent_ns + PULSE_NS;
+
+    if (is_status)
+        m->will->has_status = true;
+    if (may_have_left || (is_status && age_ns > 0))
+        client_backdate(m->client, sent_ns);
 }
 
 void mqtt_drop_will(struct mqtt_client *m)
