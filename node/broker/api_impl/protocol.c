@@ -563,8 +563,11 @@ static uint64_t silence_of(const struct client *c)
 static struct ping_rules protocol_ping_rules(const struct peer *p)
 {
     struct ping_rules rules = client_kind.ping_rules(p);
-    uint64_t silence_ns = silence_of((const struct client *)p);
+    const struct client *c = (const struct client *)p;
+    uint64_t silence_ns = silence_of(c);
 
+    /* Many libraries for Redis and MQTT do not read while the application handles a message. */
+    rules.may_block = c->is_logged_in && !protocol_of(c)->is_http;
     rules.must_speak = silence_ns > 0;
     if (rules.must_speak)
         rules.interval_ns = silence_ns;

@@ -1,6 +1,7 @@
 #include "node/broker/shard/keepalive.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
@@ -19,11 +20,13 @@ static uint64_t ping_interval_ns(const struct peer *p)
 }
 
 /* When to check the socket of a blocked peer. Noticing progress takes two checks, so the first one
- * is after half of write_deadline. */
+ * is after half of write_deadline. If the peer may block, another check always follows, so it misses no deadline. */
 static uint64_t next_socket_check_ns(const struct peer *p)
 {
     uint64_t deadline_ns = (uint64_t)p->shard->options->write_deadline_ns;
 
+    if (p->kind->ping_rules(p).may_block)
+        return max_of(p->blocked_ns, p->write_checked_ns) + deadline_ns / 2;
     return p->blocked_ns + (p->write_checked_ns < p->blocked_ns ? deadline_ns / 2 : deadline_ns);
 }
 
@@ -212,10 +215,7 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
 {
     if (p->blocked_ns != 0 && now_ns >= next_socket_check_ns(p)) {
         check_socket_progress(p);
-        /* A client with <must_speak> has chosen its own timeout, such as the keep alive of MQTT, which applies
-         * instead. */
-        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule || is_busy_server(p) ||
-            p->kind->ping_rules(p).must_speak)
+        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule || is_busy_server(p))
             p->blocked_ns = now_ns;
         else if (now_ns >= next_socket_check_ns(p))
             return STATUS_SLOW_DEADLINE;

@@ -173,6 +173,13 @@ static uint8_t ticks_wanted(const struct peer *consumer, size_t pending)
     return (uint8_t)(pending >= max ? PACE_TICKS_MAX : 1 + pending * PACE_TICKS_MAX / max);
 }
 
+/* Whether a client has accepted nothing for longer than write_deadline. One that may block stays for minutes then. */
+static bool has_stalled(const struct peer *p)
+{
+    return p->type == PEER_CLIENT && p->blocked_ns != 0 &&
+           p->shard->now_ns > p->blocked_ns + (uint64_t)p->shard->options->write_deadline_ns;
+}
+
 static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t pending,
                           const struct pace_consumer *fastest)
 {
@@ -183,7 +190,9 @@ static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t
                             .is_intake = fastest->cid == 0,
                             .is_link = consumer != NULL && consumer->type != PEER_CLIENT};
 
-    if (consumer != NULL && watch(&shard->pace, fastest, report.is_link, to)) {
+    if (consumer != NULL && has_stalled(consumer)) {
+        report.kind = REPORT_KEEPS_UP; /* so the publisher does not wait for it */
+    } else if (consumer != NULL && watch(&shard->pace, fastest, report.is_link, to)) {
         report.bit = bit_of(fastest);
         report.ticks = ticks_wanted(consumer, pending);
         report.account = consumer->type == PEER_LEAF ? consumer->kind->account_of(consumer) : NULL;

@@ -55,6 +55,7 @@ struct ping_rules {
     bool is_left_to_tcp; /* its protocol has no PING for servers: see shard.probe_socket */
     bool needs_answer;   /* taking output is no sign of life, since a proxy may do that */
     bool must_speak;     /* it is stale after one interval of silence */
+    bool may_block;      /* write_deadline does not close it */
 };
 
 enum __attribute__((packed)) peer_type { PEER_INTERNAL, PEER_CLIENT, PEER_ROUTE, PEER_LEAF };

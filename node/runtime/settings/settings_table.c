@@ -336,7 +336,7 @@ static const struct option options_table[] = {
      .default_number = 10 * SECONDS, .min = MILLISECONDS, .max = DURATION_MAX,
      .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,
      .help = "Close a client as a slow consumer if it has received nothing for this long, although "
-             "data is waiting"},
+             "data is waiting. Redis and MQTT clients are exempt"},
     {"account_idle_time", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION, FIELD(account_idle_ns),
      .default_number = 5 * MINUTES, .min = 0, .max = DURATION_MAX, .is_reloadable = true,
      .is_unstable = true,

@@ -220,3 +220,23 @@ Test(redis_session, first_64_unknown_commands_of_an_account_are_all_logged)
         cr_assert_eq(count_of(fixture_log(), "account.unsupported"), i < 64 ? 1 : 0, "x%u", i);
     }
 }
+
+Test(redis_session, busy_subscriber_outlasts_write_deadline_and_then_pauses_no_publisher)
+{
+    for (unsigned shard = 0; shard < 2; shard++) {
+        struct client *busy = join_redis();
+        struct client *from = join(shard);
+
+        ask(busy, "SUBSCRIBE a\n");
+        for (int i = 0; i < 13; i++)
+            say_large(from, "a", 'x', 100000);
+        take(busy, 1000);
+        cr_assert_eq(paused_ticks(&from->peer), 1);
+        pass(25);
+        cr_assert_not(peer_is_closing(&busy->peer));
+        say_large(from, "a", 'x', 100);
+        cr_assert_eq(paused_ticks(&from->peer), 0);
+        leave(busy);
+        leave(from);
+    }
+}
