@@ -9,7 +9,7 @@
 static struct subject_transform *create(const char *source, const char *destination,
                                         enum transform_rules rules)
 {
-    struct transform_error refusal = {""};
+    struct transform_error refusal = {0};
     struct subject_transform *t =
         subject_transform_new(bytes_of_str(source), bytes_of_str(destination), rules, &refusal);
 
