@@ -31,9 +31,10 @@ target_compile_options(natter_flags INTERFACE -ffile-prefix-map=${CMAKE_SOURCE_D
 
 target_compile_definitions(natter_flags INTERFACE _GNU_SOURCE)
 target_include_directories(natter_flags INTERFACE ${CMAKE_SOURCE_DIR})
+# Each new compiler has new warnings, and those must not stop a user's build. So -Werror is off by default.
 target_compile_options(natter_flags INTERFACE
     -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wvla -Wstrict-prototypes
-    -Wmissing-prototypes -Werror -fno-strict-aliasing -fno-omit-frame-pointer)
+    -Wmissing-prototypes $<$<BOOL:${NATTER_WERROR}>:-Werror> -fno-strict-aliasing -fno-omit-frame-pointer)
 
 if(NATTER_SANITIZE)
     set(CMAKE_C_FLAGS_DEBUG "-O1 -g1") # without -O1, tests take more than twice as long

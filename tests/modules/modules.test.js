@@ -17,7 +17,8 @@ const run = (command, args, env) => promisify(execFile)(command, args, { cwd: co
 const succeed = (...args) => run(...args).catch((error) => assert.fail(`${error.message}\n${error.stdout}`));
 
 async function build(...options) {
-    await succeed('cmake', ['--preset', 'release', '-DNATTER_TESTS=OFF', '-DNATTER_MODULES=OFF', ...options]);
+    const werror = `-DNATTER_WERROR=${process.env.NATTER_WERROR ?? 'OFF'}`; // as in tests/run, for the compiler's cache
+    await succeed('cmake', ['--preset', 'release', '-DNATTER_TESTS=OFF', '-DNATTER_MODULES=OFF', werror, ...options]);
     await succeed('cmake', ['--build', '--preset', 'release', '--target', 'natter-node']);
 }
 
