@@ -236,7 +236,7 @@ bool tls_flush(struct tls *tls, int fd, int flags)
 static size_t open_records(struct tls *tls, char *buffer, size_t room, bool *has_ended)
 {
     size_t len = 0;
-    int n;
+    int n = 0;
 
     while (len < room && (n = SSL_read(tls->ssl, buffer + len, (int)(room - len))) > 0)
         len += (size_t)n;
