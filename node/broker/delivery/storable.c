@@ -70,6 +70,9 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
     if (is_harmless_reply(reply) ||
         (p->publish_allow.count == 0 && p->publish_deny.count == 0 && !p->answers_only))
         return true;
+    /* A response to such a subject would set or end a value with the permissions of the responder. */
+    if (bytes_start_with(reply, bytes_of_str(HOLD_PREFIX)))
+        return false;
     if (mappings != NULL) {
         struct mapped mapped = subject_mapping_apply_once(shard, mappings, reply, out);
 

@@ -89,8 +89,13 @@ Test(storable, requester_cannot_steer_a_response_to_a_value_that_it_may_not_chan
     static const struct {
         const char *reply;
         bool passes;
-    } rows[] = {{"v.tea", false}, {"alias", false},   {"seldom", false},
-                {"v.own", true},  {"_INBOX.1", true}, {"other", true}};
+    } rows[] = {{"v.tea", false},
+                {"alias", false},
+                {"seldom", false},
+                {"v.own", true},
+                {"_INBOX.1", true},
+                {"other", true},
+                {"$SYS.HOLD.SET.v.tea", false}};
     struct client *eve;
     struct leaf *leaf;
 
@@ -107,7 +112,7 @@ Test(storable, requester_cannot_steer_a_response_to_a_value_that_it_may_not_chan
         cr_expect_eq(count_of(heard(ann), "MSG ask "), rows[i].passes ? 2 : 0, "%s", reply);
         cr_expect_eq(count_of(heard(eve), "Violation for Publish with Reply of"), !rows[i].passes);
     }
-    cr_expect_eq(eve->account->losses.by_reason[LOSS_PUBLISH_DENIED], 6);
+    cr_expect_eq(eve->account->losses.by_reason[LOSS_PUBLISH_DENIED], 8);
 }
 
 Test(storable, reply_subjects_are_checked_only_while_the_account_has_the_option)
