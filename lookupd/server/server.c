@@ -40,16 +40,16 @@ static void write_gate_url(const char *advertise, int64_t port, char out[REGISTR
         address_to_url(address.host, (unsigned)address.port, out);
 }
 
-/* Returns the memory that the registry may use for subjects: two thirds of max_memory, or 0 for no limit. The rest
- * is for connections, answers and events. */
-static uint64_t subject_memory_bytes(const struct options *options)
+/* Returns a third of max_memory, or 0 for no limit. Subjects get one third, and unread HTTP answers another. The last
+ * is for the parts with fixed limits: the directory, the events, and the answer that is being written. */
+static uint64_t memory_third_bytes(const struct options *options)
 {
     uint64_t limit = cgroup_memory_limit_bytes(&system_folders_usual);
     uint64_t bytes =
         options->max_memory_bytes > 0 ? (uint64_t)options->max_memory_bytes : limit - limit / 4;
 
     static_assert(CGROUP_NO_LIMIT == 0, "no limit of either means no limit for subjects");
-    return bytes - bytes / 3;
+    return (bytes + 2) / 3;
 }
 
 /* Derives the registry's options. False if memory runs out; the networks of the zones have been
@@ -65,7 +65,7 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
                                         .trusts_account_names = options->trust_account_names,
                                         .max_nodes = options->max_nodes,
                                         .max_subjects = options->max_subjects,
-                                        .max_subject_bytes = subject_memory_bytes(options),
+                                        .max_subject_bytes = memory_third_bytes(options),
                                         .auth_timeout_ns = auth_timeout_ns(options),
                                         .ping_interval_ns = options->ping_interval_ns,
                                         .ping_max = options->ping_max,
@@ -95,10 +95,11 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
 /* Applies the options that say who may connect, and how much memory they get before a login. */
 static void apply_port_options(struct server *server)
 {
-    size_t bytes = subject_memory_bytes(server->options) / 4;
+    size_t bytes = memory_third_bytes(server->options) / 4;
 
     server->gates.channels.limits.unfinished_max = bytes > 0 ? bytes : UNFINISHED_BYTES;
     server->routes.channels.limits.unfinished_max = server->gates.channels.limits.unfinished_max;
+    http_server_limit_output(server->web.http, memory_third_bytes(server->options));
     http_server_trust_proxies(server->web.http, server->options->http_trusted_proxies);
     server->gates.origins = (struct origin_policy){
         .is_same = server->options->websocket_same_origin,

@@ -121,10 +121,9 @@ static const struct option options_table[] = {
     {"max_memory", NULL, "max_memory", "<size>", SECTION_NODES, OPTION_SIZE,
      FIELD(max_memory_bytes), .min = 0, .max = INT64_MAX,
      .default_label = "3/4 of the cgroup's limit, if there is one", .is_reloadable = true,
-     .help =
-         "Memory of the daemon, such as 1gb. Subjects take up to two thirds of it. Further ones "
-         "are ignored until there is room, and answers about subjects are incomplete. 0 means "
-         "the default"},
+     .help = "Memory of the daemon, such as 1gb. Subjects take up to a third of it. Further ones "
+             "are ignored until there is room, and answers about subjects are incomplete. 0 means "
+             "the default"},
     SERVER_PING_OPTIONS("", SECTION_NODES, ping_interval_ns, ping_max),
     {"tombstone_for", NULL, NULL, NULL, SECTION_NODES, OPTION_DURATION, FIELD(tombstone_for_ns),
      .default_number = MINUTES, .min = SECONDS, .max = DURATION_MAX, .zero_is_default = true,

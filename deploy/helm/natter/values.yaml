@@ -82,8 +82,8 @@ lookupd:
   envFrom: []
   # Processor and memory of a lookup daemon.
   resources:
-    requests: {cpu: 50m, memory: 128Mi}
-    limits: {memory: 128Mi}
+    requests: {cpu: 50m, memory: 256Mi}
+    limits: {memory: 256Mi}
 
 ## Clients outside the cluster
 

@@ -399,6 +399,11 @@ size_t channel_pending(const struct channel *channel)
     return channel->out.len;
 }
 
+size_t channel_output_memory(const struct channel *channel)
+{
+    return channel->out.cap;
+}
+
 void channel_set_output_max(struct channel *channel, size_t bytes)
 {
     channel->out.max = bytes > channel->out.len ? bytes : channel->out.len;

@@ -120,6 +120,9 @@ void channel_flush(struct channel *channel);
 /* Bytes that wait to be sent. */
 size_t channel_pending(const struct channel *channel);
 
+/* The size of the buffer for these bytes. It does not shrink until all are sent. */
+size_t channel_output_memory(const struct channel *channel);
+
 /* Changes output_max for this channel. Output that is already pending does not count as too much. */
 void channel_set_output_max(struct channel *channel, size_t bytes);
 

@@ -61,7 +61,8 @@ struct http_server {
     struct tls_context *tls; /* for new connections; NULL: plain text */
     struct http_server_callbacks callbacks;
     struct http_limits limits;
-    const char *proxies; /* see http_server_trust_proxies(); or NULL */
+    size_t output_bytes_max; /* see http_server_limit_output() */
+    const char *proxies;     /* see http_server_trust_proxies(); or NULL */
     struct http_connection *connections;
     struct http_counts counts;
     uint32_t long_waits;            /* connections with waits_long; none of them is leaving */
@@ -135,12 +136,12 @@ static void send_error(struct http_connection *connection, int status, bool with
     channel_close(connection->channel);
 }
 
-static size_t pending_bytes(const struct http_server *server)
+static size_t output_bytes(const struct http_server *server)
 {
     size_t sum = 0;
 
     for (struct http_connection *at = server->connections; at != NULL; at = at->next)
-        sum += channel_pending(at->channel);
+        sum += channel_output_memory(at->channel);
     return sum;
 }
 
@@ -149,7 +150,7 @@ static int check_length(const struct http_server *server, size_t len)
 {
     if (len > HTTP_ANSWER_BYTES_MAX)
         return 500;
-    if (len > ANSWERS_HIGH && pending_bytes(server) + len > HTTP_PENDING_BYTES_MAX)
+    if (len > ANSWERS_HIGH && output_bytes(server) >= server->output_bytes_max)
         return 503;
     return 0;
 }
@@ -167,6 +168,13 @@ void http_exchange_answer(struct http_exchange *exchange, const struct http_answ
         send_error(connection, error_status, !manner.is_head);
     else
         write_answer(connection, answer, option, !manner.is_head);
+}
+
+void http_server_limit_output(struct http_server *server, uint64_t bytes)
+{
+    if (server != NULL)
+        server->output_bytes_max =
+            bytes > 0 && bytes < HTTP_PENDING_BYTES_MAX ? bytes : HTTP_PENDING_BYTES_MAX;
 }
 
 void http_server_trust_proxies(struct http_server *server, const char *networks)
@@ -591,6 +599,7 @@ struct http_server *http_server_open(struct ev_loop *loop, const char *host, int
         free(server);
         return NULL;
     }
+    server->output_bytes_max = HTTP_PENDING_BYTES_MAX;
     server->callbacks = *callbacks;
     server->limits = callbacks->limits != NULL ? *callbacks->limits : default_limits;
     limits.write_seconds = server->limits.write_seconds;

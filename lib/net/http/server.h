@@ -30,7 +30,7 @@
 /* Bytes pending for one client of a stream; if there are more, its connection closes. */
 #define HTTP_STREAM_PENDING_MAX ((size_t)1 << 20)
 #define HTTP_ANSWER_BYTES_MAX ((size_t)64 << 20) /* the body of a response, or 500 */
-/* Bytes pending for all clients together; then large responses are replaced by 503. */
+/* Memory for the output of all clients together; then large responses are replaced by 503. */
 #define HTTP_PENDING_BYTES_MAX ((size_t)256 << 20)
 /* Bytes for the incomplete requests of all clients together; then the oldest are closed. */
 #define HTTP_UNFINISHED_BYTES_MAX ((size_t)16 << 20)
@@ -90,6 +90,9 @@ void http_server_encrypt(struct http_server *server, struct tls_context *context
 /* For requests from these <networks>, http_exchange_ip() reads X-Forwarded-For: see http_request_client(). The text
  * must live until the next call. Ignores a NULL server. */
 void http_server_trust_proxies(struct http_server *server, const char *networks);
+
+/* Lowers HTTP_PENDING_BYTES_MAX to <bytes>; 0 restores it. One response may cross the limit. Ignores a NULL server. */
+void http_server_limit_output(struct http_server *server, uint64_t bytes);
 
 /* The port that the server listens on, also if the system chose it. */
 unsigned http_server_port(const struct http_server *server);

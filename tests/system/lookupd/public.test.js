@@ -4,6 +4,7 @@
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
+const http = require('node:http');
 const { logIn } = require('../js/callout.js');
 const { dial, listen, startMember, startServer, until, withCluster } = require('../../harness');
 const { guideConfig, tokenOf } = require('../js/tokens.js');
@@ -15,12 +16,14 @@ const NODE = `max_memory: ${MEMORY_MB}mb, max_control_line: 20kb\n${guideConfig(
 const HEAD = `GET / HTTP/1.1\r\nHost: a\r\nCookie: ${'x'.repeat(15_000)}`;
 const CONNECT = `CONNECT {"auth_token":"${'x'.repeat(16_000)}`;
 
+const peakMbOf = (pid) => fs.readFileSync(`/proc/${pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)[1] / 1024;
+
 async function assertBounded(pid, port, text, count = 4000) {
     const sockets = [];
     for (let i = 0; i < count; i++) await new Promise((resolve) => (sockets[i] = listen(dial(port))).write(text, 'latin1', resolve));
     await until(() => sockets.slice(0, count / 2).every(({ isClosed }) => isClosed), 'the oldest are closed');
     assert.ok(!sockets.at(-1).isClosed);
-    const peakMb = fs.readFileSync(`/proc/${pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)[1] / 1024;
+    const peakMb = peakMbOf(pid);
     console.log(`${count} times ${text.length} bytes: ${peakMb.toFixed()} MB`);
     assert.ok(skip || peakMb < MEMORY_MB, `${peakMb} MB`);
     for (const socket of sockets) socket.destroy();
@@ -55,6 +58,26 @@ for (const [port, text, count] of [['gatePort', CONNECT], ['websocketPort', HEAD
         await assertBounded(daemon.child.pid, daemon[port], text, count);
     }));
 }
+
+it('keeps a daemon within max_memory, with long subjects and answers that nobody reads', { skip }, withCluster(async (cluster, t) => {
+    const memoryMb = 72;
+    const daemon = await cluster.daemon({ lines: `max_memory: ${memoryMb}mb` });
+    const client = await logIn((await cluster.node()).port, {});
+    await until(async () => (await daemon.readyNodes()).length === 1);
+    const name = '"'.repeat(3900); // twice as long in JSON
+    for (let i = 0; i < 7000; i++) client.write(`SUB ${i}.${name} ${i}\r\n`);
+    client.write('SUB $SRV.PING.last.1 last\r\n');
+    await until(async () => (await (await fetch(`${daemon.url}/services`)).text()).includes('"last"'));
+    const target = '/subjects?limit=1000';
+    const readers = [];
+    t.after(() => readers.forEach((reader) => reader.destroy()));
+    while (readers.length < 12) readers.push(await new Promise((resolve) => http.get(daemon.url + target, resolve)));
+    assert.ok(peakMbOf(daemon.child.pid) < memoryMb, `${peakMbOf(daemon.child.pid)} MB`);
+    assert.equal(readers[0].statusCode, 200);
+    assert.equal((await daemon.readyNodes()).length, 1, 'small answers still pass');
+    for (const reader of readers) reader.resume();
+    await until(async () => (await fetch(daemon.url + target, { method: 'HEAD' })).ok);
+}));
 
 it('admits 3,000 people with large tokens who arrive at the same moment', { skip }, async (t) => {
     const node = await startMember(t, NODE);

@@ -113,7 +113,7 @@ Test(lookupd_server, flood_of_subjects_takes_several_turns)
 }
 
 /* The rest is for connections, answers and events. */
-Test(lookupd_server, subjects_take_two_thirds_of_max_memory)
+Test(lookupd_server, subjects_take_a_third_of_max_memory)
 {
     const struct options *options =
         config("listen: \"127.0.0.1:-1\"\ngate { port: 0 }\nhttp { port: 0 }\nmax_memory: 96mb\n");
@@ -122,13 +122,13 @@ Test(lookupd_server, subjects_take_two_thirds_of_max_memory)
 
     cr_assert_not_null(options, "%s", err_text);
     cr_assert(server_open(&server, loop, options));
-    cr_expect_eq(server.registry.options->max_subject_bytes, 64 << 20);
+    cr_expect_eq(server.registry.options->max_subject_bytes, 32 << 20);
     server_close(&server);
     ev_loop_destroy(loop);
 }
 
 /* This test may run in a control group with a limit. */
-Test(lookupd_server, subjects_take_half_of_the_memory_limit_by_default)
+Test(lookupd_server, subjects_take_a_quarter_of_the_memory_limit_by_default)
 {
     const struct options *options =
         config("listen: \"127.0.0.1:-1\"\ngate { port: 0 }\nhttp { port: 0 }\n");
@@ -138,8 +138,8 @@ Test(lookupd_server, subjects_take_half_of_the_memory_limit_by_default)
 
     cr_assert_not_null(options, "%s", err_text);
     cr_assert(server_open(&server, loop, options));
-    cr_expect_leq(server.registry.options->max_subject_bytes, limit / 2 + 2);
-    cr_expect_geq(server.registry.options->max_subject_bytes, limit / 2);
+    cr_expect_leq(server.registry.options->max_subject_bytes, limit / 4 + 2);
+    cr_expect_geq(server.registry.options->max_subject_bytes, limit / 4);
     server_close(&server);
     ev_loop_destroy(loop);
 }
