@@ -18,9 +18,9 @@
 #include <stdint.h>
 
 #define EVENT_LOG_EVENTS 10000
-#define EVENT_LOG_BYTES_MAX ((size_t)4 << 20) /* of all events; the oldest are dropped first */
-#define EVENT_LOG_DATA_MAX ((size_t)1 << 20)  /* of one event; longer ones are lost */
-#define EVENT_LOG_RUN_SIZE 9                  /* eight hexadecimal digits and a NUL */
+#define EVENT_LOG_BYTES_MAX ((size_t)16 << 20) /* of all events; the oldest are dropped first */
+#define EVENT_LOG_DATA_MAX ((size_t)1 << 20)   /* of one event; longer ones are lost */
+#define EVENT_LOG_RUN_SIZE 9                   /* eight hexadecimal digits and a NUL */
 
 struct event_record {
     uint64_t number;  /* from 1 */
