@@ -8,6 +8,7 @@ const { Dashboard } = require('./dashboard.js');
 const { Problems } = require('./problems.js');
 const { COLUMNS, RECOVERY_MS, ROWS, SPREAD_MS, openIn } = require('./promises.js');
 const SABOTAGES = require('./sabotages.js');
+const soak = require('./soak.js');
 const VERSIONS = require('./versions.js');
 
 const IS_HELM = process.env.NATTER_SITE === 'helm';
@@ -85,11 +86,13 @@ function judge(row, column, { traffic, allowed, broken, examples, seconds }) {
 }
 
 async function main(words) {
+    if (words.join() === '--soak')
+        return soak(new Site(), () => Object.keys(ROWS).filter((row) => row !== 'problems').map(forkRow), path.join(LOGS, 'soak'));
     const isSabotage = words[0] === '--sabotage' && Boolean(words.shift());
     const events = isSabotage ? SABOTAGES : process.env.NATTER_OLDER ? VERSIONS : COLUMNS;
     const [rows, columns] = [Object.keys(ROWS), Site.columns ?? Object.keys(events)];
     if (!words.every((word) => rows.includes(word) || columns.includes(word))) {
-        console.error(`usage: tests/day/run [--sabotage | --from COMMIT] [ROW | COLUMN]...\n  rows: ${rows.join(' ')}`
+        console.error(`usage: tests/day/run [--sabotage | --from COMMIT] [ROW | COLUMN]... | --soak\n  rows: ${rows.join(' ')}`
             + `\n  columns: ${columns.join(' ')}`);
         return 2;
     }

@@ -99,7 +99,7 @@ class Site {
 
     async reload() {
         const { users, tokens: [people] } = this.values.config.authorization;
-        users.push({ user: 'new', password: PASSWORD });
+        users.push({ user: `new${users.length}`, password: PASSWORD });
         people.permissions = people.permissions.replace('subscribe: [', '$& "sport.>",');
         await this.render();
         const access = find(this.objects, 'Secret', 'natter-access').stringData['access.conf'];
@@ -213,6 +213,15 @@ class Site {
             await backend.flush();
             return (await Promise.all(nodes.map((node) => metric(node, 'natter_last_values_evicted_total')))).every(Boolean);
         }, 'each store is full').finally(() => backend.close());
+    }
+
+    async publishToNewSubjects(prefix, count) {
+        const backend = await nats.connect({ servers: this.running(NODE)[1].ip, ...BACKEND });
+        for (let i = 1; i <= count; i++) {
+            backend.publish(`user.${prefix}-${i}.orders`, HISTORY.payload);
+            if (i % HISTORY.batch === 0) await backend.flush();
+        }
+        await backend.drain();
     }
 
     async add(kind) {
