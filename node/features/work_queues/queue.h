@@ -145,6 +145,7 @@ struct queue_node {
     uint64_t unconfirmed; /* jobs sent to that node, which it has not yet acknowledged with GOT */
     uint64_t got;         /* jobs received from that node, which we have not yet acknowledged */
     uint64_t report_ns;   /* when to send GOT for these */
+    uint64_t bypass_ns;   /* from when must_bypass() holds; 0: not planned */
 };
 
 struct work_queue {

@@ -57,6 +57,9 @@
 /* A node that stops waits so long for another node to load the account. */
 #define LOADING_NS (5 * CLOCK_NS_A_SECOND)
 
+/* An owner that has not learned of any worker after this time has no route to their nodes. */
+#define BYPASS_NS (5 * CLOCK_NS_A_SECOND)
+
 /* One GOT covers the jobs of so much time. */
 #define REPORT_NS (100 * CLOCK_NS_A_MS)
 
@@ -324,12 +327,36 @@ static void settle_node(struct work_queue *q, struct queue_node *node)
     account_lock_write_end(q->owned_by->lock);
 }
 
+/* Whether a broken link separates <node>, which acts as the owner, from all workers. Jobs would expire there, so this
+ * node leaves it out of the choice, as the workers' nodes do. A local worker ends that, since it can serve <node>. */
+static bool must_bypass(struct work_queue *q, struct queue_node *node)
+{
+    bool is_cut_off = false;
+
+    if ((node->flags & (NODE_ANNOUNCES | NODE_HAS_WORKERS)) == NODE_ANNOUNCES &&
+        q->stats.workers == 0) {
+        for (const struct queue_node *other = q->nodes; other != NULL; other = other->next)
+            is_cut_off |= (other->flags & NODE_HAS_WORKERS) != 0 && link_to(q, other) != NULL;
+    }
+    if (!is_cut_off) {
+        node->bypass_ns = 0;
+        return false;
+    }
+    if (node->bypass_ns == 0)
+        node->bypass_ns = queue_now_ns(q) + BYPASS_NS;
+    if (queue_now_ns(q) >= node->bypass_ns)
+        return true;
+    queue_look_at(q, node->bypass_ns);
+    return false;
+}
+
 /* Drops the nodes that are gone, and chooses the owner. <rank> is this node's. A job only moves on to a node with a
  * higher rank or score, so it does not circle. A node that stops never chooses another one that stops. */
 static void choose_owner(struct work_queue *q, uint64_t rank)
 {
     uint64_t score =
         rank == RANK_STOPPING ? UINT64_MAX : score_of(q, shard_view(q->intake.home).server_id);
+    bool can_keep_jobs = rank == RANK_READY;
     struct queue_node *owner = NULL;
 
     for (struct queue_node **at = &q->nodes, *node; (node = *at) != NULL;) {
@@ -338,7 +365,8 @@ static void choose_owner(struct work_queue *q, uint64_t rank)
             continue;
         }
         settle_node(q, node);
-        if (node->rank > rank || (node->rank == rank && node->score > score)) {
+        if (!(must_bypass(q, node) && can_keep_jobs) &&
+            (node->rank > rank || (node->rank == rank && node->score > score))) {
             owner = node;
             rank = node->rank;
             score = node->score;

@@ -181,6 +181,56 @@ Test(shared_queue, node_owns_the_queue_again_when_the_owner_is_out_of_reach)
     cr_expect_str_eq(jobs_of(c), "1");
 }
 
+/* Returns a ready node with a higher score than this one. */
+static struct fake_route *ready_owner(const char *state)
+{
+    for (char name = 'd';; name++) {
+        struct fake_route *n = node_with_rule(text_of("%c", name), state);
+
+        if (!stats().is_owner)
+            return n;
+        fake_route_leaves(n);
+    }
+}
+
+Test(shared_queue, jobs_bypass_an_owner_without_a_route_to_the_workers)
+{
+    struct fake_route *owner, *c;
+
+    begin_with(RULE(""));
+    owner = ready_owner("3 1");
+    c = node_with_rule("c", "2 2");
+    wait_for(4);
+    cr_expect_not(stats().is_owner);
+    wait_for(1.1);
+    say(publisher, JOB("a", "1") JOB("a", "2"));
+    fake_route_say(c, WQ "CREDIT 7 1 5 0 jobs.a\r\n");
+    expect_part(fake_route_heard(c), " 1\r\n1\r\n");
+    fake_route_say(owner, WQ "NODE 3 3\r\n");
+    expect_part(fake_route_heard(owner), " 1\r\n2\r\n");
+}
+
+Test(shared_queue, local_worker_serves_an_owner_that_was_bypassed)
+{
+    struct fake_route *owner;
+
+    begin_with(RULE(""));
+    owner = ready_owner("3 1");
+    node_with_rule("c", "2 2");
+    wait_for(5.1);
+    worker_on(0, "jobs.>");
+    expect_part(fake_route_heard(owner), WQ "CREDIT ");
+}
+
+Test(shared_queue, node_that_passes_jobs_to_its_own_owner_is_not_bypassed)
+{
+    begin_with(RULE(""));
+    ready_owner("3 0");
+    node_with_rule("c", "2 2");
+    wait_for(5.1);
+    cr_expect_not(stats().is_owner);
+}
+
 Test(shared_queue, node_that_has_hung_sends_no_job_into_a_route_that_may_be_dead)
 {
     struct fake_route *b;
