@@ -243,11 +243,12 @@ bool connection_move(struct connection *conn, struct worker *to)
     return true;
 }
 
-void connection_drop_unsent(struct worker *worker)
+void connection_drop_unsent(struct worker *worker, bool only_people)
 {
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         next = conn->next;
-        if (conn->ending != NULL && conn->ending->unsent.outbox.pending >= UNSENT_BYTES_KEPT) {
+        if (conn->ending != NULL && conn->ending->unsent.outbox.pending >= UNSENT_BYTES_KEPT &&
+            (!only_people || conn->ending->is_of_person)) {
             conn->ending->unsent.reason = LOSS_OUT_OF_MEMORY;
             connection_abort(conn);
         }

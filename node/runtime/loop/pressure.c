@@ -605,8 +605,9 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
  * subscriptions gets each message 100 times, and could fill the memory alone. This acts before memory is short,
  * because a shortage would pause all publishers of the account. A person with four connections may have a quarter of
  * <share> on each. */
-static void close_stalled_people(struct pressure_end *end, struct shard *shard)
+static void close_stalled_people(struct pressure_end *end, struct worker *worker)
 {
+    struct shard *shard = &worker->shard;
     uint64_t share =
         end->budget.bytes / 8 > PERSON_BYTES_MIN ? end->budget.bytes / 8 : PERSON_BYTES_MIN;
 
@@ -614,6 +615,9 @@ static void close_stalled_people(struct pressure_end *end, struct shard *shard)
         sum_block_bytes(end->pressure) < end->budget.bytes / 3)
         return;
     end->people_due_ns = shard->now_ns + PEOPLE_NS;
+    /* Ended connections count towards no limit of a person, so one person can have hundreds. */
+    if (end->level != MEMORY_NORMAL || is_full_of_messages(end))
+        connection_drop_unsent(worker, true);
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
         /* A leaf connection can be a person, and so can a login that was refused. */
         const struct user *user = p->is_person && !p->is_closing ? login_of(p)->user : NULL;
@@ -685,7 +689,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     measure(end, shard);
     log_level(end, shard);
     sample_accounts(end, worker);
-    close_stalled_people(end, shard);
+    close_stalled_people(end, worker);
     close_largest_connections(end, worker);
     close_leaking_subscriber(end, shard);
 }

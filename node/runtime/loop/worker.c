@@ -349,7 +349,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     handshake_turn(worker);
     pressure_turn(&worker->pressure, worker);
     if (worker->pressure.level == MEMORY_CRITICAL)
-        connection_drop_unsent(worker);
+        connection_drop_unsent(worker, false);
     trim_if_short(worker);
     trim_after_last_values(worker);
     turn_end(shard);

@@ -157,6 +157,18 @@ it('closes a stalled person with many copies before memory is short', { skip: Bo
     assert.doesNotMatch(node.log, /slow_publishers/);
 });
 
+it('drops the output of the ended connections of a person before memory is short', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+    const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
+    const publisher = await backend(node);
+    for (let i = 0; i < 15; i++) {
+        const eve = (await person(node, 'eve', times(100, (k) => `SUB news.> ${k}\r\n`).join(''))).pause();
+        await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`.repeat(120));
+        eve.write('NONSENSE\r\n');
+        await until(async () => (await node.page('varz')).connections === 1);
+    }
+    assert.doesNotMatch(node.log, /memory.pressure/);
+});
+
 it('lets a person who changes subscriptions wait alone', async (t) => {
     const node = await startMember(t, guideConfig(), [(await startMember(t, guideConfig())).routePort]);
     const round = times(500, (i) => `SUB news.${i} ${i}\r\n`).join('') + times(500, (i) => `UNSUB ${i}\r\n`).join('');
