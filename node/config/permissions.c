@@ -246,6 +246,23 @@ bool permissions_have_same_lists(const struct permissions *a, const struct permi
            is_same_list(&a->subscribe_deny, &b->subscribe_deny);
 }
 
+static size_t list_bytes(const struct permission_list *list)
+{
+    size_t bytes = list->count * sizeof *list->entries;
+
+    for (uint32_t i = 0; i < list->count; i++)
+        bytes += list->entries[i].subject.len + list->entries[i].queue.len;
+    return bytes;
+}
+
+size_t permissions_bytes(const struct permissions *p)
+{
+    if (p == NULL)
+        return 0;
+    return sizeof *p + list_bytes(&p->publish_allow) + list_bytes(&p->publish_deny) +
+           list_bytes(&p->subscribe_allow) + list_bytes(&p->subscribe_deny);
+}
+
 void permissions_free(struct permissions *p)
 {
     if (p == NULL)

@@ -132,6 +132,9 @@ bool permission_list_add(struct permission_list *list, const struct permission_e
  * defaults, one response in two minutes. Negative numbers mean no limit. */
 void permissions_allow_responses(struct permissions *p, int64_t max, int64_t expires_ns);
 
+/* Estimated memory for <p> and its texts; 0 for NULL. */
+size_t permissions_bytes(const struct permissions *p);
+
 void permissions_free(struct permissions *p);
 
 #endif

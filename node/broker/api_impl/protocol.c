@@ -20,6 +20,7 @@
 #include "node/broker/api/intake.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/broker/client/permission_cache.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
@@ -27,6 +28,7 @@
 #include "node/broker/session/delayed_pongs.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/config/permissions.h"
 #include "node/config/tokens.h"
 
 #include <ctype.h>
@@ -707,12 +709,20 @@ static void count_lingering(struct client *c, int change)
         c->login.user->usage->held += (uint32_t)change;
 }
 
-void client_linger(struct client *c)
+size_t client_linger(struct client *c)
 {
+    const struct user *user = c->login.user;
+    size_t user_bytes = 0;
+
     c->is_lingering = true;
     account_ref(c->account);
-    tokens_count_subscriptions(c->login.user, 0);
+    tokens_count_subscriptions(user, 0);
     count_lingering(c, 1);
+    if (c->permission_cache != NULL)
+        permission_cache_shrink(c->permission_cache);
+    if (user != NULL && user->is_issued)
+        user_bytes = sizeof *user + strlen(user->name) + permissions_bytes(user->permissions);
+    return client_memory_bytes(c) + user_bytes;
 }
 
 void client_end_lingering(struct client *c, void (*last)(struct client *c))

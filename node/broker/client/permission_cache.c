@@ -252,6 +252,13 @@ bool permission_cache_is_steady(const struct permission_cache *cache)
 
 /* --- removal --------------------------------------------------------------------------------- */
 
+void permission_cache_shrink(struct permission_cache *cache)
+{
+    free(cache->known);
+    cache->known = NULL;
+    cache->verdict_count = cache->last = 0;
+}
+
 void permission_cache_free(struct permission_cache *cache)
 {
     if (cache == NULL)

@@ -35,6 +35,9 @@ void permission_cache_free(struct permission_cache *cache);
 /* Estimated memory for it. */
 size_t permission_cache_bytes(const struct permission_cache *cache);
 
+/* Frees the cached results, which changes no permission. */
+void permission_cache_shrink(struct permission_cache *cache);
+
 /* Whether the client may publish to <subject>. A response counts towards its limit. */
 bool permission_cache_may_publish(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns);

@@ -33,7 +33,6 @@
 /* How often a delayed will checks whether the node is shutting down. */
 #define LOOK_NS CLOCK_NS_A_SECOND
 #define DELAYED_BYTES_MAX ((size_t)64 << 20)
-#define LINGERING_CLIENT_BYTES 1024 /* the estimated memory of a lingering client */
 #define PROBLEM_NS (60 * CLOCK_NS_A_SECOND)
 
 struct mqtt_will {
@@ -42,6 +41,7 @@ struct mqtt_will {
     struct client *client;
     uint64_t alive_ns; /* the last time at which the device is known to have used this connection */
     uint64_t ended_ns;
+    uint32_t delayed_bytes; /* while it waits: its memory, and that of its lingering client */
     uint32_t delay_s;
     uint32_t properties_len;
     uint16_t topic_len;
@@ -252,8 +252,8 @@ static void end_wait(struct mqtt_will *will, bool publishes)
     LIST_REMOVE(will);
     account_lock_write_end(&node->ids.lock);
     timers_cancel(shard_view(shard).timers, &will->deadline.timer);
-    *share_of(client_state(c)) -= will_bytes(will) + LINGERING_CLIENT_BYTES;
-    node->delayed_bytes -= will_bytes(will) + LINGERING_CLIENT_BYTES;
+    *share_of(client_state(c)) -= will->delayed_bytes;
+    node->delayed_bytes -= will->delayed_bytes;
     /* Closing the connection has refunded all its charges, but mqtt_drop_will() refunds the will again. */
     client_charge(c, (int64_t)will_bytes(will));
     if (!publishes)
@@ -291,9 +291,9 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
     LIST_ADD(&node->delayed_wills, will);
     m->claim.will_timer = &will->deadline.timer;
     account_lock_write_end(&node->ids.lock);
-    *share_of(m) += will_bytes(will) + LINGERING_CLIENT_BYTES;
-    node->delayed_bytes += will_bytes(will) + LINGERING_CLIENT_BYTES;
-    client_linger(m->client);
+    will->delayed_bytes = (uint32_t)(will_bytes(will) + client_linger(m->client));
+    *share_of(m) += will->delayed_bytes;
+    node->delayed_bytes += will->delayed_bytes;
     return true;
 }
 

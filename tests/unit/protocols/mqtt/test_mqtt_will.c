@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
+#include "tests/unit/broker/login/token_users.h"
 #include "tests/unit/protocols/mqtt/device.h"
 
 #include <criterion/criterion.h>
@@ -148,6 +149,33 @@ Test(mqtt_will, one_user_leaves_room_for_the_wills_of_others)
     cut(open_device(1, OF_USER("v", .will_delay_s = 1)));
     cr_assert_eq(wills_within(0), 0);
     cr_assert_eq(wills_within(1.1), 1);
+}
+
+Test(mqtt_will, delayed_will_counts_with_the_id_and_user_name_of_its_device)
+{
+    struct mqtt_node *node = module_state(fixture.shards[0], mqtt_slot);
+    const char *name = text_of("%0200d", 0);
+    size_t small;
+
+    watch_with(text_of(USERS("{user: u, password: x}, {user: \"%s\", password: x}"), name));
+    cut(open_device(1, OF_USER("u", .id = "a", .will_delay_s = 1)));
+    small = node->delayed_bytes;
+    cr_assert_eq(wills_within(1.1), 1);
+    cut(open_device(1, OF_USER(name, .id = name, .will_delay_s = 1)));
+    cr_assert_eq(node->delayed_bytes, small + 2 * (strlen(name) - 1));
+    cr_assert_eq(wills_within(1.1), 1);
+    cr_assert_eq(node->delayed_bytes, 0);
+}
+
+Test(mqtt_will_of_person, counts_with_the_permissions_from_the_token, .init = begin,
+     .fini = fixture_close)
+{
+    struct mqtt_node *node = module_state(fixture.shards[0], mqtt_slot);
+    const char *token = token_of("eve", ",\"rooms\":[0,1,2,3,4,5,6,7,8,9]");
+
+    trust(text_of("permissions { publish: will, subscribe: \"{{rooms}}.%0200d\" }", 0));
+    cut(open_device(1, DEVICE(.user = "eve", .password = token, .will_delay_s = 1)));
+    cr_assert_gt(node->delayed_bytes, 3000);
 }
 
 Test(mqtt_will, draining_node_waits_five_seconds_but_not_beyond_its_exit)
