@@ -8,6 +8,8 @@
 #include <stdlib.h>
 
 #define TOMBSTONE_BYTES (80 + SUBJECT_BYTES)
+/* Covers the age of an idle reader's id, and the time that a page needs to leave a silent node. */
+#define RECENT_NS (120 * CLOCK_NS_A_SECOND)
 
 /* The part of a rule that one person uses. */
 struct share {
@@ -408,6 +410,33 @@ struct tombstone *tombstone_after(const struct store *store, uint64_t change)
     return (struct tombstone *)tree_after(store->tombstones, compare_tombstone, &change);
 }
 
+static bool is_recent(const struct store *store, const struct tombstone *tombstone)
+{
+    return tombstone->time_ns + RECENT_NS > store->sequences.clock_ns;
+}
+
+struct tombstone *tombstone_choose_victim(struct store *store)
+{
+    struct tombstone *first = tombstone_after(store, 0);
+
+    while (is_recent(store, first) && store->spared_bytes < store->tombstone_bytes / 2) {
+        struct tombstone *next = tombstone_after(store, store->spared_change);
+
+        if (!is_recent(store, next))
+            return next;
+        store->spared_change = next->change;
+        store->spared_bytes += (uint64_t)TOMBSTONE_BYTES + next->subject->len;
+    }
+    return first;
+}
+
+static void unlink_tombstone(struct store *store, const struct tombstone *tombstone)
+{
+    if (tombstone->change <= store->spared_change)
+        store->spared_bytes -= (uint64_t)TOMBSTONE_BYTES + tombstone->subject->len;
+    tree_remove(&store->tombstones, compare_tombstone, &tombstone->change);
+}
+
 /* Records a removal in the sequence <id>, which does not say what the subject was. */
 static void forget_subject(struct store *store, uint32_t id, uint64_t time_ns, uint64_t change)
 {
@@ -427,7 +456,7 @@ void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
     while (tombstone != NULL && tombstone->sequence_id != sequence_id)
         tombstone = tombstone->next;
     if (tombstone != NULL) {
-        tree_remove(&store->tombstones, compare_tombstone, &tombstone->change);
+        unlink_tombstone(store, tombstone);
     } else if (s != NULL && (tombstone = malloc(sizeof *tombstone)) != NULL) {
         *tombstone =
             (struct tombstone){.next = s->tombstones, .subject = s, .sequence_id = sequence_id};
@@ -452,7 +481,7 @@ void tombstone_forget(struct store *store, struct tombstone *tombstone)
         at = &(*at)->next;
     *at = tombstone->next;
     forget_subject(store, tombstone->sequence_id, tombstone->time_ns, tombstone->change);
-    tree_remove(&store->tombstones, compare_tombstone, &tombstone->change);
+    unlink_tombstone(store, tombstone);
     store->tombstone_bytes -= (uint64_t)TOMBSTONE_BYTES + s->len;
     free(tombstone);
     subject_release(store, s);

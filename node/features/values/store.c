@@ -281,11 +281,10 @@ static bool make_room_in_account(struct store *store)
 
 bool store_evict_for_memory(struct store *store)
 {
-    struct tombstone *tombstone = tombstone_after(store, 0);
-
-    if (tombstone == NULL || store->tombstone_bytes < store->figures.bytes / TOMBSTONES_PART)
+    if (store->tombstones == NULL ||
+        store->tombstone_bytes < store->figures.bytes / TOMBSTONES_PART)
         return evict(store, victim_in_store(store), "max_memory");
-    tombstone_forget(store, tombstone);
+    tombstone_forget(store, tombstone_choose_victim(store));
     return true;
 }
 
@@ -308,7 +307,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t per
     if (share != NULL && exceeded_in_share(rule, share->used) != NULL)
         return evict(store, oldest_of(share, IN_SHARE), share_limit);
     if (store->tombstone_bytes > TOMBSTONE_BYTES_MAX) {
-        tombstone_forget(store, tombstone_after(store, 0));
+        tombstone_forget(store, tombstone_choose_victim(store));
         return true;
     }
     return make_room_in_rule(store, rule) || make_room_in_account(store);

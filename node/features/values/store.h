@@ -218,6 +218,8 @@ struct store {
     struct tree_node *expiring;
     struct tree_node *tombstones;
     uint64_t tombstone_bytes;
+    uint64_t spared_change; /* tombstone_choose_victim() has skipped the tombstones up to here */
+    uint64_t spared_bytes;  /* of these tombstones */
     struct sequences sequences;
     struct presence *presence; /* NULL until a subject is held */
 
@@ -411,6 +413,10 @@ void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
 /* Frees a tombstone, and moves its time to <forgotten_ns> of its sequence. Each reader before that time then gets a
  * gap, whatever its subjects: a needless gap is allowed, but a missing one is not. */
 void tombstone_forget(struct store *store, struct tombstone *tombstone);
+
+/* Returns the tombstone to forget for lack of room. The store must have one. Tombstones of recent messages are
+ * spared, up to half of all: forgetting one would give a gap even to readers that only reconnect. */
+struct tombstone *tombstone_choose_victim(struct store *store);
 
 /* Frees all subjects, entries and tombstones. */
 void entries_free(struct store *store);

@@ -167,6 +167,48 @@ Test(store_memory, input_that_outruns_the_home_shard_evicts_and_is_not_refused)
     cr_expect_leq(probe_node_bytes(&fixture.broker.global), MEMORY_BYTES / 4);
 }
 
+/* Publishes to <count> subjects. <times> above 1 leaves a tombstone in each. */
+static void roll_up(const char *prefix, int count, int times)
+{
+    struct client *c = join(0);
+
+    for (int i = 0; i < count * times; i++) {
+        sayf(c, "HPUB %s.%d 30 31\r\nNATS/1.0\r\nNats-Rollup: sub\r\n\r\nx\r\n", prefix, i / times);
+        settle();
+    }
+}
+
+static const char *read_from(const char *start, const char *subject)
+{
+    struct client *c = join(0);
+
+    sayf(c, "SUB %s 0\r\nSUB %s 1\r\nPING\r\n", start, subject);
+    settle();
+    return bodies(c);
+}
+
+Test(store_memory, evictions_behind_a_rollup_cause_no_gap_in_other_subjects)
+{
+    const char *start;
+
+    begin_limited();
+    fixture.broker.wall_offset_ns = in(0);
+    fixture.broker.wall_ns = NULL; /* it follows the virtual time */
+    roll_up("c.old", 400, 1);
+    pass(130);
+    cr_assert_str_eq(read_from(CATCH_UP_SUBJECT, "c.quiet"), "live ");
+    start = last_reply;
+    roll_up("c.answer", 3, 2);
+    roll_up("c.new", 100, 1);
+    cr_expect_str_eq(read_from(start, "c.quiet"), "live ");
+    cr_expect_str_eq(read_from(start, "c.answer.0"), "gap x live ");
+
+    /* Too many recent tombstones are forgotten nevertheless. */
+    roll_up("c.answer", 100, 2);
+    cr_expect_str_eq(read_from(start, "c.quiet"), "gap live ");
+    cr_expect_leq(probe_node_bytes(&fixture.broker.global), MEMORY_BYTES / 4);
+}
+
 Test(store_memory, presence_values_alone_cannot_exceed_the_bound)
 {
     begin_limited();
