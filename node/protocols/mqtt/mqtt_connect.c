@@ -19,9 +19,9 @@ static void send_connack(struct mqtt_client *m, enum mqtt_code code, struct byte
     client_send(m->client, buffer_bytes(&out));
 }
 
-/* Returns the reason code with which the client is closed for <st>, or MQTT_OK to close it without a packet. A node
- * that is full, still joins its cluster or cannot check the login sends none. The device should try again then, but
- * mqtt.js gives up for good after any refusal in CONNACK. */
+/* Returns the reason code with which the client is closed for <st>, or MQTT_OK to close it without a packet. A device
+ * that should simply try again gets none, for example if the node is full or stops. mqtt.js gives up for good after any
+ * refusal in CONNACK, and libmosquitto 2.0.11 after any DISCONNECT. */
 static enum mqtt_code code_of(const struct mqtt_client *m, enum status st)
 {
     bool is_connected = m->stage == MQTT_IS_CONNECTED;
@@ -37,8 +37,6 @@ static enum mqtt_code code_of(const struct mqtt_client *m, enum status st)
     case STATUS_ACCOUNT_FULL:
     case STATUS_NO_SUBSCRIPTIONS_LEFT:
         return is_connected ? MQTT_QUOTA_EXCEEDED : MQTT_UNAVAILABLE;
-    case STATUS_STALE:
-        return is_connected ? MQTT_KEEP_ALIVE_TIMEOUT : MQTT_OK;
     case STATUS_PAYLOAD_TOO_LARGE:
         return has_codes ? MQTT_TOO_LARGE : MQTT_OK;
     case STATUS_LINE_TOO_LONG:
@@ -47,13 +45,7 @@ static enum mqtt_code code_of(const struct mqtt_client *m, enum status st)
         return has_codes ? MQTT_MALFORMED : MQTT_OK;
     case STATUS_PROTOCOL_ORDER:
         return has_codes ? MQTT_PROTOCOL_ERROR : MQTT_OK;
-    case STATUS_UNFINISHED_MESSAGE:
-        return has_codes ? MQTT_QUOTA_EXCEEDED : MQTT_OK;
-    case STATUS_SHUTDOWN:
-        return is_connected ? MQTT_SHUTTING_DOWN : MQTT_OK;
     case STATUS_KICKED:
-    case STATUS_MOVED:
-    case STATUS_ACCOUNT_CHANGED:
         return is_connected ? MQTT_ADMINISTRATIVE_ACTION : MQTT_OK;
     case STATUS_UNSUPPORTED:
         return is_connected ? MQTT_QOS_NOT_SUPPORTED : MQTT_IMPLEMENTATION_ERROR;

@@ -243,10 +243,19 @@ Test(mqtt_messages, disconnect_names_the_reason)
     EXPECT_PACKETS(p, "\xe0\2\x81\0");
     device_connects(p = open_device(true, NULL), (struct device){0});
     EXPECT_PACKETS(p, "\xe0\2\x82\0");
-    peer_close(p = open_device(true, NULL), STATUS_SHUTDOWN);
-    EXPECT_PACKETS(p, "\xe0\2\x8b\0");
-    peer_close(p = open_device(true, NULL), STATUS_MOVED);
-    EXPECT_PACKETS(p, "\xe0\2\x98\0");
     peer_close(p = open_device(true, NULL), STATUS_KICKED);
     EXPECT_PACKETS(p, "\xe0\2\x98\0");
+}
+
+Test(mqtt_messages, device_that_should_reconnect_gets_no_disconnect)
+{
+    static const enum status reasons[] = {STATUS_SHUTDOWN, STATUS_STALE, STATUS_MOVED,
+                                          STATUS_ACCOUNT_CHANGED, STATUS_UNFINISHED_MESSAGE};
+
+    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+        struct peer *p = open_device(true, NULL);
+
+        peer_close(p, reasons[i]);
+        cr_expect_str_eq(device_hears(p), "");
+    }
 }

@@ -186,7 +186,7 @@ Test(mqtt_session, silence_of_one_and_a_half_keep_alives_closes)
     pass(14.9);
     cr_assert_not(peer_is_closing(p));
     pass(0.3);
-    cr_assert_str_eq(device_hears(p), "DISCONNECT 141\r\n");
+    cr_assert(peer_is_closing(p) && p->status == STATUS_STALE);
     pass(1000);
     cr_assert(!peer_is_closing(without) && peer_hears(without).len == 0);
 }
