@@ -60,6 +60,10 @@ bool client_hold_value(struct client *client, enum hold_request request, struct 
  * messages, even if no subject has a history. */
 void client_catch_up(struct client *client);
 
+/* Sends the next portion of stored messages now, if the outbox has room. No batch may be pending. May close the
+ * client. */
+void client_send_stored(struct client *client);
+
 /* Whether somebody else has changed the value of <subject> after this time, on the clock of timers. */
 bool client_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns);
 

@@ -471,6 +471,12 @@ void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss)
         client_wake(c);
 }
 
+void client_send_stored(struct client *c)
+{
+    if (c->waiting != NULL)
+        stored_refill(c);
+}
+
 void client_backdate(struct client *c, uint64_t time_ns)
 {
     delivery_flush(c->peer.shard);

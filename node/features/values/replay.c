@@ -401,7 +401,9 @@ void replay_refill(struct store_client *sc)
             subscription_resume(r->sub);
         if (is_done) {
             remove_replay(sc, r);
-        } else {
+        } else if (!portion.interest.takes_retained) {
+            /* Replays take turns, except in MQTT. Devices take a message for a later filter as the end of the
+             * retained messages. */
             QUEUE_REMOVE(&sc->replay_queue, r);
             QUEUE_ADD(&sc->replay_queue, r);
         }

@@ -7,6 +7,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "node/broker/api/history.h"
 
 #include <stdlib.h>
 
@@ -44,7 +45,10 @@ static bool handle_packet(struct mqtt_client *m, const struct mqtt_packet *packe
     case MQTT_CONNECT:
         return mqtt_connect(m, packet);
     case MQTT_SUBSCRIBE:
+        return mqtt_subscribe(m, packet);
     case MQTT_UNSUBSCRIBE:
+        /* To read a retained message, some devices subscribe and unsubscribe at once. */
+        client_send_stored(m->client);
         return mqtt_subscribe(m, packet);
     case MQTT_PINGREQ:
         mqtt_put_pingresp(&out);

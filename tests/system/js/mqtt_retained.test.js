@@ -100,6 +100,24 @@ itAlone('a node with default options retains 12,000 topics', async (t) => {
     assert.equal((await retained(node, 'r/#')).length, 12_000);
 });
 
+itAlone('a later filter gets its messages after the retained messages of an earlier one', async (t) => {
+    const node = await mqttNode(t, 'one');
+    await publish(node, 'a', 'end=stored', ...Array.from({ length: 3000 }, (_, i) => `r/${i}=1`));
+    const device = await join(node);
+    await device.subscribe(['r/#', 'end']);
+    device.publish('end', 'marker');
+    for (let i = 0; i < 3000; i++) assert.notEqual((await device.next()).topic, 'end');
+    for (const text of ['end=stored', 'end=marker live']) assert.equal(describe(await device.next()), text);
+});
+
+itAlone('a device that unsubscribes at once still gets the retained message', async (t) => {
+    const node = await mqttNode(t, 'one');
+    await publish(node, 'a', 'r/a=1');
+    const device = await join(node);
+    device.write(mqtt.encode.subscribe('r/a') + mqtt.encode.unsubscribe('r/a'));
+    assert.deepEqual((await device.sync()).map(({ type }) => type), ['suback', 'publish', 'unsuback']);
+});
+
 itAlone('NATS clients get retained messages later only if last_value names the subject', async (t) => {
     const first = await mqttNode(t, 'first');
     await publish(first, 'a', 'r/a=1', 'prices/tea=2');
