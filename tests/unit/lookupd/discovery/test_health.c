@@ -3,7 +3,7 @@
 #include "lookupd/discovery/directory/host_names.h"
 #include "lookupd/registry/members/lost_nodes.h"
 #include "tests/unit/lookupd/api_request.h"
-#include "tests/unit/lookupd/fixture.h"
+#include "tests/unit/lookupd/discovery/programs.h"
 
 #include <criterion/criterion.h>
 #include <ev.h>
@@ -16,74 +16,17 @@
 #define PASSING_CHECK "\"data\":{\"check\":\"passing\"}"
 #define FAILING_CHECK "\"data\":{\"check\":\"failing\",\"output\":\"disk full\"}"
 
-/* An instance of the service "web". Its ID is its index, from 1. */
-struct program {
-    struct server *server;   /* NULL: it does not run */
-    const char *metadata;    /* members of an object */
-    const char *endpoint;    /* the same */
-    const char *ip;          /* of its client */
-    struct server *intruder; /* there, a client that may not answer has the same subscription */
-    bool hangs;
-    bool is_reached; /* also through another node */
-    bool is_denied;
-    unsigned requests;
-    unsigned errors;
-    unsigned asked;
-    unsigned asked_for_info;
-};
-
-#define PROGRAMS 10
-static struct program programs[PROGRAMS];
 static struct server *a;
 static struct server *b;
 static const struct directory *const directory = &fixture.instances.directory;
-
-static void answer(struct server *server, const char *verb, unsigned id, const char *inbox)
-{
-    struct program *program = &programs[id];
-    bool is_denied = program->is_denied || server == program->intruder;
-    const char *client = text_of("%s 7 %s shop", is_denied ? "denied" : "allowed",
-                                 server == program->intruder ? "10.6.6.6" : program->ip);
-    bool is_info = strcmp(verb, "INFO") == 0;
-    const char *json =
-        text_of("{\"name\":\"web\",\"version\":\"1.0.0\",%s\"metadata\":{%s},\"endpoints\":[{"
-                "\"name\":\"get\","
-                "\"num_requests\":%u,\"num_errors\":%u%s%s}]}",
-                is_info ? "\"description\":\"pages\"," : "", program->metadata, program->requests,
-                program->errors, program->endpoint[0] == '\0' ? "" : ",", program->endpoint);
-
-    program->asked += !is_info;
-    program->asked_for_info += is_info;
-    says(server, "RMSG $G $SYS.LOOKUPD.CLIENT %s %zu\r\n%s\r\n", inbox, strlen(client), client);
-    if (!program->hangs && !is_denied && (server == program->server || program->is_reached))
-        says(server, "RMSG $G %s %zu\r\n%s\r\n", inbox, strlen(json), json);
-}
-
-static void answer_requests(struct server *server)
-{
-    while (server->session != NULL && !server->is_silent && server->session->out.len > 0) {
-        char *text = bytes_dup(buffer_bytes(&server->session->out));
-
-        hears(server);
-        for (const char *at = text; (at = strstr(at, "RMSG $G $SRV.")) != NULL; at++) {
-            char verb[8];
-            char id[2];
-            char inbox[128];
-
-            if (sscanf(at, "RMSG $G $SRV.%7[A-Z].web.%1[1-9] %127s", verb, id, inbox) == 3)
-                answer(server, verb, (unsigned)(id[0] - '0'), inbox);
-        }
-        free(text);
-    }
-}
 
 /* Lets time pass while the programs answer. */
 static void run_for(double seconds)
 {
     for (int steps = (int)(seconds * 10 + 0.5); steps > 0; steps--) {
         pass(0.1);
-        answer_requests(a);
-        answer_requests(b);
+        programs_answer(a);
+        programs_answer(b);
         if (fixture.instances.loop != NULL)
             ev_run(fixture.instances.loop, 0); /* until all probes have ended */
     }
