@@ -28,7 +28,10 @@
 #define URL_SIZE 8192 /* with escaped credentials */
 #define HOST_SIZE 256
 #define NAMES_WAIT_MS 500
-#define REGISTER_PING_MS 2000 /* libnats reconnects after two PINGs without an answer */
+/* When the machine of its node vanishes, an instance has 5.5 s until lookup daemons let its check expire. libnats
+ * reconnects after three PING intervals at most, and may then try a gate on the same machine. */
+#define REGISTER_PING_MS 1000
+#define REGISTER_TIMEOUT_MS 2000
 
 static const char default_url[] = CONNECTION_DEFAULT_URL;
 
@@ -220,6 +223,8 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
     bool reconnects = a->use == CONNECTION_TO_LISTEN || a->use == CONNECTION_TO_REGISTER;
     /* Each server has its share of the time, so that all of them can be tried. */
     uint64_t share_ms = max_of((uint64_t)a->limit_ms / max_of((uint64_t)a->count, 1), 1);
+    uint64_t timeout_ms =
+        a->use == CONNECTION_TO_REGISTER ? REGISTER_TIMEOUT_MS : CONNECTION_TIMEOUT_MS;
     char *name = credentials_escape(common->connection_name);
     natsStatus s = name != NULL ? natsOptions_SetName(options, name) : NATS_NO_MEMORY;
 
@@ -237,7 +242,7 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
     if (s == NATS_OK)
         s = set_tls(options, a->connection);
     if (s == NATS_OK)
-        s = natsOptions_SetTimeout(options, (int64_t)min_of(share_ms, CONNECTION_TIMEOUT_MS));
+        s = natsOptions_SetTimeout(options, (int64_t)min_of(share_ms, timeout_ms));
     if (s == NATS_OK && !reconnects)
         s = natsOptions_SetWriteDeadline(options, write_ms);
     if (s == NATS_OK)

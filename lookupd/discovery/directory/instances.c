@@ -16,6 +16,7 @@
 
 #define SLOT_NS (50 * CLOCK_NS_A_MS) /* instances are asked in batches, to save system calls */
 #define SWEEP_NS (500 * CLOCK_NS_A_MS)
+#define RECONNECT_SECONDS 2
 /* When services take more, empty ones are not kept. */
 #define EMPTY_SERVICES_BYTES ((size_t)4 << 20)
 
@@ -438,6 +439,10 @@ static void instances_goodbye(struct registry *registry, const struct member *me
         instance = directory_find(directory_of(registry), &service, id);
     if (instance == NULL || instance->node != member->watcher_state)
         return;
+    /* A client also closes its connection when it gives up a node that stalls. */
+    if (instance->node->lagged_ns != 0 &&
+        registry->now_ns < instance->node->lagged_ns + REQUESTS_WAIT_NS)
+        seconds = max_of(seconds, RECONNECT_SECONDS);
     instance->end_ns = instance->goodbye_ns = registry->now_ns + seconds * CLOCK_NS_A_SECOND;
     if (instance->member == NULL)
         (void)timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns);
@@ -486,14 +491,14 @@ static void remove_former(struct registry *registry, const struct instance *inst
     remove_instance(registry, search.found);
 }
 
-/* Anybody may have subscribed at another node, so an instance stays at its <current> one while it can. */
-static struct member *choose_member(const struct subject *subject, const struct member *current)
+/* Returns a node with the subscription, if possible <preferred>. NULL if there is none. */
+static struct member *choose_member(const struct subject *subject, const struct member *preferred)
 {
     struct member *chosen = NULL;
 
     for (const struct holding *h = subject == NULL ? NULL : subject->holdings; h != NULL;
          h = h->next) {
-        if (chosen == NULL || h->member == current)
+        if (chosen == NULL || h->member == preferred)
             chosen = h->member;
     }
     return chosen;
@@ -554,8 +559,10 @@ static void instances_interest(struct registry *registry, struct member *member,
     instance = directory_find(directory_of(registry), &service, id);
     if (instance != NULL && instance->member != member)
         ask_soon(registry, instance);
-    member = choose_member(subjects_find(&registry->subjects, name),
-                           instance == NULL ? NULL : instance->member);
+    /* Anybody may have subscribed at another node, so an instance stays at its own while that node answers. */
+    if (instance != NULL && !instance->has_mute_node)
+        member = instance->member;
+    member = choose_member(subjects_find(&registry->subjects, name), member);
     if (instance == NULL && member != NULL)
         add_instance(registry, subjects_find(&registry->subjects, name));
     if (instance == NULL || instance->member == member)
@@ -760,14 +767,13 @@ static void ask_instance(struct registry *registry, struct instance *instance)
         send_request(registry, instance, via, "STATS", relay != NULL ? on_relayed_stats : on_stats);
 }
 
-/* A node gets a PING in each sweep while an answer is due. If it stalls at any time, the instance is not to blame.
+/* A node with instances gets a PING in each sweep. If it stalls at any time, the instance is not to blame.
  * Only the PONG counts, because other input may be old if the daemon is behind with reading. */
 static void ping_node(struct instance *instance, uint64_t now_ns)
 {
     struct instance_node *node = instance->node;
 
-    if (instance->request == NULL || instance->member == NULL || !may_move(instance) ||
-        node->pinged_ns == now_ns)
+    if (instance->member == NULL || !may_move(instance) || node->pinged_ns == now_ns)
         return;
     if (instance->member->session->ponged_ns < node->pinged_ns) {
         node->lagged_ns = now_ns;

@@ -136,6 +136,24 @@ test('it tries again after a TLS handshake that hangs', async (t) => {
     await program.signalled('SIGTERM')
 })
 
+test('it gives up a silent node and a silent gate within seconds', async (t) => {
+    const times = []
+    const urls = []
+    for (const greeting of ['INFO {"max_payload":1000}\r\n', '', '']) {
+        const server = net.createServer((socket) => {
+            times.push(performance.now())
+            socket.on('error', () => {}).once('data', () => socket.write('PONG\r\n')).write(greeting)
+        }).listen(0, '127.0.0.1')
+        t.after(() => server.close())
+        await once(server, 'listening')
+        urls.push(`127.0.0.1:${server.address().port}`)
+    }
+    const program = start(['register', 'quick', '-s', urls.join()])
+    await until(() => times.length >= 3, 'it tries the third server')
+    await program.signalled('SIGTERM')
+    assert.ok(times[2] - times[0] < 10000, 'the result of a check counts for ten seconds')
+})
+
 test('natter ends with the status of its program, also without a server', async () => {
     const url = `127.0.0.1:${await freePort()}`
     const statusOf = async (...words) => (await run(['register', 'job', '-s', url, '--', ...words])).status

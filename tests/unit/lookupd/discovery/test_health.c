@@ -672,6 +672,34 @@ Test(health, instance_stays_at_its_new_node_when_the_old_one_notices)
     cr_expect_str_eq(list_of(ALL), "1:ok");
 }
 
+Test(health, instance_that_leaves_a_vanished_node_is_asked_before_its_check_expires)
+{
+    starts(a, 1, "")->endpoint = PASSING_CHECK;
+    run_for(0.1);
+    a->is_silent = true;
+    run_for(8.5);
+    starts(b, 1, "")->endpoint = PASSING_CHECK;
+    run_for(0.2);
+    cr_expect_str_eq(served(), "1:ok");
+}
+
+Test(health, goodbye_after_a_stall_of_the_node_leaves_two_seconds_to_reconnect)
+{
+    starts(a, 1, "");
+    run_for(1);
+    while (first_instance()->request == NULL)
+        pass(0.05);
+    run_for(0.1); /* no question is due during the stall */
+    a->is_silent = true;
+    run_for(2);
+    a->is_silent = false;
+    ends(1);
+    run_for(1.9);
+    cr_expect_str_eq(served(), "1:moving");
+    run_for(0.2);
+    cr_expect_str_eq(served(), "");
+}
+
 Test(health, instance_is_listed_once_when_its_cluster_returns_with_another_name)
 {
     starts(a, 1, "");
