@@ -238,16 +238,15 @@ bool directory_instances(const struct directory *directory, const struct directo
            (query->near.len > 0 && directory_services(directory, query, walk_service, &far));
 }
 
-/* An instance also expires at a node that is well, if the daemon is late with its question. If the daemon has seen the
- * last healthy instance fail or end, it must say so. Otherwise load balancers would keep that instance. */
+/* An instance also expires at a node that is well, if the daemon is late with asking or reading. If the daemon has
+ * seen the last healthy instance fail or end, it must say so. Otherwise load balancers would keep that instance. */
 static bool until_doubted(void *arg, const struct instance *instance)
 {
     const struct service *service = instance->service;
 
     (void)arg;
-    return !(
-        instance->is_expired && (service->is_out_of_sight || service->was_healthy) &&
-        (instance->doubt_end_ns != 0 || (instance->member != NULL && !instance->has_mute_node)));
+    return !(instance->is_expired && (service->is_out_of_sight || service->was_healthy) &&
+             (instance->doubt_end_ns != 0 || instance->member != NULL));
 }
 
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query)

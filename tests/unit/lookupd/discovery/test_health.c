@@ -765,6 +765,18 @@ Test(health, daemon_that_is_behind_with_reading_does_not_blame_instances)
     }
 }
 
+Test(health, daemon_that_is_behind_with_reading_does_not_deny_an_expired_instance)
+{
+    starts(a, 1, "")->endpoint = PASSING_CHECK;
+    run_for(1);
+    a->is_silent = true;
+    for (int second = 0; second < 15; second++) {
+        says(a, "RS+ $G orders.%d\r\n", second);
+        run_for(1);
+    }
+    cr_expect_str_eq(served(), "unknown");
+}
+
 Test(health, suspended_daemon_does_not_blame_instances)
 {
     starts(a, 1, "");
