@@ -253,7 +253,7 @@ static void kick_first_client(struct worker *worker, void *arg)
 static void drop_unsent(struct worker *worker, void *arg)
 {
     (void)arg;
-    connection_drop_unsent(worker);
+    connection_drop_unsent(worker, false);
 }
 
 Test(connection, output_of_a_closed_client_counts_as_lost_when_it_is_given_up, .timeout = TIMEOUT)
