@@ -450,6 +450,15 @@ static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool
     }
 }
 
+static bool has_ready_daemon(const struct cluster *cluster)
+{
+    for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
+        if (r->is_lookupd && takes_clients(r))
+            return true;
+    }
+    return false;
+}
+
 /* Updates the URLs for one kind of port. New clients always get the current list. Returns whether connected clients
  * must get it, too. In a small cluster they get each change. In a large one that would cost too much, so <gone_urls>
  * counts the outdated URLs, and clients are told when those are half of their list. */
@@ -462,6 +471,10 @@ static bool update_urls(struct cluster *cluster, enum port_kind kind)
     bool is_set;
     size_t gone;
 
+    /* With no_advertise, nothing could replace the address that the daemons have named. Clients must not forget it
+     * while all daemons are down, because it may still work: the chart names the Service of the nodes. */
+    if (urls->are_gates && cluster->home->options->no_advertise && !has_ready_daemon(cluster))
+        return false;
     choose_urls(cluster, kind, true, &choice);
     are_gates = choice.count > 0;
     if (!are_gates && !cluster->home->options->no_advertise)

@@ -96,6 +96,24 @@ Test(lookup_daemon, clients_learn_only_its_gate)
     cr_expect_eq(count_of(heard(a), "\"connect_urls\":[\"gate:4162\"]"), 1);
 }
 
+Test(lookup_daemon, clients_keep_its_address_with_no_advertise_until_another_daemon_answers)
+{
+    const struct client_urls *urls = &fixture.broker.cluster_urls[PORT_NATS];
+    struct fake_route *l;
+
+    fixture.options.no_advertise = true;
+    l = fake_route_is_reached("l");
+    l->more = LOOKUPD ",\"connect_urls\":[\"nodes:4222\"]";
+    l->version = NATTER_VERSION;
+    fake_route_introduces_itself(l);
+    fake_route_leaves(l);
+    pass(2);
+    cr_assert_eq(urls->count, 1);
+    cr_expect_str_eq(urls->items[0], "nodes:4222");
+    daemon_answers();
+    cr_expect_eq(urls->count, 0);
+}
+
 Test(lookup_daemon, clients_learn_its_gate_when_it_is_ready)
 {
     struct client *a = join(0);
