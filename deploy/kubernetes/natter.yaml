@@ -197,7 +197,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-defd1b6c11
+  name: natter-lookupd-a7ab32a9eb
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -411,7 +411,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-defd1b6c11}
+          configMap: {name: natter-lookupd-a7ab32a9eb}
         - name: passwords
           secret:
             secretName: natter-passwords
