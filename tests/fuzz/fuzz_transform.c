@@ -78,7 +78,7 @@ static void try_subject(const struct subject_transform *t, bool is_reversible, s
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct transform_error refusal = {""};
+    struct transform_error refusal = {0};
     struct bytes source;
     struct bytes destination;
     struct bytes subject;
