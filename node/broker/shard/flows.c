@@ -104,8 +104,8 @@ struct peer *flows_next(struct flows *flows)
         flow->is_listed = is_fresh || flow->peers.oldest != NULL;
         if (!flow->is_listed)
             continue;
+        /* If no other flow waits, forgive the time that this one has overdrawn. */
         if (flows->fresh.first == NULL && flows->waiting.first == NULL)
-            /* No other flow waits, so forgive the time that this one has overdrawn. */
             flow->left_ns = quantum_ns(flow);
         else if (flow->left_ns <= 0)
             flow->left_ns += quantum_ns(flow);
