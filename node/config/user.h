@@ -67,7 +67,7 @@ struct user {
     bool is_person;    /* from a token, and neither a backend nor a leaf node */
     bool names_sender; /* sender_header: the node adds <name> to each message */
     uint8_t confirms;  /* enum confirms */
-    /* Who vouches for <name>: an entry of tokens, or a callout; otherwise NULL. */
+    /* The source of <name>: an entry of tokens, or a callout; otherwise NULL. */
     const char *origin;
     const char *name;     /* empty for nkey users, and if no user name is required */
     const char *password; /* or the token; plain text or a bcrypt hash; empty if none is required */

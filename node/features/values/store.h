@@ -271,7 +271,7 @@ struct values {
     _Atomic uint64_t number;                  /* the last update number, of all stores */
 };
 
-/* What the shards send each other in a struct note (api/intake.h).
+/* The shards send this to each other in a struct note (api/intake.h).
  *
  *     NOTE_REWIND     Live readers must go on from the store. <id> is a release number, the payload a struct rewind.
  *     NOTE_ID         The payload is a newer event id for idle readers. <id> is its release number, and <detail> says
