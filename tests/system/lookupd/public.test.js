@@ -60,19 +60,22 @@ for (const [port, text, count] of [['gatePort', CONNECT], ['websocketPort', HEAD
 }
 
 it('keeps a daemon within max_memory, with long subjects and answers that nobody reads', { skip }, withCluster(async (cluster, t) => {
-    const memoryMb = 72;
+    const memoryMb = 120; // its last third must hold the program, the events, and the growing buffer of an answer of 8 MB
     const daemon = await cluster.daemon({ lines: `max_memory: ${memoryMb}mb` });
     const client = await logIn((await cluster.node()).port, {});
     await until(async () => (await daemon.readyNodes()).length === 1);
     const name = '"'.repeat(3900); // twice as long in JSON
-    for (let i = 0; i < 7000; i++) client.write(`SUB ${i}.${name} ${i}\r\n`);
+    for (let i = 0; i < 11_000; i++) client.write(`SUB ${i}.${name} ${i}\r\n`);
     client.write('SUB $SRV.PING.last.1 last\r\n');
     await until(async () => (await (await fetch(`${daemon.url}/services`)).text()).includes('"last"'));
     const target = '/subjects?limit=1000';
     const readers = [];
     t.after(() => readers.forEach((reader) => reader.destroy()));
-    while (readers.length < 12) readers.push(await new Promise((resolve) => http.get(daemon.url + target, resolve)));
-    assert.ok(peakMbOf(daemon.child.pid) < memoryMb, `${peakMbOf(daemon.child.pid)} MB`);
+    while (readers.length < 16) readers.push(await new Promise((resolve) => http.get(daemon.url + target, resolve)));
+    const peakMb = peakMbOf(daemon.child.pid);
+    console.log(`the daemon: ${peakMb.toFixed()} MB`);
+    assert.ok(peakMb < memoryMb, `${peakMb} MB`);
+    assert.match(daemon.log, /subjects_full/);
     assert.equal(readers[0].statusCode, 200);
     assert.equal((await daemon.readyNodes()).length, 1, 'small answers still pass');
     for (const reader of readers) reader.resume();
