@@ -90,6 +90,11 @@ async function restart(node, signal) {
     await isReady(node);
 }
 
+async function countPages(nodes) {
+    const lists = await Promise.all(nodes.map((node) => node.page(`connz?limit=${2 * PAGES}`)));
+    return lists.flatMap(({ connections }) => connections).filter(({ lang }) => lang === 'natter.js').length;
+}
+
 async function updateWithIdlePages(t, proxy) {
     const { connect } = await import(`${ROOT}/node/protocols/http/script/natter.js`);
     const { url, nodes, publish } = await startSite(t, proxy);
@@ -102,13 +107,16 @@ async function updateWithIdlePages(t, proxy) {
     } }));
     t.after(() => pages.forEach((page) => page.close()));
     for (const page of pages) page.subscribe('room.7.>', ({ data }) => got.push(data));
-    await until(() => pages.every(({ state }) => state === 'live'));
+    const areLive = async () => await countPages(nodes) === PAGES && pages.every(({ state }) => state === 'live');
 
     for (const signal of ['SIGTERM', 'SIGINT']) { // with and without a drain
-        for (const node of nodes) await restart(node, signal);
+        for (const node of nodes) {
+            await until(areLive); // Traefik does not repeat a request that it has sent to a node just as that ends
+            await restart(node, signal);
+        }
     }
     const updatedAt = Date.now();
-    await until(() => pages.every(({ state }) => state === 'live'));
+    await until(areLive);
     t.diagnostic(`${PAGES} pages are live ${Date.now() - updatedAt} ms after the update`);
     await publish({ subject: 'room.7.bob', data: 'hello' });
     await until(() => got.length === PAGES);
@@ -189,8 +197,7 @@ async function followLinks(t) {
         await Promise.all([tab.page.waitForNavigation({ timeout: TIMEOUT_MS }), tab.page.click('a')]);
         await tab.sees(': a', 'main');
     }
-    const lists = () => Promise.all(site.nodes.map((node) => node.page('connz')));
-    await until(async () => (await lists()).flatMap(({ connections }) => connections).filter(({ lang }) => lang === 'natter.js').length === 1);
+    await until(async () => await countPages(site.nodes) === 1);
     await publishPart(site, 1, 'b');
     await tab.evaluate(() => history.back());
     await until(() => tab.evaluate(() => window.wasCached), 'the page comes from the cache');
