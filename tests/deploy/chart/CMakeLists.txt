@@ -9,9 +9,9 @@ endforeach()
 set_tests_properties(deploy/chart/kubernetes deploy/chart/streams PROPERTIES RESOURCE_LOCK kubernetes)
 # Clients that get no processor time would miss their own time limits.
 set_tests_properties(deploy/chart/day PROPERTIES RUN_SERIAL ON)
-# The first two take longest, so they start first.
+# These take longest, so they start first.
 set_tests_properties(deploy/chart/kubernetes PROPERTIES COST 1000)
-set_tests_properties(deploy/chart/streams PROPERTIES COST 900)
+set_tests_properties(deploy/chart/streams deploy/chart/changes PROPERTIES COST 900)
 
 # What follows from other files: the table of values, lists of options, the manifests.
 natter_add_test(deploy/chart/generated LABELS deploy COMMAND ${CMAKE_SOURCE_DIR}/deploy/helm/generate --check)
