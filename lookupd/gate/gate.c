@@ -109,20 +109,28 @@ static void uncount_client(struct gate *gate)
     gate->node_id[0] = '\0';
 }
 
+/* Counts the client at the best node, and returns that node. NULL if there is none. */
+static struct member *take_node(struct gate *gate)
+{
+    struct member *best[CHOICE_MAX];
+
+    if (choose_nodes(gate, 1, true, best) == 0)
+        return NULL;
+    snprintf(gate->node_id, sizeof gate->node_id, "%s", best[0]->info.server_id);
+    return best[0];
+}
+
 bool gate_open(struct gate *gate, struct registry *registry, const char *ip,
                const struct gate_port *port)
 {
-    struct member *best[CHOICE_MAX];
-    size_t count;
+    struct member *node;
 
     *gate = (struct gate){.registry = registry, .port = *port, .opened_ns = registry->now_ns};
     buffer_init(&gate->out, OUT_MAX);
     snprintf(gate->ip, sizeof gate->ip, "%s", ip);
     gate->client_id = ++registry->counts.gate_greeted;
-    count = choose_nodes(gate, 1, true, best);
-    if (count > 0)
-        snprintf(gate->node_id, sizeof gate->node_id, "%s", best[0]->info.server_id);
-    if (send_info(gate, best, count))
+    node = take_node(gate);
+    if (send_info(gate, &node, node != NULL))
         return true;
     gate_fini(gate);
     return false;
@@ -156,11 +164,6 @@ void gate_refuse(struct gate *gate, enum status status)
     log_event(LOG_DEBUG, "gate.refused", "ip=%s status=%s", gate->ip, status_name(status));
 }
 
-void gate_expire(struct gate *gate)
-{
-    gate_refuse(gate, STATUS_AUTH_TIMEOUT);
-}
-
 /* The JavaScript clients: "nats.js", "nats.ws", "nats.deno". */
 static bool is_javascript_client(const struct connect_options *connect)
 {
@@ -187,13 +190,13 @@ static void send_fallback_nodes(struct gate *gate)
 
 /* While connecting, JavaScript clients ignore every error except authentication errors. Two of
  * those in a row, with no other error between them, would make the client give up for good. */
-static void redirect_client(struct gate *gate, const struct connect_options *connect)
+static void redirect_client(struct gate *gate, bool is_javascript)
 {
     begin_closing(gate, STATUS_TOO_MANY_CONNECTIONS);
-    if (is_javascript_client(connect))
+    if (is_javascript)
         send_fallback_nodes(gate);
     send_error(gate, status_text(STATUS_TOO_MANY_CONNECTIONS));
-    if (is_javascript_client(connect))
+    if (is_javascript)
         send_error(gate, "User Authentication Expired");
     gate->registry->counts.gate_sent_on++;
     log_event(LOG_DEBUG, "gate.sent_on", "ip=%s node=%s", gate->ip, gate->node_id);
@@ -203,13 +206,24 @@ static void answer_connect(struct gate *gate, const struct connect_options *conn
 {
     gate->is_connected = true;
     if (gate->node_id[0] != '\0') {
-        redirect_client(gate, connect);
+        redirect_client(gate, is_javascript_client(connect));
         return;
     }
-    begin_closing(gate, STATUS_OK);
+    if (!is_javascript_client(connect))
+        begin_closing(gate, STATUS_OK);
     send_error(gate, "no nodes are registered");
     gate->registry->counts.gate_empty++;
     log_event(LOG_DEBUG, "gate.empty", "ip=%s", gate->ip);
+}
+
+void gate_expire(struct gate *gate)
+{
+    if (!gate->is_connected || gate->is_closing)
+        gate_refuse(gate, STATUS_AUTH_TIMEOUT);
+    else if (take_node(gate) != NULL)
+        redirect_client(gate, true);
+    else if (gate->registry->now_ns >= gate->opened_ns + GATE_WAIT_NS)
+        begin_closing(gate, STATUS_OK);
 }
 
 /* --- reading from the client ------------------------------------------------------------------ */
@@ -247,7 +261,8 @@ size_t gate_input(struct gate *gate, struct bytes in)
     struct event event;
     enum status st;
 
-    while (!gate->is_closing && (st = parser_next(&limits, &in, &event)) != STATUS_MORE) {
+    while (!gate->is_closing && !gate->is_connected &&
+           (st = parser_next(&limits, &in, &event)) != STATUS_MORE) {
         if (st == STATUS_OK)
             st = handle_operation(gate, &event);
         if (st == STATUS_OK && gate->taken_bytes + given - in.len > GATE_GREETING_MAX)
@@ -256,5 +271,5 @@ size_t gate_input(struct gate *gate, struct bytes in)
             gate_refuse(gate, st);
     }
     gate->taken_bytes += given - in.len;
-    return gate->is_closing ? given : given - in.len;
+    return gate->is_closing || gate->is_connected ? given : given - in.len;
 }

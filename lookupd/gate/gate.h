@@ -11,6 +11,9 @@
  * once instead of after 20 seconds.
  * docs/internals/lookupd-protocol.md, "The gate", explains this.
  *
+ * If there is no node, other clients get an error and try again. A JavaScript client would notice
+ * neither the error nor the close for 20 seconds. So it stays until the gate has a node for it.
+ *
  * The client counts as a client of that node as soon as INFO is sent. Otherwise all clients that
  * connect at the same moment would be sent to the same node. If it leaves without CONNECT, it is
  * no longer counted.
@@ -20,7 +23,7 @@
  *
  * Ownership  The runtime owns the gate, the gate its output buffer.
  * Threads    The registry's thread.
- * Limits     GATE_LINE_MAX and GATE_GREETING_MAX. */
+ * Limits     GATE_LINE_MAX, GATE_GREETING_MAX and GATE_WAIT_NS. */
 #ifndef NATTER_LOOKUPD_GATE_GATE_H
 #define NATTER_LOOKUPD_GATE_GATE_H
 
@@ -29,9 +32,10 @@
 #include "lookupd/registry/members/registry.h"
 
 #define GATE_LINE_MAX 16384 /* bytes of CONNECT; a user JWT with many permissions is long */
-#define GATE_GREETING_MAX ((size_t)20480) /* bytes from the client up to the end of CONNECT */
-#define GATE_URLS_MAX 64                  /* URLs sent to one client */
-#define GATE_NODES_MAX 3                  /* nodes sent to a client that keeps the order */
+#define GATE_GREETING_MAX ((size_t)20480)     /* bytes from the client up to the end of CONNECT */
+#define GATE_URLS_MAX 64                      /* URLs sent to one client */
+#define GATE_NODES_MAX 3                      /* nodes sent to a client that keeps the order */
+#define GATE_WAIT_NS (20 * CLOCK_NS_A_SECOND) /* for a node; the default timeout of nats.js */
 
 /* The port that the client has connected to. */
 struct gate_port {
@@ -47,7 +51,7 @@ struct gate {
     struct gate_port port;
     uint64_t client_id;
     char node_id[64];     /* the node it was sent to; "" if there is none */
-    bool is_connected;    /* CONNECT was received */
+    bool is_connected;    /* CONNECT was received; further input is ignored */
     bool is_closing;      /* ignores all input: write <out>, then close */
     enum status ended_by; /* valid while closing; STATUS_OK: no node is available */
     uint64_t opened_ns;
@@ -65,7 +69,8 @@ bool gate_open(struct gate *gate, struct registry *registry, const char *ip,
  * discards all input, so that the kernel does not reset the connection. */
 size_t gate_input(struct gate *gate, struct bytes in);
 
-/* Ends the conversation after gate_timeout. */
+/* Call this after gate_timeout, and then repeatedly until the gate is closing. It ends the
+ * conversation, unless the client still waits for a node. */
 void gate_expire(struct gate *gate);
 
 /* Rejects a connection that did not behave like a client. <status> is the reason. Does nothing

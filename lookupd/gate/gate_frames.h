@@ -47,7 +47,7 @@ bool gate_frames_open(struct gate_frames *frames, struct registry *registry, con
 /* Processes all of <in>. */
 void gate_frames_input(struct gate_frames *frames, struct bytes in);
 
-/* Ends the conversation after gate_timeout. */
+/* Like gate_expire(). */
 void gate_frames_expire(struct gate_frames *frames);
 
 void gate_frames_fini(struct gate_frames *frames);

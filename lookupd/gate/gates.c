@@ -9,6 +9,7 @@
 
 /* Bytes; enough for an INFO with the URLs of the best nodes. */
 #define OUTPUT_MAX ((size_t)256 << 10)
+#define RETRY_SECONDS 0.5 /* while a client waits for a node */
 #define WRITE_SECONDS 2.0
 
 /* The connection of one client. */
@@ -92,8 +93,8 @@ static void on_expired(void *arg, struct channel *channel)
         gate_expire(&client->gate);
     else
         gate_frames_expire(&client->frames);
+    channel_set_deadline(channel, RETRY_SECONDS);
     send_output(client);
-    channel_close(channel);
 }
 
 static void client_free(struct gates_client *client)

@@ -110,7 +110,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert(is_open);
     check_output();
     send_input(bytes_of((const char *)data + 1, size - 1), pieces[data[0] >> 2 & 3]);
+    fixture.registry.now_ns += GATE_WAIT_NS;
     gate_expire(&gate);
+    fixture.registry.now_ns -= GATE_WAIT_NS;
     check_output();
     assert(gate.is_closing);
     assert(count_clients() == (open > 0 ? 1 : 0));

@@ -28,7 +28,7 @@ static const struct metric counters[] = {
     COUNTER("loads_total", loads, "Load reports read."),
     COUNTER("gate_greeted_total", gate_greeted, "Connections to the gate."),
     COUNTER("gate_sent_on_total", gate_sent_on, "Clients sent to a node."),
-    COUNTER("gate_empty_total", gate_empty, "Clients rejected because no node was available."),
+    COUNTER("gate_empty_total", gate_empty, "Clients for which no node was available."),
     COUNTER("gate_refused_total", gate_refused,
             "Connections to the gate rejected for a protocol error or timeout."),
     COUNTER("dns_answers_total", dns_answers, "DNS queries answered, also with an error."),

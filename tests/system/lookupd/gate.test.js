@@ -41,6 +41,19 @@ describe('a client that knows only a lookup daemon', () => {
         }
     }));
 
+    it('reaches a node that starts after the JavaScript clients', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon();
+        const options = { servers: `127.0.0.1:${daemon.gatePort}`, timeout: TIMEOUT_MS };
+        const clients = Promise.all([nats, modern].map((library) => library.connect(options)));
+        await until(async () => /^natter_lookupd_gate_empty_total 2$/m.test((await daemon.get('/metrics')).body));
+        const node = await cluster.node();
+        for (const client of await clients) {
+            const { port } = client.info;
+            await client.close();
+            assert.equal(port, node.port);
+        }
+    }));
+
     it('reaches a node with the C client', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         await cluster.node();

@@ -131,6 +131,22 @@ Test(gate, reports_an_error_without_nodes)
     client_disconnects();
 }
 
+Test(gate, javascript_client_waits_only_twenty_seconds_for_a_node)
+{
+    client_connects();
+    client_receives();
+    client_sends("CONNECT {\"lang\":\"nats.js\"}\r\nPING\r\n");
+    cr_expect_eq(client_sends_in_pieces("PING\r\n", 1), 0);
+    pass(19);
+    gate_expire(&gate);
+    cr_expect_not(gate.is_closing);
+    pass(2);
+    gate_expire(&gate);
+    cr_expect(gate.is_closing);
+    cr_expect_str_eq(client_receives(), "-ERR 'no nodes are registered'\r\n");
+    client_disconnects();
+}
+
 Test(gate, most_clients_receive_only_the_best_node)
 {
     server_registers_with("a", "shop", ",\"connect_urls\":[\"a:1\",\"[::1]:1\",\"bad\"]");
