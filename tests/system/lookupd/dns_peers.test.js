@@ -26,6 +26,14 @@ async function portOfPeer(t, program, args, config) {
     return port;
 }
 
+function portOfHaproxy(t, daemons) {
+    return portOfPeer(t, 'haproxy', ['-db', '-f'], (port) => `
+        global\n maxconn 100\n nbthread 1
+        defaults\n mode http\n timeout connect 45s\n timeout client 45s\n timeout server 45s
+        frontend web\n bind 127.0.0.1:${port}\n default_backend billing
+        ${linesOfGuide('haproxy', daemons)}`);
+}
+
 // Waits until ten requests in a row reach exactly the web servers at <hosts>.
 function reaches(port, hosts) {
     return until(async () => {
@@ -50,11 +58,7 @@ test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died'
     const first = await addInstance('127.0.0.2');
     const second = await addInstance('127.0.0.3');
 
-    const haproxy = await portOfPeer(t, 'haproxy', ['-db', '-f'], (port) => `
-        global\n maxconn 100\n nbthread 1
-        defaults\n mode http\n timeout connect 45s\n timeout client 45s\n timeout server 45s
-        frontend web\n bind 127.0.0.1:${port}\n default_backend billing
-        ${linesOfGuide('haproxy', daemons)}`);
+    const haproxy = await portOfHaproxy(t, daemons);
     const nginx = await portOfPeer(t, 'nginx', ['-e', 'stderr', '-c'], (port, folder) => `
         daemon off; master_process off; pid ${folder}/pid; events {}
         http {
@@ -79,4 +83,17 @@ test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died'
     await Promise.all([second.close(), third.close()]);
     await until(async () => (await fetch(`http://127.0.0.1:${haproxy}/`, { method: 'HEAD' })).status === 503, 'HAProxy drops its last server');
     await until(() => idle.destroyed, 'the daemon closes an idle connection');
+}));
+
+test('HAProxy uses all instances of one machine', withCluster(async (cluster, t) => {
+    const daemon = await dnsDaemon(cluster);
+    const node = await cluster.node();
+    const names = ['a', 'b', 'c', 'd'];
+    for (const name of names) {
+        const server = http.createServer((request, response) => response.end(name)).listen(0, '127.0.0.2');
+        t.after(() => { server.close(); server.closeAllConnections(); });
+        await once(server, 'listening');
+        await register(t, node, 'billing', { address: '127.0.0.2', port: String(server.address().port) });
+    }
+    await reaches(await portOfHaproxy(t, [daemon, daemon]), names);
 }));
