@@ -24,12 +24,17 @@ static void send_error(struct gate *gate, const char *text)
     buffer_printf(&gate->out, "-ERR '%s'\r\n", text);
 }
 
+static bool has_ip_address(const char *url)
+{
+    return url[0] == '[' || url[strspn(url, "0123456789.")] == ':';
+}
+
 /* Writes INFO with the URLs of these nodes, in this order. A single URL is sent in two spellings.
  * False if memory runs out. */
 static bool send_info(struct gate *gate, struct member *const *nodes, size_t count)
 {
     const char *urls[GATE_URLS_MAX];
-    char respelled[CLIENT_URL_MAX + 2];
+    char respelled[GATE_URLS_MAX][CLIENT_URL_MAX + 2];
     struct server_info info = {
         .server_id = gate->registry->server_id,
         .server_name = gate->registry->name,
@@ -55,9 +60,17 @@ static bool send_info(struct gate *gate, struct member *const *nodes, size_t cou
             client_url_gather(client_urls_of(&nodes[i]->info, gate->port.by_websocket), urls,
                               info.connect_urls.count, GATE_URLS_MAX);
     }
+    /* Go and C clients check a node's certificate against the gate's host name only if they have
+     * learned its IP address here. So these URLs must differ from those that nodes announce. */
+    for (size_t i = 0; gate->port.has_tls && i < info.connect_urls.count; i++) {
+        if (has_ip_address(urls[i])) {
+            client_url_respell(urls[i], respelled[i]);
+            urls[i] = respelled[i];
+        }
+    }
     if (info.connect_urls.count == 1) {
-        client_url_respell(urls[0], respelled);
-        urls[info.connect_urls.count++] = respelled;
+        client_url_respell(urls[0], respelled[1]);
+        urls[info.connect_urls.count++] = respelled[1];
     }
     len = server_info_write(&info, line, sizeof line);
     buffer_put(&gate->out, bytes_of(line, len));

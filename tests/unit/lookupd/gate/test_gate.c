@@ -168,6 +168,31 @@ Test(gate, client_that_comes_back_knows_two_urls_besides_the_gate)
     client_disconnects();
 }
 
+static const char *urls_with_tls(void)
+{
+    const struct gate_port port = {.number = 4222, .has_tls = true};
+    bool is_open = gate_open(&gate, &fixture.registry, "192.0.2.1", &port);
+    const char *urls;
+
+    cr_assert(is_open);
+    urls = urls_of(client_receives());
+    client_disconnects();
+    return urls;
+}
+
+/* Go and C clients expect the gate's host name in a certificate only if the address is new to them. */
+Test(gate, tls_client_gets_no_ip_address_as_nodes_spell_it)
+{
+    server_registers_with("a", "shop", ",\"connect_urls\":[\"10.0.0.1:1\",\"[::1]:1\",\"1a:1\"]");
+    cr_expect_str_eq(urls_with_tls(), "\"10.0.0.1:01\",\"[::1]:01\",\"1a:1\"");
+}
+
+Test(gate, tls_client_gets_a_single_ip_address_in_two_new_spellings)
+{
+    server_registers("a");
+    cr_expect_str_eq(urls_with_tls(), "\"10.0.0.1:04222\",\"10.0.0.1:004222\"");
+}
+
 /* After these two errors, a JavaScript client tries its next server at once, every time. */
 Test(gate, javascript_clients_receive_fallback_nodes)
 {
