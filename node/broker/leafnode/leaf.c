@@ -27,18 +27,30 @@
 
 /* --- the other side's interest ---------------------------------------------------------------- */
 
+/* Whether the node is too full for more interest. Only a dialled hub is exempt: any leaf node can claim to be a hub. */
+static bool lacks_memory(const struct leaf *leaf)
+{
+    const struct broker *broker = leaf->peer.shard->broker;
+
+    return broker->base_memory_percent >= FULL_FOR_LEAFS_PERCENT &&
+           !(leaf->is_hub && leaf->link.is_dialled) && leaf->account != &broker->system;
+}
+
 enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *change)
 {
     struct shard *shard = leaf->peer.shard;
+    uint32_t count = (uint32_t)link_interest_count(&leaf->link);
+    enum status st;
 
     if (leaf->view.is_withdrawn)
         return STATUS_OK;
     shard->has_new_interest = true;
     shard->has_system_changes |= leaf->account == &shard->broker->system;
     leaf_handover_note_interest(&leaf->link, leaf->account, change);
-    return link_set_interest(
-        &leaf->link, leaf->account, change,
-        login_is_at_subscription_limit(&leaf->peer, (uint32_t)link_interest_count(&leaf->link)));
+    st = link_set_interest(&leaf->link, leaf->account, change,
+                           login_is_at_subscription_limit(&leaf->peer, count));
+    /* Close the connection: the other side would never announce a refused subscription again. */
+    return link_interest_count(&leaf->link) > count && lacks_memory(leaf) ? STATUS_NODE_FULL : st;
 }
 
 static struct interest_source source_of_subscription(const struct subscription *sub)

@@ -197,6 +197,7 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
 /* Sets the other side's interest in a subject. <weight> 0: none.
  *   STATUS_BAD_SUBJECT
  *   STATUS_TOO_MANY_SUBSCRIPTIONS  the limit of the node or the account is reached
+ *   STATUS_NODE_FULL               the interest is set, but the caller must close: see FULL_FOR_LEAFS_PERCENT
  *   STATUS_OUT_OF_MEMORY */
 enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *change);
 

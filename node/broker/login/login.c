@@ -481,9 +481,10 @@ bool login_has_memory(struct peer *p)
 {
     struct broker *broker = p->shard->broker;
     unsigned percent = atomic_load(&broker->base_memory_percent);
+    unsigned limit = p->type == PEER_LEAF ? FULL_FOR_LEAFS_PERCENT : FULL_FOR_BACKENDS_PERCENT;
 
-    if (percent < (p->is_person ? FULL_FOR_PEOPLE_PERCENT : FULL_FOR_BACKENDS_PERCENT) ||
-        (p->type == PEER_LEAF && !p->is_person) || p->kind->account_of(p) == &broker->system)
+    if (percent < (p->is_person ? FULL_FOR_PEOPLE_PERCENT : limit) ||
+        p->kind->account_of(p) == &broker->system)
         return true;
     atomic_fetch_add(&broker->refused_for_memory, 1);
     atomic_store(&broker->refused_for_memory_ns, p->shard->now_ns);

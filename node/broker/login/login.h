@@ -170,9 +170,10 @@ void login_leave_node(struct peer *p);
  * the caller closes the peer with STATUS_NODE_FULL.
  *
  * The limits are in percent of the node's budget, for the memory that stays when no message waits. The system account
- * and the leaf nodes of backends always get in. */
+ * always gets in. A leaf node serves many clients, so its limit is above all those for clients. */
 #define FULL_FOR_PEOPLE_PERCENT 75
 #define FULL_FOR_BACKENDS_PERCENT 80
+#define FULL_FOR_LEAFS_PERCENT 110
 bool login_has_memory(struct peer *p);
 
 /* The same for a further subscription of a client, since many small leaks can fill a node, too. It logs a refusal. */

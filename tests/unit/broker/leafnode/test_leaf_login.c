@@ -107,6 +107,30 @@ Test(leaf_login, leaf_nodes_without_any_name_receive_the_messages_of_each_other)
     cr_expect_str_eq(fake_leaf_heard(b), "LMSG news 1\r\n1\r\n");
 }
 
+Test(leaf_login, leaf_nodes_cannot_grow_a_node_far_beyond_its_memory)
+{
+    struct leaf *idle = fake_leaf_joins("idle");
+    struct leaf *greedy = fake_leaf_connects();
+    struct leaf *false_hub = fake_leaf_connects();
+    struct leaf *late = fake_leaf_connects();
+
+    fixture.broker.base_memory_percent = 100;
+    fake_leaf_say(idle, "LS+ a\r\nLS+ jobs q 2\r\n");
+    fake_leaf_say(greedy, "CONNECT {}\r\nLS+ a\r\n");
+    fake_leaf_say(false_hub, "CONNECT {\"is_hub\":true}\r\nLS+ a\r\n");
+    cr_assert(!greedy->peer.is_closing && !false_hub->peer.is_closing);
+
+    fixture.broker.base_memory_percent = 110;
+    fake_leaf_say(idle, "LS- a\r\nLS+ jobs q 1\r\n");
+    cr_expect(!idle->peer.is_closing);
+    fake_leaf_say(greedy, "LS+ b\r\n");
+    cr_expect_eq(greedy->peer.status, STATUS_NODE_FULL);
+    fake_leaf_say(false_hub, "LS+ b\r\n");
+    cr_expect_eq(false_hub->peer.status, STATUS_NODE_FULL);
+    fake_leaf_say(late, "CONNECT {}\r\n");
+    cr_expect_eq(late->peer.status, STATUS_NODE_FULL);
+}
+
 Test(leaf_login, only_a_leaf_node_that_answers_ping_stays)
 {
     struct leaf *silent = fake_leaf_joins("north");
