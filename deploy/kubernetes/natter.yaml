@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   podSelector:
     matchLabels:
@@ -66,7 +66,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   podSelector:
     matchLabels:
@@ -114,7 +114,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -133,7 +133,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -148,11 +148,11 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-84831c9a80
+  name: natter-access-095ca37ac7
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 type: Opaque
@@ -164,12 +164,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-84831c9a80
+  name: natter-node-095ca37ac7
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
@@ -197,12 +197,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-a7ab32a9eb
+  name: natter-lookupd-f5a9fce314
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
@@ -243,7 +243,7 @@ metadata:
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 data:
   cluster: "clusterName=natter,tls.cluster=off"
 ---
@@ -257,7 +257,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   selector:
     app.kubernetes.io/name: natter
@@ -276,7 +276,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   selector:
     app.kubernetes.io/name: natter
@@ -295,7 +295,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   selector:
     app.kubernetes.io/name: natter
@@ -314,7 +314,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -337,7 +337,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -357,7 +357,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   replicas: 2
   strategy:
@@ -411,7 +411,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-a7ab32a9eb}
+          configMap: {name: natter-lookupd-f5a9fce314}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -419,7 +419,7 @@ spec:
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/lookupd.conf]
-          image: natter:0.1.0
+          image: natter:0.9.0
           imagePullPolicy: IfNotPresent
           command: [/natter-lookupd]
           env:
@@ -460,7 +460,7 @@ spec:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 2
             timeoutSeconds: 5
-          image: natter:0.1.0
+          image: natter:0.9.0
           imagePullPolicy: IfNotPresent
           command: [/natter-lookupd]
           env:
@@ -493,7 +493,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   replicas: 3
   strategy:
@@ -548,17 +548,17 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-84831c9a80}
+          configMap: {name: natter-node-095ca37ac7}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-84831c9a80}
+          secret: {secretName: natter-access-095ca37ac7}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]
-          image: natter:0.1.0
+          image: natter:0.9.0
           imagePullPolicy: IfNotPresent
           command: [/natter-node]
           env:
@@ -599,7 +599,7 @@ spec:
             httpGet: {path: /readyz, port: monitoring}
             periodSeconds: 2
             timeoutSeconds: 5
-          image: natter:0.1.0
+          image: natter:0.9.0
           imagePullPolicy: IfNotPresent
           command: [/natter-node]
           env:
