@@ -247,6 +247,25 @@ unsigned listener_port(const struct listener *listener)
     return listener->bound[0].port;
 }
 
+void listener_suspend(struct listener *listener)
+{
+    for (size_t i = 0; i < listener->count; i++) {
+        /* With SO_REUSEADDR, another socket could take the port while this one does not listen. */
+        setsockopt(listener->fds[i], SOL_SOCKET, SO_REUSEADDR, &(int){0}, sizeof(int));
+        shutdown(listener->fds[i], SHUT_RD);
+    }
+}
+
+bool listener_resume(struct listener *listener)
+{
+    for (size_t i = 0; i < listener->count; i++) {
+        if (setsockopt(listener->fds[i], SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0 ||
+            listen(listener->fds[i], LISTENER_BACKLOG) != 0)
+            return false;
+    }
+    return true;
+}
+
 /* --- accepting ---------------------------------------------------------------------------------- */
 
 /* Whether accept() reported an error that belongs to the connection, not to the listener: accept(2)

@@ -17,6 +17,7 @@
 #include "lib/net/address.h"
 #include "lib/net/net_error.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* Connections that the kernel keeps until they are accepted. It limits this to net.core.somaxconn. */
@@ -46,6 +47,13 @@ unsigned listener_port(const struct listener *listener); /* the same on all sock
 size_t listener_count(const struct listener *listener);
 int listener_fd(const struct listener *listener, size_t i);
 const struct address_ip *listener_address(const struct listener *listener, size_t i);
+
+/* Makes the kernel refuse connections, but keeps the port reserved. Do not wait on the sockets meanwhile. The port must
+ * have been opened by its number, since Linux would release one that it has chosen. */
+void listener_suspend(struct listener *listener);
+
+/* Listens again. Does nothing if the listener is not suspended. False on failure; errno says why. */
+bool listener_resume(struct listener *listener);
 
 struct listener_accepted {
     int fd;

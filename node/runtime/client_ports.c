@@ -11,7 +11,9 @@
 #include "node/runtime/node.h"
 #include "node/runtime/ports_file.h"
 
+#include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 static struct port_options port_options_of(const struct client_port *port)
 {
@@ -92,6 +94,7 @@ static void open_on_worker(void *arg, const struct listener_accepted *accepted)
 
 static bool listen_on_port(struct client_port *port)
 {
+    const struct options *all = node_options(port->node);
     struct port_options options = port_options_of(port);
 
     if (options.port == 0)
@@ -99,6 +102,9 @@ static bool listen_on_port(struct client_port *port)
     if (!acceptor_open(&port->acceptor, port->node->workers[0].loop, options.host,
                        (int)options.port, client_protocols[port->kind].label))
         return false;
+    if (port->kind == PORT_WEBSOCKET && options.port > 0 &&
+        all->seeds.count + all->lookupds.count > 0)
+        listener_suspend(port->acceptor.listener);
     port->node->broker.ports[port->kind] = (uint16_t)listener_port(port->acceptor.listener);
     acceptor_reserve_files(&port->acceptor);
     return true;
@@ -121,6 +127,7 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
 {
     struct node *node = watcher->data;
     const struct cluster *cluster = node->broker.cluster;
+    const struct acceptor *web = &node->client_ports[PORT_WEBSOCKET].acceptor;
     bool is_ready = cluster == NULL || cluster->admission.is_ready;
     /* An unready node counts as "cannot join" in three cases: the other nodes refuse it or do not answer, it waits for
      * their keys (key_sharing.h), or it waits for a module that lets it serve clients meanwhile. */
@@ -136,6 +143,12 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
      * early. */
     if (expects_to_join && !cluster->admission.greets_clients)
         return;
+    if (!expects_to_join && web->listener != NULL && web->accept == NULL &&
+        !listener_resume(web->listener)) {
+        log_event(LOG_ERROR, "listener.lost", "for=websocket reason=\"%s\"", strerror(errno));
+        node_leave(node);
+        return;
+    }
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         struct client_port *port = &node->client_ports[kind];
 

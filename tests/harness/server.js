@@ -6,8 +6,13 @@ const fs = require('node:fs');
 const { file } = require('./files.js');
 const { freePort, onFreePorts, sendsInfo } = require('./network.js');
 const { Process, programs } = require('./process.js');
+const { until } = require('./wait.js');
 
 const PORT_NAMES = ['routePort', 'leafPort', 'httpPort', 'websocketPort', 'redisPort', 'mqttPort'];
+
+// Asks the kernel, because a connection would show in the server's counters.
+const isListening = (port) => fs.readFileSync('/proc/net/tcp', 'latin1')
+    .includes(`:${port.toString(16).toUpperCase().padStart(4, '0')} 00000000:0000 0A`);
 
 class Server extends Process {
     #makeConfig;
@@ -54,7 +59,15 @@ class Server extends Process {
     }
 
     // Starts a server that has ended, on the same ports.
-    startAgain() { return this.start().isUp(sendsInfo); }
+    startAgain() { return this.start().isServing(); }
+
+    // Waits for an INFO, and for the WebSocket port, which refuses connections while a node joins its cluster.
+    async isServing() {
+        await this.isUp(sendsInfo);
+        if (this.websocketPort && fs.readFileSync(this.config, 'utf8').includes(`listen: "127.0.0.1:${this.websocketPort}"`))
+            await until(() => isListening(this.websocketPort), 'the WebSocket port is open');
+        return this;
+    }
 
     // These need a configuration that opens <httpPort> for monitoring.
     fetch(name) { return fetch(`http://127.0.0.1:${this.httpPort}/${name}`); }
@@ -77,7 +90,7 @@ async function startServer({ config, args = [], program = programs.node, port, s
         const { NATTER_SHARDS, NATTER_NODE_ARGS = '' } = process.env;
         return attempt.start(['-a', '127.0.0.1', '-p', attempt.port,
             ...(NATTER_SHARDS && !attempt.isReference ? ['--shards', NATTER_SHARDS] : []),
-            ...NATTER_NODE_ARGS.split(' ').filter(Boolean), ...await attempt.configure(config), ...args]).isUp(sendsInfo);
+            ...NATTER_NODE_ARGS.split(' ').filter(Boolean), ...await attempt.configure(config), ...args]).isServing();
     });
     stopAfter?.after(() => server.isStopped || server.stop());
     killAfter?.after(() => server.kill());

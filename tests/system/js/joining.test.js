@@ -3,10 +3,11 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
+const { once } = require('node:events');
 const net = require('node:net');
 const mqtt = require('../mqtt.js');
 const resp = require('../resp.js');
-const { dial, listen, startMember, until } = require('../../harness');
+const { accepts, clusterBlock, dial, freePort, listen, startMember, startServer, until } = require('../../harness');
 
 const post = (node) => fetch(`http://127.0.0.1:${node.websocketPort}/publish/news`, { method: 'POST', body: 'hello' });
 
@@ -44,6 +45,22 @@ it('lets its first client wait until it has the last values of the other node', 
     const node = await startMember(t, rule, [old.routePort], patience);
     assert.equal((await post(node)).status, 204);
     assert.equal((await node.page('varz')).natter.last_values.values, 200);
+});
+
+it('refuses connections to its WebSocket port while it joins, so that a proxy tries another node', async (t) => {
+    const patience = 'authorization { timeout: 45 }';
+    const old = await startMember(t, '', [], patience);
+    const websocketPort = await freePort(); // startServer() would wait for the node's own <websocketPort>
+    const websocket = `websocket { listen: "127.0.0.1:${websocketPort}", no_tls: true, http: true }`;
+    old.signal('SIGSTOP');
+    await startServer({ killAfter: t, config: (node) => `${websocket}\n${clusterBlock(node, [old.routePort], patience)}` });
+    assert.equal(await accepts(websocketPort), false);
+    const rival = net.createServer().listen(websocketPort, '127.0.0.1').unref();
+    await assert.rejects(once(rival, 'listening'), /EADDRINUSE/);
+
+    old.signal('SIGCONT');
+    await until(() => accepts(websocketPort));
+    assert.equal((await post({ websocketPort })).status, 204);
 });
 
 it('refuses HTTP, Redis and MQTT while the cluster refuses it, and serves them afterwards', async (t) => {

@@ -8,7 +8,7 @@ const fs = require('node:fs');
 const tls = require('node:tls');
 const nats = require('nats');
 const WebSocket = require('ws');
-const { file, freePort, programs, run, tlsBlock, until, withCluster } = require('../../harness');
+const { file, programs, run, tlsBlock, until, withCluster } = require('../../harness');
 const mqtt = require('../mqtt.js');
 
 const TLS = tlsBlock(); // making the keys blocks this process, so do it before any test waits
@@ -25,8 +25,7 @@ async function mqttNode(cluster, options = '', block = '', websocket = 'no_tls: 
         + `mqtt { listen: "127.0.0.1:${mqttPort}"\n${inBlock.includes('authorization') ? '' : PATIENT}\n${inBlock} }\n`
         + `websocket { listen: "127.0.0.1:${websocketPort}", mqtt: true, handshake_timeout: "45s"\n${websocket} }\n`;
     const node = await cluster.node({ config });
-    await node.logs('node.ready'); // all ports are open
-    return node;
+    return node.isServing();
 }
 
 // Returns a client that has sent no packet yet. <options> are those of the package ws.
@@ -190,9 +189,7 @@ describe('MQTT over WebSocket', { concurrency: 3 }, () => {
     }));
 
     it('needs the MQTT port', withCluster(async (cluster) => {
-        const websocketPort = await freePort();
-        const node = await cluster.node({ config: `websocket { listen: "127.0.0.1:${websocketPort}", no_tls: true }` });
-        await until(() => /node\.ready/.test(node.log));
-        await assert.rejects(openWebSocket({ websocketPort }), /404/);
+        const node = await cluster.node({ hasWebsocket: true });
+        await assert.rejects(openWebSocket(node), /404/);
     }));
 });

@@ -12,7 +12,7 @@ async function openStream(cluster) {
     const node = await cluster.node({ config: ({ httpPort, websocketPort }) => `http: "127.0.0.1:${httpPort}"
         drain_timeout: "5s", lame_duck_grace_period: "100ms"
         websocket { listen: "127.0.0.1:${websocketPort}", no_tls: true, http: true }` });
-    await node.logs('node.ready');
+    await node.isServing();
     await cluster.isMeshed();
     return until(async () => { // a node that is still joining ends the stream
         const stream = { node, text: '' };
