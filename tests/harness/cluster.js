@@ -109,6 +109,7 @@ class Cluster {
             ...(cluster === null ? [] : ['--cluster_name', cluster]), ...(zone ? ['--zone', zone] : []),
             ...(daemons.length > 0 ? ['--lookupd', daemons.map((daemon) => `127.0.0.1:${daemon.routePort}`).join(',')] : []),
             ...(process.env.NATTER_SHARDS ? ['--shards', process.env.NATTER_SHARDS] : []), ...args]);
+        if (isAwaited && hasWebsocket) await node.logs('node.ready'); // before that, the port listens for a moment
         return isAwaited ? node.isUp() : node;
     }
 
