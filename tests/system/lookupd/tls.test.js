@@ -10,6 +10,7 @@ const tls = require('node:tls');
 const nats = require('nats');
 const WebSocket = require('ws');
 const { OPERATOR, TIMEOUT_MS, makeKeys, newFolder, programs, run, until, withCluster } = require('../../harness');
+const cli = require('../../harness/cli.js');
 
 const folder = newFolder();
 const key = (name) => path.join(folder, name);
@@ -49,6 +50,21 @@ describe('a lookup daemon with TLS', () => {
         });
         assert.match(info, /^INFO /);
         socket.terminate();
+    }));
+
+    it('sends natter to its next node, although it knows two gates', withCluster(async (cluster, t) => {
+        const daemons = [await cluster.daemon({ lines: tlsBlock('server') }), await cluster.daemon({ lines: tlsBlock('server') })];
+        const args = ['--tlscert', key('server.pem'), '--tlskey', key('server.key')];
+        const first = await cluster.node({ args });
+        for (const daemon of daemons) await waitForNodes(daemon, 1);
+        const client = cli.start(['register', 'web', '--tlsca', key('ca.pem'),
+            '--server', daemons.map((daemon) => `127.0.0.1:${daemon.gatePort}`).join()]);
+        t.after(() => client.signalled('SIGTERM'));
+        await client.says('stderr', /registered web/);
+        const second = await cluster.node({ args });
+        for (const daemon of daemons) await waitForNodes(daemon, 2);
+        await first.stop();
+        await client.says('stderr', new RegExp(`reconnected to .*${second.port}`));
     }));
 
     it('publishes for people at a node with TLS', withCluster(async (cluster) => {
