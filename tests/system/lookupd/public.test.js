@@ -60,7 +60,8 @@ for (const [port, text, count] of [['gatePort', CONNECT], ['websocketPort', HEAD
 }
 
 it('keeps a daemon within max_memory, with long subjects and answers that nobody reads', { skip }, withCluster(async (cluster, t) => {
-    const memoryMb = 120; // its last third must hold the program, the events, and the growing buffer of an answer of 8 MB
+    // The last third must hold the program, the events, and the growing buffer of an answer of 8 MB.
+    const memoryMb = 120;
     const daemon = await cluster.daemon({ lines: `max_memory: ${memoryMb}mb` });
     const client = await logIn((await cluster.node()).port, {});
     await until(async () => (await daemon.readyNodes()).length === 1);
