@@ -465,6 +465,20 @@ static uint64_t find_due_ns(const struct shard *shard, bool is_home)
 
 /* --- stopping, and figures -------------------------------------------------------------------- */
 
+/* A node that has met no other server serves clients alone. But a rolling restart must not go on, because the old nodes
+ * cannot pass their waiting jobs to this one. */
+static const char *find_unreadiness(const struct shard *home)
+{
+    const struct work_node *work = module_state(home, work_queues_slot);
+    struct shard_view view = shard_view((struct shard *)home);
+
+    if (!view.is_joining && view.has_met_nobody && view.options->lookupds.count > 0 &&
+        work->first != NULL)
+        return "no lookup daemon or other node has answered, so the node cannot take over waiting "
+               "jobs: start a lookup daemon";
+    return NULL;
+}
+
 static bool is_last_node(const struct shard *home)
 {
     struct link *link = link_next(home, NULL);
@@ -605,6 +619,7 @@ const struct module work_queues_module = {
     .link_closed = queue_owner_link_changed,
     .on_line = queue_owner_on_line,
     .on_link_message = queue_owner_on_job,
+    .unready = find_unreadiness,
     .drain = drain_queues,
     .problem = find_problem,
     .put_metrics = queuez_put_metrics,

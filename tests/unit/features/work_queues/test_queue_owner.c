@@ -388,3 +388,19 @@ Test(shared_queue, depth_includes_the_jobs_that_wait_for_an_inbox)
                    "MMSG $G jobs.a work_queues w 0 0 0 5 0 4 unknown 0 1\r\n1\r\n");
     cr_expect_eq(stats().depth, 1);
 }
+
+Test(isolated_queue, node_whose_daemon_is_down_is_ready_only_when_it_meets_another,
+     .fini = fixture_close)
+{
+    fixture_open(1);
+    cluster_options(&fixture.options);
+    name_lookupd(ip_of("d"), 4160);
+    cr_assert(cluster_begin());
+    wait_for(31);
+    cr_expect(test_cluster.admission.is_ready);
+    cr_expect_null(broker_find_unready_module(fixture.shards[0]));
+    configure(RULE(""));
+    cr_expect_not_null(broker_find_unready_module(fixture.shards[0]));
+    fake_route_say(node_with_rule("b", "3 1"), "RS+ $G jobs.> w 1\r\n");
+    cr_expect_null(broker_find_unready_module(fixture.shards[0]));
+}
