@@ -59,7 +59,8 @@ struct login {
     bool has_refusal : 1;      /* see login_keep_reason() */
     bool is_counted_by_address; /* see login_enter_node() */
     bool has_task;              /* see login_wait() */
-    bool is_turned_away;        /* see client_session_turn_away() */
+    bool is_turned_away : 1;    /* see client_session_turn_away() */
+    bool is_overdue : 1;        /* the busy node has read it too late; HTTP gets 503 */
 };
 
 /* The part of a login that differs between the kinds of connection. */

@@ -476,7 +476,11 @@ void connection_secured(struct connection *conn)
     if (peer_is_closing(conn->peer))
         return;
     connection_update_watch(conn);
-    on_readable(conn);
+    /* An HTTP request has its login in the head. On a busy node, that login would time out before the next turn. */
+    if (conn->was_waiting && !peer_is_waiting(conn->peer))
+        input_resume(conn);
+    else
+        on_readable(conn);
 }
 
 /* A connection whose events are noted already is waiting for its turn. Stop watching its socket until then: with

@@ -24,6 +24,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 
 #define PROXY_HEADER_SECONDS 5 /* on a port without the timeouts of TLS and WebSocket */
 
@@ -40,6 +41,7 @@ struct handshake {
     bool is_info_delayed; /* do not send INFO in plaintext */
     /* Send INFO in plaintext when the timer fires, if the client has not started TLS by then. */
     bool info_after_wait;
+    bool has_had_turn;           /* handshake_event() has run */
     bool has_tls_begun;          /* the first byte of a TLS record has arrived */
     bool has_hello;              /* the first TLS record is complete */
     bool by_websocket;           /* a WebSocket upgrade follows */
@@ -356,6 +358,7 @@ struct http_opening *handshake_opening(struct connection *conn)
 
 bool handshake_event(struct connection *conn)
 {
+    conn->handshake->has_had_turn = true;
     if (!peer_is_closing(conn->peer))
         handshake_flush(conn);
     if (peer_is_closing(conn->peer))
@@ -384,6 +387,17 @@ int handshake_wanted_events(const struct connection *conn)
 
 /* --- timeout ----------------------------------------------------------------------------------- */
 
+/* Whether the first input for a WebSocket port has arrived, but the node has been too busy to look at it. Closing would
+ * make a proxy answer 502, after which EventSource gives up for good. Later input does not count, so a client cannot
+ * prolong its handshake. */
+static bool awaits_first_turn(const struct connection *conn)
+{
+    int unread = 0;
+
+    return conn->handshake->by_websocket && !conn->handshake->has_had_turn &&
+           (conn->events != 0 || (ioctl(conn->stream.fd, FIONREAD, &unread) == 0 && unread > 0));
+}
+
 /* Either the client has not started TLS in time and gets INFO in plaintext, or the handshake has failed. */
 static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
 {
@@ -403,7 +417,10 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
         set_timeout(conn, handshake->seconds);
         return;
     }
-    if (handshake->info_after_wait && !handshake->has_tls_begun) {
+    if (awaits_first_turn(conn)) {
+        login_of(conn->peer)->is_overdue = true;
+        set_timeout(conn, handshake->seconds);
+    } else if (handshake->info_after_wait && !handshake->has_tls_begun) {
         handshake->info_after_wait = false;
         handshake->is_info_delayed = false;
         restart_timeout(conn);
