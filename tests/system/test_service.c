@@ -74,6 +74,7 @@ Test(service, systemd_learns_of_each_step)
 
     node_signal(node, SIGTERM);
     cr_expect(manager_hears("STOPPING=1\nEXTEND_TIMEOUT_USEC="));
+    cr_expect_eq(node_wait(node, NODE_DEADLINE_MS), 0);
     cr_expect(node_stop(node));
 }
 
