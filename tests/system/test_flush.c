@@ -101,6 +101,7 @@ Test(flush, client_receives_everything_in_lame_duck_mode)
     node_signal(node, SIGUSR2);
     cr_assert(node_is_reference() || node_logs(node, "reason=\"Server Shutdown\""));
     expect_all_messages("");
+    cr_expect_eq(node_wait(node, NODE_DEADLINE_MS), 0);
 }
 
 Test(flush, client_receives_everything_when_a_reload_removes_its_user)

@@ -45,6 +45,7 @@ Test(leave, queue_message_after_sigterm_is_forwarded)
     cr_expect(wire_await(&route, "RMSG $G jobs | workers 2\r\nhi\r\n"));
     cr_expect(wire_expect_closed(&route));
     wire_close(&route);
+    cr_expect_eq(node_wait(node, NODE_DEADLINE_MS), 0);
     cr_expect(node_stop(node));
     close(holder);
 }
