@@ -122,6 +122,31 @@ Test(pressure, clients_with_unfinished_messages_are_closed_first)
     wire_close(&idle);
 }
 
+/* The pages of closed clients must not stay resident while the next ones send their messages in small pieces. */
+Test(pressure, waves_of_unfinished_messages_do_not_add_up)
+{
+    enum { WAVES = 20, CLIENTS = 20, PIECES = 10 };
+    static struct wire hogs[WAVES][CLIENTS];
+    static char piece[100000];
+
+    if (!node_has_steady_memory())
+        return;
+    for (int wave = 0; wave < WAVES; wave++) {
+        for (int i = 0; i < CLIENTS; i++) {
+            cr_assert(wire_open(&hogs[wave][i], node_port(node), 0));
+            wire_send_text(&hogs[wave][i], "CONNECT {}\r\nPUB unfinished 1000010\r\n");
+        }
+        for (int i = 0; i < PIECES * CLIENTS; i++)
+            wire_send(&hogs[wave][i % CLIENTS], piece, sizeof piece);
+    }
+    cr_expect(node_logs(node, "memory.unfinished"));
+    /* Each shard can read some messages before it notices the shortage. */
+    cr_expect_leq(node_peak_kib(node), LIMIT_KIB + LIMIT_KIB / 8, "peak: %lld KiB",
+                  (long long)node_peak_kib(node));
+    for (int i = 0; i < WAVES * CLIENTS; i++)
+        wire_close(&hogs[i / CLIENTS][i % CLIENTS]);
+}
+
 /* --- routes --- */
 
 enum { ROUTE_MESSAGES = 1200, ROUTE_PAYLOAD = 4096, ROUTE_MS_MAX = 3000 };

@@ -40,6 +40,11 @@ static size_t missing_bytes(const struct connection *conn)
 void input_drop(struct connection *conn)
 {
     conn->worker->shard.blocks.bytes_unfilled -= missing_bytes(conn);
+    /* Otherwise these pages would stay resident without being counted, as the missing part of the next message. */
+    if (missing_bytes(conn) > 0 && conn->cut->refs == 1) {
+        block_release_pages(conn->cut);
+        pressure_note_release(&conn->worker->pressure, conn->cut_len);
+    }
     if (conn->cut != NULL)
         block_unref(conn->cut);
     conn->cut = NULL;

@@ -579,6 +579,12 @@ static void subtract(_Atomic uint64_t *sum, uint64_t bytes)
         continue;
 }
 
+void pressure_note_release(struct pressure_end *end, uint64_t bytes)
+{
+    if (end->budget.bytes != MEMORY_BUDGET_NONE)
+        subtract(&end->pressure->block_bytes_peak, bytes);
+}
+
 /* Closing also frees what the kernel and a protocol hold. The next sample measures it; until then, subtract it. */
 static void close_connection(struct pressure *pressure, struct connection *conn)
 {

@@ -127,6 +127,9 @@ bool pressure_wants_trim(const struct pressure_end *end);
 bool pressure_begin_trim(struct pressure_end *end, uint64_t now_ns);
 void pressure_end_trim(struct pressure_end *end);
 
+/* Call it when so many bytes of messages have gone back to the system without a trim. */
+void pressure_note_release(struct pressure_end *end, uint64_t bytes);
+
 void pressure_end_fini(struct pressure_end *end);
 
 /* Call this at the end of each turn. Updates the sums, and closes connections if necessary. */
