@@ -2,7 +2,7 @@
  *
  * Line 1 is the JSON of a CONNECT. Line 2 is a subject, perhaps with a queue group. The rest is the configuration. It
  * must either be accepted or cause an error message. Credentials must be right, wrong or need a hash check. A client
- * that may subscribe to a subject must receive it, and mapped subjects must be valid for publishing. */
+ * that may subscribe to a subject must receive it, and a valid subject must map to a valid one. */
 #include "lib/base/conf.h"
 #include "lib/nats/connect.h"
 #include "lib/nats/subject.h"
@@ -83,7 +83,12 @@ static void check_mappings(const struct mappings *mappings, struct bytes line)
     random_init(&chance, 1);
     bytes_take_word(&line, &request.subject);
     mapped = mappings_apply(mappings, &request, out);
-    assert(mapped.outcome != MAPPING_CHANGED || subject_check_publish(mapped.subject) == STATUS_OK);
+    if (mapped.outcome != MAPPING_CHANGED)
+        return;
+    assert(subject_is_matchable(mapped.subject));
+    /* A wildcard that a client has published stays, but a mapping never makes one. */
+    if (subject_check_publish(request.subject) == STATUS_OK)
+        assert(subject_check_publish(mapped.subject) == STATUS_OK);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
