@@ -5,7 +5,8 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <unistd.h>
+
+#define PAGE_BYTES 4096 /* the smallest page size; others are multiples of it */
 
 void block_pool_trim(struct block_pool *pool)
 {
@@ -25,21 +26,20 @@ void block_pool_fini(struct block_pool *pool)
     block_pool_trim(pool);
 }
 
-/* Calls madvise() for the whole pages of the block's data. That is optional, so failures are ignored. */
-static void advise_pages(struct block *b, int advice)
+/* Maps all pages of a new block at once, which is faster than one page fault for each. Optional: failures are
+ * ignored. */
+static void populate_pages(struct block *b)
 {
-    uintptr_t page = (uintptr_t)getpagesize();
+#ifdef MADV_POPULATE_WRITE
+    uintptr_t page = PAGE_BYTES;
     uintptr_t begin = ((uintptr_t)b->data + page - 1) & ~(page - 1);
     uintptr_t end = ((uintptr_t)b->data + b->capacity) & ~(page - 1);
 
     if (begin < end)
-        (void)madvise((void *)begin, end - begin, advice);
-}
-
-void block_release_pages(struct block *b)
-{
-    assert(b->refs == 1);
-    advise_pages(b, MADV_DONTNEED);
+        (void)madvise((void *)begin, end - begin, MADV_POPULATE_WRITE);
+#else
+    (void)b;
+#endif
 }
 
 struct block *block_take(struct block_pool *pool)
@@ -48,10 +48,8 @@ struct block *block_take(struct block_pool *pool)
 
     if (b == NULL) {
         b = block_take_sized(pool, BLOCK_BYTES);
-#ifdef MADV_POPULATE_WRITE
-        if (b != NULL) /* mapping all pages at once is faster than one page fault for each */
-            advise_pages(b, MADV_POPULATE_WRITE);
-#endif
+        if (b != NULL)
+            populate_pages(b);
         return b;
     }
     pool->spare = b->next_free;

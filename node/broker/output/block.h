@@ -46,9 +46,6 @@ struct block *block_take_sized(struct block_pool *pool, size_t capacity);
 struct block *block_take_loose(size_t capacity);
 void block_adopt(struct block *b, struct block_pool *pool);
 
-/* Returns the block's pages to the system, which destroys its data. The caller must hold the only reference. */
-void block_release_pages(struct block *b);
-
 static inline void block_ref(struct block *b)
 {
     b->refs++;

@@ -10,6 +10,8 @@
 #include "node/runtime/loop/worker.h"
 
 #include <errno.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 /* An incomplete operation of GATHER_BYTES or more gets a block of its own: see keep_incomplete(). */
 #define GATHER_BYTES (16u << 10)
@@ -37,12 +39,23 @@ static size_t missing_bytes(const struct connection *conn)
     return conn->cut_need == 0 ? 0 : conn->cut_need - conn->cut_len;
 }
 
+/* Returns the whole pages of a block to the system, which destroys its data. A failure only leaves them resident. */
+static void release_pages(struct block *block)
+{
+    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
+    uintptr_t begin = ((uintptr_t)block->data + page - 1) & ~(page - 1);
+    uintptr_t end = ((uintptr_t)block->data + block->capacity) & ~(page - 1);
+
+    if (begin < end)
+        (void)madvise((void *)begin, end - begin, MADV_DONTNEED);
+}
+
 void input_drop(struct connection *conn)
 {
     conn->worker->shard.blocks.bytes_unfilled -= missing_bytes(conn);
     /* Otherwise these pages would stay resident without being counted, as the missing part of the next message. */
     if (missing_bytes(conn) > 0 && conn->cut->refs == 1) {
-        block_release_pages(conn->cut);
+        release_pages(conn->cut);
         pressure_note_release(&conn->worker->pressure, conn->cut_len);
     }
     if (conn->cut != NULL)
