@@ -108,7 +108,7 @@ describe('wills in a cluster', { concurrency: true }, () => {
         await goOnline(second, 'moved');
         dead.close();
         assert.equal(await nextWill(watcher), 'dead');
-        await first.logs('node.stopped');
+        assert.equal(await first.ended, 0);
         await hasStatus(second, 'moved', 'online');
     });
 
@@ -121,6 +121,7 @@ describe('wills in a cluster', { concurrency: true }, () => {
         await hasStatus(first, 'late', 'online');
         first.signal('SIGINT');
         assert.equal(await nextWill(watcher), 'late');
+        assert.equal(await first.ended, 0);
     });
 
     it('a small device may take three seconds to log in, with an empty user name', async (t) => {
