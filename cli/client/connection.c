@@ -8,6 +8,7 @@
 #include "cli/client/server_url.h"
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
+#include "lib/base/random.h"
 #include "lib/base/secret.h"
 
 #include <assert.h>
@@ -569,14 +570,14 @@ bool connection_is_left_open(void)
 natsStatus connection_make_inbox(const struct connection *c, const char *prefix,
                                  char out[CONNECTION_INBOX_SIZE])
 {
-    natsInbox *unique = NULL;
-    natsStatus s = natsInbox_Create(&unique);
+    unsigned long long random[2];
 
-    if (s == NATS_OK)
-        snprintf(out, CONNECTION_INBOX_SIZE, "%s%s", prefix != NULL ? prefix : c->inbox_prefix,
-                 strrchr(unique, '.'));
-    natsInbox_Destroy(unique);
-    return s;
+    /* natsInbox_Create() counts upwards, so a responder could forge the replies to later requests. */
+    if (!random_secure(random, sizeof random))
+        return NATS_SYS_ERROR;
+    snprintf(out, CONNECTION_INBOX_SIZE, "%s.%016llx%016llx",
+             prefix != NULL ? prefix : c->inbox_prefix, random[0], random[1]);
+    return NATS_OK;
 }
 
 void connection_unsubscribe(struct connection *c, natsSubscription *sub)

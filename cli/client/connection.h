@@ -50,7 +50,8 @@ const char *connection_urls(const struct command_common *common);
 enum command_status connection_open(struct connection *c, const struct command_common *common,
                                     const char *name, enum connection_use use, int64_t limit_ms);
 
-/* Writes a new subject below <prefix>, which has at most 200 bytes; NULL: that of the connection. */
+/* Writes a new subject below <prefix>, which has at most 200 bytes; NULL: that of the connection.
+ * Nobody can guess it. Fails if the kernel gives no random numbers. */
 #define CONNECTION_INBOX_SIZE 256
 natsStatus connection_make_inbox(const struct connection *c, const char *prefix,
                                  char out[CONNECTION_INBOX_SIZE]);

@@ -21,6 +21,14 @@ test('a request gets its reply', async () => {
     assert.match(reply.stdout, /^\[#1\] ask, reply to _INBOX\.\S+\nTrace: 7\nreally\?\n\n$/)
 })
 
+test('a responder cannot guess the inbox of the next request', async () => {
+    const reply = await broker.listen(['reply', 'guess', 'yes', '-n', '3'])
+    await broker.run(['req', 'guess', 'x', '--count', '3'])
+    await reply.ends()
+    // The inboxes of libnats begin with the same twelve characters, and end in a counter.
+    assert.equal(new Set(reply.stdout.match(/_INBOX\.\w{12}/g)).size, 3)
+})
+
 test('a request without subscribers exits with 4 at once', async () => {
     const req = await broker.run(['req', 'nobody.home', 'x', '--timeout', '1h'])
     assert.equal(req.status, 4)
