@@ -7,6 +7,8 @@
 //
 // `run scene.js` starts one, prints the address of the page, and keeps it running until Ctrl-C.
 
+const { once } = require('node:events');
+const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
 const { connect } = require('nats');
 const { Cluster, freePort, until } = require('../../harness');
 
@@ -27,31 +29,25 @@ const CAST = [
     ['web', 3, (client) => askSteadily(client, ['stock.reserve', 'stock.level', 'prices.quote'])],
 ];
 
-const timers = new Set();
-
-function every(ms, act) {
-    timers.add(setInterval(act, ms));
-}
-
 // Tests need little traffic, at a constant rate. Pictures look better with more, in waves.
-let volume = () => 0.1;
+const volume = () => (workerData.isLively ? 1 + 0.5 * Math.sin(Date.now() / 20_000) : 0.1);
 
 // A timer that is late catches up.
 function publishSteadily(client, count, messageOf) {
     let [sent, due, last] = [0, 0, Date.now()];
-    every(TICK_MS, () => {
+    setInterval(() => {
         const now = Date.now();
         due += count * volume() * (now - last) / TICK_MS;
         last = now;
         while (sent < due && !client.isClosed()) client.publish(...messageOf(sent++));
-    });
+    }, TICK_MS);
 }
 
 function askSteadily(client, subjects) {
     let asked = 0;
-    every(TICK_MS, () => {
+    setInterval(() => {
         if (!client.isClosed()) client.request(subjects[asked++ % subjects.length], '{}', { timeout: 2000 }).catch(() => {});
-    });
+    }, TICK_MS);
 }
 
 async function serve(client, name, version, endpoints, metadata) {
@@ -71,19 +67,25 @@ function pretendToServe(client, n) {
         for (const subject of [`$SRV.${verb}`, `$SRV.${verb}.reports`, `$SRV.${verb}.reports.HANGS${n}`]) client.subscribe(subject, { callback: () => {} });
 }
 
-// Two workshops with a node and a client each.
+// Runs in a thread of its own. On a busy machine, the clients would otherwise leave no time to drive the browser.
+async function startClients({ urls, leafNodes }) {
+    const connectTo = (servers, name) => connect({ servers, name, maxReconnectAttempts: -1, reconnectTimeWait: 100 });
+    for (const [i, { url, name }] of leafNodes.entries())
+        publishSteadily(await connectTo(url, `machine-${i}`), 5 - 3 * i, () => [`sensors.${name}.speed`, '1200']);
+    let connected = leafNodes.length;
+    for (const [role, count, act] of CAST)
+        for (let n = 0; n < count; n++) await act(await connectTo(urls[connected++ % urls.length], `${role}-${n + 1}`), n);
+    parentPort.postMessage('ready');
+}
+
+// Two workshops with a node each.
 async function startLeafNodes(cluster, port) {
     const config = `leafnodes { reconnect: "100ms", remotes: [{ url: "nats-leaf://127.0.0.1:${port}" }] }`;
     const nodes = await Promise.all(['workshop-ulm', 'workshop-bern'].map((name) => cluster.node({ name, cluster: name, daemons: [], config })));
-    return Promise.all(nodes.map(async (node, i) => {
-        const client = await connect({ servers: node.url, name: `machine-${i}`, maxReconnectAttempts: -1, reconnectTimeWait: 100 });
-        publishSteadily(client, 5 - 3 * i, () => [`sensors.${node.name}.speed`, '1200']);
-        return client;
-    }));
+    return nodes.map(({ url, name }) => ({ url, name }));
 }
 
 async function startScene(cluster, { zones = ['eu-1', 'eu-1', 'eu-2', 'eu-2', 'us-1'], config = '', isLively = false } = {}) {
-    if (isLively) volume = () => 1 + 0.5 * Math.sin(Date.now() / 20_000);
     const daemon = cluster.daemons[0] ?? await cluster.daemon();
     const leafPort = await freePort();
     const httpPorts = await Promise.all(zones.map(freePort));
@@ -91,28 +93,17 @@ async function startScene(cluster, { zones = ['eu-1', 'eu-1', 'eu-2', 'eu-2', 'u
         config: i === 0 ? `${config}\nleafnodes { listen: "127.0.0.1:${leafPort}" }` : config })));
     nodes.forEach((node, i) => { node.monitor = async (path) => (await fetch(`http://127.0.0.1:${httpPorts[i]}${path}`)).json(); });
     await until(async () => (await daemon.nodes()).length === nodes.length, 'all nodes register');
-    const clients = await startLeafNodes(cluster, leafPort);
-    for (const [role, count, act] of CAST) {
-        for (let n = 0; n < count; n++) {
-            const node = nodes[clients.length % nodes.length];
-            const client = await connect({ servers: node.url, name: `${role}-${n + 1}`, maxReconnectAttempts: -1, reconnectTimeWait: 100 });
-            clients.push(client);
-            await act(client, n);
-        }
-    }
-    return {
-        daemon, nodes,
-        async end() {
-            for (const timer of timers) clearInterval(timer);
-            timers.clear();
-            await Promise.all(clients.map((client) => client.close().catch(() => {})));
-        },
-    };
+    const leafNodes = await startLeafNodes(cluster, leafPort);
+    const clients = new Worker(__filename, { workerData: { urls: nodes.map(({ url }) => url), leafNodes, isLively } });
+    await once(clients, 'message');
+    return { daemon, nodes, end: () => clients.terminate() };
 }
 
 module.exports = { startScene };
 
-if (require.main === module) {
+if (!isMainThread) {
+    startClients(workerData);
+} else if (require.main === module) {
     (async () => {
         const cluster = new Cluster();
         const scene = await startScene(cluster, { isLively: true });
