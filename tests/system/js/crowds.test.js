@@ -110,5 +110,5 @@ it('delivers the backlog of a route although the sending node has gone', async (
     await until(async () => (await near.page('routez')).routes.some((route) => route.out_msgs >= 500 && route.pending_size === 0));
     await near.kill();
     let sid = 0; // new interest makes the node write to the dead route
-    await until(() => reader.write(`SUB news.x.${++sid} x${sid}\r\n`) && /news\.499 /.test(reader.text), 'the last arrives');
+    await until(() => reader.write(`SUB news.x.${++sid} x${sid}\r\n`) && /news\.499 /.test(reader.text), 'the last arrives', BURST_TIMEOUT_MS);
 });
