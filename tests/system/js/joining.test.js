@@ -7,7 +7,10 @@ const { once } = require('node:events');
 const net = require('node:net');
 const mqtt = require('../mqtt.js');
 const resp = require('../resp.js');
-const { accepts, clusterBlock, dial, freePort, listen, startMember, startServer, until } = require('../../harness');
+const { accepts, clusterBlock, dial, freePort, listen, startMember, startNode, startServer, until } = require('../../harness');
+
+// Enough to take a while. But a node waits only for a limited time, and sanitizers make it much slower.
+const SUBSCRIPTIONS = process.env.NATTER_SANITIZED ? 40_000 : 200_000;
 
 const post = (node) => fetch(`http://127.0.0.1:${node.websocketPort}/publish/news`, { method: 'POST', body: 'hello' });
 
@@ -25,11 +28,13 @@ it('lets its first client wait until it has all interest of the other node', asy
     const patience = 'authorization { timeout: 45 }';
     const old = await startMember(t, '', [], patience);
     const subscriber = listen(dial(old.port));
-    const others = Array.from({ length: 200_000 }, (_, i) => `SUB user.${i}.orders ${i}\r\n`).join('');
+    const others = Array.from({ length: SUBSCRIPTIONS }, (_, i) => `SUB user.${i}.orders ${i}\r\n`).join('');
     subscriber.write(`CONNECT {"verbose":false}\r\nSUB news first\r\n${others}PING\r\n`); // the oldest is sent last
     await subscriber.hears(/PONG/);
 
-    const node = await startMember(t, '', [(await slowWayTo(t, old.routePort)).address().port], patience);
+    // It has no MQTT port. With one, it would also wait for the retained messages, which follow the interest.
+    const { port } = (await slowWayTo(t, old.routePort)).address();
+    const node = await startNode((own) => clusterBlock(own, [port], patience), 'no_tls: true, http: true', { killAfter: t });
     assert.equal((await post(node)).status, 204);
     await subscriber.hears(/MSG news first 5/);
 });
