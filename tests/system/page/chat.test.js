@@ -260,6 +260,9 @@ function keepAsking({ url }, tab) {
 
 const seesAnswers = (tab, count) => eventually(() => tab.evaluate((count) => document.querySelectorAll('.done').length >= count, count), `answer ${count} is complete`, 2 * TIMEOUT_MS);
 
+// One line with the state of the connection, and that of each answer.
+const stateOf = (tab) => tab.evaluate(() => [...document.querySelectorAll('#state, #chat li')].map((part) => part.value || part.className).join(', '));
+
 async function reloadUpdateAndKill(t, proxy) {
     const example = await startExample(t, proxy, 10);
     const { nodes } = example;
@@ -289,7 +292,8 @@ async function reloadUpdateAndKill(t, proxy) {
     }
     for (const tab of [ann, bob]) assert.deepEqual(await textsOf(tab, 'Note'), [], 'an update causes no gap');
 
-    await ann.page.waitForSelector('[aria-busy=true]', { timeout: TIMEOUT_MS });
+    await eventually(() => ann.evaluate(() => document.querySelector('[aria-busy=true]') !== null), 'the bot writes')
+        .catch(async ({ message }) => assert.fail([message, await stateOf(ann), await stateOf(bob)].join('\n')));
     await stop(await nodeOf(nodes, 'ann'), 'SIGKILL');
     const graceEnds = pause(GRACE_MS + 1000);
     await nodeOf(nodes, 'ann');
