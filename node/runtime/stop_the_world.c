@@ -26,6 +26,10 @@ static void deliver_pending(struct worker *worker, struct stop_the_world *stop)
     do {
         bool any = shard_rings_receive(worker->shard_rings);
 
+        if (any) { /* a full ring can become gigabytes of output, and no turn ends meanwhile */
+            pressure_turn(&worker->pressure, worker);
+            (void)shard_free_discarded(&worker->shard);
+        }
         any = shard_rings_publish(worker->shard_rings) || any;
         if (any || shard_messages_is_congested(&worker->shard.shard_messages))
             atomic_fetch_add(&stop->busy, 1);

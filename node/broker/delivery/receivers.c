@@ -151,15 +151,54 @@ static inline bool render_for(struct shard *shard, const struct subscription *su
     return batch_render(&shard->delivery->batch, &shard->writer, form, what);
 }
 
+/* Whether to make no further copy of the current batch. Each sid and queue group needs its own, so 4 kB for 100,000
+ * sids take 400 MB, and the runtime frees memory only at the end of a turn. False for a plan with few copies. */
+#define UNCHECKED_COPIES_MAX 32
+static inline bool lacks_memory(struct shard *shard)
+{
+    const struct delivery *d = shard->delivery;
+
+    return shard->is_out_of_memory != NULL &&
+           d->current.plan->group_count + d->current.plan->queue_count > UNCHECKED_COPIES_MAX &&
+           shard->is_out_of_memory(shard);
+}
+
+#define SPARED_BYTES ((size_t)16 << 10) /* a receiver that needs less memory is not closed */
+
+/* Closes <p> in place of giving it <count> messages, which need <bytes>. False if it is spared, or closed already. */
+static bool close_for_memory(struct peer *p, uint32_t count, size_t bytes)
+{
+    if (p->is_closing || p->outbox.pending + bytes < SPARED_BYTES)
+        return false;
+    delivery_lose(p->shard, LOSS_OUT_OF_MEMORY, count, p);
+    peer_close(p, STATUS_OUT_OF_MEMORY);
+    return true;
+}
+
+/* Call it before rendering the batch for a group, whose members share that memory. */
+static inline void limit_group_memory(struct shard *shard, const struct plan_group *g)
+{
+    struct delivery *d = shard->delivery;
+
+    if (!lacks_memory(shard))
+        return;
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        (void)close_for_memory(d->current.plan->members[g->member_at + i]->peer, d->batch.count,
+                               d->batch.tail_bytes / g->member_count);
+    }
+}
+
 static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
 {
     struct delivery *d = shard->delivery;
     struct plan *p = d->current.plan;
     struct form form = {.headers = g->headers, .reply_cut = reply_cut(d, g->hides_replies)};
     struct selection all = batch_select_all(&d->batch, &form);
-    uint32_t i = next_accepting_member(d, g, 0);
     uint32_t reached = 0;
+    uint32_t i;
 
+    limit_group_memory(shard, g);
+    i = next_accepting_member(d, g, 0);
     if (i == g->member_count)
         return 0;
     if (!render_for(shard, p->members[g->member_at], g->name, &form, &all, g->member_count - i)) {
@@ -257,6 +296,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
     struct selection all = batch_select_all(&d->batch, &form);
     const struct message *last = &d->batch.messages[all.count - 1];
 
+    limit_group_memory(shard, g);
     for (uint32_t i = 0; i < g->member_count; i++) {
         struct subscription *sub = d->current.plan->members[g->member_at + i];
         struct client *c = client_of(sub->peer);
@@ -302,6 +342,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
                                     .count = count};
     uint32_t reached = 0;
 
+    limit_group_memory(shard, g);
     if (!set_form(d, d->current.plan->members[g->member_at], g->name, &form)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)what.count * g->member_count, NULL);
         return g->member_count;
@@ -409,6 +450,8 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
                         .reply_cut = reply_cut(d, member->sub->peer->hides_replies)};
     struct selection chain = batch_select_chain(&d->batch, &form, d->scratch.next, first);
 
+    if (lacks_memory(shard) && close_for_memory(member->sub->peer, chain.count, chain.tail_bytes))
+        return;
     if (!render_for(shard, member->sub, member->name, &form, &chain, 1)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain.count, NULL);
         return;
@@ -465,8 +508,12 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
                                  plan_text(d->current.plan, q->name_at, q->name_len), first);
 
     d->pacing.receiver_shards |= UINT64_C(1) << batch.to;
-    if (d->current.plan->queue_count <= SEPARATE_QUEUES_MAX || !is_first ||
-        batch.count < d->batch.count || !gather_queue(shard, &batch))
+    if (d->current.plan->queue_count > SEPARATE_QUEUES_MAX && is_first &&
+        batch.count >= d->batch.count && gather_queue(shard, &batch))
+        return;
+    if (lacks_memory(shard))
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, batch.count, NULL);
+    else
         shard_messages_send(shard, &batch);
 }
 

@@ -181,7 +181,9 @@ static char *reserve_record(struct shard *shard, unsigned to, const struct accou
 
 static void commit_record(struct shard *shard, unsigned to, size_t len, bool waits)
 {
-    if (!waits)
+    if (waits)
+        shard->shard_messages.transit_bytes += (int64_t)len;
+    else
         shard->callbacks.commit(shard->callbacks.arg, to, len);
 }
 
@@ -410,6 +412,7 @@ bool shard_messages_retry(struct shard *shard)
             memcpy(room, record.data, record.len);
             shard->callbacks.commit(shard->callbacks.arg, to, record.len);
             shard_messages->waiting--;
+            shard_messages->transit_bytes -= (int64_t)record.len;
             shard_messages->accounts_done += backlog_pop(backlog);
         }
     }

@@ -38,8 +38,8 @@ struct shard_messages {
     unsigned count;           /* number of shards */
     uint32_t waiting;         /* records */
     uint32_t accounts_done;   /* how often the last waiting record of an account was sent */
-    /* The bytes of blocks that this shard has sent, minus those that it has received. The runtime collects and resets
-     * the number, to count memory that belongs to no shard for the moment. */
+    /* The bytes of blocks that this shard has sent, minus those that it has received, and the growth of its backlogs.
+     * The runtime collects and resets the number, to count the memory that is on its way between shards. */
     int64_t transit_bytes;
 };
 

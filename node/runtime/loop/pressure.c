@@ -24,8 +24,9 @@
 #include <string.h>
 
 #define SAMPLE_NS (100 * CLOCK_NS_A_MS)
-#define SAMPLE_CONNECTIONS 64 /* one in this many new connections forces an early sample */
-#define BASE_TIME_PART 50     /* measuring the base memory may take 1/50 of one thread's time */
+#define SAMPLE_CONNECTIONS 64    /* one in this many new connections forces an early sample */
+#define SAMPLE_BYTES (16u << 20) /* and so does this much output of large deliveries */
+#define BASE_TIME_PART 50        /* measuring the base memory may take 1/50 of one thread's time */
 #define FOLLOW_SECONDS 1.0
 
 /* A shard does not report small changes of its memory: see report_bytes(). Its count may be off by 256 KiB, and the
@@ -277,6 +278,26 @@ void pressure_update(struct pressure_end *end, struct shard *shard)
     shard->must_end_turn = end->level == MEMORY_CRITICAL;
 }
 
+static bool is_far_beyond_budget(const struct pressure_end *end)
+{
+    return end->level == MEMORY_CRITICAL &&
+           pressure_used_bytes(end->pressure) > end->budget.bytes + end->budget.bytes / LINK_PART;
+}
+
+/* A delivery can ask thousands of times, so this measures only if the shard's memory has changed. */
+static bool is_out_of_memory(struct shard *shard)
+{
+    struct pressure_end *end = &worker_of(shard)->pressure;
+
+    if (shard->blocks.bytes_in_use / SAMPLE_BYTES > end->asked_block_bytes / SAMPLE_BYTES)
+        atomic_store(&end->pressure->sampled_ns, 0);
+    if (shard->blocks.bytes_in_use != end->asked_block_bytes ||
+        shard->shard_messages.transit_bytes != 0)
+        pressure_update(end, shard);
+    end->asked_block_bytes = shard->blocks.bytes_in_use;
+    return is_far_beyond_budget(end);
+}
+
 uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *shard)
 {
     if (end->budget.bytes == MEMORY_BUDGET_NONE ||
@@ -517,9 +538,7 @@ static bool may_close(const struct pressure_end *end, const struct connection *c
 
     if (c == NULL) {
         return end->level == MEMORY_CRITICAL &&
-               (held_bytes >= end->budget.bytes / LINK_PART ||
-                pressure_used_bytes(end->pressure) >
-                    end->budget.bytes + end->budget.bytes / LINK_PART);
+               (held_bytes >= end->budget.bytes / LINK_PART || is_far_beyond_budget(end));
     }
     return end->level == MEMORY_CRITICAL ||
            (end->level == MEMORY_SHORT && has_stalled(conn, now_ns)) ||
@@ -681,6 +700,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     if (budget_bytes != end->budget.bytes) {
         end->budget = (struct memory_budget){.bytes = budget_bytes};
         end->level = MEMORY_NORMAL;
+        shard->is_out_of_memory = budget_bytes == MEMORY_BUDGET_NONE ? NULL : is_out_of_memory;
         if (budget_bytes == MEMORY_BUDGET_NONE)
             atomic_store(&shard->broker->base_memory_percent, 0);
         if (shard->index == SHARD_HOME)

@@ -61,6 +61,7 @@ struct pressure_end {
     unsigned base_percent;    /* the base memory at the last search for a leaking subscriber */
     uint64_t people_due_ns;   /* when to look for stalled people again */
     uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */
+    size_t asked_block_bytes; /* of the shard, at the last call of its is_out_of_memory() */
 
     /* these are only kept while memory is short */
     uint64_t *counted; /* by account index: what this shard has added to its <client_bytes> */

@@ -173,6 +173,39 @@ it('closes stalled clients that hold the memory, also when nobody publishes any 
     await roundTripMs(node, publisher);
 });
 
+// The node renders a message once for each sid. Its container would have a third more than max_memory.
+async function staysInContainer(t, { clients, sids, size, reloads, hasGroups }) {
+    const node = await startMember(t, 'max_memory: 192mb');
+    const stalled = [];
+    const sub = (sid) => `SUB flood ${hasGroups ? `group${sid} ` : ''}${sid}\r\n`;
+    for (let i = 0; i < clients; i++) stalled.push((await join(node, BACKEND, times(sids, (k) => sub(i * sids + k)).join(''))).pause());
+    const reloader = reloads && setInterval(() => node.signal('SIGHUP'), 10);
+    t.after(() => clearInterval(reloader));
+    const publishers = await Promise.all(times(4, () => join(node)));
+    await Promise.all(publishers.map((publisher) => say(publisher, pub('flood', size).repeat(250))));
+    await node.logs('memory.closed');
+    t.diagnostic(`at most ${peakBytes(node) / MIB} MiB`);
+    assert.ok(peakBytes(node) < 256 * MIB, `${peakBytes(node) / MIB} MiB`);
+    stalled.forEach((socket) => socket.destroy());
+}
+
+it('keeps to its limit when a burst goes to thousands of sids', (t) => staysInContainer(t, { clients: 700, sids: 3, size: 4000 }));
+
+it('keeps to its limit when a burst goes to thousands of queue groups', (t) => staysInContainer(t, { clients: 700, sids: 3, size: 4000, hasGroups: true }));
+
+it('keeps to its limit when one message goes to 100,000 sids', (t) => staysInContainer(t, { clients: 10, sids: 10_000, size: 4000 }));
+
+it('keeps to its limit while reloads stop its shards', (t) => staysInContainer(t, { clients: 40, sids: 50, size: 2000, reloads: true }));
+
+it('closes no reader when a burst to thousands of sids takes half of its memory', async (t) => {
+    const node = await startMember(t, 'max_memory: 192mb');
+    const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 3000);
+    await say(await join(node), `${pub('flood', 4000).repeat(8)}PUB flood 3\r\nend\r\n`);
+    await until(() => readers.filter(({ tail }) => tail.includes('end')).length === 3000);
+    assert.doesNotMatch(node.log, /memory.closed|message.lost/);
+    closeAll(readers);
+});
+
 it('slows only publishers whose messages have to wait', { skip: process.env.NATTER_SHARDS !== '1' }, async (t) => {
     const node = await startMember(t, 'max_memory: 64mb, work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]');
     const [client, publisher] = [await join(node), await join(node)];
