@@ -9,6 +9,7 @@
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -65,15 +66,10 @@ static int64_t answer_ms(void)
 
 /* --- the node --- */
 
-static void start_node(const char *timeout, const char *more)
+static const char *config_with(const char *timeout, const char *more)
 {
-    char text[2048];
-    int holders[2];
+    static char text[2048];
 
-    if (node_is_reference())
-        cr_skip("nats-server has other limits");
-    route_port = node_hold_port(&holders[0]);
-    http_port = node_hold_port(&holders[1]);
     snprintf(
         text, sizeof text,
         "tls { cert_file: \"%s\", key_file: \"%s\", ca_file: \"%s\", verify: true, timeout: %s }\n"
@@ -83,12 +79,33 @@ static void start_node(const char *timeout, const char *more)
         "http: \"127.0.0.1:%u\"\n%s\n",
         key_file("server.pem"), key_file("server.key"), key_file("ca.pem"), timeout, timeout,
         route_port, timeout, http_port, more);
-    node = node_start_with(&(struct node_options){.config = text, .route_port = route_port});
+    return text;
+}
+
+/* No timeout of this node expires during a test, however slow the machine is. */
+static void start_node(const char *more)
+{
+    int holders[2];
+
+    if (node_is_reference())
+        cr_skip("nats-server has other limits");
+    route_port = node_hold_port(&holders[0]);
+    http_port = node_hold_port(&holders[1]);
+    node = node_start_with(
+        &(struct node_options){.config = config_with("600", more), .route_port = route_port});
     close(holders[0]);
     close(holders[1]);
     connect_with_tls(&member);
     cr_assert(secure_send(&member, CONNECT("ali", "sesame")));
     cr_assert(secure_expect(&member, "PONG\r\n"));
+}
+
+/* Applies to new connections. */
+static void shorten_timeouts(void)
+{
+    node_configure(node, config_with("0.5", ""));
+    node_signal(node, SIGHUP);
+    cr_assert(node_logs(node, "reload.done"));
 }
 
 static void stop_node(void)
@@ -145,11 +162,11 @@ static bool may_open(rlim_t files)
 }
 
 /* Half of them begin a TLS handshake. */
-static int64_t open_silent(struct wire wires[])
+static int64_t open_silent(struct wire wires[], int count)
 {
     int64_t slowest_ms = 0;
 
-    for (int i = 0; i < SILENT; i++) {
+    for (int i = 0; i < count; i++) {
         cr_assert(wire_open(&wires[i], node_port(node), 0));
         if (i % 2 == 0)
             wire_send(&wires[i], "\x16\x03\x01\x02\x00\x01", 6);
@@ -177,15 +194,16 @@ static bool wait_for_open_files(int before, int more, bool is_least)
 Test(unauthenticated, ten_thousand_silent_connections_cost_little)
 {
     static struct wire wires[SILENT];
+    struct wire late[2];
     int64_t slowest_ms, kib;
     int files;
 
     if (!may_open(SILENT + FILES_SLACK))
         cr_skip("too few open files allowed: raise the hard limit (ulimit -Hn)");
-    start_node("4", "");
+    start_node("");
     files = node_open_files(node);
     kib = node_resident_kib(node);
-    slowest_ms = open_silent(wires);
+    slowest_ms = open_silent(wires, SILENT);
     cr_expect(wait_for_open_files(files, SILENT, true),
               "some were closed before the last connected");
     kib = node_resident_kib(node) - kib;
@@ -193,13 +211,15 @@ Test(unauthenticated, ten_thousand_silent_connections_cost_little)
             SILENT, (double)kib / SILENT, (int)slowest_ms);
     cr_expect_lt(kib, SILENT_KIB_MAX * SILENT);
     cr_expect(is_in_time(slowest_ms, ANSWER_MAX_MS));
-    expect_closed(&wires[0], "half a ClientHello");
-    expect_closed(&wires[1], "nothing");
-    for (int i = 2; i < SILENT; i++)
+    shorten_timeouts();
+    open_silent(late, 2);
+    expect_closed(&late[0], "half a ClientHello");
+    expect_closed(&late[1], "nothing");
+    cr_expect_eq(node_await_log_count(node, "client.handshake_failed", 1), 1);
+    for (int i = 0; i < SILENT; i++)
         wire_close(&wires[i]);
     cr_expect(wait_for_open_files(files, 0, false), "they are still connected");
     cr_expect(is_in_time(answer_ms(), ANSWER_MAX_MS));
-    cr_expect_eq(node_await_log_count(node, "client.handshake_failed", 1), 1);
 }
 
 /* --- invalid input --- */
@@ -289,23 +309,51 @@ static void send_nothing(struct wire *wire)
     (void)wire;
 }
 
+enum ending {
+    REFUSED,   /* at once */
+    TIMED_OUT, /* at the latest */
+};
+
 static const struct {
     const char *name;
     void (*send)(struct wire *wire);
     bool is_at_route_port;
+    enum ending ending;
 } attempts[] = {
-    {"a ClientHello and nothing more", send_only_hello, false},
-    {"half a ClientHello", send_half_hello, false},
-    {"a huge certificate", send_huge_certificate, false},
-    {"no TLS", send_without_tls, false},
-    {"a wrong key of the cluster", send_wrong_password, true},
-    {"another cluster's name", send_wrong_cluster, true},
-    {"a forged INFO", send_info_without_connect, true},
-    {"a payload without end", send_endless_payload, true},
-    {"nothing", send_nothing, true},
+    {"a ClientHello and nothing more", send_only_hello, false, TIMED_OUT},
+    {"half a ClientHello", send_half_hello, false, TIMED_OUT},
+    {"a huge certificate", send_huge_certificate, false, TIMED_OUT},
+    {"no TLS", send_without_tls, false, REFUSED},
+    {"a wrong key of the cluster", send_wrong_password, true, REFUSED},
+    {"another cluster's name", send_wrong_cluster, true, REFUSED},
+    {"a forged INFO", send_info_without_connect, true, TIMED_OUT},
+    {"a payload without end", send_endless_payload, true, TIMED_OUT},
+    {"nothing", send_nothing, true, TIMED_OUT},
 };
 
 enum { ATTEMPTS = sizeof attempts / sizeof attempts[0] };
+
+/* Makes each attempt with this ending several times, and waits until the node has closed them. */
+static void make_attempts(enum ending ending)
+{
+    static struct wire wires[ATTEMPTS * TIMES];
+    const char *names[ATTEMPTS * TIMES];
+    int count = 0;
+
+    for (size_t j = 0; j < ATTEMPTS; j++) {
+        if (attempts[j].ending != ending)
+            continue;
+        for (int i = 0; i < TIMES; i++) {
+            cr_assert(wire_open(&wires[count],
+                                attempts[j].is_at_route_port ? route_port : node_port(node), 0));
+            attempts[j].send(&wires[count]);
+            names[count++] = attempts[j].name;
+        }
+        cr_expect(is_in_time(answer_ms(), ANSWER_MAX_MS));
+    }
+    for (int i = 0; i < count; i++)
+        expect_closed(&wires[i], names[i]);
+}
 
 /* Starts another handshake, again and again. */
 static void ask_for_handshakes(struct secure *secure)
@@ -347,23 +395,13 @@ Test(unauthenticated, failed_logins_are_disconnected_in_time_and_logged_once)
                   {"peer.turned_away", 3 * TIMES + 2},
                   {"route.unauthorized", TIMES},
                   {"route.wrong_cluster", TIMES}};
-    static struct wire wires[ATTEMPTS][TIMES];
 
-    start_node("0.4", "");
-    for (int i = 0; i < TIMES; i++) {
-        for (size_t j = 0; j < ATTEMPTS; j++) {
-            cr_assert(wire_open(&wires[j][i],
-                                attempts[j].is_at_route_port ? route_port : node_port(node), 0));
-            attempts[j].send(&wires[j][i]);
-        }
-        cr_expect(is_in_time(answer_ms(), ANSWER_MAX_MS));
-    }
-    for (size_t j = 0; j < ATTEMPTS; j++) {
-        for (int i = 0; i < TIMES; i++)
-            expect_closed(&wires[j][i], attempts[j].name);
-    }
+    start_node("");
+    make_attempts(REFUSED);
     fail_after_handshake();
     fail_after_handshake();
+    shorten_timeouts();
+    make_attempts(TIMED_OUT);
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
         cr_expect_eq(node_await_log_count(node, events[i].name, 1), 1, "%s was logged %d times",
                      events[i].name, node_log_count(node, events[i].name));
@@ -380,7 +418,8 @@ Test(unauthenticated, timeout_does_not_count_while_the_node_is_busy_with_other_h
     struct bytes hello = make_hello();
     int answers = 0;
 
-    start_node("0.5", "");
+    start_node("");
+    shorten_timeouts();
     for (int i = 0; i < CROWD; i++) {
         cr_assert(wire_open(&wires[i], node_port(node), 0));
         wire_send(&wires[i], hello.data, hello.len);
@@ -404,7 +443,8 @@ Test(unauthenticated, endless_tls_warnings_delay_no_client)
 
     for (size_t i = 0; i < sizeof warnings; i++)
         warnings[i] = warning[i % sizeof warning];
-    start_node("0.4", "");
+    start_node("");
+    shorten_timeouts();
     cr_assert(wire_open(&wire, node_port(node), 0));
     cr_assert(wire_expect_info(&wire));
     send_hello(&wire);
@@ -424,7 +464,7 @@ Test(unauthenticated, trace_contains_no_secrets)
 {
     struct wire wire;
 
-    start_node("2", "debug: true, trace: true\n");
+    start_node("debug: true, trace: true\n");
     fail_after_handshake();
     cr_assert(wire_open(&wire, route_port, 0));
     wire_send_text(&wire, ROUTER("west"));

@@ -100,8 +100,8 @@ describe('the gate', () => {
     }));
 
     it('closes connections that send nothing, or something else than the protocol', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ gate: 'timeout: "200ms"' });
-        assert.match(await conversation(daemon.gatePort, ''), /^INFO .*\r\n/);
+        const [impatient, daemon] = [await cluster.daemon({ gate: 'timeout: "200ms"' }), await cluster.daemon()];
+        assert.match(await conversation(impatient.gatePort, ''), /^INFO .*\r\n/);
         assert.match(await conversation(daemon.gatePort, 'GET / HTTP/1.1\r\n\r\n'), /-ERR/);
         assert.match(await conversation(daemon.gatePort, 'x'.repeat(100_000)), /-ERR/);
     }));

@@ -99,7 +99,7 @@ describe('the gate\'s WebSocket port', () => {
     }));
 
     it('closes connections that send nothing, or something else than the protocol', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ gate: 'timeout: "200ms"' });
+        const daemon = await cluster.daemon();
         const { messages, code } = await conversation(daemon.websocketPort, '');
         assert.equal(messages[1], "-ERR 'Authentication Timeout'\r\n");
         assert.equal(code, 1008);
