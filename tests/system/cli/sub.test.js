@@ -6,7 +6,7 @@ const { connect } = require('node:net')
 const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const { after, before, test } = require('node:test')
-const { endAll } = require('../../harness')
+const { endAll, until } = require('../../harness')
 const { Broker, runOnTerminal } = require('../../harness/cli.js')
 
 let broker
@@ -133,6 +133,7 @@ test('--timestamp and --delta-time show when messages arrived', async () => {
     await publish('when', 'one')
     await json.ends()
     const after = Date.now()
+    await until(() => text.stdout.includes('one')) // or it may read both at once
     await publish('when', 'two')
     await text.ends()
     const pattern = /^\[#1\] \d\d:\d\d:\d\d\.\d{3} \+0\.000s when\none\n\n\[#2\] [\d:.]+ \+(\d+\.\d{3})s when\ntwo\n\n$/
