@@ -63,6 +63,10 @@ file(GLOB talks CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/conversations/*.talk
 foreach(file ${talks})
     get_filename_component(name ${file} NAME_WE)
     natter_system_test(talk/${name} LABELS talk COMMAND $<TARGET_FILE:talk> ${file})
+    file(STRINGS ${file} durations REGEX " ms old$")
+    if(durations)
+        natter_timed_test(talk/${name} COMMAND $<TARGET_FILE:talk> ${file})
+    endif()
 endforeach()
 
 # It builds nodes of its own.

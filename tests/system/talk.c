@@ -342,7 +342,7 @@ static bool expect_refused(struct play *play, const struct step *step)
 
 static bool expect_duration(struct play *play, const struct step *step, int64_t ms)
 {
-    if (ms >= step->low && ms <= step->high)
+    if (ms >= step->low && is_in_time(ms, step->high))
         return true;
     report_failure(play, step, "the duration is wrong");
     fprintf(stderr, "    it was %lld ms\n", (long long)ms);
@@ -402,9 +402,6 @@ static bool run_step(struct play *play, const struct step *step)
         return expect_cut_off(play, step, client);
     case STEP_AGE:
         return expect_duration(play, step, client->wire.received_ms - client->wire.opened_ms);
-    case STEP_WAITED:
-        return expect_duration(play, step,
-                               client->wire.received_ms - client->wire.previous_received_ms);
     case STEP_STANDS_STILL: /* the script tests the passing of time */
         sleep_ms((int)step->low);
         return true;

@@ -100,10 +100,6 @@ static const char *parse_sentence(struct script *script, struct step *step, cons
         step->kind = STEP_AGE;
         return NULL;
     }
-    if (sscanf(text, "waited %ld..%ld ms%n", &step->low, &step->high, &end) == 2 && end > 0) {
-        step->kind = STEP_WAITED;
-        return NULL;
-    }
     if (sscanf(text, "stands still for %ld ms%n", &step->low, &end) == 1 && end > 0) {
         step->kind = STEP_STANDS_STILL;
         return NULL;

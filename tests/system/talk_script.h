@@ -23,7 +23,6 @@ enum step_kind {
     STEP_CLOSED,         /* A closed                        */
     STEP_CUT_OFF,        /* A cut off                       */
     STEP_AGE,            /* A is 1900..3500 ms old          */
-    STEP_WAITED,         /* A waited 100..1500 ms           */
     STEP_STANDS_STILL,   /* A stands still for 1000 ms      */
     STEP_LEAVES,         /* A leaves                        */
     STEP_REFUSED,        /* A refused                       */

@@ -29,8 +29,7 @@ bool wire_open(struct wire *wire, uint16_t port, int receive_bytes)
     int on = 1;
 
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    *wire = (struct wire){
-        .opened_ms = now_ms(), .received_ms = now_ms(), .previous_received_ms = now_ms()};
+    *wire = (struct wire){.opened_ms = now_ms(), .received_ms = now_ms()};
     wire->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (wire->fd < 0)
         return false;
@@ -122,7 +121,6 @@ enum wire_state wire_more(struct wire *wire, int64_t deadline)
         ssize_t got = recv(wire->fd, wire->data + wire->len, wire->size - wire->len, MSG_DONTWAIT);
         if (got > 0) {
             wire->len += (size_t)got;
-            wire->previous_received_ms = wire->received_ms;
             wire->received_ms = now_ms();
             return WIRE_OPEN;
         }

@@ -24,8 +24,7 @@ struct wire {
     bool broken;         /* a send failed: the peer is gone */
     size_t split;        /* write size in bytes; 0: write everything at once */
     int64_t opened_ms;   /* time of connecting */
-    int64_t received_ms; /* time of the last read that returned bytes, and of the one before it */
-    int64_t previous_received_ms;
+    int64_t received_ms; /* time of the last read that returned bytes */
     char *data; /* received, not yet taken; valid until the next wire_more() */
     size_t len;
     size_t size;
