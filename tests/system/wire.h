@@ -25,7 +25,7 @@ struct wire {
     size_t split;        /* write size in bytes; 0: write everything at once */
     int64_t opened_ms;   /* time of connecting */
     int64_t received_ms; /* time of the last read that returned bytes */
-    char *data; /* received, not yet taken; valid until the next wire_more() */
+    char *data;          /* received, not yet taken; valid until the next wire_more() */
     size_t len;
     size_t size;
 };
