@@ -407,8 +407,11 @@ static bool seek_reader(struct reader *reader)
         account_lock_read(&c->store->lock);
         cause = seek_cursor(c, now_ns, &waits);
         account_lock_read_end(&c->store->lock);
-        if (cause != NO_GAP && waits)
+        if (cause != NO_GAP && waits) {
+            version_vector_clear(
+                &c->position); /* all clients of a failed node may be waiting here */
             return false;
+        }
         gap = cause < gap ? cause : gap;
     }
     if (gap != NO_GAP)
@@ -823,22 +826,18 @@ bool reader_takes(struct client *client, const struct subscription *sub,
     return true;
 }
 
-/* Sets the position of a live reader with one cursor from the struct rewind in <note>. */
-static void take_position(struct cursor *c, const struct note *note)
+/* Returns the position in the payload of a NOTE_REWIND. It has no items when out of memory. */
+static struct version_vector parse_rewind(struct bytes payload)
 {
-    struct bytes items = bytes_after(note->message.payload, offsetof(struct rewind, items));
+    struct bytes items = bytes_after(payload, offsetof(struct rewind, items));
+    struct version_vector position = {0};
+    uint64_t horizon_ns;
 
-    c->checked = 0;
-    c->position = (struct version_vector){.items = malloc(items.len)};
-    if (c->position.items == NULL) {
-        client_close(c->reader->owner->client, STATUS_OUT_OF_MEMORY);
-        return;
-    }
     /* The payload may not be aligned, so its fields are copied as bytes. */
-    memcpy(&c->position.default_ns,
-           note->message.payload.data + offsetof(struct rewind, horizon_ns), sizeof(uint64_t));
-    memcpy(c->position.items, items.data, items.len);
-    c->position.count = (uint32_t)(items.len / sizeof(struct vector_item));
+    memcpy(&horizon_ns, payload.data + offsetof(struct rewind, horizon_ns), sizeof horizon_ns);
+    if (version_vector_init(&position, horizon_ns, (uint32_t)(items.len / sizeof *position.items)))
+        memcpy(position.items, items.data, items.len);
+    return position;
 }
 
 static bool has_refresh_turn(const struct cursor *c, uint64_t turn)
@@ -850,6 +849,11 @@ static bool has_refresh_turn(const struct cursor *c, uint64_t turn)
 
 void reader_on_note(struct store *store, struct shard *shard, const struct note *note)
 {
+    /* A position takes up to 8 KiB in an old cluster, so all readers share this one until it is their turn. */
+    struct version_vector rewound = {0};
+
+    if (note->kind == NOTE_REWIND)
+        rewound = parse_rewind(note->message.payload);
     for (struct cursor *c = store->readers[shard_view(shard).index], *next; c != NULL; c = next) {
         struct reader *reader = c->reader;
 
@@ -863,9 +867,14 @@ void reader_on_note(struct store *store, struct shard *shard, const struct note 
             notify(reader, NOTICE_ID, note->message.payload);
             continue;
         }
-        if (reader->cursor_count == 1)
-            take_position(c, note);
+        if (reader->cursor_count == 1 && rewound.items == NULL) {
+            client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
+        } else if (reader->cursor_count == 1) {
+            c->checked = 0;
+            c->position = version_vector_share(&rewound);
+        }
         reader->needs_id = true;
         fall_behind(reader, READER_BEHIND);
     }
+    version_vector_clear(&rewound);
 }

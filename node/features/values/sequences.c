@@ -292,23 +292,61 @@ uint64_t version_vector_time(const struct version_vector *vector, uint32_t seque
     return found == NULL ? vector->default_ns : found->time_ns;
 }
 
+/* The allocation that contains the items of one or more vectors. */
+struct vector_storage {
+    _Atomic uint32_t refs; /* atomic, because readers move between shards */
+    struct vector_item items[];
+};
+
+static struct vector_storage *storage_of(const struct version_vector *vector)
+{
+    return (void *)((char *)vector->items - offsetof(struct vector_storage, items));
+}
+
+bool version_vector_init(struct version_vector *vector, uint64_t default_ns, uint32_t count)
+{
+    struct vector_storage *storage = malloc(sizeof *storage + count * sizeof *storage->items);
+
+    if (storage == NULL)
+        return false;
+    atomic_init(&storage->refs, 1);
+    *vector = (struct version_vector){default_ns, storage->items, count};
+    return true;
+}
+
+struct version_vector version_vector_share(const struct version_vector *vector)
+{
+    storage_of(vector)->refs++;
+    return *vector;
+}
+
+size_t version_vector_bytes(const struct version_vector *vector)
+{
+    return vector->items == NULL ? 0
+                                 : vector->count * sizeof *vector->items / storage_of(vector)->refs;
+}
+
 bool version_vector_align(struct version_vector *vector, const struct sequences *sequences)
 {
-    struct vector_item *items = calloc(sequences->count + 1, sizeof *items);
+    struct version_vector aligned;
 
-    if (items == NULL)
+    if (!version_vector_init(&aligned, vector->default_ns, sequences->count))
         return false;
-    for (uint32_t i = 0; i < sequences->count; i++)
-        items[i] = (struct vector_item){version_vector_time(vector, sequences->items[i].id),
-                                        sequences->items[i].id};
-    for (uint32_t i = 0; i < vector->count; i++) {
-        /* The store has forgotten this sequence, so only <default_ns> can say that the vector has its messages. */
-        if (sequences_find(sequences, (uint32_t)vector->items[i].sequence_id) == NULL)
-            vector->default_ns = max_of(vector->default_ns, vector->items[i].time_ns);
+    for (uint32_t i = 0; i < aligned.count; i++)
+        aligned.items[i] = (struct vector_item){vector->default_ns, sequences->items[i].id};
+    for (uint32_t i = 0, at = 0; i < vector->count; i++) {
+        struct vector_item item = vector->items[i];
+
+        while (at < aligned.count && aligned.items[at].sequence_id < item.sequence_id)
+            at++;
+        /* If the store has forgotten a sequence, only <default_ns> can say that the vector has its messages. */
+        if (at < aligned.count && aligned.items[at].sequence_id == item.sequence_id)
+            aligned.items[at++] = item;
+        else
+            aligned.default_ns = max_of(aligned.default_ns, item.time_ns);
     }
-    free(vector->items);
-    vector->items = items;
-    vector->count = sequences->count;
+    version_vector_clear(vector);
+    *vector = aligned;
     return true;
 }
 
@@ -331,6 +369,7 @@ uint64_t version_vector_start(const struct version_vector *vector,
 
 void version_vector_clear(struct version_vector *vector)
 {
-    free(vector->items);
+    if (vector->items != NULL && --storage_of(vector)->refs == 0)
+        free(storage_of(vector));
     *vector = (struct version_vector){0};
 }

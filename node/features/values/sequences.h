@@ -164,12 +164,22 @@ struct vector_item {
 
 /* Says which messages a reader or another node has: for each sequence, all up to a time. The items are times of
  * sequences, and have nothing to do with the version that decides between two values. A vector begins as zeros, and
- * owns its items until version_vector_clear(). */
+ * holds a reference to its items until version_vector_clear(). */
 struct version_vector {
     uint64_t default_ns;       /* the time of sequences without an item */
     struct vector_item *items; /* in the order of their sequences */
     uint32_t count;
 };
+
+/* Allocates <count> items, which the caller fills in. Returns false, without a change, when out of memory. */
+bool version_vector_init(struct version_vector *vector, uint64_t default_ns, uint32_t count);
+
+/* Returns a copy-on-write copy of a vector that has items. Neither vector may be modified before
+ * version_vector_align() has given it items of its own. Different threads may use the two. */
+struct version_vector version_vector_share(const struct version_vector *vector);
+
+/* Returns the memory of the items, divided by the number of vectors that share them. */
+size_t version_vector_bytes(const struct version_vector *vector);
 
 uint64_t version_vector_time(const struct version_vector *vector, uint32_t sequence_id);
 
