@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
@@ -18,6 +19,8 @@
 
 /* Connections with more pending or waiting output stay: it would be copied while all workers are stopped. */
 #define MOVE_PENDING_MAX ((size_t)256 << 10)
+/* The limit for all copies of one move. Thousands of clients can share one message, but each would get its own copy. */
+#define MOVE_COPIED_MAX ((size_t)4 << 20)
 
 /* Clients can move after their handshake, and so can incoming lanes. Routes always stay on worker 0. */
 static bool may_move(const struct connection *conn)
@@ -29,14 +32,22 @@ static bool may_move(const struct connection *conn)
     return conn->peer != NULL && conn->peer->type == PEER_CLIENT && conn->handshake == NULL;
 }
 
+/* Returns how many bytes of a client's output a move has to copy. */
+static size_t copied_bytes_of(struct peer *p)
+{
+    const struct client *c = client_of(p);
+
+    return c == NULL ? 0 : p->outbox.pending + (c->waiting == NULL ? 0 : c->waiting->bytes);
+}
+
 /* True if the client must stay on its worker for now: it is finishing its jobs before it is closed, it waits for the
  * confirmation of its messages, or too much output waits for it. */
 static bool is_busy_client(struct peer *p)
 {
     struct client *c = client_of(p);
 
-    return c != NULL && (c->is_finishing || c->has_open_results ||
-                         p->outbox.pending + client_waiting_bytes(c) > MOVE_PENDING_MAX);
+    return c != NULL &&
+           (c->is_finishing || c->has_open_results || copied_bytes_of(p) > MOVE_PENDING_MAX);
 }
 
 /* The work that a client has caused so far. One message costs about as much as 256 bytes. */
@@ -115,6 +126,7 @@ static void move_connections(struct node *node, void *arg)
     size_t count = from->shard.peer_count;
     struct placement_candidate *candidates =
         lanes_are_behind(&node->cluster_io.cluster) ? NULL : calloc(count + 1, sizeof *candidates);
+    size_t copied = 0;
     unsigned moved = 0;
 
     if (candidates == NULL)
@@ -122,8 +134,13 @@ static void move_connections(struct node *node, void *arg)
     count = collect_candidates(from, candidates);
     placement_pick(candidates, count, planned.share, now_ns);
     for (size_t i = 0; i < count; i++) {
-        if (candidates[i].goes && connection_move(candidates[i].connection, to))
+        struct connection *conn = candidates[i].connection;
+        size_t bytes = copied_bytes_of(conn->peer);
+
+        if (candidates[i].goes && copied + bytes <= MOVE_COPIED_MAX && connection_move(conn, to)) {
+            copied += bytes;
             moved++;
+        }
     }
     free(candidates);
     log_event(LOG_DEBUG, "balance.moved", "connections=%u from=%u to=%u", moved, planned.from,

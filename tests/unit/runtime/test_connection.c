@@ -183,6 +183,44 @@ Test(connection, leftover_input_is_processed_before_the_next_read, .timeout = TI
     stop_node();
 }
 
+/* Gives all clients the same large text, and lets the balancer move them before it is written. */
+static void share_output_and_move(struct worker *worker, void *moved)
+{
+    struct balance *balance = &worker->node->balance;
+    struct block *block = block_take_sized(&worker->shard.blocks, LARGE_BYTES);
+
+    memset(block->data, 'x', LARGE_BYTES);
+    for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
+        cr_assert(
+            outbox_append(&p->outbox, &worker->shard.slices, block, block->data, LARGE_BYTES));
+        ((struct connection *)p->owner)->moved_at_ns = 0;
+    }
+    block_unref(block);
+    cr_assert(balance_start(balance, worker->node, PLACEMENT_FILL));
+    balance->planned = (struct placement_move){.from = 0, .to = 1, .share = 1};
+    balance->is_planned = true;
+    ev_invoke(worker->loop, &balance->ticker, EV_TIMER);
+    balance_stop(balance);
+    *(size_t *)moved = worker->node->workers[1].connection_count;
+}
+
+Test(connection, balancer_does_not_multiply_output_that_many_clients_share, .timeout = TIMEOUT)
+{
+    struct stream clients[40];
+    size_t moved;
+
+    start_node();
+    for (unsigned i = 0; i < 40; i++) {
+        join(&clients[i], "");
+        move_client(i + 1, 0);
+    }
+    run_on_worker(0, share_output_and_move, &moved);
+    cr_expect(moved > 0 && moved * LARGE_BYTES <= (size_t)4 << 20, "%zu clients have moved", moved);
+    for (unsigned i = 0; i < 40; i++)
+        stream_close(&clients[i]);
+    stop_node();
+}
+
 /* --- write_deadline -------------------------------------------------------------------------- */
 
 #define BULK_MESSAGES 300
