@@ -48,6 +48,18 @@
         (queue)->newest = (item);                                                                  \
     } while (0)
 
+/* Lets <item> jump the queue: it becomes the oldest. */
+#define QUEUE_ADD_FRONT(queue, item)                                                               \
+    do {                                                                                           \
+        (item)->older = NULL;                                                                      \
+        (item)->newer = (queue)->oldest;                                                           \
+        if ((queue)->oldest != NULL)                                                               \
+            (queue)->oldest->older = (item);                                                       \
+        else                                                                                       \
+            (queue)->newest = (item);                                                              \
+        (queue)->oldest = (item);                                                                  \
+    } while (0)
+
 #define QUEUE_REMOVE(queue, item)                                                                  \
     do {                                                                                           \
         if ((item)->older != NULL)                                                                 \

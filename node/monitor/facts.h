@@ -51,6 +51,7 @@ struct monitor_facts {
     uint64_t memory_used_bytes;     /* what counts against the limit */
     uint64_t memory_limit_bytes;    /* 0: none */
     bool is_full;                   /* it refuses new clients for lack of memory */
+    uint64_t closed_for_memory;     /* connections since the start */
     uint64_t refused_for_memory;    /* clients since the start */
     uint64_t shards;
     uint64_t lock_wait_ns[SHARDS_MAX]; /* time that each shard has waited for locks */

@@ -44,6 +44,8 @@ static const struct metric metrics[] = {
            "Memory that counts against natter_memory_limit_bytes."),
     METRIC("memory_refused_clients_total", "counter", refused_for_memory,
            "New clients that were refused for lack of memory."),
+    METRIC("memory_closed_connections_total", "counter", closed_for_memory,
+           "Connections that were closed for lack of memory."),
     METRIC("cluster_members", "gauge", members, "Nodes of the cluster, this one included."),
     METRIC("cluster_members_unreachable", "gauge", members_unreachable,
            "Nodes of the cluster that this node has no route to."),

@@ -121,6 +121,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .inbox_problem = find_inbox_problem(broker),
         .is_full = is_full(broker),
         .refused_for_memory = atomic_load(&broker->refused_for_memory),
+        .closed_for_memory = atomic_load(&broker->closed_for_memory),
         .reloads_refused = node->reloads_refused,
         .connections = atomic_load(&broker->connections),
         .total_connections = atomic_load(&broker->total_connections),

@@ -288,7 +288,7 @@ if(NOT NATTER_SANITIZE)
         natter_add_test(system/js/memory/shards_${shards} LABELS system clients slow
             COMMAND env NATTER_SHARDS=${shards} ${memory_test} memory.test.js)
     endforeach()
-    natter_timed_test(memory COMMAND env ${memory_test} "--test-name-pattern=full speed|leaks" memory.test.js)
+    natter_timed_test(memory COMMAND env ${memory_test} "--test-name-pattern=full speed|leaks|sustained" memory.test.js)
     natter_add_test(system/frameworks/full_node LABELS system clients slow
         COMMAND env NATTER_BIN=$<TARGET_FILE_DIR:natter-node> ${CMAKE_CURRENT_SOURCE_DIR}/frameworks/run full_node.test.js)
 endif()

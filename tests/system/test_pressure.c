@@ -179,13 +179,16 @@ static void fill_memory(struct wire *publisher)
 
 static void start_node_with_routes(void)
 {
-    char config[256];
+    char config[512];
     int holder;
     uint16_t port = node_hold_port(&holder);
 
     snprintf(config, sizeof config,
              "max_memory: 64mb\nwrite_deadline: \"60s\"\n"
-             "work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]\n"
+             "accounts { A { users: [ { user: a, password: a } ] }\n"
+             "JOBS { users: [ { user: jobs, password: a } ], work_queues: [\n"
+             "{ subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ] } }\n"
+             "no_auth_user: a\n"
              "cluster { name: test, listen: \"127.0.0.1:%u\" }\n",
              port);
     node = node_start_with(&(struct node_options){.config = config, .route_port = port});
@@ -196,7 +199,7 @@ static void start_node_with_routes(void)
 /* A route carries the messages of all publishers on the other node, which drops what the route does not take. */
 TestSuite(pressure_with_routes, .init = start_node_with_routes, .fini = stop_node, .timeout = 300);
 
-Test(pressure_with_routes, memory_pressure_slows_clients_but_not_routes)
+Test(pressure_with_routes, memory_pressure_of_one_account_does_not_slow_a_route_for_another)
 {
     static char message[ROUTE_PAYLOAD + 64];
     struct wire slow, publisher, route;
@@ -204,12 +207,13 @@ Test(pressure_with_routes, memory_pressure_slows_clients_but_not_routes)
     if (!node_has_steady_memory())
         return;
     add_slow_consumer(&slow, 0);
-    cr_assert(wire_join(&publisher, node_port(node), "CONNECT {\"verbose\":false}\r\n"));
+    cr_assert(wire_join(&publisher, node_port(node),
+                        "CONNECT {\"verbose\":false,\"user\":\"jobs\",\"pass\":\"a\"}\r\n"));
     fill_memory(&publisher); /* takes longer than a node may be silent */
     join_as_node(&route, route_port);
     wait_for_pong(&route);
 
-    int len = snprintf(message, 64, "RMSG $G slow.0 %d\r\n", ROUTE_PAYLOAD);
+    int len = snprintf(message, 64, "RMSG A slow.0 %d\r\n", ROUTE_PAYLOAD);
     memcpy(message + len + ROUTE_PAYLOAD, "\r\n", 2);
     int64_t began = now_ms();
     for (int i = 0; i < ROUTE_MESSAGES; i++)

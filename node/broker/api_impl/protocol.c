@@ -476,7 +476,7 @@ void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss)
 void client_send_stored(struct client *c)
 {
     if (c->waiting != NULL)
-        stored_refill(c);
+        stored_refill(c, true);
 }
 
 void client_backdate(struct client *c, uint64_t time_ns)
@@ -730,7 +730,7 @@ size_t client_linger(struct client *c)
         permission_cache_shrink(c->permission_cache);
     if (user != NULL && user->is_issued)
         user_bytes = sizeof *user + strlen(user->name) + permissions_bytes(user->permissions);
-    return client_memory_bytes(c) + user_bytes;
+    return client_memory_bytes(c) + client_waiting_bytes(c) + user_bytes;
 }
 
 void client_end_lingering(struct client *c, void (*last)(struct client *c))

@@ -260,8 +260,7 @@ size_t client_memory_bytes(const struct client *c)
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         bytes += texts[i] == NULL ? 0 : strlen(texts[i]);
-    return bytes + client_waiting_bytes(c) +
-           (c->permission_cache == NULL ? 0 : permission_cache_bytes(c->permission_cache));
+    return bytes + (c->permission_cache == NULL ? 0 : permission_cache_bytes(c->permission_cache));
 }
 
 /* Describes the client for stream_import.h, which mirrors its subscriptions in the accounts that export to it. */
@@ -469,7 +468,7 @@ void client_refill(struct peer *p, enum refill how)
     if (c->waiting == NULL)
         return;
     if (how == REFILL_SOME)
-        stored_refill(c);
+        stored_refill(c, false);
     waiting_refill(c, how);
 }
 
@@ -478,7 +477,7 @@ size_t client_waiting_bytes(const struct client *c)
     const struct protocol *protocol = &client_protocols[c->port_kind];
 
     return (protocol->held_bytes == NULL ? 0 : protocol->held_bytes(c)) +
-           (c->waiting == NULL ? 0 : c->waiting->bytes) +
+           (c->waiting == NULL ? 0 : waiting_memory_bytes(c)) +
            (stored_knows(c) ? store_callbacks->client_bytes(c) : 0);
 }
 

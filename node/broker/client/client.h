@@ -192,7 +192,8 @@ const struct slow_rules *client_slow_rules(const struct client *c);
 /* Moves messages that wait (waiting.h, stored.h) to its outbox: see peer_refill(). */
 void client_refill(struct peer *p, enum refill how);
 
-/* Returns the memory for these messages, and for the parts of messages that its protocol keeps. */
+/* Returns the memory for these messages, and for the parts of messages that its protocol keeps. A payload that
+ * several clients share counts proportionally. */
 size_t client_waiting_bytes(const struct client *c);
 
 /* Frees them, and counts them as lost. The client must be closing, and no batch may be pending. */
@@ -201,7 +202,7 @@ void client_drop_waiting(struct client *c);
 /* The number of its subscriptions. */
 uint32_t client_subscription_count(const struct client *c);
 
-/* Estimated memory for the client, without its subscriptions and outbox. */
+/* Estimated memory for the client, without its subscriptions, its outbox and client_waiting_bytes(). */
 size_t client_memory_bytes(const struct client *c);
 
 /* Adds a subscription. The sid must not be in use. Errors are those of interest_add(). */

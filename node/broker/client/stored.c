@@ -1,5 +1,7 @@
 #include "node/broker/client/stored.h"
 
+#include "lib/base/list.h"
+#include "lib/base/minmax.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/subscriber.h"
@@ -8,6 +10,86 @@
 #include "node/config/permissions.h"
 
 #include <stdio.h>
+
+/* An overdraft that its client does not read delays the next one, by 0.1 s for a portion of the usual size. */
+#define OVERDRAFT_NS_PER_BYTE 1500
+#define OVERDRAFT_NS_MAX (2 * CLOCK_NS_A_SECOND)
+
+#define SLOW_READER_NS (250 * CLOCK_NS_A_MS) /* for which its socket was full */
+
+/* --- the allowance ---------------------------------------------------------------------------- */
+
+uint64_t stored_queue_due_ns(const struct shard *shard)
+{
+    return shard->refills.bytes < shard->refills.bytes_max ? 0 : shard->refills.overdraft_due_ns;
+}
+
+/* Sets how much of the allowance the client uses. */
+static void set_charge(struct waiting *w, size_t bytes)
+{
+    struct refill_allowance *refills = &w->shard->refills;
+
+    if (bytes > w->portion.charged_bytes && refills->bytes >= refills->bytes_max) {
+        refills->overdraft = &w->portion;
+        refills->overdraft_due_ns =
+            w->shard->now_ns + min_of(bytes * OVERDRAFT_NS_PER_BYTE, OVERDRAFT_NS_MAX);
+    } else if (bytes == 0 && refills->overdraft == &w->portion) {
+        refills->overdraft = NULL;
+        refills->overdraft_due_ns = 0;
+    }
+    refills->bytes += bytes - w->portion.charged_bytes;
+    w->portion.charged_bytes = bytes;
+}
+
+static bool reads_slowly(const struct client *c)
+{
+    return c->peer.blocked_ns != 0 && c->peer.shard->now_ns > c->peer.blocked_ns + SLOW_READER_NS;
+}
+
+/* Whether the client must wait for the allowance. A slow reader also yields to the clients in the queue. */
+static bool lacks_allowance(const struct client *c)
+{
+    const struct stored_portion *next = c->peer.shard->refills.oldest;
+
+    return c->peer.shard->now_ns < stored_queue_due_ns(c->peer.shard) ||
+           (reads_slowly(c) && next != NULL && next->client != c);
+}
+
+static void join_refill_queue(struct client *c)
+{
+    struct stored_portion *portion = &c->waiting->portion;
+
+    /* The write that completes its last portion will ask again. */
+    if (portion->is_queued || portion->charged_bytes > 0)
+        return;
+    portion->is_queued = true;
+    portion->client = c;
+    if (!reads_slowly(c))
+        QUEUE_ADD_FRONT(&c->peer.shard->refills, portion);
+    else
+        QUEUE_ADD(&c->peer.shard->refills, portion);
+}
+
+static void leave_refill_queue(struct waiting *w)
+{
+    if (w->portion.is_queued)
+        QUEUE_REMOVE(&w->shard->refills, &w->portion);
+    w->portion.is_queued = false;
+}
+
+/* Removes the client from the timers and the allowance of w->shard. */
+static void cancel_refills(struct waiting *w)
+{
+    timers_cancel(&w->shard->timers, &w->portion.deadline.timer);
+    leave_refill_queue(w);
+    set_charge(w, 0);
+}
+
+void stored_serve_queue(struct shard *shard)
+{
+    while (shard->refills.oldest != NULL && shard->now_ns >= stored_queue_due_ns(shard))
+        peer_refill(&shard->refills.oldest->client->peer, REFILL_SOME);
+}
 
 /* --- subscriptions ---------------------------------------------------------------------------- */
 
@@ -42,7 +124,7 @@ void stored_forget(struct client *c, const struct subscription *sub)
     if (stored_knows(c))
         store_callbacks->forget(c, sub);
     if (sub == NULL)
-        timers_cancel(&c->waiting->shard->timers, &c->waiting->portion.deadline.timer);
+        cancel_refills(c->waiting);
 }
 
 bool subscription_pause(struct subscription *sub, uint64_t number)
@@ -151,11 +233,13 @@ void client_ask_for_refill(struct client *c)
 void stored_follow_client(struct client *c)
 {
     struct waiting *w = c->waiting;
+    bool awaits_refill = timer_is_set(&w->portion.deadline.timer) || w->portion.is_queued;
 
-    if (w->shard == c->peer.shard || !timer_is_set(&w->portion.deadline.timer))
+    if (w->shard == c->peer.shard)
         return;
-    timers_cancel(&w->shard->timers, &w->portion.deadline.timer);
-    refill_in(c, 0);
+    cancel_refills(w);
+    if (awaits_refill)
+        refill_in(c, 0);
 }
 
 bool client_has_room(const struct client *c)
@@ -178,7 +262,6 @@ void subscription_send_stored(struct subscription *sub, struct outgoing message,
     message.is_stored = true;
     portion->has_failed = !subscriber_send(
         sub, &message, c->peer.headers || c->peer.kind->format != NULL ? added : NULL);
-    portion->mark = waiting_mark_outbox(c);
     if (subscription_is_exhausted(sub) || ended_soon != subscription_ends_soon(sub))
         portion->ending = sub;
 }
@@ -216,22 +299,36 @@ static uint64_t send_portion(struct client *c)
         client_has_room(c))
         step_charge(shard, c->account, (step_visits(&shard->step) - visits) * SEARCH_NS_A_VISIT);
     shard->step.person = before;
+    if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
+        c->waiting->portion.mark = waiting_mark_outbox(c);
+        set_charge(c->waiting,
+                   c->waiting->portion.charged_bytes + c->peer.outbox.pending - pending);
+    }
     return wait_ns;
 }
 
-void stored_refill(struct client *c)
+void stored_refill(struct client *c, bool is_urgent)
 {
     struct stored_portion *portion = &c->waiting->portion;
     struct shard *shard = c->peer.shard;
     uint64_t throttled_ns;
     uint64_t wait_ns;
+    bool must_queue;
 
+    if (portion->charged_bytes > 0) { /* return the written bytes to the allowance */
+        set_charge(c->waiting, waiting_portion_is_due(c, portion->mark)
+                                   ? 0
+                                   : min_of(portion->charged_bytes, c->peer.outbox.pending));
+    }
+    must_queue = !is_urgent && lacks_allowance(c);
+    if (!must_queue)
+        leave_refill_queue(c->waiting);
     if (!stored_knows(c) || c->peer.is_closing)
         return;
     throttled_ns = work_budget_throttled_ns(&c->account->work_budget, shard->now_ns);
     if (throttled_ns == 0 && client_person(c) != NULL)
         throttled_ns = step_person_wait_ns(client_person(c), shard->now_ns);
-    portion->pending_max = throttled_ns > 0 ? 0 : find_portion_end(c);
+    portion->pending_max = throttled_ns > 0 || must_queue ? 0 : find_portion_end(c);
     do {
         portion->ending = NULL;
         wait_ns = shard->broker->expects_to_join ? JOINING_RETRY_NS : send_portion(c);
@@ -240,6 +337,8 @@ void stored_refill(struct client *c)
     } while (portion->ending != NULL && stored_knows(c) && !shard->step.is_over);
     if (portion->has_failed)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    else if (wait_ns == 0 && must_queue)
+        join_refill_queue(c);
     else if (wait_ns != UINT64_MAX && c->peer.outbox.pending == 0 && !c->peer.is_closing)
         refill_in(c, wait_ns + throttled_ns);
 }

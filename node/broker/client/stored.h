@@ -5,6 +5,11 @@
  * These messages are one *portion*. Live messages for the subscription wait meanwhile (waiting.h). If the outbox stays
  * empty, no write will follow, so a timer asks for the next portion.
  *
+ * Each client gets its own copy of a portion, and after a partition thousands of clients catch up at once. The
+ * unwritten portions of a shard therefore share an *allowance*, which the runtime derives from the free memory. Clients
+ * queue while it is used up. Fast readers go to the front, so a new subscriber does not wait for all slow readers. One
+ * portion at a time may exceed the allowance. Thanks to this *overdraft*, stalled clients cannot stop the others.
+ *
  * A *reader* is a client that catches up with kept messages. It also gets *notices* from the node, for example "gap" if
  * messages are missing, and "live" after the last stored one. A *retained* value is one that was published with the
  * retain flag of MQTT.
@@ -40,11 +45,17 @@ void stored_forget(struct client *c, const struct subscription *sub);
 /* Sends a NATS client one of the node's own messages for a reader. <id> may be empty. */
 void stored_send_notice(struct client *c, struct bytes sid, struct bytes id, struct bytes text);
 
+/* Returns when the allowance permits the next portion, on the clock of shard->now_ns. */
+uint64_t stored_queue_due_ns(const struct shard *shard);
+
+/* Refills the clients that wait for the allowance, as far as it reaches. No batch may be pending. */
+void stored_serve_queue(struct shard *shard);
+
 /* The rest needs c->waiting. */
 
 /* Sends the next portion. Removes subscriptions that reach their maximum, so no batch may be pending. May close the
- * client. */
-void stored_refill(struct client *c);
+ * client. With <is_urgent>, the portion does not wait for the allowance. */
+void stored_refill(struct client *c, bool is_urgent);
 
 /* Call it before waiting_follow_client(). */
 void stored_follow_client(struct client *c);

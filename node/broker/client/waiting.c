@@ -919,6 +919,28 @@ void waiting_follow_client(struct client *c)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
 
+static size_t proportional_shared_bytes(const struct entries *list)
+{
+    size_t bytes = 0;
+
+    for (const struct waiting_entry *e = list->oldest; e != NULL; e = e->newer)
+        bytes += e->shared == NULL ? 0 : e->shared->capacity / e->shared->refs;
+    return bytes;
+}
+
+size_t waiting_memory_bytes(const struct client *c)
+{
+    const struct waiting *w = c->waiting;
+    const struct sub_state *state;
+    size_t bytes = w->own_bytes;
+
+    for (uint32_t at = 0; w->bytes > w->own_bytes && (state = table_next(&w->subs, &at)) != NULL;) {
+        for (const struct waiting_queue *q = state->queues; q != NULL; q = q->next)
+            bytes += proportional_shared_bytes(&q->ready) + proportional_shared_bytes(&q->delayed);
+    }
+    return bytes;
+}
+
 const char *waiting_rule_text(const struct client *c)
 {
     const struct slow_rule *rule =

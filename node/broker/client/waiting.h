@@ -58,9 +58,13 @@ struct waiting_queue;
 struct stored_portion {
     struct deadline deadline; /* first; set if no write will ask for the next portion */
     struct client *client;
-    size_t pending_max;          /* of the outbox */
-    uint64_t mark;               /* its end: see waiting_mark_outbox() */
-    struct subscription *ending; /* has reached its maximum, or has come near it */
+    size_t pending_max;           /* of the outbox */
+    uint64_t mark;                /* its end: see waiting_mark_outbox() */
+    struct subscription *ending;  /* has reached its maximum, or has come near it */
+    struct stored_portion *older; /* in the shard's struct refill_allowance, if <is_queued> */
+    struct stored_portion *newer;
+    size_t charged_bytes; /* its part of that allowance */
+    bool is_queued;
     bool has_failed;
 };
 
@@ -155,6 +159,9 @@ void waiting_rules_changed(struct client *c);
 
 /* Call this when the client may have moved to another shard. */
 void waiting_follow_client(struct client *c);
+
+/* Returns the memory of the client's queues, with a proportional part of each shared payload. Visits each message. */
+size_t waiting_memory_bytes(const struct client *c);
 
 /* Describes the rule that applied last, for monitoring; "" if there is none. Valid until the next reload. */
 const char *waiting_rule_text(const struct client *c);

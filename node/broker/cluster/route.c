@@ -52,6 +52,12 @@ bool route_has_room_again(struct route *route)
 
 /* --- accounts --------------------------------------------------------------------------------- */
 
+struct account *route_last_account(const struct route *route)
+{
+    return route->freed_accounts == route->peer.shard->broker->accounts.freed ? route->last_account
+                                                                              : NULL;
+}
+
 struct account *route_account(struct route *route, struct bytes name)
 {
     struct account *last = route->last_account;

@@ -116,6 +116,9 @@ static inline bool route_knows_origins(const struct route *route)
     return route->info.lnoc && route->info.lnocu;
 }
 
+/* Returns the account of the last line that the route has received, or NULL if that is no longer known. */
+struct account *route_last_account(const struct route *route);
+
 /* Returns the account with this name, or NULL. Takes no lock if it is the same account as
  * before. */
 struct account *route_account(struct route *route, struct bytes name);

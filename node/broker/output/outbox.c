@@ -1,5 +1,6 @@
 #include "node/broker/output/outbox.h"
 
+#include "lib/base/minmax.h"
 #include "lib/base/poison.h"
 
 #include <assert.h>
@@ -270,6 +271,15 @@ bool outbox_compact(struct outbox *o, struct slice_pool *slices, struct block_po
         o->last = last;
     o->compacted = last;
     return s == NULL;
+}
+
+size_t outbox_memory_bytes(const struct outbox *o)
+{
+    size_t bytes = 0;
+
+    for (const struct slice *s = o->first; s != NULL; s = s->next)
+        bytes += SLICE_BYTES + min_of(s->len, s->block->capacity / s->block->refs);
+    return bytes;
 }
 
 void outbox_clear(struct outbox *o, struct slice_pool *slices)

@@ -112,6 +112,10 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
 #define OUTBOX_OWN_BYTES ((size_t)4 << 10)
 bool outbox_compact(struct outbox *o, struct slice_pool *slices, struct block_pool *blocks);
 
+/* Estimates the memory that the outbox is responsible for. Unlike in <pending>, a message that a thousand outboxes
+ * share counts a thousandth for each of them. Visits each slice. */
+size_t outbox_memory_bytes(const struct outbox *o);
+
 /* Discards all pending bytes. */
 void outbox_clear(struct outbox *o, struct slice_pool *slices);
 

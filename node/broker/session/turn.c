@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
+#include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/fence.h"
 #include "node/broker/cluster/interest_sync.h"
@@ -185,6 +186,7 @@ void turn_tick(struct shard *shard, uint64_t now_ns)
     shard->now_ns = now_ns;
     if (shard->gathered_ns <= now_ns)
         peer_end_gathering(shard);
+    stored_serve_queue(shard);
     while ((due = timers_take_due(&shard->timers, now_ns)) != NULL) {
         struct deadline *deadline = (struct deadline *)due;
 
@@ -203,6 +205,8 @@ uint64_t turn_next_due(const struct shard *shard)
         due_ns = fence_next_due(shard);
     if (shard->gathering.oldest != NULL && shard->gathered_ns < due_ns)
         due_ns = shard->gathered_ns;
+    if (shard->refills.oldest != NULL)
+        due_ns = min_of(due_ns, stored_queue_due_ns(shard));
     return min_of(timers_next_due(&shard->timers), max_of(due_ns, shard->now_ns));
 }
 

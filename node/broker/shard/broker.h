@@ -96,6 +96,7 @@ struct broker {
     _Atomic unsigned base_memory_percent;
     _Atomic uint64_t refused_for_memory;    /* clients since the start */
     _Atomic uint64_t refused_for_memory_ns; /* the last of them; 0: none */
+    _Atomic uint64_t closed_for_memory;     /* connections since the start */
     _Atomic bool lacks_jetstream; /* it was logged that no server in the cluster has JetStream */
     _Atomic uint32_t lingering_clients; /* see client_linger() */
     /* A node in lame duck mode needs its lingering clients to end by this time; otherwise 0. */

@@ -240,6 +240,8 @@ static void count_close(struct peer *p, enum status why)
         stats->stale++;
         stats->stale_routes += is_route;
         stats->stale_leafs += is_leaf;
+    } else if (why == STATUS_OUT_OF_MEMORY || why == STATUS_UNFINISHED_MESSAGE) {
+        p->shard->broker->closed_for_memory++;
     }
 }
 

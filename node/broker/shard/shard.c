@@ -9,7 +9,7 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
                 uint64_t seed)
 {
     assert(index < shard_count && shard_count <= SHARDS_MAX);
-    *shard = (struct shard){.index = index, .broker = broker};
+    *shard = (struct shard){.index = index, .broker = broker, .refills.bytes_max = SIZE_MAX};
     shard->step.visits_left = STEP_VISITS_A_READING;
     shard->writer.pool = &shard->blocks;
     timers_init(&shard->timers);

@@ -33,6 +33,7 @@ struct broker;
 struct closed_clients;
 struct delivery;
 struct route;
+struct stored_portion;
 struct traffic;
 struct waiting_entry;
 
@@ -65,6 +66,16 @@ struct verify_callbacks {
                                   const struct credentials_result *claim);
     /* Cancels a check. There will be no result. */
     void (*abandon)(struct verification *verification);
+};
+
+/* Limits the stored messages that wait in the outboxes of a shard: see client/stored.h. */
+struct refill_allowance {
+    size_t bytes;                  /* of the portions that have not been written yet */
+    size_t bytes_max;              /* set by the runtime in each turn; SIZE_MAX: no limit */
+    struct stored_portion *oldest; /* the clients that wait for the allowance */
+    struct stored_portion *newest;
+    const struct stored_portion *overdraft; /* the last portion beyond <bytes_max>, or NULL */
+    uint64_t overdraft_due_ns;              /* when the next such portion may be sent */
 };
 
 struct shard {
@@ -136,6 +147,8 @@ struct shard {
     /* Everything that waits for a round trip to the other nodes (cluster/fence.h). */
     struct table delayed_pongs_by_cid; /* see session/delayed_pongs.h */
     struct fence_waiters fence_waiters[FENCE_SCOPES];
+
+    struct refill_allowance refills;
 };
 
 bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsigned shard_count,

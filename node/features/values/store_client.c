@@ -80,10 +80,13 @@ void store_client_moved(struct client *client)
 size_t store_client_bytes(const struct client *client)
 {
     const struct store_client *sc = store_client_of(client);
-    size_t readers = table_count(&sc->readers) + (sc->reader != NULL);
-    size_t bytes =
-        sizeof *sc + sc->replay_bytes + readers * (sizeof(struct reader) + sizeof(struct cursor));
+    size_t bytes = sizeof *sc + sc->replay_bytes;
 
+    for (const struct reader *r = sc->reader_queue.oldest; r != NULL; r = r->newer) {
+        bytes += r->last_id == NULL ? 0 : strlen(r->last_id);
+        for (const struct cursor *c = r->cursors; c != NULL; c = c->sibling)
+            bytes += version_vector_bytes(&c->position);
+    }
     for (const struct publisher *pub = sc->publishers; pub != NULL; pub = pub->sibling)
         bytes += sizeof *pub;
     return bytes;

@@ -85,7 +85,8 @@ void store_client_forget(struct client *client, const struct subscription *sub);
 /* The broker may have moved the client to another shard. Moves it into the lists of that shard. */
 void store_client_moved(struct client *client);
 
-/* Estimates the memory of the client's state. */
+/* Estimates the memory of the client's state. It leaves out the fixed size of readers, so that an idle client with many
+ * subscriptions does not look as if it had a backlog. */
 size_t store_client_bytes(const struct client *client);
 
 /* Frees the state, and ends the client's holds. */

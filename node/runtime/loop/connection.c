@@ -255,14 +255,23 @@ void connection_drop_unsent(struct worker *worker, bool only_people)
     }
 }
 
-size_t connection_memory_bytes(const struct connection *conn)
+size_t connection_message_bytes(const struct connection *conn)
 {
-    size_t bytes = sizeof *conn + stream_memory_bytes(&conn->stream) + conn->cut_len;
+    struct peer *p = conn->peer;
 
-    if (conn->peer == NULL)
-        return bytes + sizeof *conn->ending + conn->ending->unsent.outbox.pending;
-    return bytes + conn->peer->outbox.pending +
-           (client_of(conn->peer) == NULL ? 0 : client_memory_bytes(client_of(conn->peer)));
+    if (p == NULL)
+        return outbox_memory_bytes(&conn->ending->unsent.outbox);
+    return conn->cut_len + outbox_memory_bytes(&p->outbox) +
+           (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p))) +
+           (route_of(p) == NULL ? 0 : route_of(p)->queue.pending);
+}
+
+size_t connection_state_bytes(const struct connection *conn)
+{
+    const struct client *c = conn->peer == NULL ? NULL : client_of(conn->peer);
+
+    return sizeof *conn + stream_memory_bytes(&conn->stream) +
+           (c == NULL ? 0 : client_memory_bytes(c));
 }
 
 bool connection_has_write_progress(struct peer *p)

@@ -92,8 +92,12 @@ bool connection_flush(struct connection *connection);
 /* Closes at once and drops unsent output. */
 void connection_abort(struct connection *connection);
 
-/* Estimated memory for the connection, without subscriptions: unfinished input, waiting output, buffers. */
-size_t connection_memory_bytes(const struct connection *connection);
+/* Estimates the memory of the connection's unfinished input and pending output. Output that several connections share
+ * counts proportionally. The time grows with the number of pending messages. */
+size_t connection_message_bytes(const struct connection *connection);
+
+/* Estimates the rest of its memory, such as caches and the buffers of TLS and compression, but not subscriptions. */
+size_t connection_state_bytes(const struct connection *connection);
 
 /* Implements has_write_progress of struct shard. */
 bool connection_has_write_progress(struct peer *peer);

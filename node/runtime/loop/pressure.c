@@ -6,7 +6,6 @@
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "node/broker/client/client.h"
-#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
@@ -24,6 +23,7 @@
 #include <string.h>
 
 #define SAMPLE_NS (100 * CLOCK_NS_A_MS)
+#define SAMPLE_NS_MIN (5 * CLOCK_NS_A_MS)
 #define SAMPLE_CONNECTIONS 64    /* one in this many new connections forces an early sample */
 #define SAMPLE_BYTES (16u << 20) /* and so does this much output of large deliveries */
 #define BASE_TIME_PART 50        /* measuring the base memory may take 1/50 of one thread's time */
@@ -37,10 +37,22 @@
 /* A connection that holds less is not closed because memory is short, except if is_full_of_messages(). */
 #define HELD_BYTES_MIN ((size_t)64 << 10)
 
-/* A route or leaf connection serves many clients, so it is only closed if it uses 1/8 of the budget. Smaller links
- * are closed once the node exceeds its budget by 1/8. Closing clients has not helped then, so many links use the
- * memory together. */
+/* A route or leaf connection serves many clients. Below the hard limit, it is only closed if it uses 1/8 of the
+ * budget. */
 #define LINK_PART 8
+
+/* The hard limit is 1/8 above the budget. The last resort spares connections with less memory than this for messages
+ * and for other state. It does nothing if all others together hold less than 1/16 of the budget. */
+#define HARD_LIMIT_PART 8
+#define IDLE_MESSAGE_BYTES 1024
+#define IDLE_STATE_BYTES (16u << 10)
+#define RELEASABLE_PART_MIN 16
+#define REGROWTH_PART 64 /* see apply_hard_limit() */
+
+/* Clients that catch up with stored messages may fill the memory up to 75 %, and may always use 1/128 of it. Their
+ * portions can pin blocks of OUTBOX_PIN_FACTOR times that size, which must not take the node from 85 % to 95 %. */
+#define REFILL_PERCENT 75
+#define REFILL_PART_MIN 128
 
 /* A client has stalled if it has read nothing for this long, or has not sent the rest of a message. */
 #define STALLED_NS (2 * CLOCK_NS_A_SECOND)
@@ -48,10 +60,6 @@
 /* A publisher is not paused if its input has added at most this much memory. That is enough for a message to one or
  * two subscribers that keep up. */
 #define HARMLESS_BYTES (2 * SLICE_BYTES)
-
-/* The most connections that a worker closes in one turn. Finding each of them takes a walk through all connections,
- * and messages wait meanwhile. */
-#define CLOSED_A_TURN_MAX 16
 
 /* A subscriber with less memory for subscriptions never counts as leaking. */
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
@@ -203,7 +211,13 @@ static void sample_base(const struct pressure_end *end, const struct shard *shar
     atomic_store(&shard->broker->base_memory_percent, percent);
 }
 
-/* Reads from the system what the workers do not count themselves. One worker does it for all, every SAMPLE_NS.
+static uint64_t hard_limit_bytes(const struct pressure_end *end)
+{
+    return end->budget.bytes + end->budget.bytes / HARD_LIMIT_PART;
+}
+
+/* Reads from the system what the workers do not count themselves. One worker does it for all, every SAMPLE_NS. Near
+ * the hard limit it does so more often, because memory can grow by about a byte per nanosecond.
  *
  * <besides_bytes> is the resident memory minus the peak of the messages, not minus their current size. After a burst
  * of 100 MiB has been delivered, the allocator keeps that memory for the next messages. It is still resident, but
@@ -213,10 +227,12 @@ static void sample_if_due(const struct pressure_end *end, const struct shard *sh
     struct pressure *pressure = end->pressure;
     uint64_t blocks = atomic_load(&pressure->block_bytes_peak);
     uint64_t sampled_ns = atomic_load_explicit(&pressure->sampled_ns, memory_order_relaxed);
+    uint64_t headroom = hard_limit_bytes(end) -
+                        min_of(hard_limit_bytes(end), atomic_load(&pressure->resident_bytes));
     uint64_t kernel = 0;
     uint64_t used;
 
-    if (shard->now_ns < sampled_ns + SAMPLE_NS ||
+    if (shard->now_ns < sampled_ns + min_of(SAMPLE_NS_MIN + headroom, SAMPLE_NS) ||
         !atomic_compare_exchange_strong(&pressure->sampled_ns, &sampled_ns, shard->now_ns))
         return;
     if (memory_used_bytes(&system_folders_usual, &used)) {
@@ -278,12 +294,6 @@ void pressure_update(struct pressure_end *end, struct shard *shard)
     shard->must_end_turn = end->level == MEMORY_CRITICAL;
 }
 
-static bool is_far_beyond_budget(const struct pressure_end *end)
-{
-    return end->level == MEMORY_CRITICAL &&
-           pressure_used_bytes(end->pressure) > end->budget.bytes + end->budget.bytes / LINK_PART;
-}
-
 /* A delivery can ask thousands of times, so this measures only if the shard's memory has changed. */
 static bool is_out_of_memory(struct shard *shard)
 {
@@ -295,7 +305,8 @@ static bool is_out_of_memory(struct shard *shard)
         shard->shard_messages.transit_bytes != 0)
         pressure_update(end, shard);
     end->asked_block_bytes = shard->blocks.bytes_in_use;
-    return is_far_beyond_budget(end);
+    return end->level == MEMORY_CRITICAL &&
+           pressure_used_bytes(end->pressure) > hard_limit_bytes(end);
 }
 
 uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *shard)
@@ -314,7 +325,8 @@ bool pressure_wants_trim(const struct pressure_end *end)
     uint64_t much = end->budget.bytes / 8;
 
     return memory_budget_update(&resident, used) != MEMORY_NORMAL &&
-           (atomic_load(&pressure->block_bytes_peak) > sum_block_bytes(pressure) + much ||
+           (atomic_load(&pressure->tolerated_bytes) > 0 ||
+            atomic_load(&pressure->block_bytes_peak) > sum_block_bytes(pressure) + much ||
             atomic_load(&pressure->hole_bytes) > atomic_load(&pressure->hole_bytes_min) + much);
 }
 
@@ -331,6 +343,7 @@ void pressure_end_trim(struct pressure_end *end)
     atomic_store(&end->pressure->block_bytes_peak, sum_block_bytes(end->pressure));
     atomic_store(&end->pressure->hole_bytes_min, atomic_load(&end->pressure->hole_bytes));
     atomic_store(&end->pressure->sampled_ns, 0);
+    atomic_store(&end->pressure->tolerated_bytes, 0);
 }
 
 /* --- the kernel's buffers ----------------------------------------------------------------------- */
@@ -383,9 +396,9 @@ static void share_sockets(struct pressure_end *end, struct shard *shard)
 
 void pressure_end_fini(struct pressure_end *end)
 {
+    free(end->victims);
     free(end->counted);
-    end->counted = NULL;
-    end->counted_cap = 0;
+    *end = (struct pressure_end){.pressure = end->pressure};
 }
 
 static struct account *account_of(const struct connection *conn)
@@ -421,8 +434,17 @@ bool pressure_count_accounts(struct pressure_end *end, struct worker *worker, bo
     }
     for (struct connection *conn = worker->connections; conn != NULL && is_wanted;
          conn = conn->next)
-        add_bytes(end, account_of(conn), connection_memory_bytes(conn));
+        add_bytes(end, account_of(conn),
+                  connection_message_bytes(conn) + connection_state_bytes(conn));
     return true;
+}
+
+/* Returns how long to wait between two measurements of all connections: <interval_ns>, or more if millions of messages
+ * are pending, since a measurement visits each of them. A nanosecond per byte is about 50 ns per slice. */
+static uint64_t measuring_interval_ns(const struct shard *shard, uint64_t interval_ns)
+{
+    return max_of(interval_ns, (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES +
+                                   shard->waiting_bytes / 4);
 }
 
 /* Measures what accounts use while memory is short, every PRESSURE_PAUSE_MS. */
@@ -432,7 +454,8 @@ static void sample_accounts(struct pressure_end *end, struct worker *worker)
     bool is_short = end->level >= MEMORY_SHORT;
 
     if (is_short ? end->sampled_ns != 0 &&
-                       shard->now_ns - end->sampled_ns < PRESSURE_PAUSE_MS * CLOCK_NS_A_MS
+                       shard->now_ns - end->sampled_ns <
+                           measuring_interval_ns(shard, PRESSURE_PAUSE_MS * CLOCK_NS_A_MS)
                  : end->sampled_ns == 0)
         return;
     if (!pressure_count_accounts(end, worker, is_short))
@@ -452,6 +475,7 @@ static bool uses_much_memory(const struct pressure_end *end, const struct accoun
 
 bool pressure_must_pause(const struct pressure_end *end, struct peer *p, uint64_t bytes_before)
 {
+    const struct route *route = route_of(p);
     const struct account *account;
 
     /* Spare a publisher whose messages have stayed on this shard, and needed little memory. If they went to other
@@ -460,7 +484,9 @@ bool pressure_must_pause(const struct pressure_end *end, struct peer *p, uint64_
         ((p->receiver_shards & ~(UINT64_C(1) << p->shard->index)) == 0 &&
          pressure_message_bytes(p->shard) <= bytes_before + HARMLESS_BYTES))
         return false;
-    account = leaf_or_client_account(p);
+    /* A route counts for the account of its last message. During a burst, that is most likely the burst's account. */
+    account = route != NULL && end->level == MEMORY_SHORT ? route_last_account(route)
+                                                          : leaf_or_client_account(p);
     return account == NULL ? end->level == MEMORY_CRITICAL : uses_much_memory(end, account);
 }
 
@@ -514,80 +540,89 @@ static bool is_full_of_messages(const struct pressure_end *end)
     return sum_message_bytes(end->pressure) > end->budget.bytes / 2;
 }
 
-static bool has_stalled(const struct connection *conn, uint64_t now_ns)
+/* A connection has not stalled if it is the node that does not read from it, or has yet to serve its socket. */
+static bool has_stalled(const struct connection *conn)
 {
     const struct peer *p = conn->peer;
+    uint64_t now_ns = p->shard->now_ns;
+    bool awaits_input = !p->is_paused && !conn->was_waiting && (conn->events & EV_READ) == 0;
+    bool awaits_room = p->blocked_ns != 0 && (conn->events & EV_WRITE) == 0;
 
-    return (conn->cut_len >= HELD_BYTES_MIN && now_ns >= p->heard_ns + STALLED_NS) ||
-           (p->blocked_ns != 0 && now_ns >= p->blocked_ns + STALLED_NS);
+    return p->awaited_shards == 0 && ((awaits_input && conn->cut_len >= HELD_BYTES_MIN &&
+                                       now_ns >= p->heard_ns + STALLED_NS) ||
+                                      (awaits_room && now_ns >= p->blocked_ns + STALLED_NS));
 }
 
-/* The memory that a protocol holds outside of blocks, such as the body of an HTTP request. */
-static size_t protocol_bytes_of(const struct client *c)
-{
-    return c == NULL || client_protocols[c->port_kind].held_bytes == NULL
-               ? 0
-               : client_protocols[c->port_kind].held_bytes(c);
-}
+/* Returns the order in which connections are closed, the highest first. 0 spares the connection. */
+typedef uint64_t rank_fn(const struct pressure_end *end, const struct connection *conn);
 
-/* Whether memory is short enough to close a connection that holds <held_bytes>. A link serves many clients. */
-static bool may_close(const struct pressure_end *end, const struct connection *conn,
-                      size_t held_bytes, uint64_t now_ns)
-{
-    const struct client *c = client_of(conn->peer);
-
-    if (c == NULL) {
-        return end->level == MEMORY_CRITICAL &&
-               (held_bytes >= end->budget.bytes / LINK_PART || is_far_beyond_budget(end));
-    }
-    return end->level == MEMORY_CRITICAL ||
-           (end->level == MEMORY_SHORT && has_stalled(conn, now_ns)) ||
-           (end->budget.level == MEMORY_CRITICAL && protocol_bytes_of(c) >= HELD_BYTES_MIN);
-}
-
-/* The connection with the highest rank is closed first. 0: closing it would not help. */
-static uint64_t rank_of(const struct pressure_end *end, struct connection *conn, uint64_t now_ns,
-                        bool is_any_slow)
+/* The order under memory pressure: first the accounts that use much memory, within these the connections that have
+ * stalled, and then those that hold the most. */
+static uint64_t rank_by_messages(const struct pressure_end *end, const struct connection *conn)
 {
     struct peer *p = conn->peer;
-    const struct account *account;
-    size_t held_bytes;
     uint64_t rank;
 
-    if (p == NULL || peer_is_closing(p))
+    if (p == NULL || peer_is_closing(p) ||
+        (end->level != MEMORY_CRITICAL && (p->type != PEER_CLIENT || !has_stalled(conn))))
         return 0;
-    held_bytes = p->outbox.pending + conn->cut_len +
-                 (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p))) +
-                 (route_of(p) == NULL ? 0 : route_of(p)->queue.pending);
-    if ((held_bytes < HELD_BYTES_MIN && !(is_any_slow && p->blocked_ns != 0)) ||
-        !may_close(end, conn, held_bytes, now_ns))
+    rank = connection_message_bytes(conn);
+    if (p->type != PEER_CLIENT && rank < end->budget.bytes / LINK_PART)
         return 0;
-    rank = held_bytes + 1;
-    if (has_stalled(conn, now_ns))
+    if (rank < HELD_BYTES_MIN)
+        return p->blocked_ns != 0 && end->level == MEMORY_CRITICAL && is_full_of_messages(end)
+                   ? rank
+                   : 0;
+    if (has_stalled(conn))
         rank |= UINT64_C(1) << 62;
-    account = leaf_or_client_account(p);
-    if (account == NULL || uses_much_memory(end, account))
+    if (account_of(conn) == NULL || uses_much_memory(end, account_of(conn)))
         rank |= UINT64_C(1) << 63;
     return rank;
 }
 
-/* Finds the connection to close: first those of accounts that use much memory, first among these those that
- * have stalled, and first among these the one that holds most. */
-static struct connection *find_largest(const struct pressure_end *end, struct worker *worker)
+/* The order of the last resort: the bytes that closing releases, whatever they are used for. Routes are included only
+ * if messages fill the node although it is already closing clients. */
+static uint64_t rank_by_memory(const struct pressure_end *end, const struct connection *conn)
 {
-    bool is_any_slow = is_full_of_messages(end);
-    struct connection *largest = NULL;
-    uint64_t highest = 0;
+    const struct peer *p = conn->peer;
+    size_t messages = connection_message_bytes(conn);
+    size_t state = connection_state_bytes(conn);
+
+    if (p != NULL &&
+        (peer_is_closing(p) || (p->type == PEER_ROUTE && end->level != MEMORY_CRITICAL)))
+        return 0;
+    return messages < IDLE_MESSAGE_BYTES && state < IDLE_STATE_BYTES ? 0 : messages + state;
+}
+
+struct victim {
+    uint64_t rank;
+    struct connection *conn;
+};
+
+static int compare_victims(const void *a, const void *b)
+{
+    const struct victim *x = a;
+    const struct victim *y = b;
+
+    return (x->rank < y->rank) - (x->rank > y->rank);
+}
+
+/* Lists the connections that may be closed in end->victims, in the order of their ranks. Returns their number. */
+static uint32_t list_victims(struct pressure_end *end, const struct worker *worker,
+                             rank_fn *rank_of)
+{
+    uint32_t count = 0;
 
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
-        uint64_t rank = rank_of(end, conn, worker->shard.now_ns, is_any_slow);
+        uint64_t rank = rank_of(end, conn);
 
-        if (rank > highest) {
-            highest = rank;
-            largest = conn;
-        }
+        if (rank > 0 &&
+            array_grow(&end->victims, &end->victim_cap, count + 1, sizeof *end->victims))
+            end->victims[count++] = (struct victim){rank, conn};
     }
-    return largest;
+    if (count > 0)
+        qsort(end->victims, count, sizeof *end->victims, compare_victims);
+    return count;
 }
 
 static void subtract(_Atomic uint64_t *sum, uint64_t bytes)
@@ -604,13 +639,12 @@ void pressure_note_release(struct pressure_end *end, uint64_t bytes)
         subtract(&end->pressure->block_bytes_peak, bytes);
 }
 
-/* Closing also frees what the kernel and a protocol hold. The next sample measures it; until then, subtract it. */
+/* Closing also frees what the kernel holds. The next sample measures it; until then, subtract it. */
 static void close_connection(struct pressure *pressure, struct connection *conn)
 {
     struct client *c = client_of(conn->peer);
 
     subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
-    subtract(&pressure->besides_bytes, protocol_bytes_of(c));
     if (conn->cut_len > conn->peer->outbox.pending) {
         log_ratelimited(LOG_WARN, "memory.unfinished", "cid=%llu ip=%s account=\"%s\" bytes=%u",
                         (unsigned long long)conn->peer->cid, conn->peer->ip,
@@ -639,7 +673,7 @@ static void close_stalled_people(struct pressure_end *end, struct worker *worker
     if (shard->now_ns < end->people_due_ns ||
         sum_block_bytes(end->pressure) < end->budget.bytes / 3)
         return;
-    end->people_due_ns = shard->now_ns + PEOPLE_NS;
+    end->people_due_ns = shard->now_ns + measuring_interval_ns(shard, PEOPLE_NS);
     /* Ended connections count towards no limit of a person, so one person can have hundreds. */
     if (end->level != MEMORY_NORMAL || is_full_of_messages(end))
         connection_drop_unsent(worker, true);
@@ -648,31 +682,95 @@ static void close_stalled_people(struct pressure_end *end, struct worker *worker
         const struct user *user = p->is_person && !p->is_closing ? login_of(p)->user : NULL;
 
         if (user != NULL && user->usage != NULL && p->blocked_ns != 0 &&
-            p->outbox.pending * atomic_load(&user->usage->connections) > share)
+            p->outbox.pending * atomic_load(&user->usage->connections) > share &&
+            outbox_memory_bytes(&p->outbox) * atomic_load(&user->usage->connections) > share)
             close_connection(end->pressure, p->owner);
     }
 }
 
-/* Closes connections in the order of find_largest(), until there is enough memory. A large outbox is freed over
- * several turns (shard_discard()). No further connection is closed meanwhile, because that memory may be enough. */
+/* Closes connections until the level of pressure falls. Discarded output is freed first, because that may be enough. */
 static void close_largest_connections(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
+    enum memory_level level = end->level;
+    uint32_t count;
 
-    if (end->level != MEMORY_CRITICAL && shard->now_ns < end->largest_due_ns)
+    if (level == MEMORY_NORMAL ||
+        shard->now_ns < end->searched_ns +
+                            measuring_interval_ns(shard, level == MEMORY_CRITICAL ? 0 : SAMPLE_NS))
         return;
-    for (int i = 0; i < CLOSED_A_TURN_MAX && end->budget.level != MEMORY_NORMAL &&
-                    shard->discarded.first == NULL;
-         i++) {
-        struct connection *largest = find_largest(end, worker);
-
-        if (largest == NULL) {
-            end->largest_due_ns = shard->now_ns + SAMPLE_NS;
-            return;
-        }
-        close_connection(end->pressure, largest);
+    end->searched_ns = shard->now_ns;
+    count = list_victims(end, worker, rank_by_messages);
+    for (uint32_t i = 0; count > 0; i++) {
+        while (!shard_free_discarded(shard))
+            continue;
         measure(end, shard);
+        if (i == count || end->level < level)
+            break;
+        close_connection(end->pressure, end->victims[i].conn);
     }
+}
+
+/* The last resort: above the hard limit, closes the connections that hold the most, until the rest fits into the
+ * budget.
+ *
+ * Resident memory may not fall although memory is freed, so this counts the released bytes instead of measuring them.
+ * Until the next trim it then acts again only if the process grows, which shows that the freed memory is in use
+ * again. */
+static void apply_hard_limit(struct pressure_end *end, struct worker *worker)
+{
+    struct pressure *pressure = end->pressure;
+    uint64_t used = end->budget.level == MEMORY_CRITICAL ? pressure_used_bytes(pressure) : 0;
+    uint64_t releasable = 0;
+    uint64_t released = 0;
+    uint32_t count;
+
+    if (used <= max_of(hard_limit_bytes(end), atomic_load(&pressure->tolerated_bytes)) ||
+        worker->shard.now_ns < end->hard_limit_due_ns)
+        return;
+    count = list_victims(end, worker, rank_by_memory);
+    for (uint32_t i = 0; i < count; i++)
+        releasable += end->victims[i].rank;
+    if (releasable < end->budget.bytes / RELEASABLE_PART_MIN / pressure->shard_count) {
+        end->hard_limit_due_ns =
+            worker->shard.now_ns + measuring_interval_ns(&worker->shard, 4 * SAMPLE_NS_MIN);
+        return;
+    }
+    for (uint32_t i = 0; i < count && released < used - end->budget.bytes; i++) {
+        struct connection *conn = end->victims[i].conn;
+
+        released += end->victims[i].rank;
+        if (conn->peer == NULL) {
+            connection_abort(conn);
+            continue;
+        }
+        close_connection(pressure, conn);
+        if (conn->peer->type == PEER_CLIENT) /* all others could be read before its next turn */
+            worker_free_peer(conn->peer);
+    }
+    log_ratelimited(LOG_WARN, "memory.hard_limit", "used=%llu budget=%llu released=%llu",
+                    (unsigned long long)used, (unsigned long long)end->budget.bytes,
+                    (unsigned long long)released);
+    malloc_trim(0);
+    pressure_end_trim(end);
+    measure(end, &worker->shard);
+    /* If that was too little, the other shards have to close connections, too. */
+    if (released >= used - hard_limit_bytes(end))
+        atomic_store(&pressure->tolerated_bytes,
+                     pressure_used_bytes(pressure) + end->budget.bytes / REGROWTH_PART);
+}
+
+/* --- each turn --------------------------------------------------------------------------------- */
+
+/* See client/stored.h. One turn gets a quarter of the free memory, since a portion can occupy more than its size. */
+static void set_refill_allowance(const struct pressure_end *end, struct shard *shard)
+{
+    uint64_t limit = end->budget.bytes / 100 * REFILL_PERCENT;
+    uint64_t room = limit - min_of(limit, pressure_used_bytes(end->pressure));
+    unsigned shards = end->pressure->shard_count;
+
+    shard->refills.bytes_max = max_of(end->budget.bytes / REFILL_PART_MIN / shards,
+                                      room == 0 ? 0 : shard->refills.bytes + room / 4 / shards);
 }
 
 static void log_level(struct pressure_end *end, const struct shard *shard)
@@ -701,6 +799,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
         end->budget = (struct memory_budget){.bytes = budget_bytes};
         end->level = MEMORY_NORMAL;
         shard->is_out_of_memory = budget_bytes == MEMORY_BUDGET_NONE ? NULL : is_out_of_memory;
+        shard->refills.bytes_max = SIZE_MAX;
         if (budget_bytes == MEMORY_BUDGET_NONE)
             atomic_store(&shard->broker->base_memory_percent, 0);
         if (shard->index == SHARD_HOME)
@@ -717,5 +816,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     sample_accounts(end, worker);
     close_stalled_people(end, worker);
     close_largest_connections(end, worker);
+    apply_hard_limit(end, worker);
     close_leaking_subscriber(end, shard);
+    set_refill_allowance(end, shard);
 }

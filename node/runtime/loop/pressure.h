@@ -4,10 +4,13 @@
  * second, one of them reads the rest of the process's memory from the system, and what the kernel holds in sockets. If
  * messages use a substantial part of the budget, the node acts on the total (memory_budget.h):
  *
- *     from 85 %   the node closes clients that have stalled with much output, or within a message. Clients whose
- *                 messages need more memory are read only every PRESSURE_PAUSE_MS, if their account uses much
- *     from 95 %   routes are paused, too. The node closes the connections that use the most memory, even if they
- *                 still make progress
+ *     from 85 %   the node closes clients that have stalled with much output, or within a message. Clients and links
+ *                 whose messages need more memory are read only every PRESSURE_PAUSE_MS, if their account uses much
+ *     from 95 %   routes are paused for any account. The node closes the connections that use the most memory, even
+ *                 if they still make progress
+ *
+ * The *hard limit* is an eighth above the budget. Beyond it, as a last resort, the node closes the connections that
+ * hold the most memory, whether or not that memory is for messages.
  *
  * The *base memory* is all that stays when no message waits: the program, connections, subscriptions, and the part that
  * is reserved for last values. If that fills the node, pausing publishers frees nothing. The node then closes a client
@@ -18,9 +21,6 @@
  *
  * People, who log in with tokens, are closed earlier: when messages use a third of the budget, and the person's pending
  * output exceeds an eighth of the budget (at least 16 MiB). So a stalled browser does not slow its account down.
- *
- * Routes are slowed down last: a route carries the messages of all publishers on another node, and that node drops what
- * the route cannot take.
  *
  * Sockets: the kernel can keep 4 MiB for each client that does not read. Control groups of version 2 count this too, so
  * 60 such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
@@ -48,6 +48,7 @@
 
 struct connection;
 struct pressure;
+struct victim;
 struct worker;
 
 /* The side of one worker. */
@@ -56,8 +57,11 @@ struct pressure_end {
     struct memory_budget budget;
     /* The level that the worker acts on. It is lower than budget.level if messages use little of the memory. */
     enum memory_level level;
-    enum memory_level logged; /* the level that was logged last */
-    uint64_t largest_due_ns;  /* when to search again for connections to close */
+    enum memory_level logged;   /* the level that was logged last */
+    uint64_t searched_ns;       /* the last search for connections to close */
+    uint64_t hard_limit_due_ns; /* when to retry the last resort, which has found too little */
+    struct victim *victims;     /* the result of a search */
+    uint32_t victim_cap;
     unsigned base_percent;    /* the base memory at the last search for a leaking subscriber */
     uint64_t people_due_ns;   /* when to look for stalled people again */
     uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */
@@ -88,8 +92,10 @@ struct pressure {
     _Atomic int64_t transit_bytes;
     _Atomic uint64_t trimmed_ns; /* when free memory was last returned to the system; 0: never */
     _Atomic uint64_t block_bytes_peak; /* the highest sum of <block_bytes> since then */
-    _Atomic bool follows_cgroup;       /* the budget is the default for the control group's limit */
-    _Atomic bool counts_kernel;        /* <kernel_bytes> was not always 0 */
+    /* Replaces the hard limit from a use of the last resort until the next trim; otherwise 0. */
+    _Atomic uint64_t tolerated_bytes;
+    _Atomic bool follows_cgroup; /* the budget is the default for the control group's limit */
+    _Atomic bool counts_kernel;  /* <kernel_bytes> was not always 0 */
     ev_timer follower;
 };
 

@@ -217,6 +217,110 @@ it('slows only publishers whose messages have to wait', { skip: process.env.NATT
     await roundTripMs(node, client);
 });
 
+// --- clients that grow after their login
+
+// Lets <count> clients send <text> and read nothing. The node's container would have 128 MiB.
+async function survivesGrowth(t, count, text) {
+    const node = await startMember(t, `max_memory: 96mb, write_deadline: 10m\n${GUIDE}`);
+    const backend = await join(node);
+    await say(backend, times(100, (i) => pub(`stock.${i}`, 2000)).join(''));
+    const readers = times(500, (i) => `SUB $SYS.READ.ALL.room.${i} ${i}\r\n`).join('');
+    const idle = await Promise.all(times(10, () => join(node, BACKEND, readers)));
+    assert.doesNotMatch(idle[0].tail, /ERR|error/);
+    const growing = await fill(() => join(node), count);
+    assert.equal(growing.length, count);
+    await Promise.all(growing.map((socket) => new Promise((resolve) => socket.pause().write(text, resolve))));
+    await until(() => node.log.includes('memory.hard_limit') || peakBytes(node) > 128 * MIB);
+    await until(async () => (await condition(node)).memory_used < 108 * MIB || peakBytes(node) > 128 * MIB);
+    for (const socket of [backend, ...idle]) assert.ok(await say(socket), 'an idle client was closed');
+    const closed = (await node.metrics()).match(/^natter_memory_closed_connections_total (\d+)/m)?.[1];
+    t.diagnostic(`at most ${peakBytes(node) / MIB} MiB; ${closed} of ${count} closed`);
+    assert.ok(peakBytes(node) < 128 * MIB, `${peakBytes(node) / MIB} MiB`);
+    assert.ok(closed > 0 && closed < 0.85 * count, `${closed} closed`);
+    growing.forEach((socket) => socket.destroy());
+    await recovers(node);
+}
+
+it('applies its hard limit to clients that stop within a message', (t) => survivesGrowth(t, 2400, pub('a', 64_000).slice(0, 63_000)));
+
+it('applies its hard limit to many clients that hold little each', (t) => survivesGrowth(t, 9000, pub('a', 16_000).slice(0, 15_000)));
+
+it('applies its hard limit to unread requests for stored values', (t) =>
+    survivesGrowth(t, 140, `SUB inbox.* 1\r\n${`PUB $SYS.REQ.LAST_VALUE inbox.${'x'.repeat(3900)} 7\r\nstock.*\r\n`.repeat(256)}`));
+
+// --- legitimate clients under memory pressure
+
+// Limits a socket to about 4 MB/s.
+function readSlowly(socket) {
+    return socket.on('data', (data) => {
+        socket.pause();
+        setTimeout(() => socket.resume(), data.length / 4000);
+    });
+}
+
+it('closes no slow subscriber when a burst arrives on a route', async (t) => {
+    const nodes = [];
+    await addNode(t, nodes, 'max_memory: 128mb');
+    await addNode(t, nodes, '');
+    const readers = await Promise.all(times(5, (i) => join(nodes[0], {}, `SUB flood ${i}\r\n`)));
+    const publisher = await join(nodes[1]);
+    await until(async () => await say(publisher, 'PUB flood 5\r\nfirst\r\n') && readers[4].tail.includes('first'));
+    readers.forEach(readSlowly);
+    while (!nodes[0].log.includes('slow_publishers')) await say(publisher, pub('flood', 1000).repeat(1000));
+    await say(publisher, `${pub('flood', 1000).repeat(4000)}PUB flood 3\r\nend\r\n`);
+    await until(() => readers.every((socket) => socket.tail.includes('end') || socket.destroyed));
+    for (const node of nodes) assert.doesNotMatch(node.log, /memory.closed|message.lost/, node.log);
+});
+
+// Returns a node whose memory is so full of jobs that it slows down publishers.
+async function nodeWithBackpressure(t, options, prepare) {
+    const node = await startMember(t, `max_memory: 64mb, write_deadline: 10m, ${options}
+        work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]`);
+    const publisher = await join(node);
+    await prepare?.(publisher, node);
+    while (!node.log.includes('slow_publishers')) await say(publisher, pub('jobs', 100_000));
+    return node;
+}
+
+it('closes a stalled subscriber with its own copy, and not those that share a larger backlog', { skip: process.env.NATTER_SHARDS !== '1' }, async (t) => {
+    let sharing;
+    const node = await nodeWithBackpressure(t, '', async (publisher, server) => {
+        const pending = async (name) => (await server.page('connz')).connections.find((c) => c.name === name).pending_bytes;
+        const subscriber = async (name) => (await join(server, { name }, `SUB ${name} 1\r\n`)).pause();
+        sharing = await Promise.all(times(60, () => subscriber('shared')));
+        await subscriber('own');
+        for (const [name, bytes] of [['shared', 600_000], ['own', 300_000]])
+            while (await pending(name) < bytes) await say(publisher, pub(name, 100_000));
+        await say(publisher, 'PUB shared 3\r\nend\r\n');
+    });
+    await until(() => /memory.closed.*name="own"/.test(node.log));
+    assert.equal(node.log.match(/memory.closed/g).length, 1);
+    sharing.forEach((socket) => socket.resume());
+    await until(() => sharing.every(({ tail }) => tail.includes('end')));
+});
+
+it('sends a new subscriber its history during sustained backpressure', async (t) => {
+    const node = await nodeWithBackpressure(t, 'last_value: [ { subject: "room.>", keep: 1000 } ]',
+        (publisher) => say(publisher, pub('room.7', 8000).repeat(1000)));
+    const stalled = await Promise.all(times(100, () => join(node)));
+    stalled.forEach((socket) => socket.pause().write('SUB $SYS.READ.ALL.room.7 1\r\n'));
+    await until(async () => (await node.page('varz')).out_bytes > 40 * MIB);
+    const begin = Date.now();
+    const history = await (await web(node, 'subscribe?subject=room.7&until=now')).text();
+    assertInTime(Date.now() - begin, 5000);
+    t.diagnostic(`8 MB of history took ${Date.now() - begin} ms`);
+    assert.equal(history.match(/x{8000}/g).length, 1000, node.log);
+    assert.doesNotMatch(node.log, /action=(none|close_slowest)/);
+    stalled.forEach((socket) => socket.destroy());
+});
+
+it('does not take a client for stalled while its rate limit delays a large message', async (t) => {
+    const limited = { user: 'limited', pass: 'example' };
+    const node = await nodeWithBackpressure(t, `authorization { users: [ { user: backend, password: example }
+        { user: limited, password: example, limits { max_bytes_per_second: 30kb } } ] }`);
+    assert.ok(await say(await join(node, limited), pub('a', 150_000).repeat(2)));
+});
+
 // --- subscriptions
 
 const subscribe = (prefix, count) => times(count, (i) => `SUB ${prefix}.${i} ${prefix}.${i}\r\n`).join('');

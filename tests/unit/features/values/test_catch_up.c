@@ -364,6 +364,63 @@ Test(catch_up, long_history_comes_in_portions_and_a_slow_reader_with_a_rule_is_t
     cr_assert_str_eq(visit("c.*"), "live ");
 }
 
+static void begin_with_long_history(size_t allowance_bytes)
+{
+    begin("last_value: [ { subject: \"c.>\", keep: 50 } ]");
+    for (int i = 0; i < 50; i++)
+        say_large(feed, "c.a", 'x', 10000);
+    fixture.shards[1]->refills.bytes_max = allowance_bytes;
+}
+
+#define LONG_HISTORY_LEN (50 * 10001 + strlen("live "))
+
+Test(catch_up, readers_share_an_allowance_and_all_catch_up)
+{
+    struct client *readers[10];
+    size_t received = 0;
+
+    begin_with_long_history(100000);
+    for (int i = 0; i < 10; i++)
+        readers[i] = resume("c.*");
+    leave(readers[9]); /* from the queue */
+    for (int round = 0; round < 100; round++) {
+        size_t pending = 0;
+
+        pass(0.001);
+        for (int i = 0; i < 9; i++)
+            pending += readers[i]->peer.outbox.pending;
+        cr_assert_lt(pending, 250000,
+                     "the allowance, the portion that exceeds it, and the overdraft");
+        received += strlen(events(readers[round % 9]));
+    }
+    cr_assert_eq(received, 9 * LONG_HISTORY_LEN);
+    cr_assert_eq(fixture.shards[1]->refills.bytes, 0);
+}
+
+Test(catch_up, stalled_readers_that_hold_the_allowance_do_not_stop_a_new_one)
+{
+    struct client *c;
+
+    begin_with_long_history(100000);
+    for (int i = 0; i < 10; i++)
+        resume("c.*");
+    c = resume("c.*");
+    cr_assert_str_eq(events(c), "");
+    cr_assert_eq(strlen(events_after(c, 0.12)), LONG_HISTORY_LEN);
+}
+
+Test(catch_up, reader_holds_no_version_vector_while_its_node_is_behind)
+{
+    struct client *c;
+
+    begin(CHAT);
+    arrive(keeping_node(), 1, 'a');
+    set_id(2);
+    c = resume("c.*");
+    cr_assert_eq(store_client_of(c)->reader->state, READER_SEEKING);
+    cr_assert_null(store_client_of(c)->reader->cursors->position.items);
+}
+
 Test(catch_up, reader_is_told_again_of_messages_that_it_loses_after_a_gap)
 {
     const char *text;
@@ -465,7 +522,7 @@ Test(catch_up, idle_reader_of_one_account_needs_at_most_320_bytes)
     publish("c.a", "a");
     c = resume("c.>");
     cr_expect_str_eq(events(c), "a live ");
-    cr_expect_leq(store_client_bytes(c), 320);
+    cr_expect_leq(store_client_bytes(c) + sizeof(struct reader) + sizeof(struct cursor), 320);
 }
 
 Test(catch_up, reset_begins_a_complete_list_of_values)
