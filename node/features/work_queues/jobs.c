@@ -2,7 +2,7 @@
  * lost jobs. New jobs come from the broker through jobs_take(), and workers.c takes them out. queue.h describes the
  * functions, which run on the home shard.
  *
- * Jobs are served oldest first, except for the backlog. Suppose that all workers are down for 20 s, and that requesters
+ * Jobs are served oldest first, except for the backlog. Suppose that most workers are down for 20 s, and requesters
  * give up after 2 s. When the workers return, nobody waits for most of the queued requests. If those were served first,
  * the new requests would time out as well. So once a new request has arrived, other jobs may overtake the old requests.
  * The backlog still gets one of every BACKLOG_SHARE jobs, since some of its requesters may be waiting. */
@@ -29,7 +29,7 @@
 /* A request is dropped once its inbox has had no subscriber for this long. The delay lets a requester reconnect. */
 #define UNWANTED_NS (5 * CLOCK_NS_A_SECOND)
 
-#define OUTAGE_NS (500 * CLOCK_NS_A_MS) /* a shorter time without workers leaves no backlog */
+#define BEHIND_NS (500 * CLOCK_NS_A_MS) /* a queue is behind once a job waits so long */
 #define BACKLOG_SHARE 10                /* the backlog gets at least one of so many turns */
 #define PASSING_CHOICES_MAX 128         /* a worker looks at so many jobs behind the backlog */
 
@@ -123,16 +123,17 @@ static bool is_backlog(const struct work_queue *q, const struct job *job)
     return job->arrived_ns < q->backlog_until_ns && job->reply_len > 0 && job->ttl_ns == UINT64_MAX;
 }
 
-/* Workers return one by one after an outage, so each new worker extends an existing backlog. The outage is measured
+/* Workers return one by one after an outage, so each new worker extends an existing backlog. The wait is measured
  * from <owned_since_ns> at the earliest, because a new owner needs a moment to learn of the workers. */
 void jobs_note_new_worker(struct work_queue *q)
 {
     const struct job *oldest = q->waiting.oldest;
 
-    if (oldest != NULL &&
-        queue_now_ns(q) >= max_of(oldest->arrived_ns, q->owned_since_ns) + OUTAGE_NS &&
-        (is_backlog(q, oldest) || !workers_match(q, oldest)))
-        q->backlog_until_ns = q->waiting.newest->arrived_ns + 1;
+    if (oldest == NULL ||
+        queue_now_ns(q) < max_of(oldest->arrived_ns, q->owned_since_ns) + BEHIND_NS)
+        return;
+    q->had_no_worker = !workers_match(q, oldest) || (q->had_no_worker && is_backlog(q, oldest));
+    q->backlog_until_ns = q->waiting.newest->arrived_ns + 1;
 }
 
 /* Returns the oldest job that is not in the backlog, or NULL. */
@@ -145,12 +146,23 @@ static struct job *skip_backlog(struct work_queue *q)
     return job;
 }
 
+/* Overtaking postpones the expiry of a request in the backlog until this time at most. */
+static uint64_t latest_expiry_ns(const struct work_queue *q, const struct job *job)
+{
+    return job->arrived_ns + min_of(BACKLOG_SHARE * (uint64_t)q->rule.max_wait_ns,
+                                    CLOCK_NS_A_SECOND * 60 * INTAKE_WAIT_MINUTES_MAX);
+}
+
 struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job)
 {
     struct work_queue *q = w->queue;
     struct job *other;
 
     if (!is_backlog(q, job) || q->last_request_ns < q->backlog_until_ns)
+        return job;
+    /* A queue that always had workers may just be long. Leave its patient callers a whole max_wait in order. */
+    if (!q->had_no_worker &&
+        queue_now_ns(q) + (uint64_t)q->rule.max_wait_ns > latest_expiry_ns(q, job))
         return job;
     other = ++q->passes < BACKLOG_SHARE ? skip_backlog(q) : NULL;
     for (int i = 0; other != NULL && i < PASSING_CHOICES_MAX; i++, other = other->newer) {
@@ -164,16 +176,14 @@ struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job)
 }
 
 /* A request should not expire merely because other jobs have overtaken it. So for the backlog, max_wait counts from the
- * last overtaking, up to a total of <longest_ns>. */
+ * last overtaking. */
 uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job)
 {
     uint64_t wait_ns = (uint64_t)q->rule.max_wait_ns;
-    uint64_t longest_ns =
-        min_of(BACKLOG_SHARE * wait_ns, CLOCK_NS_A_SECOND * 60 * INTAKE_WAIT_MINUTES_MAX);
 
     if (!is_backlog(q, job) || q->passed_ns < job->arrived_ns)
         return job->arrived_ns + wait_ns;
-    return min_of(q->passed_ns + wait_ns, job->arrived_ns + longest_ns);
+    return min_of(q->passed_ns + wait_ns, latest_expiry_ns(q, job));
 }
 
 struct job *jobs_next_to_expire(struct work_queue *q)

@@ -194,7 +194,8 @@ struct work_queue {
     uint64_t last_request_ns;  /* when the newest request has arrived */
     uint64_t passed_ns;        /* when a job has last overtaken the backlog */
     unsigned passes;           /* jobs that have overtaken since the backlog was last served */
-    struct job *past_backlog;  /* all older jobs belong to it; NULL: unknown */
+    bool had_no_worker; /* the backlog began while no worker was subscribed to its oldest job */
+    struct job *past_backlog; /* all older jobs belong to it; NULL: unknown */
 
     struct table by_sub; /* locked: the workers of this node */
     /* Locked: the local workers that workers_take_changes() must enlist, update or dismiss. */
@@ -324,7 +325,7 @@ void job_unlink(struct work_queue *q, struct job *job);
 /* Only counts a lost job, and publishes nothing. */
 struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes subject);
 
-/* Call it before a worker is enlisted. If that ends a time without workers, the waiting requests without a time to live
+/* Call it before a worker is enlisted. If the queue is behind, the waiting requests without a time to live
  * become the backlog. Their callers may have given up, so other jobs can pass them. */
 void jobs_note_new_worker(struct work_queue *q);
 

@@ -1,4 +1,4 @@
-/* Requests after a time without workers. */
+/* Requests after a time with no workers, or too few. */
 #include "tests/unit/features/work_queues/queue_cases.h"
 
 #include <stdlib.h>
@@ -42,6 +42,15 @@ static void work(struct client *worker, int tick, int timeout_ticks)
     sayf(worker, "PUB in.%d.%d 0\r\n\r\n", call, sent_tick);
 }
 
+static void retry_timed_out(int tick, int timeout_ticks)
+{
+    for (int i = 0; i < tick; i++) {
+        if (calls[i].attempts % 3 != 0 && !calls[i].has_succeeded &&
+            tick == calls[i].sent_tick + timeout_ticks)
+            attempt(i, tick);
+    }
+}
+
 /* Callers make three attempts, and need <tenths> of the worker's time without the repeated ones. */
 static void run_callers(int tenths, int timeout_ticks)
 {
@@ -54,11 +63,7 @@ static void run_callers(int tenths, int timeout_ticks)
             worker = worker_on(0, "jobs.a");
         if (tick * tenths % 10 < tenths)
             attempt(tick, tick);
-        for (int i = 0; i < tick; i++) {
-            if (calls[i].attempts % 3 != 0 && !calls[i].has_succeeded &&
-                tick == calls[i].sent_tick + timeout_ticks)
-                attempt(i, tick);
-        }
+        retry_timed_out(tick, timeout_ticks);
         wait_for(1.0 / TICKS_A_SECOND);
         heard(publisher);
     }
@@ -97,6 +102,45 @@ Test(outage, patient_callers_are_answered_without_spare_capacity)
     cr_expect_eq(lost(LOSS_JOB_EXPIRED), 0);
 }
 
+#define PARTIAL_OUTAGE_TICKS (20 * TICKS_A_SECOND)
+
+/* Like run_callers(), but four workers share the work, and only one of them runs at first. */
+static void run_partial_outage(int tenths, int timeout_ticks, double tick_seconds)
+{
+    struct client *workers[4] = {worker_on(0, "jobs.a")};
+
+    for (int tick = 0; tick < TICKS; tick++) {
+        if (workers[tick % 4] != NULL)
+            work(workers[tick % 4], tick, timeout_ticks);
+        else if (tick >= PARTIAL_OUTAGE_TICKS)
+            workers[tick % 4] = worker_on(0, "jobs.a");
+        if (tick * tenths % 10 < tenths)
+            attempt(tick, tick);
+        retry_timed_out(tick, timeout_ticks);
+        wait_for(tick_seconds);
+        say(publisher, "PONG\r\n");
+        heard(publisher);
+    }
+}
+
+Test(outage, new_requests_succeed_after_three_of_four_workers_were_down)
+{
+    say(publisher, "SUB in.> 8\r\n");
+    run_partial_outage(5, 5 * TICKS_A_SECOND, 1.0 / TICKS_A_SECOND);
+    expect_success_from(PARTIAL_OUTAGE_TICKS + 4);
+}
+
+/* Five minutes of work are waiting, and would take 50 minutes with every tenth turn. */
+Test(outage, patient_callers_of_a_long_queue_are_answered_after_a_scale_up)
+{
+    configure(RULE("max_wait: 6m"));
+    say(publisher, "SUB in.> 8\r\n");
+    run_partial_outage(10, TICKS, 1);
+    for (int tick = 0; tick <= PARTIAL_OUTAGE_TICKS; tick++)
+        cr_assert(calls[tick].has_succeeded, "call %d", tick);
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 0);
+}
+
 static const char *all_jobs_of(struct client *c)
 {
     const char *all = "";
@@ -129,13 +173,35 @@ Test(outage, order_stays_without_a_new_request)
     cr_expect_str_eq(all_jobs_of(c), "1234");
 }
 
+Test(outage, only_requests_are_passed_after_a_scale_up)
+{
+    struct client *c;
+
+    worker_on(0, "jobs.>");
+    say(publisher, REQUEST("1") REQUEST("2") REQUEST("3") JOB("a", "4") JOB("a", "5"));
+    wait_for(2);
+    c = worker_on(0, "jobs.>");
+    say(publisher, REQUEST("6") JOB("a", "7"));
+    cr_expect_str_eq(all_jobs_of(c), "245673");
+}
+
 Test(outage, busy_workers_are_no_outage)
+{
+    struct client *c = worker_on(0, "jobs.>");
+
+    say(publisher, REQUEST("1") REQUEST("2") REQUEST("3"));
+    wait_for(2);
+    say(publisher, REQUEST("4"));
+    cr_expect_str_eq(all_jobs_of(c), "1234");
+}
+
+Test(outage, order_stays_if_a_worker_joins_a_queue_that_is_not_behind)
 {
     struct client *c;
 
     worker_on(0, "jobs.>");
     say(publisher, REQUEST("1") REQUEST("2") REQUEST("3"));
-    wait_for(2);
+    wait_for(0.4);
     c = worker_on(0, "jobs.>");
     say(publisher, REQUEST("4"));
     cr_expect_str_eq(all_jobs_of(c), "234");
