@@ -69,6 +69,9 @@
       "Let the client name the domain of the streams, or set default_js_domain.")                  \
     X(LOSS_SYSTEM_BUSY, "system_busy", "too many requests wait in the system account",             \
       "Send fewer monitoring requests at once.")                                                   \
+    X(LOSS_ABANDONED, "abandoned",                                                                 \
+      "the node has stalled, and the sender of the POST has disconnected meanwhile",               \
+      "Let senders wait for the answer and retry, and find out why the node stalled.")             \
     X(LOSS_OUT_OF_MEMORY, "out_of_memory", "the node has run out of memory",                       \
       "Give the node more memory.")                                                                \
     X(LOSS_SHUTDOWN, "shutdown", "the node has stopped before the receiver took it",               \

@@ -5,6 +5,7 @@
 #include <linux/sockios.h>
 #include <linux/tcp.h> /* netinet/tcp.h has an older struct tcp_info */
 #include <netinet/in.h>
+#include <poll.h>
 #include <stddef.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
@@ -131,6 +132,16 @@ bool tcp_socket_is_quiet(int fd, unsigned ms)
         ioctl(fd, SIOCOUTQ, &unacknowledged_bytes) != 0)
         return true;
     return unacknowledged_bytes == 0 && info.tcpi_last_data_sent >= ms;
+}
+
+bool tcp_socket_is_abandoned(int fd, uint64_t ms)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof info;
+
+    return poll(&(struct pollfd){.fd = fd, .events = POLLRDHUP}, 1, 0) > 0 &&
+           getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+           info.tcpi_last_data_recv >= ms;
 }
 
 /* libev has no function that returns its epoll descriptor, but the watcher that embeds a loop is set to it. */

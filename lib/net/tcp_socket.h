@@ -60,6 +60,10 @@ bool tcp_socket_has_write_progress(int fd, struct tcp_progress *progress);
  * has no such statistics. */
 bool tcp_socket_is_quiet(int fd, unsigned ms);
 
+/* Whether the peer has closed its side or reset the connection, and its last data arrived at least <ms> milliseconds
+ * ago. That data may still be unread. False if the system has no such statistics. */
+bool tcp_socket_is_abandoned(int fd, uint64_t ms);
+
 /* Stops <watcher>, and takes its socket out of the epoll set of <loop> now. Call it before another thread gets the
  * socket. After ev_io_stop() alone, libev does that at the socket's next event, when the other thread may have closed
  * it, and then builds its whole set again. <loop> must use epoll, and must not run on another thread meanwhile. */

@@ -40,8 +40,7 @@ const ADDRESSES = {
     mqtt: '127.0.0.1:1883', dns: '127.0.0.1:53', api: 'http://127.0.0.1:4161', proxyAdminPort: 9003, balancers: BALANCERS,
 };
 
-// Without the first line, a closed page stays until the node writes to it. The second names the node for the rows.
-// The others are from the guide for browsers.
+// The second line names the node for the rows. The others are from the guide for browsers.
 const HTTP_OPTIONS = `option abortonclose
         http-response set-header X-Node %s
         retry-on conn-failure empty-response

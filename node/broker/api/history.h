@@ -64,6 +64,10 @@ void client_catch_up(struct client *client);
  * client. */
 void client_send_stored(struct client *client);
 
+/* Whether a rule of the client's account stores messages to <subject>, after the account's mappings. False for an
+ * invalid subject. Takes the lock of the store. */
+bool client_subject_is_stored(struct client *client, struct bytes subject);
+
 /* Whether somebody else has changed the value of <subject> after this time, on the clock of timers. */
 bool client_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns);
 

@@ -196,6 +196,10 @@ void client_wake(struct client *client);
  * this is on, the node reads a little and keeps it for later. Use it for a long sleep, such as the wait for a reply. */
 void client_watch_for_close(struct client *client, bool is_on);
 
+/* Whether the node has just stalled, the client's last input has waited over a second for that, and the client has
+ * closed its side of the connection. With TLS, any wait counts. System calls are made only for 10 s after a stall. */
+bool client_is_abandoned(const struct client *client);
+
 /* With <is_http>: closes the client. A new one gets the connection, and the input that input() leaves now. No
  * output may be pending. */
 void client_hand_over(struct client *client);

@@ -24,6 +24,7 @@
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/delayed_pongs.h"
 #include "node/broker/shard/broker.h"
@@ -477,6 +478,28 @@ void client_send_stored(struct client *c)
 {
     if (c->waiting != NULL)
         stored_refill(c, true);
+}
+
+bool client_is_abandoned(const struct client *c)
+{
+    return c->peer.shard->is_abandoned != NULL && c->peer.shard->is_abandoned(&c->peer);
+}
+
+bool client_subject_is_stored(struct client *c, struct bytes subject)
+{
+    const struct mappings *mappings = atomic_load(&c->account->mappings);
+    char out[TRANSFORM_RESULT_MAX];
+
+    if (store_callbacks == NULL || subject.len > c->peer.limits.control_line_max ||
+        subject_check_publish(subject) != STATUS_OK)
+        return false;
+    if (mappings != NULL) {
+        struct mapped mapped = subject_mapping_apply_once(c->peer.shard, mappings, subject, out);
+
+        if (mapped.outcome == MAPPING_CHANGED)
+            subject = mapped.subject;
+    }
+    return !storable_is_inbox(subject) && store_callbacks->overlaps(c->account, subject);
 }
 
 void client_backdate(struct client *c, uint64_t time_ns)

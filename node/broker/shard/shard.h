@@ -85,6 +85,8 @@ struct shard {
     bool (*has_write_progress)(struct peer *p);
     /* Replaces a PING: lets TCP watch the peer by its ping_rules. True if it has acknowledged all that was written. */
     bool (*probe_socket)(struct peer *p);
+    /* Implements client_is_abandoned() of api/protocol.h. Provided by the runtime. NULL: never. */
+    bool (*is_abandoned)(const struct peer *p);
     /* Whether messages have taken the node far beyond its memory budget. Provided by the runtime. NULL: no budget. */
     bool (*is_out_of_memory)(struct shard *shard);
     /* Frees a closing peer at once, and no other. Provided by the runtime, like the loop. NULL in tests. */

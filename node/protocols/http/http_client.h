@@ -77,6 +77,8 @@ struct http_exchange {
     size_t header_len;
     struct buffer body;      /* unpublished lines, the reply, or the first events of a stream */
     size_t searched_len;     /* so many bytes of these lines have no line end */
+    size_t abandoned_len;    /* so many bytes of these lines may be dropped: see is_abandoned() */
+    size_t abandoned_count;  /* the messages that are lost if the request ends now */
     struct buffer fields;    /* header lines for the response */
     unsigned char login[32]; /* digest of the credentials and the forwarded address */
     struct http_stream_options stream;
@@ -166,7 +168,10 @@ void http_forget_message(struct http_exchange *x);
 /* Publishes the message, and notes in x->status if it is dropped. False if the client waits, or was refused. */
 bool http_publish(struct http_client *h);
 
-/* Takes the body from *in. True when all of it is published. */
+/* Discards the body, and counts the messages that were withheld because their sender has given up. */
+void http_drop_body(struct http_client *h);
+
+/* Takes the body from *in. True when all of it is published, or dropped as abandoned. */
 bool http_read_body(struct http_client *h, struct bytes *in);
 
 /* --- http_response.c --- */

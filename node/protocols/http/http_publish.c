@@ -8,6 +8,7 @@
 #include "lib/json/read.h"
 #include "lib/json/scan.h"
 #include "lib/nats/subject.h"
+#include "node/broker/api/history.h"
 #include "node/protocols/http/http_client.h"
 
 #include <sodium.h>
@@ -173,6 +174,11 @@ static bool read_line(struct http_client *h, struct bytes line)
     return is_valid || refuse_message(h, 400);
 }
 
+static bool is_blank(struct bytes line)
+{
+    return line.len == 0 || bytes_equal_str(line, "\r");
+}
+
 /* True when no complete line is left. */
 static bool publish_lines(struct http_client *h)
 {
@@ -186,7 +192,7 @@ static bool publish_lines(struct http_client *h)
             memchr(rest.data + x->searched_len, '\n', rest.len - x->searched_len) == NULL)
             break;
         line = bytes_take_until(&rest, '\n');
-        if (line.len > 0 && !bytes_equal_str(line, "\r") &&
+        if (!is_blank(line) &&
             !(client_goes_on(h->client) && read_line(h, line) && http_publish(h)))
             return false;
         buffer_take(&x->body, x->body.len - rest.len);
@@ -198,11 +204,65 @@ static bool publish_lines(struct http_client *h)
     return true;
 }
 
+/* --- the body --------------------------------------------------------------------------------- */
+
+static bool is_stored_line(struct http_client *h, struct bytes line)
+{
+    enum { SUBJECT, REPLY, MEMBERS };
+    struct bytes m[MEMBERS];
+    json_t *decoded = NULL;
+    bool is_stored;
+
+    json_scan_members(line, (const char *const[]){"subject", "reply", NULL}, m);
+    is_stored = m[REPLY].len == 0 && read_string(m[SUBJECT], &decoded, &m[SUBJECT]) &&
+                client_subject_is_stored(h->client, m[SUBJECT]);
+    json_decref(decoded);
+    return is_stored;
+}
+
+/* Whether to withhold the body so far. A sender that gave up while this node stalled may have published newer values at
+ * another node, which this request would overwrite. A batch is dropped only as a whole: none of its lines may have been
+ * published, and all must be stored messages. */
+static bool is_abandoned(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+    struct bytes rest;
+
+    if (x->action == HTTP_REQUESTS || x->lines > 0 || !client_is_abandoned(h->client))
+        return false;
+    if (x->action == HTTP_PUBLISHES) {
+        x->abandoned_count = 1;
+        return x->has_body && client_subject_is_stored(h->client, buffer_bytes(&x->subject));
+    }
+    rest = bytes_after(buffer_bytes(&x->body), x->abandoned_len);
+    while (rest.len > 0 && (x->has_body || memchr(rest.data, '\n', rest.len) != NULL)) {
+        struct bytes line = bytes_take_until(&rest, '\n');
+
+        if (!is_blank(line) && !is_stored_line(h, line))
+            return false;
+        x->abandoned_count += !is_blank(line);
+    }
+    x->abandoned_len = x->body.len - rest.len;
+    return true;
+}
+
+void http_drop_body(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+
+    for (; x->abandoned_count > 0; x->abandoned_count--)
+        client_lose(h->client, LOSS_ABANDONED);
+    http_forget_message(x);
+    buffer_fini(&x->body);
+    x->abandoned_len = x->searched_len = 0;
+}
+
 bool http_read_body(struct http_client *h, struct bytes *in)
 {
     struct http_exchange *x = h->exchange;
     bool has_lines = x->action == HTTP_PUBLISHES_LINES;
     size_t max = session_view(h->client).payload_max;
+    size_t body_max = 2 * max + HTTP_HEAD_BYTES_MAX;
 
     if (!x->has_body) {
         enum http_parse_result result =
@@ -212,9 +272,17 @@ bool http_read_body(struct http_client *h, struct bytes *in)
             return http_refuse(h, http_parse_status(x->parse), "invalid request");
         x->has_body = result == HTTP_PARSE_WHOLE;
     }
+    if (x->body.len <= body_max && is_abandoned(h)) {
+        if (x->has_body) {
+            http_drop_body(h);
+            http_fail(h, 503, loss_text(LOSS_ABANDONED));
+        }
+        return x->has_body;
+    }
+    x->abandoned_len = x->abandoned_count = 0;
     if (!has_lines) /* a message that is too large already is refused at once */
         return (x->has_body || x->message.len > max) && http_publish(h);
     if (!publish_lines(h))
         return false;
-    return x->body.len > 2 * max + HTTP_HEAD_BYTES_MAX ? refuse_message(h, 413) : x->has_body;
+    return x->body.len > body_max ? refuse_message(h, 413) : x->has_body;
 }

@@ -442,8 +442,7 @@ static void end_exchange(struct http_client *h)
     if (h->exchange == NULL)
         return;
     http_parse_free(h->exchange->parse);
-    http_forget_message(h->exchange);
-    buffer_fini(&h->exchange->body);
+    http_drop_body(h);
     buffer_fini(&h->exchange->fields);
     free(h->exchange);
     h->exchange = NULL;

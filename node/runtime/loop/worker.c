@@ -443,6 +443,43 @@ static void on_pause_timer(struct ev_loop *loop, ev_timer *timer, int events)
     worker_release_paused(timer->data, true);
 }
 
+/* --- stalls of the node ---------------------------------------------------------------------- */
+
+#define HEARTBEAT_SECONDS 0.5
+#define STALL_NS CLOCK_NS_A_SECOND /* a longer time between two heartbeats is a stall */
+#define AFTER_STALL_NS (10 * CLOCK_NS_A_SECOND) /* how long sockets are checked after a stall */
+#define TCP_CLOCK_ERROR_NS (20 * CLOCK_NS_A_MS)
+
+/* Returns when the last stall ended. After a stall, any worker may run before the overdue heartbeat. */
+static uint64_t last_stall_end_ns(const struct worker *home, uint64_t at_ns)
+{
+    return at_ns > home->heartbeat_ns + STALL_NS ? at_ns : home->stall_ended_ns;
+}
+
+static void on_heartbeat(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    struct worker *home = timer->data;
+    uint64_t at_ns = clock_now_ns();
+
+    (void)loop;
+    (void)events;
+    home->stall_ended_ns = last_stall_end_ns(home, at_ns);
+    home->heartbeat_ns = at_ns;
+}
+
+/* Implements is_abandoned of struct shard. A TLS client sends an alert when it closes, which hides the age of the data
+ * before it. So with TLS, it is enough that the last data arrived before the stall ended. */
+static bool is_abandoned(const struct peer *p)
+{
+    const struct stream *stream = &((const struct connection *)p->owner)->stream;
+    uint64_t waited_ns = stream->transport == NULL ? STALL_NS : TCP_CLOCK_ERROR_NS;
+    uint64_t at_ns = clock_now_ns();
+    uint64_t ended_ns = last_stall_end_ns(worker_of(p->shard) - p->shard->index, at_ns);
+
+    return at_ns < ended_ns + AFTER_STALL_NS &&
+           tcp_socket_is_abandoned(stream->fd, (at_ns + waited_ns - ended_ns) / CLOCK_NS_A_MS);
+}
+
 /* --- start and stop -------------------------------------------------------------------------- */
 
 bool worker_init(struct worker *worker, const struct worker_setup *setup)
@@ -459,6 +496,7 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
     worker->shard.callbacks.visit_all = worker_call_all;
     worker->shard.has_write_progress = connection_has_write_progress;
     worker->shard.probe_socket = connection_probe_socket;
+    worker->shard.is_abandoned = is_abandoned;
     worker->shard.step.clock = (struct step_clock){.now_ns = now_ns, .thread_ns = thread_ns};
     worker->shard.options = setup->options;
     worker->shard.now_ns = clock_now_ns();
@@ -494,6 +532,11 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
     worker->trimmer.data = worker;
     ev_init(&worker->pause_timer, on_pause_timer);
     worker->pause_timer.data = worker;
+    ev_timer_init(&worker->heartbeat, on_heartbeat, 0, HEARTBEAT_SECONDS);
+    worker->heartbeat.data = worker;
+    worker->heartbeat_ns = worker->shard.now_ns;
+    if (setup->index == SHARD_HOME)
+        ev_timer_start(worker->loop, &worker->heartbeat);
     return true;
 }
 

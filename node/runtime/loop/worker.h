@@ -64,6 +64,11 @@ struct worker {
     uint64_t ticker_due_ns; /* that deadline */
     ev_timer pause_timer;
 
+    /* Only worker 0 has a heartbeat, which detects stalls of the node. Any thread may read the times. */
+    ev_timer heartbeat;
+    _Atomic uint64_t heartbeat_ns;
+    _Atomic uint64_t stall_ended_ns; /* 0: there has been no stall */
+
     double trim_seconds; /* processor time of the last trim */
     ev_timer trimmer;    /* returns free memory to the system after connections have closed */
 

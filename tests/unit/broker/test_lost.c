@@ -268,6 +268,22 @@ static struct expected system_busy(void)
     return (struct expected){"$SYS", 2};
 }
 
+static bool has_given_up(const struct peer *p)
+{
+    (void)p;
+    return true;
+}
+
+static struct expected abandoned(void)
+{
+    configure("last_value: [ foo ]");
+    fixture.shards[0]->is_abandoned = has_given_up;
+    fixture.port_kind = PORT_HTTP;
+    say(join_saying(0, NULL),
+        "POST /publish/foo HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi");
+    return (struct expected){"$G", 1};
+}
+
 /* One message finds no plan, and two wait for a client that is closed. */
 static struct expected out_of_memory(void)
 {
@@ -356,6 +372,7 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_ROUTE_DENIED] = route_denied,
     [LOSS_JETSTREAM_DOMAIN] = jetstream_domain,
     [LOSS_SYSTEM_BUSY] = system_busy,
+    [LOSS_ABANDONED] = abandoned,
     [LOSS_OUT_OF_MEMORY] = out_of_memory,
     [LOSS_SHUTDOWN] = node_stops,
 };

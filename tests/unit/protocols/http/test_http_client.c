@@ -491,3 +491,73 @@ Test(http, refusals_are_a_problem_only_while_they_prevail)
     fixture.options.max_connections = 1;
     expect_in(problem_after(20, own), "max_connections");
 }
+
+/* --- abandoned requests ------------------------------------------------------------------------ */
+
+#define LINE_TO(subject) "{\"subject\":\"" subject "\",\"data\":\"x\"}\n"
+
+static bool has_given_up(const struct peer *p)
+{
+    (void)p;
+    return true;
+}
+
+static void stall(void)
+{
+    configure("last_value: [ s ]\nmappings { alias: s }");
+    fixture.shards[0]->is_abandoned = has_given_up;
+}
+
+static struct client *post_batch(const char *lines, size_t missing_bytes)
+{
+    return page(text_of(HEAD("POST /publish", "Content-Length: %zu\r\n") "%s",
+                        strlen(lines) + missing_bytes, lines));
+}
+
+static void expect_outcome(uint64_t published, uint64_t dropped)
+{
+    cr_expect_eq(watcher->peer.out_msgs, published);
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_ABANDONED], dropped);
+}
+
+Test(http, abandoned_post_is_dropped_only_if_it_would_be_stored)
+{
+    stall();
+    cr_expect_str_eq(statuses(page(POST("/publish/s", "") POST("/publish/alias", "")
+                                       POST("/publish/a", "") POST("/request/s", ""))),
+                     "503 503 204 ");
+    expect_outcome(2, 2);
+}
+
+Test(http, abandoned_batch_is_dropped_as_a_whole)
+{
+    stall();
+    fixture.pieces = BYTE_BY_BYTE;
+    cr_expect_str_eq(statuses(post_batch(LINE_TO("s") "\r\n" LINE_TO("s"), 0)), "503 ");
+    expect_outcome(0, 2);
+}
+
+Test(http, abandoned_batch_with_other_messages_is_published_as_a_whole)
+{
+    stall();
+    fixture.pieces = BYTE_BY_BYTE;
+    leave(post_batch(LINE_TO("s") LINE_TO("a") LINE_TO("s"), 0));
+    leave(post_batch(LINE_TO("s") "{\"subject\":\"s\",\"reply\":\"r\",\"data\":\"x\"}", 0));
+    expect_outcome(5, 0);
+}
+
+Test(http, batch_that_began_before_a_stall_is_completed)
+{
+    struct client *c = post_batch(LINE_TO("s"), strlen(LINE_TO("s")));
+
+    stall();
+    say(c, LINE_TO("s"));
+    expect_outcome(2, 0);
+}
+
+Test(http, abandoned_batch_without_an_end_is_counted)
+{
+    stall();
+    leave(post_batch(LINE_TO("s") LINE_TO("s"), 1));
+    expect_outcome(0, 2);
+}
