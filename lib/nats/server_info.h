@@ -110,9 +110,10 @@ struct server_info {
     const char *zone;           /* natter only: the node's zone */
     const char *system_account; /* natter only, to lookup daemons; NULL: "$SYS" */
     bool lookupd;               /* natter only: it is a lookup daemon, which receives no messages */
-    bool unready;         /* natter only: the node takes no clients yet, even if it names URLs */
-    bool stopping;        /* natter only: the node is about to close its routes and end */
-    bool drained;         /* natter only, to lookup daemons: an operator has drained the node */
+    bool unready;     /* natter only: the node takes no clients yet, even if it names URLs */
+    bool stopping;    /* natter only: the node is about to close its routes and end */
+    bool drained;     /* natter only, to lookup daemons: an operator has drained the node */
+    bool lists_ready; /* a lookup daemon to a starting node: its cluster has a ready natter node */
     int64_t ready_nodes;  /* natter only: the ready nodes that it knows, with itself; 0: unknown */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
     bool ws_http;         /* natter only: <ws_connect_urls> also serve HTTP */

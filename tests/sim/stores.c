@@ -143,3 +143,8 @@ void stores_visit(const struct sim_node *node, const char *account,
     for (const struct subject *s; (s = subject_next(store, &key)) != NULL;)
         visit(subject_name(s));
 }
+
+uint64_t stores_count_values(const struct account *account)
+{
+    return store_of(account)->figures.values;
+}

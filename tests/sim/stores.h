@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct account;
 struct sim_node;
 
 /* Whether the node runs, and has the option last_value. */
@@ -54,5 +55,8 @@ bool stores_history_is_torn(const struct sim_node *node, unsigned account, const
 /* Visits each stored subject of the account with this name. */
 void stores_visit(const struct sim_node *node, const char *account,
                   void (*visit)(struct bytes subject));
+
+/* Returns the number of last values. The account must have rules. */
+uint64_t stores_count_values(const struct account *account);
 
 #endif

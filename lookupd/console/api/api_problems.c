@@ -277,9 +277,9 @@ static void check_node(struct problems *problems, const struct member *m)
     check_reported(problems, m);
     if (m->info.unready && problems->registry->wall_ns >= m->since_wall_ns + UNREADY_NS) {
         problems_add(problems, node_problem(m, "not_ready", m->since_wall_ns),
-                     "The node gets no clients, because other nodes refuse it or do not answer. "
-                     "Search its log for \"cluster.alone\". A changed jwks_url that fails has the "
-                     "same effect.");
+                     "The node gets no clients, because it is fetching stored messages, the ready "
+                     "nodes refuse it or are unreachable, or a changed jwks_url fails. Its /readyz "
+                     "gives the reason.");
     }
     if (c->no_route_since_ns != 0) {
         problems_add(problems, node_problem(m, "no_route", c->no_route_since_ns),

@@ -70,6 +70,7 @@ static enum status send_own_info(struct server_session *session, const char *clu
         .lookupd = true,
         .cluster_adopted = !has_own,
         .unready = is_gate_hidden,
+        .lists_ready = session->lists_ready,
         .export = export,
     };
     const char *gate_url = registry->options->gate_url;
@@ -103,6 +104,32 @@ void registration_show_gate(struct registry *registry)
     registry->is_gate_hidden = false;
     for (const struct member *m = registry->members; m != NULL; m = m->next)
         (void)send_own_info(m->session, m->cluster, m->has_generated_cluster, NULL);
+}
+
+/* Whether a starting node must reach <m> or a similar node. One that is shutting down is not worth waiting for. */
+static bool is_ready_natter(const struct member *m)
+{
+    return m->info.natter_proto != 0 && !m->info.unready && (!m->info.ldm || m->info.drained);
+}
+
+static void report_ready_to(const struct member *to)
+{
+    const struct member *m = to->session->registry->members;
+
+    if (!to->info.unready)
+        return;
+    while (m != NULL && !(is_ready_natter(m) && member_may_meet(m, to)))
+        m = m->next;
+    if (to->session->lists_ready == (m != NULL))
+        return;
+    to->session->lists_ready = m != NULL;
+    (void)send_own_info(to->session, to->cluster, to->has_generated_cluster, NULL);
+}
+
+void registration_report_ready(const struct registry *registry)
+{
+    for (const struct member *m = registry->members; m != NULL; m = m->next)
+        report_ready_to(m);
 }
 
 static void count_refused_login(const struct server_session *session)
@@ -228,6 +255,9 @@ enum status registration_register(struct server_session *session, struct server_
     }
     registry->has_had_ready_node |= !member->info.unready;
     probe_members_of_same_name(registry, member);
+    if (is_ready_natter(member))
+        registration_report_ready(registry);
+    report_ready_to(member); /* before our interest, after which the node may become ready */
     request_load_reports(session, member);
     return STATUS_OK;
 }
@@ -260,6 +290,7 @@ enum status registration_update(struct server_session *session, struct server_in
     struct member *member = session->member;
     enum member_state before = member_state(session->registry, member);
     bool was_lame_duck = member->is_lame_duck;
+    bool was_ready = is_ready_natter(member);
 
     if (info->server_id == NULL || strcmp(info->server_id, member->info.server_id) != 0)
         return STATUS_OK; /* gossip about another server */
@@ -269,6 +300,8 @@ enum status registration_update(struct server_session *session, struct server_in
         return STATUS_WRONG_CLUSTER;
     member_update(member, info);
     session->registry->has_had_ready_node |= !member->info.unready;
+    if (is_ready_natter(member) != was_ready)
+        registration_report_ready(session->registry);
     if (was_lame_duck && !member->is_lame_duck)
         member->is_drained = false; /* the node was undrained, perhaps through another daemon */
     if (member_state(session->registry, member) != before)

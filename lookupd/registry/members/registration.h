@@ -29,6 +29,10 @@ enum status registration_update(struct server_session *session, struct server_in
 void registration_show_gate(struct registry *registry);
 uint64_t registration_show_gate_due(const struct registry *registry); /* UINT64_MAX: never */
 
+/* Tells each starting node whether its cluster has a ready natter node, if that has changed. A node with stored
+ * messages or work queues stays unready until it reaches one. Call it after a member has left. */
+void registration_report_ready(const struct registry *registry);
+
 /* Asks a registered natter node to announce all its interest again. False if memory runs out. */
 bool registration_request_interest(const struct member *member);
 

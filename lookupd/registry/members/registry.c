@@ -313,6 +313,8 @@ void registry_part(struct registry *registry, struct member *member, const char 
     requests_member_left(registry, member);
     account_names_member_left(registry, member);
     unlink_member(registry, member);
+    if (!member->info.unready)
+        registration_report_ready(registry);
     if (registry->watcher != NULL)
         registry->watcher->left(registry, member);
     member_free(member);

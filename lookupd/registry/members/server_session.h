@@ -49,6 +49,7 @@ struct server_session {
     bool is_encrypted; /* set by the runtime */
     bool has_tried; /* it has sent something, or failed in TLS: it is no mere check of the port */
     bool has_connected;
+    bool lists_ready; /* as in our last INFO: see registration_report_ready() */
     bool has_joined;  /* it has, or had, a member */
     bool is_leaving;  /* server_session_free() was called, and registry_tick() continues */
     bool was_dropped; /* for the runtime: closed to make room for another unregistered server */

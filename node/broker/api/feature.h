@@ -45,9 +45,11 @@ struct shard_view {
     bool is_lame_duck;
     /* The node has closed its ports, and ends its clients a few at a time. Another node can take them at once. */
     bool is_handing_over;
-    bool is_leaving;     /* in lame duck mode, or drained */
-    bool is_joining;     /* only on the home shard: the cluster has not admitted the node yet */
-    bool has_met_nobody; /* only there, too: no node or lookup daemon has ever accepted it */
+    bool is_leaving; /* in lame duck mode, or drained */
+    bool is_joining; /* only on the home shard: the cluster has not admitted the node yet */
+    /* Only there, too: the new node reaches no ready natter node, although a lookup daemon lists one. Also true if it
+     * serves clients alone because no daemon has answered. */
+    bool misses_sources;
     uint64_t joining_since_ns;
     /* A node in lame duck mode needs its lingering clients to end by this time; otherwise 0. */
     uint64_t release_by_ns;

@@ -151,7 +151,7 @@ struct module {
     /* All of these run on the home shard. */
 
     /* Returns a constant text with the reason why clients should connect elsewhere, or NULL. /readyz shows it, and a
-     * new node delays its admission to the cluster for up to ADMISSION_WAIT_NS. */
+     * new node delays its admission to the cluster for as long as there is a reason. */
     const char *(*unready)(const struct shard *home);
     /* The NATS port serves clients during that delay, and the other ports refuse them. Otherwise all clients wait. */
     bool serves_while_unready;

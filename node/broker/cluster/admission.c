@@ -41,6 +41,8 @@ struct tally {
     bool has_lookupd_seed;
     bool is_accepted_by_lookupd;
     bool is_refused_by_lookupd;
+    bool has_source; /* see struct admission */
+    bool is_source_listed;
 };
 
 /* --- counting answers ------------------------------------------------------------------------- */
@@ -159,6 +161,7 @@ static void count_route(struct tally *tally, const struct route *route)
     tally->progress_ns = max_of(tally->progress_ns, route->link.pongs == 0 ? route->peer.heard_ns
                                                                            : route->registered_ns);
     tally->is_pending |= !route->is_accepted;
+    tally->is_source_listed |= route->is_lookupd && route->info.lists_ready;
     if (route->is_accepted && route->is_lookupd)
         tally->is_accepted_by_lookupd = true;
     if (!route->is_accepted || route->is_lookupd)
@@ -167,6 +170,7 @@ static void count_route(struct tally *tally, const struct route *route)
     if (route->info.unready)
         return;
     tally->accepted_by_ready += is_first_route(route);
+    tally->has_source |= route->info.natter_proto != 0;
     tally->lacks_interest |= route->link.pongs == 0;
     if (route->info.ready_nodes > tally->ready_nodes)
         tally->ready_nodes = route->info.ready_nodes;
@@ -296,6 +300,29 @@ static void set_deadlines(struct admission *admission, const struct tally *tally
         admission->overrule_ns = now_ns + ADMISSION_OVERRULE_NS;
 }
 
+/* Decides whether there may be sources although the node reaches none. Only a lookup daemon can rule that out. A daemon
+ * that the node has just reached may have restarted, so the sources get ADMISSION_MEET_NS to register with it. */
+static void track_sources(struct admission *admission, const struct tally *tally, uint64_t now_ns)
+{
+    bool is_listed = tally->is_source_listed && !admission->is_ready;
+    bool is_isolated = admission->is_ready && !admission->has_met_any;
+
+    if (tally->has_source || !tally->has_lookupd_seed)
+        admission->misses_sources_until_ns = 0;
+    else if (is_listed || is_isolated)
+        admission->misses_sources_until_ns = UINT64_MAX;
+    else if (tally->is_accepted_by_lookupd && admission->misses_sources_until_ns == UINT64_MAX)
+        admission->misses_sources_until_ns =
+            admission->is_source_listed ? 0 : now_ns + ADMISSION_MEET_NS;
+    /* The last source was lost during a transfer, so it gets time to reconnect. */
+    if (admission->has_source && !tally->has_source && admission->module_reason != NULL) {
+        admission->waits_for_nodes = true;
+        admission->wait_until_ns = now_ns + ADMISSION_WAIT_NS;
+    }
+    admission->has_source = tally->has_source;
+    admission->is_source_listed = is_listed;
+}
+
 bool admission_is_alone(const struct admission *admission)
 {
     return admission->state != ADMISSION_TRYING && admission->state != ADMISSION_ACCEPTED;
@@ -331,6 +358,7 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
     tally = count_answers(cluster, now_ns);
     check_wait(cluster, now_ns);
     set_deadlines(admission, &tally, now_ns);
+    track_sources(admission, &tally, now_ns);
     /* The missing answers may change everything. Until they come, the last state holds. */
     if (!tally.is_pending || (!was_ready && !admission->waits_for_nodes)) {
         enum admission_state state = judge(&tally, was_ready);
@@ -343,12 +371,13 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
     if (admission->is_ready && !was_ready) {
         admission->is_ready = false; /* modules must still see that the node joins */
         admission->waits_for_keys = key_sharing_holds_back(cluster);
-        admission->module_reason =
-            admission->waits_for_nodes ? broker_find_unready_module(cluster->home) : NULL;
+        admission->module_reason = broker_find_unready_module(cluster->home);
         admission->is_ready = admission->module_reason == NULL && !admission->waits_for_keys;
     }
-    if (admission->is_ready && !was_ready)
+    if (admission->is_ready && !was_ready) {
         admission->log_due_ns = now_ns; /* if it is alone, it serves clients now */
+        track_sources(admission, &tally, now_ns);
+    }
     log_state(admission, &tally, now_ns);
     cluster_note_missing_nodes(cluster);
     return admission->is_ready && !was_ready;

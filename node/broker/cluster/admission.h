@@ -30,8 +30,8 @@
  * up to ADMISSION_JITTER_NS at random, only nodes that are ready themselves can keep this one from clients. Lookup
  * daemons can only if they are all that it knows.
  *
- * A node with the option last_value also waits until it has the values of the others, within the same
- * ADMISSION_WAIT_NS.
+ * Modules can delay the admission without a time limit: see unready() in api/module.h. Stored messages and work queues
+ * do so until the node reaches a *source*, which is a ready natter node, if a lookup daemon lists any.
  *
  * NATS clients do not wait for all that. The node greets them once the nodes that answer have sent their interest: when
  * for ADMISSION_GREET_NS no route has opened, and no initial interest has arrived.
@@ -81,9 +81,11 @@ enum admission_state {
 
 struct admission {
     enum admission_state state;
-    bool is_ready;       /* stays true */
-    bool greets_clients; /* of the NATS port, even if it is not ready; stays true */
-    bool has_met_any;    /* a node or a lookup daemon has accepted it; stays true */
+    bool is_ready;         /* stays true */
+    bool greets_clients;   /* of the NATS port, even if it is not ready; stays true */
+    bool has_met_any;      /* a node or a lookup daemon has accepted it; stays true */
+    bool has_source;       /* a ready natter node accepts it */
+    bool is_source_listed; /* a lookup daemon lists a ready natter node */
     bool waits_for_nodes;
     bool waits_for_keys;       /* otherwise it would be ready: see key_sharing.h */
     const char *module_reason; /* the same, from unready() of a module; or NULL */
@@ -92,6 +94,7 @@ struct admission {
     uint64_t ignore_unready_ns; /* when to ignore refusals by nodes that are not ready either */
     uint64_t meet_until_ns;     /* how long to wait for routes to the remaining ready nodes */
     uint64_t overrule_ns;       /* when to ignore the only refusal; UINT64_MAX: never */
+    uint64_t misses_sources_until_ns; /* see misses_sources in api/feature.h */
     enum admission_state logged;
     uint64_t log_due_ns; /* while it is alone */
 };

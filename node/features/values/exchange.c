@@ -13,6 +13,7 @@
 #define REMIND_NS (10 * CLOCK_NS_A_SECOND)
 /* If a node sends nothing for this long after WANT, the next node is asked, too. */
 #define SILENT_NS CLOCK_NS_A_SECOND
+#define STALL_NS (30 * CLOCK_NS_A_SECOND) /* see exchange_delays_readiness() */
 /* The delay of exchange_compare_later(), during which messages that are on their way can arrive. */
 #define COMPARE_NS (2 * CLOCK_NS_A_SECOND)
 #define PAUSE_NS CLOCK_NS_A_SECOND /* before a link makes up for a loss */
@@ -66,6 +67,12 @@ static void write_have(struct exchange *x, const char *word, struct buffer *out)
     x->must_announce = false;
 }
 
+static bool is_ready_node(const struct exchange *x)
+{
+    return exchange_is_route(x) && x->partner->link != NULL &&
+           !link_view(x->partner->link).info->unready;
+}
+
 /* Writes WANT. A node answers with all of each sequence that the line leaves out. */
 static void write_want(struct exchange *x, struct buffer *out)
 {
@@ -73,6 +80,7 @@ static void write_want(struct exchange *x, struct buffer *out)
 
     x->must_ask = x->has_missed_entry = false;
     x->is_asked = exchange_is_route(x);
+    x->was_unready = !is_ready_node(x);
     x->ask_ns = store->now_ns;
     exchange_begin_line(x, "WANT", out);
     if (exchange_is_route(x)) {
@@ -180,15 +188,61 @@ void exchange_compare_later(struct store *store)
 
 /* --- what is due ------------------------------------------------------------------------------ */
 
+static bool is_pending(const struct exchange *x)
+{
+    return x->must_greet || !x->has_greeting || x->must_ask || x->is_asked;
+}
+
 bool exchange_is_fetching(const struct store *store)
 {
     for (const struct exchange *x = store->exchanges; x != NULL && store->rules_digest != 0;
          x = x->next) {
-        if (exchange_is_route(x) &&
-            (x->must_greet || !x->has_greeting || x->must_ask || x->is_asked))
+        if (exchange_is_route(x) && is_pending(x))
             return true;
     }
     return false;
+}
+
+/* A node with other rules may lack subjects, so it cannot replace one with equal rules. */
+static unsigned rank_as_source(const struct exchange *x)
+{
+    return exchange_is_equal(x) ? 2 : 1;
+}
+
+static bool is_needed_source(const struct exchange *x)
+{
+    return is_ready_node(x) && rank_as_source(x) > x->store->supplied_rank;
+}
+
+static void note_progress(const struct exchange *x)
+{
+    if (exchange_is_route(x) && (!x->has_transferred || is_needed_source(x)))
+        x->store->node->stalled_ns = shard_view(x->partner->home).now_ns + STALL_NS;
+}
+
+bool exchange_delays_readiness(struct store *store, uint64_t now_ns)
+{
+    for (struct exchange *x = store->exchanges; x != NULL && store->rules_digest != 0;
+         x = x->next) {
+        if (!is_needed_source(x))
+            continue;
+        if (x->was_unready && has_rules(x) && !x->must_ask) {
+            x->must_ask = x->wants_values = true;
+            note_progress(x);
+            store_wake(store, x->partner->home);
+        }
+        if (is_pending(x) && now_ns >= store->node->stalled_ns) {
+            log_ratelimited(LOG_WARN, "last_value.source_stalled", "account=\"%s\" peer=\"%s\"",
+                            store->name, link_view(x->partner->link).name);
+            store_write(store, x->partner->home);
+            store_report(store,
+                         "The first transfer of stored messages has stalled, which keeps the "
+                         "node unready. last_value.source_stalled in its log names the peer.");
+            store_write_end(store, x->partner->home);
+            return true;
+        }
+    }
+    return now_ns < store->node->stalled_ns && exchange_is_fetching(store);
 }
 
 static void ask_all_nodes(struct store *store, bool for_values)
@@ -372,6 +426,7 @@ static enum status on_have(struct exchange *x, struct bytes words)
     if (is_new && has_rules(x)) {
         x->must_ask = words.len > 0 || !exchange_is_route(x);
         x->wants_values = true;
+        x->was_unready = !is_ready_node(x);
         x->wants_history |= store->needs_full_sync && exchange_is_equal(x);
     }
     /* A node with other rules may send messages without stamps, which join local sequences. */
@@ -449,7 +504,9 @@ static enum status on_done(struct exchange *x, struct bytes words)
                         store_link_view(x->partner->link).name);
     }
     x->is_asked = false;
-    x->may_lack_values = true;
+    x->may_lack_values = x->has_transferred = true;
+    if (!x->was_unready && is_needed_source(x))
+        store->supplied_rank = rank_as_source(x);
     x->wants_history &= x->must_ask;
     x->taken = 0;
     return STATUS_OK;
@@ -536,7 +593,10 @@ enum status exchange_on_entry(struct link *link, struct bytes account, const str
 {
     struct exchange *x = find_named(*store_link_view(link).state, account);
 
-    return x == NULL ? STATUS_OK : transfer_on_entry(x, entry);
+    if (x == NULL)
+        return STATUS_OK;
+    note_progress(x);
+    return transfer_on_entry(x, entry);
 }
 
 /* --- links and stores ------------------------------------------------------------------------- */
@@ -677,6 +737,8 @@ void exchange_on_link(struct link *link, enum link_event event)
                                     .account = view.account,
                                     .outward = view.is_upstream ? HOLDS_UP : HOLDS_DOWN};
         LIST_ADD(&node->partners, partner);
+        if (view.account == NULL)
+            node->stalled_ns = shard_view(view.shard).now_ns + STALL_NS;
     }
     if (partner != NULL && event == LINK_CLOSED) {
         /* A link can close within any send, while a caller uses the partner. exchange_free_closed() frees it later. */

@@ -99,6 +99,8 @@ struct exchange {
      * transfer, and would not know it. */
     bool may_lack_values;
     bool is_asked;         /* WANT was sent, and DONE has yet to arrive */
+    bool has_transferred;  /* its first transfer has ended */
+    bool was_unready;      /* the partner was starting at the greeting or the last WANT */
     bool has_missed_entry; /* an entry of this transfer was lost for lack of memory */
     /* With <is_asked>, the time of WANT or of the partner's last entry. Otherwise the earliest time for the next
      * WANT. */
@@ -133,6 +135,13 @@ void exchange_maintain(struct store *store, struct shard *home);
 
 /* Whether a node has yet to answer, or to send what it was asked for. */
 bool exchange_is_fetching(const struct store *store);
+
+/* Whether a starting node must still wait for the store. While first transfers make progress, it waits for all nodes.
+ * After 30 s without progress, it waits only for ready nodes whose data no other has supplied, and reports a problem.
+ * Later transfers are not progress, since continuous publishing can cause any number of them.
+ *
+ * Also asks a partner again that has become ready since its answer, which may have been incomplete. */
+bool exchange_delays_readiness(struct store *store, uint64_t now_ns);
 
 /* Frees the partners whose links have closed. */
 void exchange_free_closed(struct values *node);

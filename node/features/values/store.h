@@ -238,6 +238,8 @@ struct store {
 
     /* see exchange.h; the home shard's */
     struct exchange *exchanges;
+    /* The highest rank_as_source() of a ready node whose transfer has ended. */
+    unsigned supplied_rank;
     uint64_t announce_ns; /* when the next node gets "HAVE more" */
     uint64_t compare_ns;  /* when to compare the values of local sequences; 0: that is not due */
     bool compares_again;  /* after LAG_NS */
@@ -258,6 +260,9 @@ struct values {
     struct timers timers; /* of all stores */
     struct partner *partners;
     bool has_closed_partners;
+    /* The module's last answer; it outlasts the admission of a node that began alone. */
+    bool is_unready;
+    uint64_t stalled_ns; /* when the first transfers count as stalled, unless they make progress */
     _Atomic bool is_stopping;
     struct buffer loading; /* names of accounts that a joining node waits for, each with its NUL */
     struct figures freed;  /* the counters of former stores */

@@ -212,30 +212,32 @@ static void maintain_stores(struct shard *home)
 /* --- health and figures ----------------------------------------------------------------------- */
 
 /* Returns why the node is not ready, or NULL. A joining node first loads the accounts of the others, and fetches
- * their stored messages. */
+ * their stored messages. Otherwise a rolling restart would erase them. */
 static const char *find_unreadiness(const struct shard *home)
 {
     struct values *node = module_state(home, values_slot);
     struct shard_view view = shard_view((struct shard *)home);
     bool is_fetching = false;
 
-    /* The node serves clients alone by now. But a rolling restart must not go on, or it erases all stored messages. */
-    if (!view.is_joining && view.has_met_nobody && view.options->lookupds.count > 0 &&
-        node->stores != NULL)
-        return "no lookup daemon or other node has answered, so the node lacks their stored "
-               "messages: start a lookup daemon";
-    if (!view.is_joining)
+    /* With an operator, the node learns only from other nodes which accounts have stores. */
+    if (view.misses_sources &&
+        (node->stores != NULL || (view.is_joining && auth_is_external(view.options->auth)))) {
+        node->is_unready = true;
+        return "the node reaches no ready node, so it lacks their stored messages: check the "
+               "network between the nodes, and that a lookup daemon runs";
+    }
+    if (!view.is_joining && !node->is_unready)
         return NULL;
-    while (node->loading.len > 0 && !is_fetching) {
+    while (node->loading.len > 0 && !is_fetching && view.now_ns < node->stalled_ns) {
         const char *name = buffer_bytes(&node->loading).data;
 
         is_fetching = account_is_loading((struct shard *)home, name, false);
         if (!is_fetching)
             buffer_take(&node->loading, strlen(name) + 1);
     }
-    for (const struct store *store = node->stores; store != NULL && !is_fetching;
-         store = store->next)
-        is_fetching = exchange_is_fetching(store);
+    for (struct store *store = node->stores; store != NULL; store = store->next)
+        is_fetching |= exchange_delays_readiness(store, view.now_ns);
+    node->is_unready = is_fetching;
     return is_fetching ? "the node is starting: it receives the last values of the other nodes"
                        : NULL;
 }

@@ -465,17 +465,14 @@ static uint64_t find_due_ns(const struct shard *shard, bool is_home)
 
 /* --- stopping, and figures -------------------------------------------------------------------- */
 
-/* A node that has met no other server serves clients alone. But a rolling restart must not go on, because the old nodes
- * cannot pass their waiting jobs to this one. */
+/* A rolling restart must not go on while the old nodes cannot pass their waiting jobs to this one. */
 static const char *find_unreadiness(const struct shard *home)
 {
     const struct work_node *work = module_state(home, work_queues_slot);
-    struct shard_view view = shard_view((struct shard *)home);
 
-    if (!view.is_joining && view.has_met_nobody && view.options->lookupds.count > 0 &&
-        work->first != NULL)
-        return "no lookup daemon or other node has answered, so the node cannot take over waiting "
-               "jobs: start a lookup daemon";
+    if (shard_view((struct shard *)home).misses_sources && work->first != NULL)
+        return "the node reaches no ready node, so it cannot take over waiting jobs: check the "
+               "network between the nodes, and that a lookup daemon runs";
     return NULL;
 }
 

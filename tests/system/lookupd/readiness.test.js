@@ -4,6 +4,7 @@
 const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
 const path = require('node:path');
+const { Operator } = require('../js/operator.js');
 const { makeKeys, newFolder, until, withCluster } = require('../../harness');
 
 const folder = newFolder();
@@ -40,6 +41,25 @@ describe('readiness', { concurrency: true }, () => {
         await cluster.node({ config: `cluster { ${login('new')} }` });
         await until(async () => (await daemon.get('/readyz')).status === 200);
     }));
+
+    for (const feature of ['stored messages', 'an operator']) {
+        it(`a node with ${feature} is unready while it cannot reach the ready node`, withCluster(async (cluster) => {
+            const lines = feature === 'an operator' ? (await Operator.create()).config() : 'last_value: "p.>"';
+            const config = `${lines}\ncluster { advertise: "127.0.0.1:1" }`; // nothing listens there
+            const daemon = await cluster.daemon();
+            const ready = async () => (await daemon.readyNodes()).map(({ name }) => name).join();
+            const old = await cluster.node({ name: 'old', config });
+            await until(async () => await ready() === 'old');
+            await cluster.node({ name: 'new', config });
+            await until(async () => {
+                assert.equal(await ready(), 'old');
+                return (await daemon.json('/problems')).problems.some(({ kind, node }) => kind === 'not_ready' && node === 'new');
+            });
+
+            await old.stop();
+            await until(async () => await ready() === 'new');
+        }));
+    }
 
     it('a refused node does not log that it has joined, and the gate does not use it', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();

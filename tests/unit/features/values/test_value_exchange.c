@@ -367,6 +367,56 @@ Test(value_exchange,
     cr_expect_null(broker_find_unready_module(fixture.shards[0]));
 }
 
+/* Starts a node that asks b for its values. b answers PINGs, but never sends the transfer. */
+static void begin_with_hung_source(void)
+{
+    struct fake_route *b;
+
+    fixture_open(1);
+    cluster_options(&fixture.options);
+    name_seed(ip_of("b"), 6222);
+    cr_assert(cluster_begin());
+    configure(PRICES);
+    b = fake_route_is_reached("b");
+    b->more = VERSIONS;
+    fake_route_introduces_itself(b);
+    answer_greeting(b, progress(sequence_of("b", SEQUENCE_VALUES), in(0)));
+    cr_assert(is_asked(b));
+}
+
+static bool is_ready_after(int seconds)
+{
+    for (int i = 0; i < seconds; i++) {
+        pass(1);
+        settle();
+    }
+    return test_cluster.admission.is_ready;
+}
+
+Test(value_exchange, new_node_skips_a_hung_source_if_another_has_supplied_the_values)
+{
+    const char *vector;
+
+    begin_with_hung_source();
+    cr_assert_not(is_ready_after(2));
+    vector = progress(sequence_of("b", SEQUENCE_VALUES), in(0));
+    done(answer_greeting(new_node("c"), vector), vector);
+    cr_expect_not(is_ready_after(25));
+    cr_expect(is_ready_after(6));
+}
+
+Test(value_exchange, new_node_waits_for_its_only_source_and_reports_that_it_hangs)
+{
+    const struct module *values = modules[values_slot].module;
+
+    begin_with_hung_source();
+    met_node("empty");
+    cr_assert_not(is_ready_after(25));
+    cr_expect_null(values->problem(fixture.shards[0]));
+    cr_assert_not(is_ready_after(200));
+    cr_expect_eq(count_of(values->problem(fixture.shards[0]), "last_value.source_stalled"), 1);
+}
+
 Test(value_exchange, invalid_lines_close_the_route)
 {
     static const struct {

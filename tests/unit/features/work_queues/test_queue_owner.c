@@ -404,3 +404,26 @@ Test(isolated_queue, node_whose_daemon_is_down_is_ready_only_when_it_meets_anoth
     fake_route_say(node_with_rule("b", "3 1"), "RS+ $G jobs.> w 1\r\n");
     cr_expect_null(broker_find_unready_module(fixture.shards[0]));
 }
+
+Test(isolated_queue, node_waits_until_it_reaches_a_ready_node_if_the_daemon_lists_any,
+     .fini = fixture_close)
+{
+    struct fake_route *daemon;
+
+    fixture_open(1);
+    cluster_options(&fixture.options);
+    fixture.options.cluster_ping_max = 1000;
+    name_lookupd(ip_of("d"), 4160);
+    cr_assert(cluster_begin());
+    configure(RULE(""));
+    daemon = fake_route_is_reached("d");
+    daemon->more = ",\"lookupd\":true,\"lists_ready\":true";
+    fake_route_introduces_itself(daemon);
+    fake_route_say(daemon, "PONG\r\n");
+    fake_route_say(fake_route_dials_in("s"), "PONG\r\n"); /* a nats-server has no jobs */
+    wait_for(60);
+    cr_expect_not(test_cluster.admission.is_ready);
+    fake_route_say(node_with_rule("b", "3 1"), "PONG\r\n");
+    wait_for(1);
+    cr_expect(test_cluster.admission.is_ready);
+}

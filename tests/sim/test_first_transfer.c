@@ -1,0 +1,220 @@
+/* A starting node becomes ready only when it has the stored messages, but never waits for data that no node has. */
+#include "lib/base/conf.h"
+#include "node/config/auth.h"
+#include "tests/sim/sim.h"
+#include "tests/sim/stores.h"
+
+#include <criterion/criterion.h>
+
+#define VALUES 600 /* of 1,000 bytes each */
+#define SLOW_BYTES_PER_SEC 10000
+
+enum { A, B, C, NODES };
+
+static struct sim *sim;
+static struct conf *conf;
+static struct auth *auth;
+
+static void end(void)
+{
+    sim_free(sim);
+    auth_free(auth);
+    conf_free(conf);
+}
+
+TestSuite(first_transfer, .fini = end);
+
+static void start(unsigned node)
+{
+    sim_node_start(&sim->nodes[node]);
+    sim_node_reload(&sim->nodes[node], auth);
+}
+
+/* What /readyz reports. */
+static bool is_ready(unsigned node)
+{
+    return sim->nodes[node].cluster.admission.is_ready &&
+           broker_find_unready_module(sim->nodes[node].shards[0]) == NULL;
+}
+
+static bool becomes_ready(unsigned node, unsigned seconds)
+{
+    for (unsigned i = 0; i < 100 * seconds && !is_ready(node); i++)
+        sim_run_seconds(sim, 0.01);
+    return is_ready(node);
+}
+
+static uint64_t count_values(unsigned node)
+{
+    return stores_count_values(&sim->nodes[node].broker.global);
+}
+
+static void expect_ready_with_values(unsigned node, unsigned seconds)
+{
+    cr_assert(becomes_ready(node, seconds));
+    cr_assert_eq(count_values(node), VALUES, "it has %d values", (int)count_values(node));
+}
+
+static void publish(unsigned number)
+{
+    sim_client_sayf(sim_client_of(sim, NODE_A), "PUB p.%u 1000\r\n", number);
+    for (int i = 0; i < 10; i++)
+        sim_client_sayf(sim_client_of(sim, NODE_A), "%0100u%s", number, i == 9 ? "\r\n" : "");
+}
+
+/* Starts A as the first node, and fills its store. */
+static void begin(enum sim_joining joining)
+{
+    struct conf_error error;
+
+    conf = conf_read_text(bytes_of_str("last_value: \"p.>\""), NULL, &error);
+    auth =
+        auth_build(&(struct auth_sources){.last_value = conf_find(conf_root(conf), "last_value")},
+                   &(struct auth_listener){0});
+    sim = sim_new(&(struct sim_options){.nodes = NODES,
+                                        .seed = 1,
+                                        .joining = joining,
+                                        .lookupds = joining == JOIN_LOOKUPD,
+                                        .window = 8192,
+                                        .is_unchecked = true,
+                                        .is_down = true});
+    for (unsigned i = 0; i < NODES; i++)
+        sim->nodes[i].options.cluster_max_pending = 64 << 10;
+    if (joining == JOIN_LOOKUPD)
+        sim_host_start(&sim_lookupd(sim, 1)->host);
+    start(A);
+    cr_assert(becomes_ready(A, 1), "the first node does not wait");
+    for (unsigned i = 0; i < VALUES; i++)
+        publish(i);
+    sim_run_seconds(sim, 2);
+    sim->network.bytes_a_second[A][B] = SLOW_BYTES_PER_SEC;
+}
+
+Test(first_transfer, node_waits_for_a_slow_transfer)
+{
+    begin(JOIN_LOOKUPD);
+    start(B);
+    expect_ready_with_values(B, 80);
+}
+
+Test(first_transfer, node_becomes_ready_while_publishers_saturate_its_route)
+{
+    begin(JOIN_LOOKUPD);
+    start(B);
+    for (unsigned i = 0; i < 100 * 600 && !is_ready(B); i++) {
+        publish(i % 10);
+        sim_run_seconds(sim, 0.01);
+    }
+    expect_ready_with_values(B, 0);
+}
+
+Test(first_transfer, node_waits_for_a_route_that_breaks_late_in_the_transfer)
+{
+    begin(JOIN_ONE);
+    start(B);
+    cr_assert_not(becomes_ready(B, 40));
+    sim_partition(sim, NODE_A, NODE_B);
+    cr_assert_not(becomes_ready(B, 25));
+    sim_heal(sim);
+    expect_ready_with_values(B, 100);
+}
+
+Test(first_transfer, nodes_that_reach_only_the_daemon_and_each_other_wait)
+{
+    begin(JOIN_LOOKUPD);
+    sim_partition(sim, NODE_A, NODE_B | NODE_C);
+    start(B);
+    start(C);
+    cr_assert_not(becomes_ready(B, 400) || is_ready(C));
+    sim_heal(sim);
+    expect_ready_with_values(C, 120);
+    expect_ready_with_values(B, 120);
+}
+
+Test(first_transfer, restart_of_the_daemon_does_not_end_the_wait)
+{
+    begin(JOIN_LOOKUPD);
+    sim_partition(sim, NODE_A, NODE_B);
+    start(B);
+    cr_assert_not(becomes_ready(B, 40));
+    sim_host_stop(&sim_lookupd(sim, 1)->host);
+    cr_assert_not(becomes_ready(B, 40));
+    sim_node_pause(&sim->nodes[A]); /* so B registers first */
+    sim_host_start(&sim_lookupd(sim, 1)->host);
+    cr_assert_not(becomes_ready(B, 3));
+    sim_node_resume(&sim->nodes[A]);
+    cr_assert_not(becomes_ready(B, 40));
+    sim_node_stop(&sim->nodes[A]);
+    cr_assert(becomes_ready(B, 1), "no node has the data any more");
+}
+
+Test(first_transfer, node_whose_only_peer_is_still_fetching_waits)
+{
+    begin(JOIN_LOOKUPD);
+    sim_partition(sim, NODE_A, NODE_C);
+    start(B);
+    sim_run_seconds(sim, 5);
+    start(C);
+    expect_ready_with_values(C, 100);
+}
+
+Test(first_transfer, node_that_started_without_a_daemon_waits_for_the_transfer)
+{
+    begin(JOIN_LOOKUPD);
+    sim_host_stop(&sim_lookupd(sim, 1)->host);
+    start(B);
+    cr_assert_not(becomes_ready(B, 60));
+    sim_host_start(&sim_lookupd(sim, 1)->host);
+    expect_ready_with_values(B, 80);
+}
+
+Test(first_transfer, first_node_becomes_ready_when_its_daemon_starts_late)
+{
+    begin(JOIN_LOOKUPD);
+    sim_host_stop(&sim_lookupd(sim, 1)->host);
+    sim_node_stop(&sim->nodes[A]);
+    start(A);
+    cr_assert_not(becomes_ready(A, 60));
+    sim_host_start(&sim_lookupd(sim, 1)->host);
+    cr_assert(becomes_ready(A, 15));
+}
+
+Test(first_transfer, node_becomes_ready_when_its_only_source_has_crashed)
+{
+    begin(JOIN_LOOKUPD);
+    start(B);
+    sim_run_seconds(sim, 40);
+    sim_node_crash(&sim->nodes[A]);
+    cr_assert(becomes_ready(B, 45));
+}
+
+/* After a crash, the daemon still lists the old processes as ready for a few seconds. */
+Test(first_transfer, nodes_that_restart_simultaneously_become_ready)
+{
+    begin(JOIN_LOOKUPD);
+    start(B);
+    start(C);
+    sim_run_seconds(sim, 90);
+    for (int round = 0; round < 10; round++) {
+        bool is_crash = round % 2 == 1;
+
+        for (unsigned i = 0; i < NODES; i++)
+            (is_crash ? sim_node_crash : sim_node_stop)(&sim->nodes[i]);
+        for (unsigned i = 0; i < NODES; i++)
+            start(i);
+        for (unsigned i = 0; i < NODES; i++)
+            cr_assert(becomes_ready(i, is_crash ? 12 : 1), "round %d", round);
+        sim_run_seconds(sim, 1);
+    }
+}
+
+Test(first_transfer, node_without_rules_neither_waits_nor_delays_others)
+{
+    begin(JOIN_LOOKUPD);
+    sim_partition(sim, NODE_A, NODE_B);
+    sim_node_start(&sim->nodes[B]);
+    cr_assert(becomes_ready(B, 31));
+    sim_node_stop(&sim->nodes[A]);
+    start(C);
+    cr_assert(becomes_ready(C, 1));
+}
