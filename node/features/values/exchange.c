@@ -418,8 +418,6 @@ static enum status on_have(struct exchange *x, struct bytes words)
     }
     if (is_first)
         write_have(x, "HAVE reply", &reply);
-    else if (x->rules_digest == 0)
-        x->announced = store->change;
     is_new = !x->has_greeting && (is_first || is_reply || x->rules_digest == 0);
     x->has_greeting |= is_new;
     x->may_lack_values = false;

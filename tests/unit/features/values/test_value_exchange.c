@@ -155,6 +155,27 @@ Test(value_exchange, node_without_the_option_says_so_and_greets_after_a_reload)
     cr_expect_eq(count_of(fake_route_heard(b), "LVSYNC $G HAVE first "), 1);
 }
 
+/* In operator mode, the announcement makes the other node load the account. */
+Test(value_exchange, first_value_is_announced_despite_a_late_reply_without_rules)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(2, PRICES);
+    b = new_node("b");
+    c = join(1);
+    settle();
+    cr_assert_eq(count_of(fake_route_heard(b), "HAVE first"), 1);
+    fixture.is_still = true; /* the reply arrives before the home shard maintains the store */
+    say(c, "PUB p.a 1\r\n1\r\n");
+    fake_route_say(b, "LVSYNC $G HAVE reply 0 0\r\n");
+    fixture.is_still = false;
+    settle();
+    cr_expect_eq(count_of(fake_route_heard(b), text_of(":%llu:0\r\n", version_of("p.a"))), 1);
+    pass(3);
+    cr_expect_eq(count_of(fake_route_heard(b), "HAVE"), 0);
+}
+
 Test(value_exchange, values_and_deletions_are_sent_with_stamps_and_ages)
 {
     unsigned long long value_ns, deletion_ns;
