@@ -22,6 +22,10 @@
 /* New values of known subjects may exceed max_retained_bytes by this part. So may fetched ones, or a new node
  * could not take all that the others have. */
 #define REPLACING_PART 8
+/* Of the memory for all stores: what an account's new retained topics must leave free, and what ordinary messages can
+ * always use. The difference is room for presence, and for known topics to grow. */
+#define UNRETAINED_PART 4
+#define ORDINARY_PART 8
 #define EVICTIONS_MIN 64 /* that one message may cause; large ones may cause more */
 
 /* --- the lock --------------------------------------------------------------------------------- */
@@ -60,6 +64,16 @@ void store_write(struct store *store, struct shard *shard)
     sequences_follow_clock(store, view.server_id, elapsed_ns);
 }
 
+static void count_protected_bytes(struct store *store)
+{
+    uint64_t bytes = 0;
+
+    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next)
+        bytes += rule->is_retained || rule->grace_ns > 0 ? rule->sets[MESSAGES].used.bytes : 0;
+    if (bytes != store->protected_bytes)
+        store->node->protected_bytes += bytes - atomic_exchange(&store->protected_bytes, bytes);
+}
+
 void store_write_end(struct store *store, struct shard *shard)
 {
     /* If the store has shrunk, the difference wraps around, and the sums below still come out right. */
@@ -71,6 +85,8 @@ void store_write_end(struct store *store, struct shard *shard)
     store->must_wake = false;
     if (pinned != NULL)
         subject_release(store, pinned);
+    if (growth != 0 || store->is_in_maintenance) /* a reload may have changed the rules */
+        count_protected_bytes(store);
     if (growth != 0) {
         store->charged_bytes += growth;
         account_charge(store->account, NULL, (int64_t)growth);
@@ -108,6 +124,13 @@ uint64_t values_excess_bytes(const struct values *node)
     uint64_t bytes = node->settings->stored_bytes;
 
     return bytes - min_of(bytes, values_memory(node, STORE_MEMORY_PART));
+}
+
+uint64_t store_exempt_bytes(const struct store *store)
+{
+    uint64_t max = values_memory(store->node, STORE_MEMORY_PART);
+
+    return store->node->protected_bytes <= max - max / ORDINARY_PART ? store->protected_bytes : 0;
 }
 
 /* --- removals --------------------------------------------------------------------------------- */
@@ -208,6 +231,7 @@ static bool evict(struct store *store, struct entry *e, const char *limit)
 /* Sums up the rules that share an exceeded limit, to choose the entry that is evicted. */
 struct candidates {
     bool is_count; /* the limit is a number of messages, to which deletions do not count */
+    bool spares_retained;
     uint64_t bytes[ENTRY_SETS];
     struct entry_set largest[ENTRY_SETS]; /* of the sets from which an entry may be evicted */
 };
@@ -215,10 +239,12 @@ struct candidates {
 /* Values that end with their clients are never evicted. */
 static void add_candidate(struct candidates *c, const struct rule *rule)
 {
+    bool is_spared = rule->grace_ns > 0 || (rule->is_retained && c->spares_retained);
+
     for (int i = 0; i < ENTRY_SETS; i++) {
         struct amount used = rule->sets[i].used;
         struct amount most = c->largest[i].used;
-        bool may_go = i == MESSAGES ? rule->grace_ns == 0 : !c->is_count;
+        bool may_go = i == MESSAGES ? !is_spared : !c->is_count;
 
         c->bytes[i] += used.bytes;
         if (may_go && (c->is_count ? used.count > most.count : used.bytes > most.bytes))
@@ -240,7 +266,7 @@ static struct entry *choose_victim(const struct candidates *c)
 
 static struct entry *victim_in_store(const struct store *store)
 {
-    struct candidates all = {0};
+    struct candidates all = {.spares_retained = store_exempt_bytes(store) > 0};
 
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next)
         add_candidate(&all, rule);
@@ -281,9 +307,11 @@ static bool make_room_in_account(struct store *store)
 
 bool store_evict_for_memory(struct store *store)
 {
+    struct entry *e = victim_in_store(store);
+
     if (store->tombstones == NULL ||
-        store->tombstone_bytes < store->figures.bytes / TOMBSTONES_PART)
-        return evict(store, victim_in_store(store), "max_memory");
+        (e != NULL && store->tombstone_bytes < store->figures.bytes / TOMBSTONES_PART))
+        return evict(store, e, "max_memory");
     tombstone_forget(store, tombstone_choose_victim(store));
     return true;
 }
@@ -295,7 +323,7 @@ static bool must_evict_now(const struct store *store)
     uint64_t slack = values_memory(store->node, SLACK_PART);
     uint64_t bytes = store->figures.bytes + store->tombstone_bytes;
 
-    return bytes > slack && bytes >= store->charged_bytes &&
+    return bytes > slack + store_exempt_bytes(store) && bytes >= store->charged_bytes &&
            values_excess_bytes(store->node) > slack;
 }
 
@@ -329,17 +357,20 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     struct amount in_rule = sum_of(entry_set_of(e)->used, growth);
     struct amount in_account = size;
     struct amount in_share = size;
+    uint64_t memory = values_memory(store->node, STORE_MEMORY_PART);
     const char *limit;
 
     /* A value that does not grow always fits, and a retained message can always be deleted. */
     if ((old != NULL && e->size <= old->size) || (rule->is_retained && e->size == 0))
         return NULL;
-    if (size.bytes > values_memory(store->node, STORE_MEMORY_PART) ||
+    if (size.bytes > memory ||
         (rule->grace_ns > 0 && must_evict_now(store) && victim_in_store(store) == NULL))
         return "max_memory";
     if (rule->is_retained) {
         if (replaces || is_fetched)
             in_rule.bytes -= in_rule.bytes / REPLACING_PART;
+        else if (in_rule.bytes > memory - memory / UNRETAINED_PART)
+            return "max_memory";
         return exceeded_in_rule(rule, in_rule);
     }
     if (rule->grace_ns == 0 || entry_body(e).len == 0) {

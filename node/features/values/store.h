@@ -208,8 +208,9 @@ struct store {
     struct amount max;
     struct amount used; /* without retained messages; deletions count only as bytes */
     struct figures figures;
-    _Atomic uint64_t charged_bytes; /* to the account and the node */
-    _Atomic uint64_t search_bytes;  /* see scan.h */
+    _Atomic uint64_t charged_bytes;   /* to the account and the node */
+    _Atomic uint64_t protected_bytes; /* of these: retained messages and presence values */
+    _Atomic uint64_t search_bytes;    /* see scan.h */
 
     struct table by_name;
     struct tree_node *subjects;
@@ -267,6 +268,7 @@ struct values {
     struct buffer loading; /* names of accounts that a joining node waits for, each with its NUL */
     struct figures freed;  /* the counters of former stores */
     uint64_t peak_bytes;
+    _Atomic uint64_t protected_bytes; /* of all stores */
     uint64_t skipped_nodes;
     _Atomic uint64_t confirmed_alone;
     _Atomic(struct store *) woken; /* a lock-free stack: see store_wake() */
@@ -315,6 +317,10 @@ uint64_t values_memory(const struct values *node, uint64_t part);
 
 /* Returns by how much all stores together exceed STORE_MEMORY_PART. It needs no lock. */
 uint64_t values_excess_bytes(const struct values *node);
+
+/* Returns the bytes that are exempt from eviction for the node's memory: the store's <protected_bytes>, or 0 if those
+ * of all stores leave too little for ordinary messages. Retained messages are evicted only then. It needs no lock. */
+uint64_t store_exempt_bytes(const struct store *store);
 
 /* --- subjects and entries: entries.c ---------------------------------------------------------- */
 

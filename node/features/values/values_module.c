@@ -151,6 +151,12 @@ static void maintain_store(struct store *store, struct shard *home)
     store_write_end(store, home);
 }
 
+/* Signed, because another shard may change the store between the two reads. */
+static int64_t evictable_bytes(const struct store *store)
+{
+    return (int64_t)(store->charged_bytes - store_exempt_bytes(store));
+}
+
 /* Evicts from the largest store while all stores together exceed their memory. Freed entries stay resident, so it
  * also asks the runtime to trim the heap when the stores have shrunk to half of their peak. */
 static void limit_memory(struct values *node, struct shard *home)
@@ -166,8 +172,10 @@ static void limit_memory(struct values *node, struct shard *home)
     }
     if ((int64_t)excess <= 0)
         return;
-    for (struct store *store = largest; store != NULL; store = store->next)
-        largest = store->charged_bytes > largest->charged_bytes ? store : largest;
+    for (struct store *store = largest; store != NULL; store = store->next) {
+        if (evictable_bytes(store) > evictable_bytes(largest))
+            largest = store;
+    }
     store_write(largest, home);
     while (largest->figures.bytes + largest->tombstone_bytes + excess > largest->charged_bytes &&
            store_evict_for_memory(largest) && !shard_count_work(home, STEP_VISITS_AN_OPERATION))

@@ -1,5 +1,6 @@
 /* Stores that are full, and allocations that fail. tests/sim plays both between whole nodes. */
 #include "tests/unit/features/values/value_lines.h"
+#include "tests/unit/protocols/mqtt/device.h"
 #include "tests/unit/support/out_of_memory.h"
 
 #define RULES                                                                                      \
@@ -227,4 +228,91 @@ Test(store_memory, holds_beyond_their_limit_leave_the_route_open)
         fake_route_sayf(b, "LVSYNC $G HOLD p.%d yes\r\n", i);
     cr_expect_null(probe_subject(&fixture.broker.global, "p.999"));
     cr_expect_eq(fake_route_status(b), STATUS_OK);
+}
+
+/* --- retained messages in full stores --------------------------------------------------------- */
+
+static void begin_retaining(void)
+{
+    cluster_open(2);
+    ((struct mqtt_node *)module_state(fixture.shards[0], mqtt_slot))->has_port = true;
+    fixture.broker.accounts.store_settings.retained_bytes_max = MEMORY_BYTES;
+    configure(RULES "accounts { A {}, B {} }");
+    fixture.broker.accounts.store_settings.memory_bytes = MEMORY_BYTES;
+    b = met_node("b");
+}
+
+/* Each message takes 1,000 bytes, or 1% of the memory for stores. */
+static void retain(const char *account, int count)
+{
+    int size = 1000 - ENTRY_BYTES - SUBJECT_BYTES - (int)strlen("r.000");
+
+    for (int i = 0; i < count; i++)
+        fake_route_sayf(b, "RMSG %s r.%03d | _sys_.* %d\r\n%*d\r\n", account, i, size, size, i);
+    settle();
+}
+
+static int count_retained(const char *name)
+{
+    const struct account *account = shard_find_account(fixture.shards[0], bytes_of_str(name));
+    int count = 0;
+
+    for (int i = 0; i < 200; i++)
+        count += probe_version(account, text_of("r.%03d", i)) != 0;
+    return count;
+}
+
+static void expect_room_for_history(void)
+{
+    flood("c");
+    cr_expect_leq(probe_node_bytes(&fixture.broker.global), STORED_BYTES_MAX);
+    settle();
+    cr_expect_leq(probe_node_bytes(&fixture.broker.global), MEMORY_BYTES / 4);
+    cr_expect_str_not_empty(value_of("c.149"));
+}
+
+Test(store_memory, history_does_not_evict_retained_messages)
+{
+    begin_retaining();
+    retain("$G", 70);
+    expect_room_for_history();
+    cr_expect_eq(count_retained("$G"), 70);
+}
+
+Test(store_memory, history_makes_room_for_the_retained_messages_of_another_account)
+{
+    begin_retaining();
+    flood("c");
+    retain("A", 70);
+    expect_room_for_history();
+    cr_expect_eq(count_retained("A"), 70);
+}
+
+Test(store_memory, new_retained_topics_are_refused_before_they_fill_the_memory)
+{
+    begin_retaining();
+    retain("$G", 120);
+    cr_expect_eq(figures().refused, 45);
+    cr_expect_eq(figures().evicted, 0);
+    fake_route_sayf(b, "RMSG $G r.000 | _sys_.* 2000\r\n%2000d\r\n", 0);
+    expect_room_for_history();
+    cr_expect_eq(count_retained("$G"), 75);
+    cr_expect_eq(strlen(value_of("r.000")), 2000, "a known topic may grow");
+}
+
+Test(store_memory, retained_messages_of_one_account_do_not_lock_out_other_accounts)
+{
+    begin_retaining();
+    retain("A", 75);
+    retain("B", 30);
+    expect_room_for_history();
+    cr_expect_eq(count_retained("B"), 30);
+}
+
+Test(store_memory, retained_messages_and_presence_together_cannot_exceed_the_bound)
+{
+    begin_retaining();
+    flood("p");
+    retain("A", 70);
+    cr_expect_leq(probe_node_bytes(&fixture.broker.global), STORED_BYTES_MAX + MEMORY_BYTES / 32);
 }
