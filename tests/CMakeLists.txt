@@ -75,6 +75,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         natter_add_test(tidy/every_file_runs LABELS tidy
             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/find ${CMAKE_BINARY_DIR} --unused)
         natter_add_test(tidy/guarantees LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/day/guarantees.js)
+        natter_add_test(tidy/day_feed LABELS tidy
+            COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/system/node-test ${CMAKE_CURRENT_SOURCE_DIR}/day/feed.test.js)
     endif()
 endif()
 add_subdirectory(bench)

@@ -99,7 +99,7 @@ function openStream(row, site, person, subject, reader) {
 }
 
 function noteGap(row, reader, example) {
-    reader.hasGap = true;
+    reader.receiveGap?.();
     row.fault('gaps', example, { nodes: reader.connection.nodesIn(row.event?.begin) });
 }
 

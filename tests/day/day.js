@@ -50,6 +50,7 @@ async function runColumn(site, name, names) {
             await row.ask('connect', site.addresses, column);
         }
         await pause(SPREAD_MS);
+        const oldHistories = column.replacesNodes && !IS_HELM ? await site.readOldHistories() : null;
         await askAll('begin');
 
         const [queues] = Object.values(await site.askDaemons('queues'));
@@ -60,6 +61,7 @@ async function runColumn(site, name, names) {
         event.end = Date.now();
         await pause(column.harms ? RECOVERY_MS + JUDGED_MS : AFTERMATH_MS);
         const [cells] = await Promise.all([askAll('finish', event), problems.expectNone()]);
+        if (oldHistories) await problems.expectOldHistory(oldHistories);
         await dashboard?.check(problems.cell, names);
         console.log(`  The event began at ${new Date(event.begin).toISOString()}, and took ${Math.round((event.end - event.begin) / 1000)} s.`);
         return { ...Object.fromEntries(rows.map((row, i) => [row.name, cells[i]])), problems: structuredClone(problems.cell) };

@@ -11,7 +11,7 @@ class Feed {
     messages = [];
     readers = [];
 
-    // With <isKept>, neither a reconnect nor a failure excuses a missing message. Only the reader's <hasGap> does.
+    // With <isKept>, neither a reconnect nor a failure excuses a missing message. Only a gap in its place does.
     // A node may hold a message back for <heldMs>.
     constructor(row, name, { isKept = false, heldMs = 0 } = {}) {
         Object.assign(this, { row, name, isKept, delayMsMax: heldMs + row.wayMsMax });
@@ -34,14 +34,16 @@ class Feed {
         }
         message.isInterrupted = connection?.wasAway(message.at);
         message.isConfirmed = !message.isInterrupted;
+        message.answeredAt = Date.now();
     }
 
-    // Returns a reader, whose receive() takes each payload.
+    // Returns a reader, whose receive() takes each payload, and whose receiveGap() takes each gap.
     reader(connection) {
-        const reader = { connection, arrivals: [] };
+        const reader = { connection, arrivals: [], gaps: [] };
+        reader.receiveGap = () => reader.gaps.push({ published: this.messages.length, received: reader.arrivals.length });
         reader.receive = (payload) => {
             this.row.count(`${this.name} received`);
-            reader.arrivals.push({ message: this.messages[Number(payload)], arrivedAt: Date.now(), breaks: connection.breaks.length });
+            reader.arrivals.push({ message: this.messages[Number(payload)], arrivedAt: Date.now(), breaks: connection.breaks.length, gaps: reader.gaps.length });
         };
         this.readers.push(reader);
         return reader;
@@ -51,12 +53,12 @@ class Feed {
         const { connection } = reader;
         const fault = (what, { number, at }, more) => ({ measure: `${this.name} ${what}`, example: `number ${number}`, at, isFinal: what !== 'missing', ...more });
         const wayOf = ({ nodes, at }) => [...nodes, ...connection.nodesIn(at, at + this.delayMsMax)];
-        const seen = new Map(); // with the number of the reader's breaks until then
+        const seen = new Map(); // with the numbers of the reader's breaks and gaps until then
         const newest = new Map();
-        for (const { message, arrivedAt, breaks } of reader.arrivals) {
+        for (const { message, arrivedAt, breaks, gaps } of reader.arrivals) {
             if (seen.has(message)) {
                 // A reader that reconnects quickly can overtake a plain message on its way to the next node.
-                const mayRepeat = this.isKept ? reader.hasGap : seen.get(message) < breaks;
+                const mayRepeat = this.isKept ? seen.get(message).gaps < gaps : seen.get(message).breaks < breaks;
                 yield fault('twice', message, { isExcused: message.isInterrupted || mayRepeat });
             } else if (message.isConfirmed) {
                 // Confirmations skip a node that is late or cut off, so kept messages on such a way can change places.
@@ -70,15 +72,23 @@ class Feed {
                 if (!this.row.isAllowed(late)) this.row.peak(`longest way of ${this.name} in ms`, ms);
                 if (ms > this.delayMsMax) yield fault('late', message, late);
             }
-            seen.set(message, breaks);
+            seen.set(message, { breaks, gaps });
         }
         for (const message of this.messages) {
             if (!message.isConfirmed || seen.has(message)) continue;
             // A PONG confirms only that one node has the message, so a kept one can die with that node.
             const hasDied = this.row.column.endsConnections && message.source?.wasAway?.(message.at, message.at + this.delayMsMax);
-            yield fault('missing', message, this.isKept ? { isExcused: reader.hasGap || hasDied }
+            yield fault('missing', message, this.isKept ? { isExcused: this.fellIntoGap(message, reader) || hasDied }
                 : { nodes: wayOf(message), isExcused: this.fellIntoBreak(message, reader) });
         }
+    }
+
+    // Whether the reader got a gap after <message> was sent, and before any later message from the same node. Messages
+    // from other nodes prove nothing, because they can overtake a missing one.
+    fellIntoGap({ number, answeredAt, nodes }, { arrivals, gaps }) {
+        const gap = gaps.find(({ published }) => number < published);
+        const isLater = ({ message }) => message.at > answeredAt && String(message.nodes) === String(nodes);
+        return gap !== undefined && !arrivals.slice(0, gap.received).some(isLater);
     }
 
     // Whether <message> was sent before the reader was back, and after the last message that its old connection got

@@ -1,10 +1,11 @@
 'use strict';
-// problems: the row of the operator, who watches /problems and the memory of the servers.
+// problems: the row of the operator, who watches /problems, the memory of the servers, and their old history.
 
 const { pause, until } = require('../harness');
 const { PROBLEMS_MS } = require('./promises.js');
 
 const POLL_MS = 500;
+const EVICTED_MAX = 0.25; // of the old history: the stores are full, so the rows' messages evict the oldest
 
 // Jobs that are perhaps lost may stay in the list like lost ones. Other problems of a queue may not.
 const kindOf = ({ kind, text }) => kind === 'work_queues' && text.includes('perhaps lost') ? 'jobs_lost' : kind;
@@ -41,6 +42,19 @@ class Problems {
         const mustStay = ({ kind, node }) => kind === remains && harms.includes(node);
         return this.expect('problems left', PROBLEMS_MS, (list) => (remains === undefined || list.some(mustStay))
             && list.every((problem) => mustStay(problem) || leaves.includes(kindOf(problem))), null);
+    }
+
+    // Each node must have the messages from <before> the event, unchanged and in order. Only the oldest may be gone.
+    async expectOldHistory(before) {
+        const old = before.map(({ messages }) => messages).reduce((a, b) => (a.length > b.length ? a : b));
+        const after = await this.site.readOldHistories();
+        this.cell.traffic['old messages before'] = old.length;
+        this.cell.traffic['old messages after'] = Math.min(...after.map(({ messages }) => messages.length));
+        for (const { name, messages } of after) {
+            const example = `${name} has ${messages.length} of ${old.length} sampled messages`;
+            if (messages.length <= old.length * (1 - EVICTED_MAX)) this.fault('old history lost', example);
+            else if (messages.join() !== old.slice(-messages.length).join()) this.fault('old history differs', example);
+        }
     }
 
     // --- private

@@ -18,6 +18,7 @@ const ANY_NODE = 'any'; // a queue group or the proxy has chosen a node, and the
 
 //   reconnects      the limit for each client. In an update, a client can move to a node that stops later
 //   expiresTokens   the tokens of workers and services expire during the event
+//   replacesNodes   the new nodes must have the history that filled the old ones
 //   harms           a failure may harm only the traffic that passes all of these nodes
 //   avoidedAfterMs  from then on, nothing chooses such a way any more
 //   endsConnections, delaysConnections   what the failure does to the clients of its node
@@ -30,7 +31,7 @@ const CUT = { ...FAILURE, avoidedAfterMs: SILENCE_MS, blindDaemon: 'natter-looku
 const COLUMNS = {
     burst: { title: 'a burst', reconnects: 0, wayMs: 20_000 }, // it takes all processor time of a small machine
     reload: { title: 'a reload', reconnects: 0, expiresTokens: true },
-    update: { title: 'a rolling update', reconnects: 3, lastsAMinute: true, expiresTokens: true },
+    update: { title: 'a rolling update', reconnects: 3, lastsAMinute: true, expiresTokens: true, replacesNodes: true },
     scale: { title: 'two nodes more, two fewer', reconnects: 1, lastsAMinute: true },
     memory: { title: 'memory is short at one node', reconnects: 0, leaves: ['slow_consumers', 'lost_messages'] },
     kill: { ...FAILURE, title: 'a node is killed', avoidedAfterMs: 0, endsConnections: true, remains: 'node_crashed' },

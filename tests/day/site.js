@@ -21,7 +21,7 @@ const SHARDS = process.env.NATTER_SHARDS ?? 4;
 const PASSWORD = 'example'; // of the cluster and of the operator
 const HOUR_MS = 3_600_000;
 const SHORT_TOKEN_MS = 20_000;
-const HISTORY = { people: 20_000, payload: Buffer.alloc(1000, 'x'), batch: 5000 };
+const HISTORY = { people: 20_000, payload: Buffer.alloc(1000, 'x'), batch: 5000, samples: 100 };
 const STALL = { subscribers: 12, subscriptions: 50, payload: Buffer.alloc(500, 'x'), batch: 30, everyMs: 100, forMs: 15_000 };
 
 async function get({ ip, kind }, page) {
@@ -83,6 +83,19 @@ class Site {
     memoryPeaks() {
         return this.servers.filter((server) => !server.hasExited).map(({ name, pid, limitMb }) => (
             { name, limitMb, usedMb: (fs.readFileSync(`/proc/${pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)?.[1] ?? 0) >> 10 }));
+    }
+
+    // Returns an evenly spread sample of the messages of fillStore() at each node, oldest first.
+    readOldHistories() {
+        const query = Array.from({ length: HISTORY.samples }, (_, i) => `subject=user.other${i * HISTORY.people / HISTORY.samples}.orders`).join('&');
+        const headers = { authorization: `Basic ${btoa(`${BACKEND.user}:${BACKEND.pass}`)}` };
+        return Promise.all(this.running(NODE).map(async ({ name, ip }) => {
+            const response = await fetch(`http://${ip}:8080/subscribe?until=now&${query}`, { headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
+            const text = await response.text();
+            if (!response.ok) throw new Error(`${name} does not return its history: ${response.status} ${text}`);
+            const events = text.trim().split('\n').map((line) => JSON.parse(line));
+            return { name, messages: events.filter(({ event }) => !event).map(({ subject, data }) => `${subject} ${data}`) };
+        }));
     }
 
     // Workers and services that start now get tokens that soon expire. As in a pod, the files have new tokens by then.
@@ -209,7 +222,8 @@ class Site {
         const backend = await nats.connect({ servers: nodes[2].ip, ...BACKEND });
         let count = 0;
         await until(async () => {
-            for (let i = 0; i < HISTORY.batch; i++) backend.publish(`user.other${count++ % HISTORY.people}.orders`, HISTORY.payload);
+            for (let i = 0; i < HISTORY.batch; i++, count++)
+                backend.publish(`user.other${count % HISTORY.people}.orders`, String(count).padEnd(HISTORY.payload.length));
             await backend.flush();
             return (await Promise.all(nodes.map((node) => metric(node, 'natter_last_values_evicted_total')))).every(Boolean);
         }, 'each store is full').finally(() => backend.close());
