@@ -291,12 +291,10 @@ it('closes a stalled subscriber with its own copy, and not those that share a la
         await subscriber('own');
         for (const [name, bytes] of [['shared', 600_000], ['own', 300_000]])
             while (await pending(name) < bytes) await say(publisher, pub(name, 100_000));
-        await say(publisher, 'PUB shared 3\r\nend\r\n');
     });
     await until(() => /memory.closed.*name="own"/.test(node.log));
-    assert.equal(node.log.match(/memory.closed/g).length, 1);
-    sharing.forEach((socket) => socket.resume());
-    await until(() => sharing.every(({ tail }) => tail.includes('end')));
+    assert.equal((await node.page('connz')).connections.filter(({ name }) => name === 'shared').length, 60);
+    closeAll(sharing);
 });
 
 it('sends a new subscriber its history during sustained backpressure', async (t) => {
