@@ -439,11 +439,13 @@ bool pressure_count_accounts(struct pressure_end *end, struct worker *worker, bo
     return true;
 }
 
-/* Returns how long to wait between two measurements of all connections: <interval_ns>, or more if millions of messages
- * are pending, since a measurement visits each of them. A nanosecond per byte is about 50 ns per slice. */
+/* Returns how long to wait between two measurements of all connections: <interval_ns>, or more if there are very many
+ * connections or pending messages, since a measurement visits each of them. A nanosecond per byte is about 50 ns per
+ * slice. */
 static uint64_t measuring_interval_ns(const struct shard *shard, uint64_t interval_ns)
 {
-    return max_of(interval_ns, (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES +
+    return max_of(interval_ns, shard->peer_count * UINT64_C(500) +
+                                   (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES +
                                    shard->waiting_bytes / 4);
 }
 
@@ -711,6 +713,15 @@ static void close_largest_connections(struct pressure_end *end, struct worker *w
     }
 }
 
+/* Returns how much a connection must hold to be closed at the hard limit: 32 KiB at first, and half as much for each
+ * further 1/128 of the budget. Each shard sees only its own connections, so this lets shards with large ones act
+ * first. */
+static uint64_t victim_bytes_min(const struct pressure_end *end, uint64_t used)
+{
+    return HELD_BYTES_MIN / 2 >>
+           min_of((used - hard_limit_bytes(end)) * 128 / end->budget.bytes, 16);
+}
+
 /* The last resort: above the hard limit, closes the connections that hold the most, until the rest fits into the
  * budget.
  *
@@ -729,11 +740,13 @@ static void apply_hard_limit(struct pressure_end *end, struct worker *worker)
         worker->shard.now_ns < end->hard_limit_due_ns)
         return;
     count = list_victims(end, worker, rank_by_memory);
+    while (count > 0 && end->victims[count - 1].rank < victim_bytes_min(end, used))
+        count--;
     for (uint32_t i = 0; i < count; i++)
         releasable += end->victims[i].rank;
     if (releasable < end->budget.bytes / RELEASABLE_PART_MIN / pressure->shard_count) {
         end->hard_limit_due_ns =
-            worker->shard.now_ns + measuring_interval_ns(&worker->shard, 4 * SAMPLE_NS_MIN);
+            worker->shard.now_ns + measuring_interval_ns(&worker->shard, SAMPLE_NS_MIN);
         return;
     }
     for (uint32_t i = 0; i < count && released < used - end->budget.bytes; i++) {

@@ -231,7 +231,7 @@ async function survivesGrowth(t, count, text) {
     assert.equal(growing.length, count);
     await Promise.all(growing.map((socket) => new Promise((resolve) => socket.pause().write(text, resolve))));
     await until(() => node.log.includes('memory.hard_limit') || peakBytes(node) > 128 * MIB);
-    await until(async () => (await condition(node)).memory_used < 108 * MIB || peakBytes(node) > 128 * MIB);
+    await until(async () => (await condition(node)).memory_used < 112 * MIB || peakBytes(node) > 128 * MIB);
     for (const socket of [backend, ...idle]) assert.ok(await say(socket), 'an idle client was closed');
     const closed = (await node.metrics()).match(/^natter_memory_closed_connections_total (\d+)/m)?.[1];
     t.diagnostic(`at most ${peakBytes(node) / MIB} MiB; ${closed} of ${count} closed`);
