@@ -1,16 +1,31 @@
 'use strict';
 // cluster: three nodes with the configuration of docs/guides/browsers.md, whose routes pass through proxies.
 
-const assert = require('node:assert/strict');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const net = require('node:net');
-const { clusterBlock, dial, freePort, startMember, startServer, until } = require('../../harness');
-const { BACKEND, GUIDE, join, pub, times } = require('../js/memory.js');
+const { dial, freePort, pause, startMember, until } = require('../../harness');
+const { GUIDE, condition, times } = require('../js/memory.js');
 
 const NODES = 3;
-const STARTS_AT_ONCE = 6;
-const ROUTE_OPTIONS = 'authorization { timeout: 45 }, connect_retries: 0';
+const GROWTH_INTERVAL_MS = 500;
+const HOUR_MS = 3_600_000;
+const ROUTE_OPTIONS = 'authorization { timeout: 45 }';
+
+// Each node start leaves two sequences in the version vector, for last values and for history. Hundreds of real starts
+// would dominate a scenario's time, so one route sends their messages instead, as docs/internals/values.md describes.
+async function addEarlierStarts(node, starts) {
+    const route = dial(node.routePort).on('error', () => {}).resume();
+    const info = { server_id: 'EARLIER', cluster: 'east', headers: true, natter_proto: 1, value_versions: true };
+    route.write(`CONNECT {"name":"EARLIER","cluster":"east"}\r\nINFO ${JSON.stringify(info)}\r\n`);
+    for (let start = starts; start > 0; start--) {
+        const timeNs = `${Date.now() - start * HOUR_MS}000000`;
+        for (const [kind, subject] of [[1, `stock.earlier${start}`], [2, `user.earlier.${start}`]])
+            route.write(`LVER 1 ${timeNs} ${start << 3 | kind} 0 ${timeNs} 0\r\nRMSG $G ${subject} 1\r\nx\r\n`);
+    }
+    await until(async () => (await condition(node)).last_values.values === 2 * starts, 'the earlier messages are stored');
+    route.destroy();
+}
 
 class Cluster {
     nodes = [];
@@ -27,7 +42,7 @@ class Cluster {
             this.nodes.push(await startMember(this, options, [...proxyPorts], `advertise: "127.0.0.1:${port}", ${ROUTE_OPTIONS}`));
             await this.#startProxy(port, this.nodes[i]);
             proxyPorts.push(port);
-            if (i === 0) await this.#age(earlierStarts);
+            if (i === 0 && earlierStarts > 0) await addEarlierStarts(this.nodes[0], earlierStarts);
         }
         await this.isMeshed();
     }
@@ -63,6 +78,11 @@ class Cluster {
         return this.#peaksMib;
     }
 
+    async stopsGrowing() {
+        const totalMib = () => this.measurePeaksMib().reduce((sum, peak) => sum + peak);
+        for (let before = 0; totalMib() > before + 1; await pause(GROWTH_INTERVAL_MS)) before = totalMib();
+    }
+
     async #hasRoutes(count) {
         for (const node of this.nodes)
             await until(async () => (await node.page('routez')).num_routes === count, `each node has ${count} routes`);
@@ -80,22 +100,6 @@ class Cluster {
         });
         await once(proxy.listen(port, '127.0.0.1'), 'listening');
         this.after(() => proxy.close());
-    }
-
-    // Each short-lived node publishes a kept message and a last value, which adds two sequences to the version vector.
-    async #age(starts) {
-        const [first] = this.nodes;
-        const config = (node) => `shards: 1\n${GUIDE}\n${clusterBlock(node, [first.routePort], ROUTE_OPTIONS)}`;
-        for (let done = 0; done < starts;) {
-            const nodes = await Promise.all(times(Math.min(STARTS_AT_ONCE, starts - done), async () => {
-                const text = pub(`user.earlier.${++done}`, 1) + pub(`stock.earlier${done}`, 1);
-                const node = await startServer({ config, killAfter: this });
-                assert.ok((await join(node, BACKEND, text)).isIn);
-                return node;
-            }));
-            await until(async () => (await first.page('varz')).natter.last_values.values >= 2 * done, 'the messages are replicated');
-            await Promise.all(nodes.map((node) => node.kill()));
-        }
     }
 }
 

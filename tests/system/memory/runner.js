@@ -139,6 +139,7 @@ class Run {
         for (const fault of faults) {
             await FAULTS[fault](this);
             await this.cluster.isMeshed();
+            await this.cluster.stopsGrowing(); // or the next fault could cut the recovery short
         }
         if (slow.length > 0) await pause(FAULT_MS);
         slow.forEach((client) => client.readAt(Infinity));

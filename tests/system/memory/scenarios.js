@@ -44,27 +44,31 @@ function randomScenario(seed) {
     const pick = (label, values) => values[crypto.createHash('sha256').update(`${seed} ${label}`).digest().readUInt32BE() % values.length];
     const pickSome = (label, values) => pick(label, [[1], [1], [1, 2]]).map((n) => pick(`${label} ${n}`, values));
 
+    const protocols = pickSome('protocols', ['sse', 'sse', 'browser', 'browser', 'browser', 'nats', 'mqtt', 'redis']);
+    const storage = pick('storage', ['history', 'history', 'history', 'history', 'value', 'none']);
+
+    // An outage costs little memory unless the clients later get what they have missed.
+    const catchesUp = storage !== 'none' && protocols.some((protocol) => protocol !== 'redis');
+    const outages = catchesUp ? ['partition', 'partition', 'partition', 'rollup', 'rollup', 'restart', 'failover'] : [];
+    const faults = pickSome('faults', [...outages, 'stall', 'route_burst', 'local_burst', 'partial_publish', 'unread_requests']);
+
     const containerMib = pick('container', [64, 64, 96]);
     const subscriptions = pick('subscriptions', [1, 5, 50, 50]);
     const clientsThatFit = containerMib * (subscriptions === 50 ? 8 : 24);
-    const clients = Math.ceil(clientsThatFit * pick('clients', [0.02, 0.2, 0.5, 1, 1]));
+    const clients = Math.ceil(clientsThatFit * pick('clients', [0.02, 0.2, 0.5, 1, 1, 1]));
 
     // A copy of all messages for each client would overflow the container. The upper bounds keep a scenario short.
     const bytesPerClient = pick('volume', [0, 2, 2, 6]) * containerMib * 2 ** 20 / clients;
-    const messageBytes = pick('size', [20, 200, 200, 3000, 8000, 60_000, 250_000, 1_000_000].filter((size) => size * clients < 6e8));
+    const messageBytes = pick('size', [20, 200, 3000, 8000, 60_000, 250_000, 1_000_000].filter((size) => size * clients < 6e8));
     const messages = Math.ceil(Math.min(bytesPerClient / messageBytes, 600_000 / clients)) || 1;
 
     return {
-        ...DEFAULTS, containerMib, subscriptions, clients, messageBytes, messages,
+        ...DEFAULTS, containerMib, protocols, storage, faults, subscriptions, clients, messageBytes, messages,
         shards: pick('shards', [1, 2, 4]),
-        earlierStarts: pick('age', [0, 0, 24, 156, 240]),
-        protocols: pickSome('protocols', ['sse', 'sse', 'browser', 'browser', 'browser', 'nats', 'mqtt', 'redis']),
+        earlierStarts: pick('age', [0, 24, 156, 240]),
         hasOwnSids: pick('sids', [false, true]),
         slowPercent: pick('slow clients', [0, 0, 10, 90, 100]),
         slowBytesPerSec: pick('speed', [0, 50_000, 2_000_000]),
-        storage: pick('storage', ['history', 'history', 'history', 'value', 'none']),
-        faults: pickSome('faults', ['partition', 'partition', 'partition', 'rollup', 'stall', 'restart', 'failover', 'route_burst',
-            'local_burst', 'partial_publish', 'unread_requests']),
     };
 }
 
