@@ -75,11 +75,13 @@ async function restartTarget(run, next) {
 
 // A node under memory pressure may refuse or close the backend, so the messages can be lost.
 async function sendAsBackend(node, text) {
-    const backend = await join(node);
     let isDone = false;
-    say(backend, text).then(() => { isDone = true; });
+    join(node).then(async (backend) => {
+        await say(backend, text);
+        backend.destroy();
+        isDone = true;
+    });
     await until(() => isDone, 'the node reads all messages of a publisher', PROGRESS_TIMEOUT_MS);
-    backend.destroy();
 }
 
 async function connectAll(clients) {
@@ -104,12 +106,14 @@ class Run {
         const { clients, clientNodes, protocols, subscriptions, hasOwnSids, storage } = this.scenario;
         await this.cluster.start(this.scenario);
         [this.source, , this.target] = this.cluster.nodes;
+        // The guide gives end users only stored subjects, and a Redis pattern would need the permission "stock.>".
+        const isBackend = storage === 'none' || (storage === 'value' && protocols.includes('redis'));
         const all = times(clients * clientNodes, (i) => new Client({
             node: this.cluster.nodes.at(-1 - Math.floor(i / clients)),
             protocol: protocols[i % protocols.length],
             name: `u${i}`,
             subjects: [`${this.prefix}.*`, ...times(subscriptions - 1, (k) => `user.u${i}.${k}`)],
-            isBackend: storage === 'none', // the guide gives end users only stored subjects
+            isBackend,
             firstSid: hasOwnSids ? i : 1,
         }));
         await connectAll(all);
