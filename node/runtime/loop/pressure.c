@@ -555,6 +555,11 @@ static bool has_stalled(const struct connection *conn)
                                       (awaits_room && now_ns >= p->blocked_ns + STALLED_NS));
 }
 
+static bool is_worth_releasing(const struct pressure_end *end, uint64_t bytes)
+{
+    return bytes >= end->budget.bytes / RELEASABLE_PART_MIN / end->pressure->shard_count;
+}
+
 /* Returns the order in which connections are closed, the highest first. 0 spares the connection. */
 typedef uint64_t rank_fn(const struct pressure_end *end, const struct connection *conn);
 
@@ -569,6 +574,9 @@ static uint64_t rank_by_messages(const struct pressure_end *end, const struct co
         (end->level != MEMORY_CRITICAL && (p->type != PEER_CLIENT || !has_stalled(conn))))
         return 0;
     rank = connection_message_bytes(conn);
+    /* Backpressure stops publishers within their messages. That is no reason to close them, unless it adds up. */
+    if (!has_stalled(conn) && !is_worth_releasing(end, end->unfinished_bytes))
+        rank -= conn->cut_len;
     if (p->type != PEER_CLIENT && rank < end->budget.bytes / LINK_PART)
         return 0;
     if (rank < HELD_BYTES_MIN)
@@ -702,6 +710,9 @@ static void close_largest_connections(struct pressure_end *end, struct worker *w
                             measuring_interval_ns(shard, level == MEMORY_CRITICAL ? 0 : SAMPLE_NS))
         return;
     end->searched_ns = shard->now_ns;
+    end->unfinished_bytes = 0;
+    for (const struct connection *conn = worker->connections; conn != NULL; conn = conn->next)
+        end->unfinished_bytes += conn->cut_len;
     count = list_victims(end, worker, rank_by_messages);
     for (uint32_t i = 0; count > 0; i++) {
         while (!shard_free_discarded(shard))
@@ -744,7 +755,7 @@ static void apply_hard_limit(struct pressure_end *end, struct worker *worker)
         count--;
     for (uint32_t i = 0; i < count; i++)
         releasable += end->victims[i].rank;
-    if (releasable < end->budget.bytes / RELEASABLE_PART_MIN / pressure->shard_count) {
+    if (!is_worth_releasing(end, releasable)) {
         end->hard_limit_due_ns =
             worker->shard.now_ns + measuring_interval_ns(&worker->shard, SAMPLE_NS_MIN);
         return;

@@ -59,6 +59,7 @@ struct pressure_end {
     enum memory_level level;
     enum memory_level logged;   /* the level that was logged last */
     uint64_t searched_ns;       /* the last search for connections to close */
+    uint64_t unfinished_bytes;  /* of the shard's incomplete input at that search */
     uint64_t hard_limit_due_ns; /* when to retry the last resort, which has found too little */
     struct victim *victims;     /* the result of a search */
     uint32_t victim_cap;

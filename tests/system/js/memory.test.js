@@ -312,6 +312,13 @@ it('sends a new subscriber its history during sustained backpressure', async (t)
     stalled.forEach((socket) => socket.destroy());
 });
 
+it('does not close a publisher that backpressure stops within a large message', async (t) => {
+    const node = await nodeWithBackpressure(t, '');
+    const publisher = await join(node);
+    while (!node.log.includes('close_slowest')) assert.ok(await say(publisher, pub('jobs', 900_000)));
+    assert.ok(await say(publisher, pub('jobs', 900_000).repeat(2)));
+});
+
 it('does not take a client for stalled while its rate limit delays a large message', async (t) => {
     const limited = { user: 'limited', pass: 'example' };
     const node = await nodeWithBackpressure(t, `authorization { users: [ { user: backend, password: example }
