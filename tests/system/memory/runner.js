@@ -50,11 +50,11 @@ const FAULTS = {
         const { containerMib, messageBytes } = run.scenario;
         const inbox = `inbox.${'x'.repeat(3000)}`; // the node holds the reply subject of each unfinished request
         const backends = times(containerMib, () => new Client({ node: run.target, protocol: 'nats', subjects: ['inbox.*'], isBackend: true }));
-        await sendAsBackend(run.target, times(Math.min(100, Math.ceil(1e6 / messageBytes)), (i) => pub(`stock.v${i}`, messageBytes)).join(''));
+        await sendAsBackend(run.target, times(Math.min(100, Math.ceil(1e6 / messageBytes)), (i) => pub(`user.v.${i}`, messageBytes)).join(''));
         await connectAll(backends);
         for (const backend of backends) {
             backend.readAt(0);
-            backend.send(`PUB $SYS.REQ.LAST_VALUE ${inbox} 7\r\nstock.*\r\n`.repeat(256));
+            backend.send(`PUB $SYS.REQ.LAST_VALUE ${inbox} 8\r\nuser.v.*\r\n`.repeat(256));
         }
         await Promise.all([run.publish(), pause(FAULT_MS)]);
         backends.forEach((backend) => backend.close());
