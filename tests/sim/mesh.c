@@ -1,5 +1,6 @@
 #include "tests/sim/mesh.h"
 
+#include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/cluster/gossip.h"
 #include "tests/sim/dial.h"
@@ -158,6 +159,75 @@ const char *sim_interest_flaw(struct sim *sim)
         for (unsigned k = 0; k < SIM_ACCOUNTS && sim_node_runs(&sim->nodes[i]); k++) {
             if (wrong == NULL)
                 wrong = node_interest_flaw(sim, &sim->nodes[i], k);
+        }
+    }
+    return wrong;
+}
+
+struct coverage {
+    const struct table *known; /* the interest that another node has learned */
+    struct bytes pattern;      /* empty once a subscription needs it */
+    struct bytes missing;      /* a subscription that <known> does not cover */
+};
+
+static bool find_missing(struct interest_entry *entry, void *arg)
+{
+    struct coverage *coverage = arg;
+    const struct subscription *sub = subscription_of(entry);
+    const struct subscription *known;
+
+    if (sub->peer->type == PEER_ROUTE)
+        return true;
+    for (uint32_t at = 0; (known = table_next(coverage->known, &at)) != NULL;) {
+        if (subject_covers(subscription_pattern(known), subscription_pattern(sub)))
+            return true;
+    }
+    coverage->missing = subscription_pattern(sub);
+    return false;
+}
+
+static bool find_need(struct interest_entry *entry, void *arg)
+{
+    struct coverage *coverage = arg;
+    const struct subscription *sub = subscription_of(entry);
+
+    if (sub->peer->type != PEER_ROUTE &&
+        subject_covers(coverage->pattern, subscription_pattern(sub)))
+        coverage->pattern.len = 0;
+    return coverage->pattern.len > 0;
+}
+
+static const char *route_coverage_flaw(struct sim_node *a, struct sim_node *b, unsigned number)
+{
+    struct coverage coverage = {0};
+    const struct subscription *known;
+
+    if (a == b || !sim_node_runs(a) || !sim_node_runs(b) || account_on(a, number) == NULL ||
+        account_on(b, number) == NULL)
+        return NULL;
+    coverage.known = link_interest(&sim_node_route(a, b)->link, account_on(a, number));
+    interest_each(&account_on(b, number)->interest, find_missing, &coverage);
+    if (coverage.missing.len > 0)
+        return sim_flaw("%s knows no interest of %s that covers \"%.*s\"", a->host.name,
+                        b->host.name, BYTES_ARG(coverage.missing));
+    for (uint32_t at = 0; (known = table_next(coverage.known, &at)) != NULL;) {
+        coverage.pattern = subscription_pattern(known);
+        interest_each(&account_on(b, number)->interest, find_need, &coverage);
+        if (coverage.pattern.len > 0)
+            return sim_flaw("%s knows interest of %s in \"%.*s\", which covers nothing",
+                            a->host.name, b->host.name, BYTES_ARG(coverage.pattern));
+    }
+    return NULL;
+}
+
+const char *sim_coverage_flaw(struct sim *sim)
+{
+    const char *wrong = NULL;
+
+    for (unsigned a = 0; a < sim->node_count; a++) {
+        for (unsigned b = 0; b < sim->node_count; b++) {
+            for (unsigned k = 0; k < SIM_ACCOUNTS && wrong == NULL; k++)
+                wrong = route_coverage_flaw(&sim->nodes[a], &sim->nodes[b], k);
         }
     }
     return wrong;

@@ -17,6 +17,10 @@ const char *sim_mesh_flaw(struct sim *sim);
 /* And each node knows exactly the interest of every other node's clients, and has no other entries in its tables. */
 const char *sim_interest_flaw(struct sim *sim);
 
+/* The weaker invariant for a full mesh with last_value rules: each node knows a pattern that covers each subscription
+ * of another node, and no pattern that covers none. */
+const char *sim_coverage_flaw(struct sim *sim);
+
 /* And INFO tells clients the URLs of exactly the nodes that accept clients. */
 const char *sim_urls_flaw(struct sim *sim);
 

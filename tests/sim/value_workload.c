@@ -228,6 +228,8 @@ static void wait_until_agreed(struct run *run)
             sim_node_check(&sim->nodes[i]);
         stores_check(&sim->nodes[i]);
     }
+    if (!is_tree(sim) && sim_coverage_flaw(sim) != NULL)
+        sim_fail("%s", sim_coverage_flaw(sim));
     if (!nodes_agree(sim))
         sim_fail("%s", find_flaw(sim));
     if (took < 0)

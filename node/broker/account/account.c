@@ -281,10 +281,15 @@ static bool is_for_nodes(const struct account *account, const struct subscriptio
 static struct interest_change announcement_of(const struct subscription *sub,
                                               const struct interest_source *source)
 {
+    enum interest_role role = source->is_coverable ? INTEREST_COVERABLE : INTEREST_EXACT;
+
+    if (sub->peer == &accounts_store_peer)
+        role = INTEREST_RULE;
     return (struct interest_change){.pattern = subscription_pattern(sub),
                                     .queue = subscription_queue(sub),
                                     .origin = source->cluster,
-                                    .weight = source->members};
+                                    .weight = source->members,
+                                    .role = role};
 }
 
 /* Counts the subscription in <leaf_interest> and <local_interest>; the lines are sent later. False, without a

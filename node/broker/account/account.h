@@ -10,8 +10,7 @@
  *     <local_interest>   the part that the node announces to the other nodes of its cluster (RS+)
  *     <leaf_interest>    the part that it may announce to leaf nodes and hubs (LS+)
  *
- * Clients call account_subscribe(), and links call account_add_from(). The source of a subscription decides which
- * servers learn of it:
+ * Clients and links call account_add_from(). The source of a subscription decides which servers learn of it:
  *
  *     source          other nodes   leaf nodes   hubs
  *     a client        yes           yes          yes
@@ -19,7 +18,7 @@
  *     another node    no            yes          no      that node has its own routes and its own hub connections
  *     a hub           no            yes          no
  *
- * leaf_view_learns() has the exceptions. README.md defines the terms.
+ * leaf_view_learns() and local_interest.h have the exceptions. README.md defines the terms.
  *
  * Threads    The shards share the interest table. With one shard there is no lock. With more, a shard takes the
  *            account's own lock to change the table or to build a plan, but not to deliver by a plan. Any thread may
@@ -63,6 +62,7 @@ struct interest_source {
     bool is_configured; /* it is the source of a mapping, or a service that the account imports */
     uint32_t members;   /* of the queue group; otherwise 1 */
     uint64_t hub_cid;   /* with <is_hub>: the connection */
+    bool is_coverable;  /* see INTEREST_COVERABLE; only matters when it is added */
 };
 
 /* Returns the source of a leaf connection's interest as an account sees it that exports the stream. The other side has

@@ -2,10 +2,21 @@
 
 #include "lib/base/buffer.h"
 #include "lib/base/list.h"
+#include "lib/nats/subject.h"
 
 #include <assert.h>
 #include <stddef.h>
 #include <stdlib.h>
+
+/* The limit for current and removed rules of one account. Further rules cover nothing. */
+#define COVERS_MAX 1024
+
+/* The pattern of a rule. It counts as a subscription in <entry>, which keeps the pattern announced. */
+struct local_interest_cover {
+    struct local_interest_entry *entry; /* NULL: a free slot */
+    uint32_t rules;   /* 2 during a reload; 0: removed, so it covers no new entries */
+    uint32_t covered; /* entries */
+};
 
 struct local_interest_entry {
     /* in the ring of changed entries; NULL: not changed */
@@ -21,7 +32,9 @@ struct local_interest_entry {
     uint16_t pattern_len;
     uint16_t queue_len;
     uint16_t origin_len;
-    char text[]; /* pattern, queue group, origin */
+    uint16_t cover; /* 1 + its index in <covers>; 0: not covered */
+    bool is_exact;  /* it loses its <cover> when the change is taken */
+    char text[];    /* pattern, queue group, origin */
 };
 
 struct interest_change local_interest_entry_name(const struct local_interest_entry *e)
@@ -45,7 +58,8 @@ static uint32_t weight_of(const struct local_interest_entry *e, uint32_t count)
 
 static bool is_up_to_date(const struct local_interest_entry *e)
 {
-    return weight_of(e, e->count) == e->announced && weight_of(e, e->total) == e->total_told;
+    return weight_of(e, e->count) == e->announced && weight_of(e, e->total) == e->total_told &&
+           !(e->cover > 0 && e->is_exact);
 }
 
 static bool is_announced(const struct local_interest_entry *e)
@@ -129,6 +143,7 @@ void local_interest_fini(struct local_interest *interest)
         local_interest_release(e);
     release_spent(interest);
     table_fini(&interest->entries);
+    free(interest->covers);
     *interest = (struct local_interest){0};
 }
 
@@ -196,6 +211,89 @@ static void drop_if_unused(struct local_interest *interest, struct local_interes
     local_interest_release(e);
 }
 
+static void remove_members(struct local_interest *interest, struct local_interest_entry *e,
+                           uint32_t of_origin, uint32_t of_total)
+{
+    assert(e != NULL && e->count >= of_origin && e->total >= of_total);
+    e->count -= of_origin;
+    e->total -= of_total;
+    note_change(interest, e);
+    drop_if_unused(interest, e);
+}
+
+/* --- covered entries -------------------------------------------------------------------------- */
+
+/* Returns the slot of <e>, or a free slot if <e> is NULL. Returns NULL if there is none. */
+static struct local_interest_cover *find_cover(const struct local_interest *interest,
+                                               const struct local_interest_entry *e)
+{
+    for (uint16_t i = 0; i < interest->cover_count; i++) {
+        if (interest->covers[i].entry == e)
+            return &interest->covers[i];
+    }
+    return NULL;
+}
+
+/* If there is no room for the rule, it covers nothing, which only costs memory on other nodes. */
+static void add_rule(struct local_interest *interest, struct local_interest_entry *e)
+{
+    struct local_interest_cover *cover = find_cover(interest, e);
+
+    if (cover != NULL) {
+        cover->rules++;
+        return;
+    }
+    cover = find_cover(interest, NULL);
+    if (cover == NULL) {
+        if (interest->cover_count < COVERS_MAX)
+            cover = realloc(interest->covers, (interest->cover_count + 1U) * sizeof *cover);
+        if (cover == NULL)
+            return;
+        interest->covers = cover;
+        cover += interest->cover_count++;
+    }
+    *cover = (struct local_interest_cover){.entry = e, .rules = 1};
+    e->count++;
+    e->total++;
+}
+
+static void drop_cover_if_unused(struct local_interest *interest,
+                                 struct local_interest_cover *cover)
+{
+    if (cover->rules > 0 || cover->covered > 0)
+        return;
+    remove_members(interest, cover->entry, 1, 1);
+    cover->entry = NULL;
+}
+
+/* Lets the first suitable rule cover a new entry. Servers look for the exact names of system subjects and inboxes, for
+ * example to discover services, so these are never covered. */
+static void cover_entry(struct local_interest *interest, struct local_interest_entry *e)
+{
+    if (e->is_exact || e->queue_len > 0 || e->text[0] == '$' || e->text[0] == '_')
+        return;
+    for (uint16_t i = 0; i < interest->cover_count && e->cover == 0; i++) {
+        struct local_interest_cover *cover = &interest->covers[i];
+
+        if (cover->rules > 0 && subject_covers(local_interest_entry_name(cover->entry).pattern,
+                                               local_interest_entry_name(e).pattern)) {
+            cover->covered++;
+            e->cover = (uint16_t)(i + 1);
+        }
+    }
+}
+
+static void uncover_entry(struct local_interest *interest, struct local_interest_entry *e)
+{
+    struct local_interest_cover *cover = &interest->covers[e->cover - 1];
+
+    e->cover = 0;
+    cover->covered--;
+    drop_cover_if_unused(interest, cover);
+}
+
+/* --- counting and announcing ------------------------------------------------------------------ */
+
 static struct interest_change without_origin(const struct interest_change *what)
 {
     return (struct interest_change){.pattern = what->pattern, .queue = what->queue};
@@ -214,6 +312,12 @@ bool local_interest_add(struct local_interest *interest, const struct interest_c
             drop_if_unused(interest, sum);
         return false;
     }
+    if (what->role != INTEREST_COVERABLE || sum->total + what->weight >= INTEREST_CROWD_MIN)
+        sum->is_exact = true;
+    if (what->role == INTEREST_RULE)
+        add_rule(interest, sum);
+    else if (sum->total == 0 && !is_announced(sum))
+        cover_entry(interest, sum);
     e->count += what->weight;
     sum->total += what->weight;
     note_change(interest, sum);
@@ -221,21 +325,17 @@ bool local_interest_add(struct local_interest *interest, const struct interest_c
     return true;
 }
 
-static void remove_members(struct local_interest *interest, struct local_interest_entry *e,
-                           uint32_t of_origin, uint32_t of_total)
-{
-    assert(e != NULL && e->count >= of_origin && e->total >= of_total);
-    e->count -= of_origin;
-    e->total -= of_total;
-    note_change(interest, e);
-    drop_if_unused(interest, e);
-}
-
 void local_interest_remove(struct local_interest *interest, const struct interest_change *what)
 {
     struct interest_change all = without_origin(what);
     bool has_origin = what->origin.len > 0;
+    struct local_interest_cover *cover =
+        what->role == INTEREST_RULE ? find_cover(interest, find_entry(interest, what)) : NULL;
 
+    if (cover != NULL && cover->rules > 0) {
+        cover->rules--;
+        drop_cover_if_unused(interest, cover);
+    }
     if (has_origin)
         remove_members(interest, find_entry(interest, what), what->weight, 0);
     remove_members(interest, find_entry(interest, &all), has_origin ? 0 : what->weight,
@@ -289,7 +389,12 @@ bool local_interest_take_change(struct local_interest *interest, struct interest
 
     release_spent(interest);
     while ((e = take_first_changed(interest)) != NULL) {
-        if (is_up_to_date(e)) { /* the changes cancelled each other out */
+        bool is_unchanged = is_up_to_date(e); /* the changes cancelled each other out */
+        bool was_covered = e->cover > 0;
+
+        if (was_covered && (e->is_exact || e->total == 0))
+            uncover_entry(interest, e);
+        if (is_unchanged) {
             drop_if_unused(interest, e);
             continue;
         }
@@ -301,6 +406,8 @@ bool local_interest_take_change(struct local_interest *interest, struct interest
         out->told = e->announced;
         out->total_told = e->total_told;
         out->entry = e;
+        out->was_covered = was_covered;
+        out->is_covered = e->cover > 0;
         out->weight = e->announced = weight_of(e, e->count);
         out->total = e->total_told = weight_of(e, e->total);
         if (!is_announced(e))
@@ -326,6 +433,7 @@ bool local_interest_next(struct local_interest_walk *walk, struct interest_chang
     *out = local_interest_entry_name(e);
     out->weight = e->announced;
     out->total = e->total_told;
+    out->is_covered = out->was_covered = e->cover > 0;
     walk->entry = e->older;
     return true;
 }
@@ -345,6 +453,7 @@ void local_interest_check(const struct local_interest *interest)
         assert(e->count > 0 || e->total > 0 || is_announced(e) || e->next_changed != NULL);
         assert(is_up_to_date(e) || e->next_changed != NULL);
         assert(e->origin_len > 0 ? e->total == 0 : e->total >= e->count);
+        assert(e->cover == 0 || interest->covers[e->cover - 1].covered > 0);
         announced_count += is_announced(e);
     }
     assert(announced_count == interest->announced_count);

@@ -12,12 +12,18 @@
  * "edge". That makes two entries: one without an origin, with the count 1 and the total 4, and one for "edge" with
  * the count 3. account.c does the counting, and cluster/interest_sync.c takes the changes and sends them.
  *
+ * A node with the last_value rule "user.>" announces that pattern, so announcing "user.bob" would only cost memory on
+ * every other node. Such an entry is *covered*, and only nats-servers learn of it. An entry can only become covered
+ * when it is created. It becomes exact for the rest of its life when it gets a subscription that is not
+ * INTEREST_COVERABLE, or INTEREST_CROWD_MIN subscriptions. The pattern of a removed rule stays announced until it
+ * covers no entry, so a reload neither loses messages nor floods the other nodes with interest.
+ *
  * Maintained only on nodes that can have routes.
  *
  * Ownership  Owns its entries.
  * Threads    The shard of the subscriber changes it, and the shard with the routes reads it, both under the
  *            account's write lock. local_interest_has_changed() needs no lock.
- * Cost       About 60 bytes and the text for each entry, and a table slot. */
+ * Cost       About 60 bytes and the text for each entry, and a table slot. A new entry is compared with each rule. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LOCAL_INTEREST_H
 #define NATTER_NODE_BROKER_ACCOUNT_LOCAL_INTEREST_H
 
@@ -29,6 +35,7 @@
 #include <stdint.h>
 
 struct buffer;
+struct local_interest_cover;
 struct local_interest_entry;
 
 /* The weight of a queue group whose members on a node are all silent (client/silent_member.h). natter nodes write it as
@@ -41,6 +48,12 @@ struct local_interest_entry;
 /* So many subscriptions to one pattern are a crowd. Plain interest then has their number as its weight, rounded down to
  * a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_crowds(). */
 #define INTEREST_CROWD_MIN 256
+
+enum interest_role {
+    INTEREST_EXACT,     /* always announced */
+    INTEREST_COVERABLE, /* a rule may be announced in its place */
+    INTEREST_RULE       /* the store's subscription for a rule */
+};
 
 /* A subject with its queue group. */
 struct interest_change {
@@ -55,6 +68,9 @@ struct interest_change {
     uint32_t total;
     uint32_t total_told;
     struct local_interest_entry *entry; /* for local_interest_keep() */
+    enum interest_role role;
+    bool is_covered;  /* natter nodes do not learn <weight> and <total> */
+    bool was_covered; /* they have not learned <told> and <total_told> */
 };
 
 /* A position among the entries that other nodes know of. It stays valid while they change. */
@@ -73,6 +89,8 @@ struct local_interest {
     struct local_interest_entry *oldest; /* the same entries: see list.h */
     struct local_interest_entry *newest;
     struct local_interest_walk *walks;
+    struct local_interest_cover *covers;
+    uint16_t cover_count; /* including free slots */
     _Atomic bool has_changed;
 };
 
@@ -92,8 +110,8 @@ void interest_change_write(struct buffer *text, const struct interest_change *ch
 void local_interest_fini(struct local_interest *interest); /* frees remaining entries */
 
 /* Count <weight> subscriptions more or less: one of a client, or those behind a leaf node, with its cluster as
- * <origin>. The other fields do not matter. local_interest_add() returns false, without a change, if memory runs out.
- * Only remove what was added. */
+ * <origin>. Of the other fields only <role> matters, and for removal only whether it is INTEREST_RULE.
+ * local_interest_add() returns false, without a change, if memory runs out. Only remove what was added. */
 bool local_interest_add(struct local_interest *interest, const struct interest_change *what);
 void local_interest_remove(struct local_interest *interest, const struct interest_change *what);
 

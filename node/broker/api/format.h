@@ -65,6 +65,9 @@ struct message_format {
     /* Whether <sub> has never wanted retained values. NULL: the format gets none. */
     bool (*skips_retained)(const struct subscription *sub);
     bool is_live_only; /* its subscribers get nothing from the store */
+    /* Other nodes look for its subscriptions with account_search(), so they are announced even if a last_value rule
+     * covers them. */
+    bool needs_exact_interest;
 };
 
 /* Whether it gets the headers and reply subjects of messages. NULL stands for NATS. */

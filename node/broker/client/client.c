@@ -310,6 +310,9 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
 enum status client_add_subscription(struct client *c, const struct subscription_request *request)
 {
     struct subscription *sub = subscription_new(&c->peer, request);
+    const struct message_format *format = c->peer.kind->format;
+    struct interest_source source = {
+        .members = 1, .is_coverable = format == NULL || !format->needs_exact_interest};
     enum status st;
 
     if (sub == NULL)
@@ -319,7 +322,9 @@ enum status client_add_subscription(struct client *c, const struct subscription_
         subscription_free(sub);
         return STATUS_OUT_OF_MEMORY;
     }
-    st = account_subscribe(c->account, sub);
+    account_write(c->account);
+    st = account_add_from(c->account, sub, &source);
+    account_write_end(c->account);
     note_new_interest(c);
     if (st != STATUS_OK) {
         table_remove(&c->subs, bytes_hash(request->sid), sub);

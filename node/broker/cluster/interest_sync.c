@@ -91,6 +91,18 @@ static struct interest_change for_nats_servers(const struct interest_change *cha
     return plain;
 }
 
+/* The same change for natter nodes and lookup daemons, which do not learn of covered interest (local_interest.h). */
+static struct interest_change for_natter_nodes(const struct interest_change *change)
+{
+    struct interest_change visible = *change;
+
+    if (change->is_covered)
+        visible.weight = visible.total = 0;
+    if (change->was_covered)
+        visible.told = visible.total_told = 0;
+    return visible;
+}
+
 static void write_for(struct interest_lines *lines, enum receivers receivers,
                       const struct account *account, const struct interest_change *change)
 {
@@ -111,14 +123,15 @@ static void write_interest(struct interest_lines *lines, const struct cluster *c
 {
     enum receivers receivers = receivers_of(cluster, account, change);
     struct interest_change plain = for_nats_servers(change);
+    struct interest_change visible = for_natter_nodes(change);
 
     if (receivers == ALL_NODES &&
-        (plain.weight != change->weight || plain.told != change->told ||
+        (change->was_covered || plain.weight != change->weight || plain.told != change->told ||
          plain.total != change->total || plain.total_told != change->total_told)) {
         write_for(lines, NATS_SERVERS, account, &plain);
         receivers = NATTER_NODES;
     }
-    write_for(lines, receivers, account, change);
+    write_for(lines, receivers, account, &visible);
 }
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -196,6 +209,17 @@ static void send_lines(struct cluster *cluster, const struct account *account,
                         text);
             buffer_fini(text);
         }
+    }
+}
+
+/* If <change> has made covered interest exact, a later change may withdraw the pattern that covered it. That RS- could
+ * be in another buffer and overtake the RS+, so this sends the lines so far. */
+static void send_if_uncovered(struct cluster *cluster, const struct account *account,
+                              struct interest_lines *lines, const struct interest_change *change)
+{
+    if (change->was_covered && !change->is_covered && change->total > 0) {
+        send_lines(cluster, account, lines);
+        init_lines(lines, NULL);
     }
 }
 
@@ -277,8 +301,7 @@ static void note_change(struct cluster *cluster, const struct account *account,
 
         if (r->interest_form != INTEREST_AS_CHANGES || !is_receiver(r, receivers, ANY_ORIGINS))
             continue;
-        if (!route_is_natter(r))
-            known = for_nats_servers(&known);
+        known = route_is_natter(r) ? for_natter_nodes(&known) : for_nats_servers(&known);
         if (!route_queue_note_interest(&r->queue, account, &known))
             r->interest_form = INTEREST_LOST;
     }
@@ -294,6 +317,7 @@ static void sync_account(struct cluster *cluster, struct account *account)
     init_lines(&lines, NULL);
     for (; local_interest_take_change(&account->local_interest, &change); count++) {
         write_interest(&lines, cluster, account, &change);
+        send_if_uncovered(cluster, account, &lines, &change);
         if (some_are_slow)
             note_change(cluster, account, &change);
     }
@@ -362,8 +386,10 @@ static void update_account(struct cluster *cluster, struct account *account)
     struct interest_change change;
 
     init_lines(&lines, NULL);
-    while (local_interest_take_change(&account->local_interest, &change))
+    while (local_interest_take_change(&account->local_interest, &change)) {
         update_interest(&lines, cluster, account, &change);
+        send_if_uncovered(cluster, account, &lines, &change);
+    }
     local_interest_begin_walk(&account->local_interest, &walk);
     while (local_interest_next(&walk, &change))
         update_interest(&lines, cluster, account, &change);

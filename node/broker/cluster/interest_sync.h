@@ -19,6 +19,9 @@
  * group has two members here and three behind a leaf node. A server that knows origins gets an RS+ with weight 2, and
  * an LS+ with weight 3. An old nats-server gets one RS+ with the <total> of 5.
  *
+ * Only nats-servers learn of interest that a last_value rule covers, because their permissions may reject the rule's
+ * wider pattern.
+ *
  * Threads   the home shard's. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_INTEREST_SYNC_H
 #define NATTER_NODE_BROKER_CLUSTER_INTEREST_SYNC_H

@@ -89,8 +89,11 @@ static size_t write_prefix(const struct subscription *sub, struct bytes subject,
     return (size_t)(at - out);
 }
 
-const struct message_format redis_message_format = {
-    .filter = filter, .write_prefix = write_prefix, .variant = is_resp3, .is_live_only = true};
+const struct message_format redis_message_format = {.filter = filter,
+                                                    .write_prefix = write_prefix,
+                                                    .variant = is_resp3,
+                                                    .is_live_only = true,
+                                                    .needs_exact_interest = true};
 
 /* --- one name --------------------------------------------------------------------------------- */
 
