@@ -3,6 +3,7 @@
 #include "cli/client/outgoing.h"
 #include "cli/query/listing.h"
 #include "lib/json/read.h"
+#include "lib/nats/subject.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -47,11 +48,26 @@ static void add_rows(json_t *rows, json_t *node)
     }
 }
 
-/* The daemon returns a limited number of subjects for each node, and their total number. */
+static bool has_plain_wildcard(const json_t *interests)
+{
+    for (size_t i = 0; i < json_array_size(interests); i++) {
+        const json_t *interest = json_array_get(interests, i);
+        const char *subject = json_string_value(json_object_get(interest, "subject"));
+
+        if (json_is_true(json_object_get(interest, "plain")) && subject != NULL &&
+            subject_has_wildcard(bytes_of_str(subject)))
+            return true;
+    }
+    return false;
+}
+
+/* The daemon returns a limited number of subjects for each node, and their total number. It does not know the subjects
+ * that a last_value rule covers, and cannot tell a rule from a client's wildcard. */
 static void note_hidden_subjects(const json_t *document)
 {
     const json_t *nodes = json_object_get(document, "nodes");
     uint64_t hidden = 0;
+    bool may_have_rule = false;
 
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         const json_t *node = json_array_get(nodes, i);
@@ -60,6 +76,12 @@ static void note_hidden_subjects(const json_t *document)
 
         if (total > (json_int_t)shown)
             hidden += (uint64_t)total - shown;
+        may_have_rule |= has_plain_wildcard(json_object_get(node, "interest"));
+    }
+    if (may_have_rule) {
+        report_notice(
+            "a wildcard may be a last_value rule, which hides the subscriptions it covers");
+        report_notice("to find clients, use 'natter server report connections --subject SUBJECT'");
     }
     if (hidden > 0) {
         report_notice("%" PRIu64 " more subject%s of these nodes %s not shown; 'natter subjects' "
@@ -97,6 +119,10 @@ const struct command command_lookup = {
     .details = "Prints one line for each subscribed subject, queue group and node. A SUBJECT\n"
                "with wildcards finds every subscription that overlaps it. Exits with status 6 if\n"
                "there are no subscribers, and with status 1 if the daemon does not know all.\n"
+               "\n"
+               "A node lists a last_value rule, such as user.>, instead of the subscriptions\n"
+               "that it covers, such as user.bob.>. To find those clients, use\n"
+               "'natter server report connections --subject SUBJECT'.\n"
                "\n"
                "--limit and --offset count nodes. For each node at most 100 subjects are shown.\n",
     .examples = "  natter lookup orders.paid\n"

@@ -54,6 +54,15 @@ test('lookup reports how many subjects are not shown', async () => {
     assert.doesNotMatch(all.stderr, /more subject/)
 })
 
+test('lookup says that a wildcard may be a last_value rule, and how to find the clients', async () => {
+    const d = await fakeLookupd(({ query }) => page('nodes', [where('n1', [{ subject: query.subject, plain: true }])], query))
+    const wildcard = await run(['lookup', 'user.>', '-l', d.url])
+    const literal = await run(['lookup', 'user.bob', '-l', d.url])
+    d.close()
+    assert.match(wildcard.stderr, /last_value rule.*natter server report connections --subject/s)
+    assert.equal(literal.stderr, '')
+})
+
 test('lookup of a subject without subscribers exits with 6', async () => {
     const d = await fakeLookupd(() => refusal(404, 'SUBJECT_NOT_FOUND'))
     const lookup = await run(['lookup', 'a.b', '-l', d.url])
