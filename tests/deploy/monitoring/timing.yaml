@@ -353,7 +353,7 @@ tests:
           - exp_labels: {severity: warning, instance: "a:8222"}
             exp_annotations:
               summary: Node a:8222 refuses new clients
-              description: Connections and subscriptions fill its memory, so add nodes or memory.
+              description: Connections and subscriptions fill its memory. More nodes add room for connections and fan-out. History, presence and other distinct subjects need more memory per node.
               runbook: docs/guides/alerts.md#natternodefull
 
   - name: jobs that keep waiting, also when another node becomes the owner

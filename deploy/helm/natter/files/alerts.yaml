@@ -170,7 +170,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} refuses new clients
-          description: Connections and subscriptions fill its memory, so add nodes or memory.
+          description: Connections and subscriptions fill its memory. More nodes add room for connections and fan-out. History, presence and other distinct subjects need more memory per node.
           runbook: docs/guides/alerts.md#natternodefull
 
       - alert: NatterLookupdFull
