@@ -1,6 +1,5 @@
 add_subdirectory(registry)
 add_subdirectory(http)
-add_subdirectory(gate)
 add_subdirectory(discovery)
 add_subdirectory(console)
 add_subdirectory(server)

@@ -35,10 +35,6 @@ static bool write_files(const struct server *server)
     struct process_port ports[] = {
         {"cluster", tls_is_configured(&options->cluster_tls) ? "tls" : "nats", options->host,
          routes_port(&server->routes)},
-        {"nats", has_tls && !options->gate_no_tls ? "tls" : "nats", options->gate_host,
-         gates_port(&server->gates, GATES_PLAIN)},
-        {"websocket", has_tls && !options->websocket_no_tls ? "wss" : "ws", options->websocket_host,
-         gates_port(&server->gates, GATES_WEBSOCKET)},
         {"monitoring", has_tls && !options->http_no_tls ? "https" : "http", options->http_host,
          web_port(&server->web)},
         {"dns", "dns", options->dns_host, dns_port_number(server->dns)}};

@@ -116,7 +116,6 @@ struct server_info {
     bool lists_ready; /* a lookup daemon to a starting node: its cluster has a ready natter node */
     int64_t ready_nodes;  /* natter only: the ready nodes that it knows, with itself; 0: unknown */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */
-    bool ws_http;         /* natter only: <ws_connect_urls> also serve HTTP */
     bool wants_keys;      /* natter only: the node lacks keys for tokens */
     bool client_ids;      /* natter only: it has clients with unique ids, as in MQTT */
     /* natter only: the node has several shards, so it can use further connections beside a route */

@@ -252,8 +252,12 @@ static void write_commands(const struct settings_program *program, FILE *out)
     }
 }
 
-static void write_unsupported(const struct settings_program *program, FILE *out)
+static void write_unsupported_heading(const struct settings_program *program, FILE *out)
 {
+    if (program->unsupported_were_removed) {
+        fputs("\n## Removed options\n\n", out);
+        return;
+    }
     fprintf(
         out,
         "\n## Options of nats-server that %s does not have\n\n"
@@ -261,10 +265,14 @@ static void write_unsupported(const struct settings_program *program, FILE *out)
         "have.\n"
         "Options that you can do without are *ignored* with a warning.\n"
         "Options that you may rely on are an *error*, and the message says what to do instead.\n"
-        "An option that is switched off, as in `jetstream: false`, is always accepted.\n\n"
-        "| options | flags | effect | reason, or what to do instead |\n"
-        "|---|---|---|---|\n",
+        "An option that is switched off, as in `jetstream: false`, is always accepted.\n\n",
         program->name, program->name);
+}
+
+static void write_unsupported(const struct settings_program *program, FILE *out)
+{
+    write_unsupported_heading(program, out);
+    fputs("| options | flags | effect | reason, or what to do instead |\n|---|---|---|---|\n", out);
     for (size_t i = 0; i < program->unsupported_count; i++) {
         const struct unsupported_option *unsupported = &program->unsupported[i];
 

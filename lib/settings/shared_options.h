@@ -93,26 +93,6 @@
      .default_number = 2, .min = 1, .max = 1000, .zero_is_default = true, .is_reloadable = true,   \
      .help = "Close the connection to a node after this many unanswered PINGs"}
 
-#define WEBSOCKET_LISTEN_OPTIONS(in_section)                                                       \
-    {"websocket.listen", NULL, NULL, NULL, in_section, OPTION_LISTEN, 0,                           \
-     .default_label = "disabled",                                                                  \
-     .help = "Host and port for WebSocket clients, written as in listen. Sets websocket.host and " \
-             "websocket.port"},                                                                    \
-    {"websocket.host", "net", NULL, NULL, in_section, OPTION_TEXT, FIELD(websocket_host),          \
-     .default_text = "0.0.0.0",                                                                    \
-     .help = "Listen for WebSocket clients on this address or host name"}
-
-/* See lib/net/http/origin.h. */
-#define WEBSOCKET_ORIGIN_OPTIONS(in_section, same, list)                                           \
-    {"websocket.same_origin", NULL, NULL, NULL, in_section, OPTION_BOOL,                           \
-     FIELD(same), .is_reloadable = true,                                                           \
-     .help = "Accept browsers only from pages of the host that they connect to"},                  \
-    {"websocket.allowed_origins", "allowed_origin allow_origins allow_origin origins origin",      \
-     NULL, NULL, in_section, OPTION_WORDS, FIELD(list), .default_label = "all",                    \
-     .check_word = origin_check, .is_reloadable = true,                                            \
-     .help = "Accept browsers only from pages of these origins, such as "                          \
-             "\"https://app.example:8443\", \"https://*.example.com\" or \"capacitor://localhost\""}
-
 /* --- a "tls" block: struct tls_settings --------------------------------------------------------- */
 
 /* For <flag>: whether the options have flags, too. Only one block of a program can have them. */

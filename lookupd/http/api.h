@@ -72,13 +72,12 @@ struct api_module {
 
 /* Figures that only the runtime knows, for /info and /metrics. */
 struct api_facts {
-    const struct api_module *const *modules;                   /* ends with NULL */
-    unsigned route_port, gate_port, websocket_port, http_port; /* 0: not open */
-    uint64_t http_answers[6];                                  /* by status / 100 */
+    const struct api_module *const *modules; /* ends with NULL */
+    unsigned route_port, http_port;          /* 0: not open */
+    uint64_t http_answers[6];                /* by status / 100 */
     uint32_t http_connections;
     uint32_t http_streams;
     uint32_t http_blocked;
-    uint32_t gate_connections;
     uint32_t later_count; /* requests that wait for api_later_is_ready() */
     uint64_t resident_bytes;
     struct tls_report certificates;

@@ -21,7 +21,7 @@ struct options {
     char *host;        /* address to listen on */
     int64_t port;      /* for nodes; -1: any free port */
 
-    struct tls_settings tls; /* of the gate, WebSocket and HTTP */
+    struct tls_settings tls; /* of the HTTP API */
 
     struct process_settings process; /* log and files */
     int64_t drain_timeout_ns;        /* 0: SIGTERM stops the daemon at once */
@@ -44,21 +44,11 @@ struct options {
     int64_t max_memory_bytes;       /* 0: 3/4 of the cgroup's limit, or none */
     const struct conf_value *zones; /* the zone of each network */
 
-    /* the gate: the ports that redirect each client to a node */
-    char *gate_host;
-    int64_t gate_port; /* 0: closed; -1: any free port */
-    int64_t gate_timeout_ns;
-    bool gate_no_tls;
-    char *gate_advertise; /* empty: none */
-    int64_t gate_advertise_after_ns;
-    int64_t gate_balance_after_ns;
-    bool gate_balance; /* ask nodes with too many clients to close some */
-    char *websocket_host;
-    int64_t websocket_port; /* 0: closed; -1: any free port */
-    bool websocket_no_tls;
-    char *websocket_advertise;  /* empty: none */
-    bool websocket_same_origin; /* these two: see lib/net/http/origin.h */
-    char *websocket_origins;
+    /* clients of the nodes */
+    char *client_advertise;    /* empty: none */
+    char *websocket_advertise; /* empty: none */
+    bool balance;              /* ask nodes with too many clients to close some */
+    int64_t balance_after_ns;
 
     /* HTTP API */
     char *http_host;
@@ -70,6 +60,7 @@ struct options {
     bool http_public_discovery;
     char *http_trusted_proxies; /* networks, separated by spaces */
     char *http_allowed_hosts;   /* see lib/net/http/origin.h */
+    bool relay_requires_tls;
 
     /* DNS */
     char *dns_host;

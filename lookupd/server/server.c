@@ -9,12 +9,13 @@
 #include "lib/net/resolver.h"
 #include "lib/net/tls/context.h"
 #include "lib/process/files.h"
-#include "lookupd/gate/balance.h"
+#include "lookupd/registry/choice/balance.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
 
+#define NATS_PORT 4222
 #define IDLE_SECONDS 1.0 /* an idle loop wakes up this often */
 
 /* --- options ---------------------------------------------------------------------------------- */
@@ -27,8 +28,9 @@ static int64_t auth_timeout_ns(const struct options *options)
     return options->auth_timeout_ns + (tls_is_configured(tls) ? tls->timeout_ns : 0);
 }
 
-/* Converts the address that a gate advertises. "" if there is none. */
-static void write_gate_url(const char *advertise, int64_t port, char out[REGISTRY_URL_SIZE])
+/* Converts an advertised address to "host:port". "" if there is none. */
+static void write_advertised_url(const char *advertise, int default_port,
+                                 char out[REGISTRY_URL_SIZE])
 {
     struct address address;
     struct net_error error;
@@ -36,7 +38,7 @@ static void write_gate_url(const char *advertise, int64_t port, char out[REGISTR
     static_assert(REGISTRY_URL_SIZE >= ADDRESS_URL_SIZE, "room for each URL");
     out[0] = '\0';
     if (advertise[0] != '\0' &&
-        address_parse(bytes_of_str(advertise), port > 0 ? (int)port : 0, &address, &error))
+        address_parse(bytes_of_str(advertise), default_port, &address, &error))
         address_to_url(address.host, (unsigned)address.port, out);
 }
 
@@ -70,13 +72,11 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
                                         .ping_interval_ns = options->ping_interval_ns,
                                         .ping_max = options->ping_max,
                                         .tombstone_for_ns = options->tombstone_for_ns,
-                                        .gate_timeout_ns = options->gate_timeout_ns,
-                                        .advertise_after_ns = options->gate_advertise_after_ns,
-                                        .balances_clients = options->gate_balance,
-                                        .balance_after_ns = options->gate_balance_after_ns,
+                                        .balances_clients = options->balance,
+                                        .balance_after_ns = options->balance_after_ns,
                                         .gathers_incidents = true};
-    write_gate_url(options->gate_advertise, options->gate_port, chosen->gate_url);
-    write_gate_url(options->websocket_advertise, options->websocket_port, chosen->websocket_url);
+    write_advertised_url(options->client_advertise, NATS_PORT, chosen->client_url);
+    write_advertised_url(options->websocket_advertise, 0, chosen->websocket_url);
     for (const struct conf_value *pair = options->zones == NULL ? NULL : options->zones->first;
          pair != NULL; pair = pair->next) {
         const char *why;
@@ -97,14 +97,9 @@ static void apply_port_options(struct server *server)
 {
     size_t bytes = memory_third_bytes(server->options) / 4;
 
-    server->gates.channels.limits.unfinished_max = bytes > 0 ? bytes : UNFINISHED_BYTES;
-    server->routes.channels.limits.unfinished_max = server->gates.channels.limits.unfinished_max;
+    server->routes.channels.limits.unfinished_max = bytes > 0 ? bytes : UNFINISHED_BYTES;
     http_server_limit_output(server->web.http, memory_third_bytes(server->options));
     http_server_trust_proxies(server->web.http, server->options->http_trusted_proxies);
-    server->gates.origins = (struct origin_policy){
-        .is_same = server->options->websocket_same_origin,
-        .allowed = server->options->websocket_origins,
-    };
 }
 
 static struct dns_options dns_options_of(const struct options *options)
@@ -115,14 +110,13 @@ static struct dns_options dns_options_of(const struct options *options)
                                     (uint32_t)((uint64_t)options->dns_ttl_ns / CLOCK_NS_A_SECOND)};
 }
 
-/* Whether the web page's relay must expect TLS at the nodes' client ports. No option says so, but two imply it. An
- * encrypted gate does, because its clients use TLS at the nodes, too. So does a ca_file without verify, because its
- * only use is then to check the certificates of nodes. */
+/* Whether the web UI's relay must use TLS at the nodes' client ports. A ca_file without verify implies that, because
+ * its only use is then to check the certificates of nodes. */
 static bool nodes_use_tls(const struct options *options)
 {
     const struct tls_settings *tls = &options->tls;
 
-    return (tls_is_configured(tls) && options->gate_port != 0 && !options->gate_no_tls) ||
+    return options->relay_requires_tls ||
            (tls->ca_file != NULL && tls->ca_file[0] != '\0' && !tls->verify);
 }
 
@@ -140,8 +134,6 @@ static bool load_tls(struct server *server)
         tls_context_load(&server->cluster_tls, TLS_SERVER, &options->cluster_tls, "servers");
     is_loaded = tls_context_load(&server->tls, TLS_SERVER, &options->tls, "clients") && is_loaded;
     routes_encrypt(&server->routes, server->cluster_tls, options->cluster_allow_non_tls);
-    gates_encrypt(&server->gates, GATES_PLAIN, options->gate_no_tls ? NULL : server->tls);
-    gates_encrypt(&server->gates, GATES_WEBSOCKET, options->websocket_no_tls ? NULL : server->tls);
     if (server->web.http != NULL) {
         http_server_encrypt(server->web.http, options->http_no_tls ? NULL : server->tls);
         relays_set_tls(&server->web.relays, options->tls.ca_file, nodes_use_tls(options));
@@ -290,25 +282,11 @@ static bool create_registry(struct server *server)
     return server->has_registry;
 }
 
-static bool open_gates(struct server *server)
-{
-    const struct options *options = server->options;
-    struct gates *gates = &server->gates;
-
-    gates_init(gates, server->loop, &server->registry);
-    return (options->gate_port == 0 ||
-            gates_listen(gates, GATES_PLAIN, options->gate_host, (int)options->gate_port)) &&
-           (options->websocket_port == 0 ||
-            gates_listen(gates, GATES_WEBSOCKET, options->websocket_host,
-                         (int)options->websocket_port));
-}
-
 static bool open_web(struct server *server)
 {
     const struct web_setup setup = {.loop = server->loop,
                                     .registry = &server->registry,
                                     .routes = &server->routes,
-                                    .gates = &server->gates,
                                     .certificates = &server->certificates,
                                     .process = &server->process,
                                     .users = server->options->users,
@@ -342,7 +320,7 @@ bool server_open(struct server *server, struct ev_loop *loop, const struct optio
     server->instances.loop = loop;
     start_clock(server);
     if (!routes_open(&server->routes, loop, &server->registry, options->host, (int)options->port) ||
-        !open_gates(server) || !open_web(server) || !open_dns(server))
+        !open_web(server) || !open_dns(server))
         return false;
     apply_port_options(server);
     file_watch_begin(&server->tls_watch, loop, FILE_WATCH_SECONDS, on_certificates_changed, server);
@@ -366,7 +344,6 @@ void server_close(struct server *server)
     file_watch_end(&server->tls_watch);
     dns_port_close(server->dns);
     web_close(&server->web);
-    gates_close(&server->gates);
     routes_close(&server->routes);
     ev_timer_stop(server->loop, &server->due);
     ev_prepare_stop(server->loop, &server->turn_end);
@@ -378,9 +355,7 @@ void server_close(struct server *server)
     tls_context_replace(&server->tls, NULL);
     tls_context_replace(&server->cluster_tls, NULL);
     server->has_registry = false;
-    log_event(LOG_INFO, "lookupd.stopped",
-              "joined=%llu left=%llu lost=%llu refused=%llu gate_sent_on=%llu gate_empty=%llu",
+    log_event(LOG_INFO, "lookupd.stopped", "joined=%llu left=%llu lost=%llu refused=%llu",
               (unsigned long long)counts.joined, (unsigned long long)counts.left,
-              (unsigned long long)counts.lost, (unsigned long long)counts.refused,
-              (unsigned long long)counts.gate_sent_on, (unsigned long long)counts.gate_empty);
+              (unsigned long long)counts.lost, (unsigned long long)counts.refused);
 }

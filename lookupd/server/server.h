@@ -4,9 +4,8 @@
  * the registry and the API.
  *
  *     routes --> sessions --\
- *     gates  --> gates -------> registry --> event log --> readers of /events
- *     web    --> api -------/
- *     dns_port --> dns ----/
+ *     web    --> api ---------> registry --> event log --> readers of /events
+ *     dns_port --> dns -----/
  *
  * Ownership  Owns everything except its options and the loop.
  * Threads    One: the loop's. */
@@ -17,7 +16,6 @@
 #include "lib/process/file_watch.h"
 #include "lookupd/discovery/directory/instances.h"
 #include "lookupd/discovery/dns/dns_port.h"
-#include "lookupd/gate/gates.h"
 #include "lookupd/registry/members/registry.h"
 #include "lookupd/server/options.h"
 #include "lookupd/server/routes.h"
@@ -33,7 +31,6 @@ struct server {
     bool has_registry;
     struct instances instances;
     struct routes routes;
-    struct gates gates;
     struct web web;
     struct dns_port *dns;            /* NULL: closed */
     struct tls_context *cluster_tls; /* for servers; NULL: no encryption */

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/ip_network.h"
 #include "lib/nats/version.h"
+#include "lib/net/address.h"
 #include "lib/process/health_check.h"
 #include "lib/settings/checks.h"
 #include "lib/settings/shared_options.h"
@@ -17,7 +18,7 @@
 enum section {
     SECTION_SERVER,
     SECTION_NODES,
-    SECTION_GATE,
+    SECTION_CLIENTS,
     SECTION_HTTP,
     SECTION_DNS,
     SECTION_TLS,
@@ -26,12 +27,9 @@ enum section {
 };
 
 static const char *const sections[SECTION_COUNT] = {
-    [SECTION_SERVER] = "Server",
-    [SECTION_NODES] = "Nodes",
-    [SECTION_GATE] = "Gate for clients",
-    [SECTION_HTTP] = "HTTP API",
-    [SECTION_DNS] = "DNS",
-    [SECTION_TLS] = "Encryption of the gate and the HTTP API",
+    [SECTION_SERVER] = "Server",   [SECTION_NODES] = "Nodes",
+    [SECTION_CLIENTS] = "Clients", [SECTION_HTTP] = "HTTP API",
+    [SECTION_DNS] = "DNS",         [SECTION_TLS] = "Encryption of the HTTP API",
     [SECTION_LOG] = "Logging",
 };
 
@@ -131,58 +129,25 @@ static const struct option options_table[] = {
      .help = "How long to show nodes that have left in order, and to hide nodes after 'natter "
              "tombstone'. Lost nodes are shown for a day"},
 
-    /* the gate */
-    {"gate.listen", NULL, "gate", "<host:port>", SECTION_GATE, OPTION_LISTEN, 0,
-     .default_label = "port 4162 of host",
-     .help = "Listen for clients here, and send each to the best node. The flag also takes \"\" to "
-             "close this port"},
-    {"gate.host", "net", NULL, NULL, SECTION_GATE, OPTION_TEXT, FIELD(gate_host),
-     .follows_host = true, .default_text = "0.0.0.0", .default_label = "the value of host",
-     .help = "Listen for clients on this address or host name"},
-    {"gate.port", NULL, NULL, NULL, SECTION_GATE, OPTION_INTEGER, FIELD(gate_port),
-     .default_number = 4162, .min = -1, .max = 65535,
-     .help = "Listen for clients on this port, and send each to the best node. -1 picks a free "
-             "port, 0 closes it"},
-    {"gate.timeout", NULL, NULL, NULL, SECTION_GATE, OPTION_DURATION, FIELD(gate_timeout_ns),
-     .default_number = 2 * SECONDS, .min = MILLISECONDS, .max = DAYS, .zero_is_default = true,
-     .seconds = SECONDS_ACCEPTED, .is_reloadable = true, .is_unstable = true,
-     .help = "Time limit for a client at the gate to send CONNECT. A number means seconds"},
-    {"gate.no_tls", NULL, NULL, NULL, SECTION_GATE, OPTION_BOOL, FIELD(gate_no_tls),
-     .is_reloadable = true,
-     .help = "Do not use TLS for clients at the gate, even if there is a certificate"},
-    {"gate.advertise", NULL, "gate_advertise", "<host:port>", SECTION_GATE, OPTION_ADDRESS,
-     FIELD(gate_advertise), .default_label = "the addresses of nodes",
-     .help = "Nodes tell their clients this address of the gate, instead of the addresses of "
-             "nodes. Clients that lose their node come back to the gate, so they stay evenly "
-             "spread. The default port is that of the gate"},
-    {"gate.advertise_after", NULL, NULL, NULL, SECTION_GATE, OPTION_DURATION,
-     FIELD(gate_advertise_after_ns), .min = 0, .max = DAYS, .seconds = SECONDS_ACCEPTED,
-     .default_label = "at once", .is_unstable = true,
-     .help = "Only advertise gates when the daemon has run for this long: until then, a load "
-             "balancer may send no clients to it. A number means seconds"},
-    {"gate.balance", NULL, "gate_balance", NULL, SECTION_GATE, OPTION_BOOL, FIELD(gate_balance),
-     .is_reloadable = true,
-     .help =
-         "Keep NATS clients evenly spread when nodes are added. Nodes with more than their share "
-         "close at most 5% of their clients a second. Set gate.advertise, so that these come "
-         "back to the gate"},
-    {"gate.balance_after", NULL, "gate_balance_after", NULL, SECTION_GATE, OPTION_DURATION,
-     FIELD(gate_balance_after_ns), .default_number = 30 * SECONDS, .min = 0, .max = DAYS,
-     .seconds = SECONDS_ACCEPTED, .is_reloadable = true, .is_unstable = true,
-     .help = "Balance only when no node has joined or been stopping for this long. Make it longer "
-             "than the pauses of a rolling update. A number means seconds"},
-    WEBSOCKET_LISTEN_OPTIONS(SECTION_GATE),
-    {"websocket.advertise", NULL, NULL, NULL, SECTION_GATE, OPTION_ADDRESS,
+    /* clients of the nodes */
+    {"client_advertise", NULL, "client_advertise", "<host:port>", SECTION_CLIENTS, OPTION_ADDRESS,
+     FIELD(client_advertise), .default_label = "the addresses of nodes",
+     .help = "Nodes advertise this address to their clients instead of their own addresses. Use a "
+             "load balancer, Kubernetes Service or DNS name that leads to the nodes. The default "
+             "port is 4222"},
+    {"websocket.advertise", NULL, NULL, NULL, SECTION_CLIENTS, OPTION_ADDRESS,
      FIELD(websocket_advertise), .default_label = "the addresses of nodes",
-     .help = "Like gate.advertise, for WebSocket clients"},
-    {"websocket.port", NULL, NULL, NULL, SECTION_GATE, OPTION_INTEGER, FIELD(websocket_port),
-     .min = -1, .max = 65535, .default_label = "disabled",
-     .help = "Listen for WebSocket clients on this port, and send them to nodes that serve "
-             "WebSocket. -1 picks a free port, 0 disables it"},
-    {"websocket.no_tls", NULL, NULL, NULL, SECTION_GATE, OPTION_BOOL, FIELD(websocket_no_tls),
+     .help = "Like client_advertise, for WebSocket clients. The port is required"},
+    {"balance", NULL, "balance", NULL, SECTION_CLIENTS, OPTION_BOOL, FIELD(balance),
      .is_reloadable = true,
-     .help = "Serve WebSocket without TLS. Required if there is no certificate"},
-    WEBSOCKET_ORIGIN_OPTIONS(SECTION_GATE, websocket_same_origin, websocket_origins),
+     .help = "Rebalance NATS clients among the nodes of each zone. A node with more than its share "
+             "closes at most 5% of its clients per second, and they reconnect to other nodes"},
+    {"balance_after", NULL, "balance_after", "<duration>", SECTION_CLIENTS, OPTION_DURATION,
+     FIELD(balance_after_ns), .default_number = 30 * SECONDS, .min = 0, .max = DAYS,
+     .seconds = SECONDS_ACCEPTED, .is_reloadable = true, .is_unstable = true,
+     .help =
+         "Rebalance only when no node has joined or been stopping for this long. Make it longer "
+         "than the pauses of a rolling upgrade. A number means seconds"},
 
     /* HTTP API */
     {"http.listen", NULL, "http", "<host:port>", SECTION_HTTP, OPTION_LISTEN, 0,
@@ -222,6 +187,10 @@ static const struct option options_table[] = {
      .help = "More host names at which the API answers without a login, such as lookup.example.com "
              "or \"*.example.com\". \"*\" allows all. See [the "
              "guide](../guides/lookup-daemons.md#host-names)"},
+    {"relay_requires_tls", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL, FIELD(relay_requires_tls),
+     .is_reloadable = true,
+     .help = "The web UI's relay connects to nodes only with TLS, so it never sends credentials in "
+             "plaintext. tls.ca_file without tls.verify implies this"},
 
     /* DNS */
     {"dns.listen", NULL, NULL, NULL, SECTION_DNS, OPTION_LISTEN, 0, .default_label = "disabled",
@@ -251,6 +220,23 @@ static const struct option options_table[] = {
     /* logging */
     LOG_LEVEL_OPTIONS(SECTION_LOG),
     LOG_FILE_OPTIONS(SECTION_LOG),
+};
+
+static const struct unsupported_option removed_table[] = {
+    {"gate", "gate", "<host:port>", .feature = "the gate any more",
+     .instead = "connect clients to the nodes, through the DNS name nodes.natter, a load balancer "
+                "or a list of seed nodes. gate.advertise, gate.balance and gate.balance_after are "
+                "now client_advertise, balance and balance_after. If the nodes use TLS, set "
+                "relay_requires_tls"},
+    {NULL, "gate_advertise", "<host:port>", .feature = "the gate any more",
+     .instead = "use --client_advertise with an address that leads to the nodes"},
+    {NULL, "gate_balance gate_balance_after", NULL, .feature = "the gate any more",
+     .instead = "use --balance and --balance_after"},
+    {"websocket.listen websocket.host websocket.net websocket.port websocket.no_tls "
+     "websocket.same_origin websocket.allowed_origins websocket.allowed_origin "
+     "websocket.allow_origins websocket.allow_origin websocket.origins websocket.origin",
+     NULL, NULL, .feature = "the WebSocket gate any more",
+     .instead = "set this option on the nodes, and connect clients to their WebSocket port"},
 };
 
 static const struct command_flag command_table[] = {
@@ -305,6 +291,19 @@ static void check_dns(struct reading *reading, const struct options *options)
     }
 }
 
+/* WebSocket has no default port that the daemon could add. */
+static void check_websocket_advertise(struct reading *reading, const char *advertise)
+{
+    struct address address;
+    struct net_error error;
+
+    if (advertise[0] != '\0' &&
+        (!address_parse(bytes_of_str(advertise), 0, &address, &error) || address.port <= 0)) {
+        reading_report(reading, true, reading_place(reading, "websocket.advertise", NULL),
+                       "websocket.advertise: add the port, as in \"ws.example.com:443\"");
+    }
+}
+
 /* cluster.tls implies verify. A node with TLS always has a certificate, because it also accepts routes. So the
  * daemon can demand one. */
 static void imply(struct options *options)
@@ -332,12 +331,7 @@ static void check(struct reading *reading, const struct options *options)
     check_tls(reading, options, "cluster.tls", &options->cluster_tls, false);
     check_non_tls(reading, non_tls_options_of(options),
                   non_tls_options_of(reading_running(reading)));
-    if (options->websocket_port != 0 && !options->websocket_no_tls &&
-        !tls_is_configured(&options->tls)) {
-        reading_report(
-            reading, true, reading_place(reading, "websocket.no_tls", "websocket.port"),
-            "websocket: no certificate; set tls.cert_file, or no_tls: true in this block");
-    }
+    check_websocket_advertise(reading, options->websocket_advertise);
 }
 
 static void complain_of_user(void *arg, struct conf_place place, const char *text)
@@ -382,9 +376,9 @@ const struct settings_program lookupd_program = {
     .name = "natter-lookupd",
     .version = NATTER_VERSION,
     .noun = "lookup daemon",
-    .purpose = "natter-lookupd connects the nodes of a cluster, sends clients to the best "
-               "node,\nand lists nodes, subjects and services. By default nodes register on port "
-               "4160,\nclients connect to port 4162, and the HTTP API is on port 4161.",
+    .purpose = "natter-lookupd connects the nodes of a cluster, and lists nodes, subjects and\n"
+               "services. By default nodes register on port 4160, and the HTTP API is on\n"
+               "port 4161.",
     .page = "lookupd-options.md",
     .rows = "lookupd/server/settings_table.c",
     .signals = "stop quit term reopen reload",
@@ -392,6 +386,9 @@ const struct settings_program lookupd_program = {
     .section_count = SECTION_COUNT,
     .options = options_table,
     .option_count = ROWS(options_table),
+    .unsupported = removed_table,
+    .unsupported_count = ROWS(removed_table),
+    .unsupported_were_removed = true,
     .commands = command_table,
     .command_count = ROWS(command_table),
     .options_size = sizeof(struct options),

@@ -7,7 +7,6 @@
 #include "lookupd/console/api/endpoints.h"
 #include "lookupd/console/page/page.h"
 #include "lookupd/discovery/api/endpoints.h"
-#include "lookupd/gate/gates.h"
 #include "lookupd/server/routes.h"
 
 #include <stdio.h>
@@ -82,13 +81,10 @@ static void collect_facts(const struct web *web, const struct http_exchange *exc
 
     *facts = (struct api_facts){.modules = web_modules,
                                 .route_port = routes_port(web->routes),
-                                .gate_port = gates_port(web->gates, GATES_PLAIN),
-                                .websocket_port = gates_port(web->gates, GATES_WEBSOCKET),
                                 .http_port = web_port(web),
                                 .http_connections = counts.connections,
                                 .http_streams = counts.streams,
                                 .http_blocked = web->blocked.count,
-                                .gate_connections = web->gates->count,
                                 .later_count = web->waiting_count,
                                 .resident_bytes = resident_bytes(),
                                 .certificates = *web->certificates,
@@ -286,7 +282,6 @@ bool web_open(struct web *web, const struct web_setup *setup)
 
     *web = (struct web){.loop = setup->loop,
                         .routes = setup->routes,
-                        .gates = setup->gates,
                         .certificates = setup->certificates,
                         .process = setup->process};
     blocked_init(&web->blocked, setup->loop, setup->registry, &blocked_callbacks);

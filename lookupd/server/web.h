@@ -20,14 +20,12 @@
 /* All modules that answer requests; ends with NULL. */
 extern const struct api_module *const web_modules[];
 
-struct gates;
 struct routes;
 struct waiting;
 
 struct web {
     struct registry *registry; /* NULL: closed */
     const struct routes *routes;
-    const struct gates *gates;
     const struct tls_report *certificates;
     const struct api_process *process;
     const char *allowed_hosts;
@@ -47,7 +45,6 @@ struct web_setup {
     struct ev_loop *loop;
     struct registry *registry;
     const struct routes *routes; /* for /info and /metrics */
-    const struct gates *gates;
     const struct tls_report *certificates;
     const struct api_process *process;
     const struct users *users; /* see web_set_users() */

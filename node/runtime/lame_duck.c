@@ -339,8 +339,8 @@ struct move_task {
 
 /* Returns the client of <p> if it may be moved, otherwise NULL.
  *
- * When the cluster only balances its clients, only NATS clients move, because the gate of a lookup daemon cannot
- * send the others to a better node. A member of a work queue that was chosen before, and still finishes its jobs, is
+ * When the cluster only balances its clients, only NATS clients move, because the others do not learn the
+ * addresses of other nodes. A member of a work queue that was chosen before, and still finishes its jobs, is
  * chosen again. Otherwise a second client would be moved in its place.
  *
  * On a drained node, clients of all protocols move. Members that finish their jobs are skipped there, so that the

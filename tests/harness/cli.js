@@ -110,12 +110,12 @@ async function within(what, program, wait) {
     }
 }
 
-/** Starts a lookup daemon without a gate. Nodes register at its <address>, and its <url> is that of the API. */
+/** Starts a lookup daemon. Nodes register at its <address>, and its <url> is that of the API. */
 async function startLookupd(config) {
     const [port, http] = [await freePort(), await freePort()]
     const daemon = new Process(programs.daemon, { ports: [http] }).start([
         ...(config ? ['-c', writeFile(`${port}.conf`, config)] : []),
-        '-a', '127.0.0.1', '-p', port, '--http', `127.0.0.1:${http}`, '--gate', ''])
+        '-a', '127.0.0.1', '-p', port, '--http', `127.0.0.1:${http}`])
     return Object.assign(await daemon.isUp(), { address: `127.0.0.1:${port}`, url: `http://127.0.0.1:${http}` })
 }
 

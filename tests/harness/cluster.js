@@ -22,15 +22,13 @@ const OPERATOR = 'admin:sesame';
 const OPEN_HTTP = 'public_reads: true, users: [ { user: admin, password: sesame, role: operator } ]';
 
 class Daemon extends Process {
-    constructor(ports, { lines, gate, websocket, http }) {
+    constructor(ports, { lines, http }) {
         super(programs.daemon, { ports });
-        [this.routePort, this.httpPort, this.gatePort, this.websocketPort] = ports;
+        [this.routePort, this.httpPort] = ports;
         this.config = path.join(this.folder, 'lookupd.conf');
         fs.writeFileSync(this.config, `
             listen: "127.0.0.1:${this.routePort}"
             http { listen: "127.0.0.1:${this.httpPort}", ${http} }
-            gate { listen: "127.0.0.1:${this.gatePort}", ${gate} }
-            websocket { listen: "127.0.0.1:${this.websocketPort}", ${websocket} }
             ${lines}`);
     }
 
@@ -55,7 +53,7 @@ class Daemon extends Process {
 
     async nodes(query = '') { return (await this.json(`/nodes${query}`)).nodes; }
 
-    // The nodes that the gate sends clients to. A new one has to join the others first.
+    // The nodes that accept clients. A new one has to join the others first.
     async readyNodes() { return (await this.nodes()).filter((node) => node.client_urls.length > 0); }
 
     async tombstones() { return (await this.json('/nodes')).tombstones; }
@@ -82,11 +80,10 @@ class Cluster {
         this.namesGiven = 0;
     }
 
-    // Starts a daemon on free ports. <lines> are added to its configuration, <gate>, <websocket> and <http> to the
-    // blocks of that name.
-    async daemon({ lines = '', gate = '', websocket = 'no_tls: true', http = OPEN_HTTP, isAwaited = true } = {}) {
-        const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
-        const daemon = new Daemon(ports, { lines, gate, websocket, http });
+    // Starts a daemon on free ports. <lines> are added to its configuration, and <http> to the block of that name.
+    async daemon({ lines = '', http = OPEN_HTTP, isAwaited = true } = {}) {
+        const ports = [await freePort(), await freePort()];
+        const daemon = new Daemon(ports, { lines, http });
         this.daemons.push(daemon);
         daemon.start(['-c', daemon.config]);
         return isAwaited ? daemon.isUp() : daemon;

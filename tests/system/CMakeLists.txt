@@ -105,7 +105,7 @@ natter_add_test(system/service/node LABELS system COMMAND $<TARGET_FILE:test_ser
 natter_add_test(system/service/lookupd LABELS system COMMAND $<TARGET_FILE:test_service>)
 set_property(TEST system/service/lookupd APPEND PROPERTY ENVIRONMENT
     NATTER_NODE=$<TARGET_FILE:natter-lookupd>
-    "NATTER_NODE_ARGS=--gate 127.0.0.1:-1 --http 127.0.0.1:-1")
+    "NATTER_NODE_ARGS=--http 127.0.0.1:-1")
 
 # natter-lookupd, started with the same helpers as a node.
 natter_system_criterion(test_lookupd)
@@ -148,11 +148,6 @@ if(NATS_LIBRARY)
     natter_system_criterion(test_auth ${NATS_LIBRARY})
     natter_system_test(auth LABELS clients
         COMMAND $<TARGET_FILE:test_auth> --jobs 1)
-
-    # The number of shards makes no difference.
-    natter_system_criterion(test_gate_clients ${NATS_LIBRARY})
-    natter_add_test(system/gate_clients LABELS system clients lookupd
-        COMMAND ${CMAKE_COMMAND} -E env NATTER_LOOKUPD_PROGRAM=$<TARGET_FILE:natter-lookupd> $<TARGET_FILE:test_gate_clients>)
 
     foreach(name tls tls_renewal)
         natter_system_criterion(test_${name} ${NATS_LIBRARY} natter_net natter_tls_keys)
@@ -212,7 +207,7 @@ endif()
 # All other files test_<name>.c need only the helpers of natter_test_node.
 natter_find_tests(names test_*.c)
 if(NOT NATS_LIBRARY)
-    list(FILTER names EXCLUDE REGEX "^test_(libnats|auth|gate_clients|tls|bursts|cluster_)")
+    list(FILTER names EXCLUDE REGEX "^test_(libnats|auth|tls|bursts|cluster_)")
 endif()
 foreach(program ${names})
     if(NOT TARGET ${program})

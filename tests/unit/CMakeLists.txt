@@ -114,7 +114,7 @@ foreach(name test_tls_context test_tls_cost test_tls_handshake test_tls_stream t
     target_link_libraries(${name} PRIVATE natter_tls_keys)
 endforeach()
 add_subdirectory(lookupd) # natter_lookupd_fixture
-foreach(folder registry http gate discovery console server)
+foreach(folder registry http discovery console server)
     natter_unit_tests(lookupd/${folder} natter_lookupd_fixture natter_out_of_memory natter_lookupd_server
         natter::jansson natter::sodium)
 endforeach()

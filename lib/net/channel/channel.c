@@ -54,7 +54,6 @@ struct channel {
     bool is_paused;       /* by channel_pause() */
     bool has_peer_ended;  /* no need to linger */
     bool is_tls_optional; /* by channel_allow_plaintext() */
-    bool delays_shutdown; /* while lingering: close_notify is still to be sent */
 };
 
 /* Puts the channel on the list of those to look at when this turn ends. */
@@ -349,7 +348,6 @@ static void on_write_timeout(void *channel)
 
 static void shut_down_output(struct channel *channel)
 {
-    channel->delays_shutdown = false;
     stream_shutdown_write(&channel->stream);
     start_deadline(channel, LINGER_SECONDS);
 }
@@ -361,13 +359,8 @@ static void start_lingering(struct channel *channel)
         return;
     }
     channel->phase = PHASE_LINGERING;
-    channel->delays_shutdown =
-        channel->group->limits.delays_tls_end && channel->stream.transport != NULL;
     tls_queue_leave(&channel->handshake);
-    if (channel->delays_shutdown)
-        start_deadline(channel, TLS_END_DELAY_MS / 1e3);
-    else
-        shut_down_output(channel);
+    shut_down_output(channel);
 }
 
 void channel_write(struct channel *channel, struct bytes bytes)
@@ -617,8 +610,6 @@ static void on_deadline(struct ev_loop *loop, ev_timer *timer, int events)
     } else if (is_handshaking(channel)) {
         log_failure(channel, "the handshake took too long");
         end_channel(channel, CHANNEL_TLS_FAILED);
-    } else if (channel->delays_shutdown) {
-        shut_down_output(channel);
     } else if (channel->phase == PHASE_LINGERING) {
         end_channel(channel, channel->end);
     } else if (channel->phase == PHASE_FLUSHING) {

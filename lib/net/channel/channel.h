@@ -64,8 +64,6 @@ struct channel_limits {
     /* Bytes for the handshakes and unfinished input of all channels together: see channel_finish_input(). Beyond that,
      * the oldest end with CHANNEL_INPUT_FULL. 0: no such limit. It may change at any time. */
     size_t unfinished_max;
-    /* Delay close_notify for NATS clients: see TLS_END_DELAY_MS. */
-    bool delays_tls_end;
 };
 
 /* A group of channels in one loop. */

@@ -50,6 +50,8 @@ void api_connect(struct api_call *call)
         !call_text(call, "cluster", cluster, sizeof cluster) || !call_number(call, "n", counts, &n))
         return;
     wish.zone = bytes_of_str(zone);
+    if (wish.zone.len == 0 && call->facts->caller_zone != NULL)
+        wish.zone = bytes_of_str(call->facts->caller_zone);
     wish.cluster = bytes_of_str(cluster);
     wish.count = (size_t)n;
     count = choice_make(call->registry, &wish, call->request->method == HTTP_GET, best);

@@ -26,11 +26,6 @@ static const struct metric counters[] = {
     COUNTER("interest_over_total", interest_over,
             "Interest changes ignored: invalid, or beyond max_subjects or max_memory."),
     COUNTER("loads_total", loads, "Load reports read."),
-    COUNTER("gate_greeted_total", gate_greeted, "Connections to the gate."),
-    COUNTER("gate_sent_on_total", gate_sent_on, "Clients sent to a node."),
-    COUNTER("gate_empty_total", gate_empty, "Clients for which no node was available."),
-    COUNTER("gate_refused_total", gate_refused,
-            "Connections to the gate rejected for a protocol error or timeout."),
     COUNTER("dns_answers_total", dns_answers, "DNS queries answered, also with an error."),
     COUNTER("dns_not_found_total", dns_not_found, "DNS queries for names that do not exist."),
     COUNTER("dns_failed_total", dns_failed,
@@ -103,8 +98,6 @@ static void put_daemon_metrics(struct buffer *out, struct registry *registry,
                        facts->http_streams);
     metrics_put_single(out, DAEMON "http_blocked_requests", "gauge",
                        "Requests that wait until a service changes.", facts->http_blocked);
-    metrics_put_single(out, DAEMON "gate_connections", "gauge", "Open connections to the gate.",
-                       facts->gate_connections);
     metrics_put_single(out, DAEMON "resident_memory_bytes", "gauge", "Memory of the process.",
                        facts->resident_bytes);
 }

@@ -4,6 +4,7 @@
 #include "lookupd/console/api/endpoints.h"
 #include "lookupd/http/call.h"
 #include "lookupd/http/problems.h"
+#include "lookupd/registry/choice/balance.h"
 #include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/split.h"
@@ -125,6 +126,12 @@ static void check_state(struct problems *problems, const struct member *m)
     if (member_state(problems->registry, m) == MEMBER_DRAINING)
         problems_add(problems, node_problem(m, "node_draining", since_ns),
                      "The node is draining: no new clients are sent to it.");
+    if (balance_is_stuck(problems->registry, m)) {
+        problems_add(problems, node_problem(m, "balance_paused", m->balance.paused_wall_ns),
+                     "Moving clients off this node has not reduced their number, so it is paused "
+                     "for an hour or until a node joins. Check that the other nodes have room and "
+                     "that clients can reach them.");
+    }
     if (member_lacks_load(m)) {
         problems_add(problems, node_problem(m, "no_load", m->since_wall_ns),
                      "The node does not report its clients, routes and load. Give it the same "

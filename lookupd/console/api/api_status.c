@@ -29,8 +29,6 @@ void api_info(struct api_call *call)
     json_put_time(out, "started", registry->started_wall_ns);
     json_put_number(out, "uptime", age_ns(registry) / CLOCK_NS_A_SECOND);
     json_put_number(out, "route_port", call->facts->route_port);
-    json_put_number(out, "gate_port", call->facts->gate_port);
-    json_put_number(out, "websocket_port", call->facts->websocket_port);
     json_put_number(out, "http_port", call->facts->http_port);
     json_put_close(out, '}');
 }

@@ -157,7 +157,7 @@ static void add_node(struct lookup *lookup, const struct member *member)
     }
 }
 
-/* Finds the nodes that the gate would choose. */
+/* Finds the nodes that accept new clients. */
 static int find_nodes(struct lookup *lookup, struct bytes zone)
 {
     struct registry *registry = lookup->dns->registry;

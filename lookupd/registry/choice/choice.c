@@ -78,11 +78,11 @@ static bool is_better(const struct candidate *a, const struct candidate *b)
     return a->chance < b->chance;
 }
 
-static bool is_reachable(const struct member *member, bool by_websocket)
+static bool is_reachable(const struct member *member)
 {
     const char *one;
 
-    return client_url_gather(client_urls_of(&member->info, by_websocket), &one, 0, 1) == 1;
+    return client_url_gather(&member->info.connect_urls, &one, 0, 1) == 1;
 }
 
 bool choice_is_open(const struct registry *registry, const struct member *member)
@@ -98,8 +98,7 @@ static bool is_eligible(const struct registry *registry, const struct choice_req
     if (like != NULL ? !member_may_meet(like, member)
                      : !bytes_equal_str(wish->cluster, member_cluster(member)))
         return false;
-    return choice_is_open(registry, member) && is_reachable(member, wish->websocket) &&
-           (!wish->http || member->info.ws_http);
+    return choice_is_open(registry, member) && is_reachable(member);
 }
 
 /* Inserts <added> into the sorted array <best> of at most <max> nodes. Returns the new count. */
@@ -149,12 +148,4 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
     if (is_taken && count > 0)
         best[0]->sent_clients++;
     return count;
-}
-
-void choice_take_back(struct member *member)
-{
-    if (member->sent_clients > 0)
-        member->sent_clients--;
-    else if (member->connecting_clients > 0)
-        member->connecting_clients--;
 }

@@ -23,8 +23,6 @@
 struct choice_request {
     struct bytes zone;    /* empty: unknown */
     struct bytes cluster; /* empty: the largest cluster */
-    bool websocket;       /* the client needs a WebSocket URL */
-    bool http;            /* and it must serve HTTP */
     size_t count;         /* nodes to return at most, up to CHOICE_MAX */
 };
 
@@ -35,8 +33,5 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
 
 /* Whether clients may be sent to this node: it is ready, and not closing, draining or tombstoned. */
 bool choice_is_open(const struct registry *registry, const struct member *member);
-
-/* Undoes one client counted by choice_make(): that client will not connect to this node. */
-void choice_take_back(struct member *member);
 
 #endif

@@ -1,7 +1,6 @@
 #include "lookupd/registry/choice/client_url.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 #define PORT_MAX 65535
@@ -57,12 +56,4 @@ struct bytes client_url_split(const char *url, uint16_t *port)
     (void)bytes_to_u64(bytes_of_str(colon + 1), PORT_MAX, &number);
     *port = (uint16_t)number;
     return bytes_of(url + brackets, (size_t)(colon - url) - 2 * brackets);
-}
-
-void client_url_respell(const char *url, char out[CLIENT_URL_MAX + 2])
-{
-    const char *colon = strrchr(url, ':');
-
-    assert(colon != NULL);
-    snprintf(out, CLIENT_URL_MAX + 2, "%.*s:0%s", (int)(colon - url), url, colon + 1);
 }

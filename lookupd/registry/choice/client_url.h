@@ -12,13 +12,6 @@
 #define CLIENT_URL_MAX 262       /* bytes: a host name of 255, brackets, and a port */
 #define CLIENT_URLS_LOOKED_AT 64 /* of one node; any further URLs are ignored */
 
-/* The URLs that a node advertises for plain NATS or for WebSocket. */
-static inline const struct server_urls *client_urls_of(const struct server_info *info,
-                                                       bool by_websocket)
-{
-    return by_websocket ? &info->ws_connect_urls : &info->connect_urls;
-}
-
 /* Whether <url> is "host:port" and at most CLIENT_URL_MAX bytes long, so that clients can read
  * it. */
 bool client_url_is_usable(const char *url);
@@ -30,9 +23,5 @@ size_t client_url_gather(const struct server_urls *urls, const char **out, size_
 
 /* Returns the host of a usable URL, without brackets, and sets *port. The result points into <url>. */
 struct bytes client_url_split(const char *url, uint16_t *port);
-
-/* Writes a usable URL with a zero before its port. It leads to the same node, but clients that compare texts take it
- * for another server. */
-void client_url_respell(const char *url, char out[CLIENT_URL_MAX + 2]);
 
 #endif

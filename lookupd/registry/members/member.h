@@ -28,7 +28,8 @@ struct balance_trial {
     uint32_t requests;    /* in this trial; 0: the node has no more than its share */
     uint64_t connections; /* when the trial began */
     uint64_t paused_ns;   /* when it turned out not to help; 0: it may help */
-    uint64_t joined;      /* nodes that had registered at that time */
+    uint64_t paused_wall_ns;
+    uint64_t joined; /* nodes that had registered at that time */
 };
 
 struct member {

@@ -40,11 +40,6 @@ static enum status check_cluster(struct server_session *session, const char *nam
     return STATUS_WRONG_CLUSTER;
 }
 
-static uint64_t gate_shown_ns(const struct registry *registry)
-{
-    return registry->started_ns + (uint64_t)registry->options->advertise_after_ns;
-}
-
 /* Sends our INFO. It names the daemon's cluster, or repeats the server's own if the daemon
  * serves any. <export>: the interest that we accept; NULL: all. */
 static enum status send_own_info(struct server_session *session, const char *cluster,
@@ -52,7 +47,6 @@ static enum status send_own_info(struct server_session *session, const char *clu
 {
     struct registry *registry = session->registry;
     bool has_own = text_is_set(registry->options->cluster);
-    bool is_gate_hidden = registry->now_ns < gate_shown_ns(registry);
     struct server_info info = {
         .server_id = registry->server_id,
         .server_name = registry->name,
@@ -69,41 +63,22 @@ static enum status send_own_info(struct server_session *session, const char *clu
         .cluster_dynamic = !has_own && is_dynamic,
         .lookupd = true,
         .cluster_adopted = !has_own,
-        .unready = is_gate_hidden,
         .lists_ready = session->lists_ready,
         .export = export,
     };
-    const char *gate_url = registry->options->gate_url;
+    const char *client_url = registry->options->client_url;
     const char *websocket_url = registry->options->websocket_url;
     char line[8192];
     size_t len;
 
-    info.connect_urls = (struct server_urls){&gate_url, text_is_set(gate_url)};
+    info.connect_urls = (struct server_urls){&client_url, text_is_set(client_url)};
     info.ws_connect_urls = (struct server_urls){&websocket_url, text_is_set(websocket_url)};
     len = server_info_write(&info, line, sizeof line);
 
     if (len == 0)
         return STATUS_OUT_OF_MEMORY;
     server_session_send(session, bytes_of(line, len));
-    registry->is_gate_hidden |= is_gate_hidden;
     return STATUS_OK;
-}
-
-/* Servers that received the last "unready" have registered by then, or have been closed. */
-uint64_t registration_show_gate_due(const struct registry *registry)
-{
-    return registry->is_gate_hidden
-               ? gate_shown_ns(registry) + (uint64_t)registry->options->auth_timeout_ns
-               : UINT64_MAX;
-}
-
-void registration_show_gate(struct registry *registry)
-{
-    if (registry->now_ns < registration_show_gate_due(registry))
-        return;
-    registry->is_gate_hidden = false;
-    for (const struct member *m = registry->members; m != NULL; m = m->next)
-        (void)send_own_info(m->session, m->cluster, m->has_generated_cluster, NULL);
 }
 
 /* Whether a starting node must reach <m> or a similar node. One that is shutting down is not worth waiting for. */

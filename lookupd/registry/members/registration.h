@@ -23,12 +23,6 @@ enum status registration_register(struct server_session *session, struct server_
  * Takes over what it needs from <info>; the caller frees the rest. */
 enum status registration_update(struct server_session *session, struct server_info *info);
 
-/* While the daemon is new, a load balancer may send no clients to its gate. Nodes would still tell their clients to
- * come back there, and nowhere else. So our INFO says "unready" at first, and natter nodes ignore the gate's URL. Sends
- * INFO again when that time is over. */
-void registration_show_gate(struct registry *registry);
-uint64_t registration_show_gate_due(const struct registry *registry); /* UINT64_MAX: never */
-
 /* Tells each starting node whether its cluster has a ready natter node, if that has changed. A node with stored
  * messages or work queues stays unready until it reaches one. Call it after a member has left. */
 void registration_report_ready(const struct registry *registry);

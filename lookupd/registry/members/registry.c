@@ -172,7 +172,6 @@ void registry_tick(struct registry *registry)
         ask_for_conditions(registry);
         account_names_renew(registry);
     }
-    registration_show_gate(registry);
     requests_tick(registry);
     if (registry->watcher != NULL)
         registry->watcher->tick(registry);
@@ -191,7 +190,6 @@ uint64_t registry_next_due(const struct registry *registry)
 {
     uint64_t due_ns = registry->leaving > 0 ? registry->now_ns : timers_next_due(&registry->timers);
 
-    due_ns = min_of(due_ns, registration_show_gate_due(registry));
     due_ns = min_of(due_ns, requests_next_due(registry));
     if (registry->watcher != NULL)
         due_ns = min_of(due_ns, registry->watcher->next_due(registry));

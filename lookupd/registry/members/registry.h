@@ -55,13 +55,12 @@ struct registry_options {
     int64_t ping_interval_ns;   /* silence after which a server is sent a PING */
     int64_t ping_max;           /* unanswered PINGs after which it is disconnected */
     int64_t tombstone_for_ns;
-    int64_t gate_timeout_ns;
-    char gate_url[REGISTRY_URL_SIZE]; /* that nodes tell their clients: "host:port"; "" for none */
+    char
+        client_url[REGISTRY_URL_SIZE]; /* that nodes tell their clients: "host:port"; "" for none */
     char websocket_url[REGISTRY_URL_SIZE];
-    int64_t advertise_after_ns; /* how long nodes ignore these two after the daemon has started */
-    int64_t balance_after_ns;   /* the option gate.balance_after */
-    bool balances_clients;      /* the option gate.balance */
-    bool gathers_incidents;     /* from nodes; the simulator does not expect these requests */
+    int64_t balance_after_ns; /* the option balance_after */
+    bool balances_clients;    /* the option balance */
+    bool gathers_incidents;   /* from nodes; the simulator does not expect these requests */
 };
 
 struct registry_counts {
@@ -72,11 +71,7 @@ struct registry_counts {
     uint64_t interest; /* interest lines accepted */
     /* interest lines ignored: beyond max_subjects or max_subject_bytes, or invalid */
     uint64_t interest_over;
-    uint64_t loads;        /* load reports read */
-    uint64_t gate_greeted; /* connections to the gate */
-    uint64_t gate_sent_on; /* clients that were sent to a node */
-    uint64_t gate_empty;   /* clients that could not be sent on, because there was no node */
-    uint64_t gate_refused; /* connections to the gate that were rejected */
+    uint64_t loads; /* load reports read */
     /* /metrics explains these */
     uint64_t dns_answers, dns_not_found, dns_failed, dns_refused;
     uint64_t dns_truncated, dns_limited, dns_ignored;
@@ -141,7 +136,6 @@ struct registry {
     struct requests requests;         /* to nodes and micro-services */
     struct registry_watcher *watcher; /* or NULL */
     struct timers timers;             /* one for each session, and tombstones_end */
-    bool is_gate_hidden;              /* some nodes ignore our gate: see registration_show_gate() */
     uint64_t split_due_ns;            /* see split_mark() */
     struct registry_counts counts;
     struct refused_logins refused_logins;
@@ -180,7 +174,7 @@ void registry_drain(struct registry *registry, struct member *member);
 void registry_undrain(struct registry *registry, struct member *member);
 void registry_tombstone(struct registry *registry, struct member *member);
 
-/* Asks a node to close some of its clients, while it has more than <keep>. They connect again through the gate. */
+/* Asks a node to close some of its clients, while it has more than <keep>. They reconnect to other nodes. */
 void registry_move_clients(struct member *member, uint64_t keep);
 
 void registry_check(const struct registry *registry);

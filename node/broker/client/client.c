@@ -78,7 +78,7 @@ void client_deny(struct client *c, const struct denial *denial)
  *
  * If there are no other nodes, the client gets no list, since it already has an address that works.
  * But if it was told of other nodes that are gone now, it gets a list with this node only, because
- * clients ignore an empty one. If lookup daemons have gates for clients, the list has only these. */
+ * clients ignore an empty one. If lookup daemons advertise addresses, the list has only these. */
 static struct server_urls urls_for_client(const struct broker *broker, const struct client *client,
                                           bool is_leaving, const char *items[CLIENT_URLS_MAX])
 {
@@ -87,7 +87,8 @@ static struct server_urls urls_for_client(const struct broker *broker, const str
         broker_urls_for(&broker->own_urls[client->port_kind], ip),
         broker_urls_for(&broker->cluster_urls[client->port_kind], ip)};
     struct server_urls urls = {.items = items};
-    bool includes_own_urls = !is_leaving && !broker->cluster_urls[client->port_kind].are_gates &&
+    bool includes_own_urls = !is_leaving &&
+                             !broker->cluster_urls[client->port_kind].are_from_lookupd &&
                              (sources[1].count > 0 || client->has_urls);
 
     for (size_t s = includes_own_urls ? 0 : 1; s < sizeof sources / sizeof sources[0]; s++) {

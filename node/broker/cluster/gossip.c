@@ -92,7 +92,7 @@ static void set_own_urls(const struct cluster *cluster, struct route *route,
 
 /* Sends this node's INFO. <export> describes the interest that this node accepts; NULL: all.
  *
- * Lookup daemons get the URLs for clients only once this node is ready, because their gates send clients there. They
+ * Lookup daemons get the URLs for clients only once this node is ready, because they send clients there. They
  * get them even with no_advertise. Nodes get the URLs at once, because nats-servers ignore URLs in a later INFO. natter
  * nodes do not use them while the INFO says "unready". */
 static void send_own_info(struct cluster *cluster, struct route *route, const char *export)
@@ -424,9 +424,9 @@ static bool takes_clients(const struct route *route)
     return route->link.is_registered && !may_refuse && !route->info.ldm && !route->info.unready;
 }
 
-/* Chooses at most GOSSIP_CLIENT_NODES_MAX nodes, or gates of lookup daemons: first those that clients know already,
+/* Chooses at most GOSSIP_CLIENT_NODES_MAX nodes, or lookup daemons: first those that clients know already,
  * then others from a random place in the list, so that the clients of all nodes do not know the same ones. */
-static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool of_gates,
+static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool from_lookupd,
                         struct url_choice *choice)
 {
     const struct client_urls *known = &cluster->home->broker->cluster_urls[kind];
@@ -443,7 +443,7 @@ static void choose_urls(const struct cluster *cluster, enum port_kind kind, bool
                                                                known->count, urls.items[0]);
             int its_pass = is_known ? 0 : at >= begin ? 1 : 2;
 
-            if (takes_clients(r) && r->is_lookupd == of_gates && its_pass == pass &&
+            if (takes_clients(r) && r->is_lookupd == from_lookupd && its_pass == pass &&
                 choice->nodes < GOSSIP_CLIENT_NODES_MAX)
                 add_urls(choice, &urls);
         }
@@ -467,31 +467,33 @@ static bool update_urls(struct cluster *cluster, enum port_kind kind)
     struct broker *broker = cluster->home->broker;
     struct client_urls *urls = &broker->cluster_urls[kind];
     struct url_choice choice;
-    bool are_gates;
+    bool are_from_lookupd;
     bool is_set;
     size_t gone;
 
     /* With no_advertise, nothing could replace the address that the daemons have named. Clients must not forget it
      * while all daemons are down, because it may still work: the chart names the Service of the nodes. */
-    if (urls->are_gates && cluster->home->options->no_advertise && !has_ready_daemon(cluster))
+    if (urls->are_from_lookupd && cluster->home->options->no_advertise &&
+        !has_ready_daemon(cluster))
         return false;
     choose_urls(cluster, kind, true, &choice);
-    are_gates = choice.count > 0;
-    if (!are_gates && !cluster->home->options->no_advertise)
+    are_from_lookupd = choice.count > 0;
+    if (!are_from_lookupd && !cluster->home->options->no_advertise)
         choose_urls(cluster, kind, false, &choice);
     cluster->client_nodes[kind] = choice.nodes;
-    if (urls->are_gates == are_gates && broker_has_urls(urls, choice.items, choice.count))
+    if (urls->are_from_lookupd == are_from_lookupd &&
+        broker_has_urls(urls, choice.items, choice.count))
         return false;
     gone = cluster->gone_urls[kind];
     for (size_t i = 0; i < urls->count; i++)
         gone += !broker_lists_url(choice.items, choice.count, urls->items[i]);
-    if (urls->are_gates != are_gates || choice.nodes < GOSSIP_CLIENT_NODES_MAX ||
+    if (urls->are_from_lookupd != are_from_lookupd || choice.nodes < GOSSIP_CLIENT_NODES_MAX ||
         2 * gone >= urls->count)
         gone = 0;
     broker_lock(broker);
     is_set = broker_set_urls(urls, choice.items, choice.count);
     if (is_set)
-        urls->are_gates = are_gates;
+        urls->are_from_lookupd = are_from_lookupd;
     broker_unlock(broker);
     if (is_set)
         cluster->gone_urls[kind] = gone;

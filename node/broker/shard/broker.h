@@ -32,8 +32,8 @@ struct leafnodes;
 struct client_urls {
     char **items; /* allocated separately */
     size_t count;
-    bool are_local; /* loopback addresses, only useful for peers on this machine */
-    bool are_gates; /* of lookup daemons: clients use them instead of the nodes' addresses */
+    bool are_local;        /* loopback addresses, only useful for peers on this machine */
+    bool are_from_lookupd; /* clients use them instead of the nodes' addresses */
 };
 
 #define BROKER_MOVE_ALL 1000

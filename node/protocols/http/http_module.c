@@ -27,11 +27,6 @@ static bool is_served(const struct options *options)
     return http_options(options)->is_served;
 }
 
-static void describe(const struct options *options, struct server_info *info)
-{
-    info->ws_http = is_served(options);
-}
-
 static size_t held_bytes(const struct client *c)
 {
     const struct http_exchange *x = ((const struct http_client *)client_state(c))->exchange;
@@ -99,6 +94,5 @@ const struct module http_module = {
     .options_bytes = sizeof(struct http_options),
     .state_bytes = sizeof(struct http_node),
     .problem = find_problem,
-    .describe = describe,
     .protocols = protocols,
 };

@@ -111,7 +111,13 @@ static const struct option options_table[] = {
      .is_reloadable = true, .help = "Accept clients without TLS, too"},
 
     /* WebSocket */
-    WEBSOCKET_LISTEN_OPTIONS(SECTION_WEBSOCKET),
+    {"websocket.listen", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_LISTEN, 0,
+     .default_label = "disabled",
+     .help = "Host and port for WebSocket clients, written as in listen. Sets websocket.host and "
+             "websocket.port"},
+    {"websocket.host", "net", NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT, FIELD(websocket_host),
+     .default_text = "0.0.0.0",
+     .help = "Listen for WebSocket clients on this address or host name"},
     {"websocket.port", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_INTEGER, FIELD(websocket_port),
      .min = -1, .max = 65535, .default_label = "disabled",
      .help = "Listen for WebSocket clients on this port; -1 picks a free one"},
@@ -124,8 +130,15 @@ static const struct option options_table[] = {
      FIELD(websocket_compression), .is_reloadable = true,
      .help = "Compress messages for WebSocket clients that offer permessage-deflate. A reload "
              "affects only new connections"},
-    WEBSOCKET_ORIGIN_OPTIONS(SECTION_WEBSOCKET, websocket_login.origins.is_same,
-                             websocket_login.origins.allowed),
+    {"websocket.same_origin", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL,
+     FIELD(websocket_login.origins.is_same), .is_reloadable = true,
+     .help = "Accept browsers only from pages of the host that they connect to"},
+    {"websocket.allowed_origins", "allowed_origin allow_origins allow_origin origins origin", NULL,
+     NULL, SECTION_WEBSOCKET, OPTION_WORDS, FIELD(websocket_login.origins.allowed),
+     .default_label = "all", .check_word = origin_check, .is_reloadable = true,
+     .help =
+         "Accept browsers only from pages of these origins, such as "
+         "\"https://app.example:8443\", \"https://*.example.com\" or \"capacitor://localhost\""},
     {"websocket.trusted_proxies", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_WORDS,
      FIELD(websocket_trusted_proxies), .default_label = "none", .check_word = ip_network_check,
      .is_reloadable = true,

@@ -2,13 +2,12 @@
  * which then connect to other nodes.
  *
  *   - A node that an operator has drained keeps no clients.
- *   - With the option gate.balance, a node keeps its share. The gate sends new clients to the best node, but clients
- *     stay where they are when nodes are added.
+ *   - With the option balance, a node keeps its share. Otherwise clients stay where they are when nodes are added.
  *
  *     share = average of the nodes with the same cluster and zone, plus a tenth, plus one
  *
  * Nodes that have not reported their load do not count. Shares apply only when no node of the cluster has joined or
- * been stopping for gate.balance_after. During a rolling update, clients would be moved to nodes that stop next.
+ * been stopping for balance_after. During a rolling update, clients would be moved to nodes that stop next.
  *
  * A node near its max_connections, or without memory for new clients, does not lower the share of others.
  *
@@ -19,11 +18,13 @@
  * about as many clients after BALANCE_TRIAL_REQUESTS, it keeps them until another node joins, or for BALANCE_PAUSE_NS.
  *
  * Threads   The registry's thread. */
-#ifndef NATTER_LOOKUPD_GATE_BALANCE_H
-#define NATTER_LOOKUPD_GATE_BALANCE_H
+#ifndef NATTER_LOOKUPD_REGISTRY_CHOICE_BALANCE_H
+#define NATTER_LOOKUPD_REGISTRY_CHOICE_BALANCE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
+struct member;
 struct registry;
 
 #define BALANCE_INTERVAL_NS (UINT64_C(1000) * 1000 * 1000)
@@ -32,5 +33,8 @@ struct registry;
 
 /* Asks nodes to move clients if it is time. *due_ns is kept by the caller; 0 at first. */
 void balance_tick(struct registry *registry, uint64_t *due_ns);
+
+/* Whether requests to this node are paused although it still has too many clients. */
+bool balance_is_stuck(const struct registry *registry, const struct member *member);
 
 #endif

@@ -1,5 +1,5 @@
 /* Nodes that are drained, or have more than their share of clients, are asked to close some. */
-#include "lookupd/gate/balance.h"
+#include "lookupd/registry/choice/balance.h"
 
 #include "lookupd/registry/choice/choice.h"
 #include "tests/unit/lookupd/fixture.h"

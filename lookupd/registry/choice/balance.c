@@ -1,4 +1,4 @@
-#include "lookupd/gate/balance.h"
+#include "lookupd/registry/choice/balance.h"
 
 #include "lib/base/log.h"
 #include "lookupd/registry/choice/choice.h"
@@ -27,7 +27,7 @@ static bool is_nearly_full(const struct member *m)
     return m->condition.is_full || (max != 0 && m->load.connections >= max - max / 10);
 }
 
-/* Only clients that have logged in count. Clients on their way from the gate do not: anybody can connect to it. */
+/* Only clients that have logged in count. Clients announced through /connect do not: they may never arrive. */
 static uint64_t share_of(const struct registry *registry, const struct member *member)
 {
     uint64_t connections = 0;
@@ -98,9 +98,10 @@ static uint64_t count_to_keep(const struct registry *registry, const struct memb
 
 static void pause_requests(const struct registry *registry, struct member *m, uint64_t share)
 {
-    m->balance =
-        (struct balance_trial){.paused_ns = registry->now_ns, .joined = registry->counts.joined};
-    log_event(LOG_WARN, "gate.balance_paused",
+    m->balance = (struct balance_trial){.paused_ns = registry->now_ns,
+                                        .paused_wall_ns = registry->wall_ns,
+                                        .joined = registry->counts.joined};
+    log_event(LOG_WARN, "node.balance_paused",
               "node=\"%s\" clients=%llu share=%llu reason=\"its clients come back: other nodes "
               "are full, or clients cannot reach them\"",
               member_name(m), (unsigned long long)m->load.connections, (unsigned long long)share);
@@ -110,6 +111,12 @@ static bool is_paused(const struct registry *registry, const struct balance_tria
 {
     return trial->paused_ns != 0 && trial->joined == registry->counts.joined &&
            registry->now_ns - trial->paused_ns < BALANCE_PAUSE_NS;
+}
+
+bool balance_is_stuck(const struct registry *registry, const struct member *member)
+{
+    return is_paused(registry, &member->balance) &&
+           member->load.connections > count_to_keep(registry, member);
 }
 
 /* Whether the node should close some of its clients, of which it has more than <share>. */
