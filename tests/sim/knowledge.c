@@ -237,7 +237,7 @@ static const char *subjects_flaw(struct sim_lookupd *l)
     return wrong;
 }
 
-/* --- the gate: where clients are sent --------------------------------------------------------------- */
+/* --- where clients are sent ------------------------------------------------------------------- */
 
 static bool is_choice_of(const struct sim_node *node, const struct sim_node *client_of)
 {

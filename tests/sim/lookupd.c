@@ -39,7 +39,6 @@ static const struct registry_options default_options = {
     .ping_interval_ns = 3 * (int64_t)SIM_SECOND_NS,
     .ping_max = 2,
     .tombstone_for_ns = 60 * (int64_t)SIM_SECOND_NS,
-    .gate_timeout_ns = 2 * (int64_t)SIM_SECOND_NS,
 };
 
 static struct sim_lookupd *lookupd_of(struct sim_host *host)

@@ -268,7 +268,7 @@ natter_add_test(system/js/crowds/others LABELS system clients slow
     COMMAND ${js_test} "--test-name-pattern=^delivers (?!a burst)" crowds.test.js)
 
 # Lookup daemons with nodes and clients. The number of shards makes no difference.
-natter_js_tests(lookupd LABELS clients lookupd SLOW dns_peers health origin public EXCEPT discovery_tools)
+natter_js_tests(lookupd LABELS clients lookupd SLOW connect dns_peers health origin public EXCEPT discovery_tools)
 natter_add_test(system/lookupd/discovery_tools LABELS system clients lookupd slow
     COMMAND ${lookupd_test}_with_tools discovery_tools.test.js)
 natter_timed_test(lookupd/discovery COMMAND ${lookupd_test} "--test-name-pattern=blocking|within" discovery.test.js)

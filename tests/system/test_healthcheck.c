@@ -104,11 +104,11 @@ Test(healthcheck, asks_a_lookup_daemon)
 
     program = getenv("NATTER_LOOKUPD_PROGRAM");
     cr_assert_not_null(program);
-    snprintf(config, sizeof config, "gate { port: 0 }\nhttp { listen: \"127.0.0.1:%u\" }\n",
+    snprintf(config, sizeof config, "http { listen: \"127.0.0.1:%u\" }\n",
              (unsigned)node_free_port());
     expect_answer(config);
     snprintf(config, sizeof config,
-             "gate { port: 0 }\nhttp { listen: \"127.0.0.1:%u\" }\n"
+             "http { listen: \"127.0.0.1:%u\" }\n"
              "tls { cert_file: \"%s\", key_file: \"%s\", ca_file: \"%s\", verify: true }\n",
              (unsigned)node_free_port(), key_file("server.pem"), key_file("server.key"),
              key_file("ca.pem"));
@@ -121,7 +121,7 @@ Test(healthcheck, says_why_a_lookup_daemon_has_not_started)
 
     program = getenv("NATTER_LOOKUPD_PROGRAM");
     cr_assert_not_null(program);
-    snprintf(config, sizeof config, "gate { port: 0 }\nhttp { listen: \"127.0.0.1:%u\" }\n",
+    snprintf(config, sizeof config, "http { listen: \"127.0.0.1:%u\" }\n",
              (unsigned)node_free_port());
     start_server(config);
     cr_expect_eq(check_health(), EXIT_FAILURE, "it waits for nodes");

@@ -24,26 +24,17 @@ enum {
 };
 
 static struct node *lookupd;
-static uint16_t gate_port;
 static uint16_t http_port;
 
-/* Starts it with <gate_more> in the "gate" block, and <more> at the end of its configuration. */
-static void start_lookupd_with(const char *gate_more, const char *more)
+/* Starts it with <more> at the end of its configuration. */
+static void start_lookupd(const char *more)
 {
     char config[TEXT_SIZE];
 
-    gate_port = node_free_port();
     http_port = node_free_port();
-    snprintf(config, sizeof config,
-             "gate { listen: \"127.0.0.1:%u\", %s }\nhttp { listen: \"127.0.0.1:%u\" }\n%s\n",
-             gate_port, gate_more, http_port, more);
+    snprintf(config, sizeof config, "http { listen: \"127.0.0.1:%u\" }\n%s\n", http_port, more);
     lookupd = node_start_with(
         &(struct node_options){.config = config, .route_port = http_port}); /* opened last */
-}
-
-static void start_lookupd(const char *more)
-{
-    start_lookupd_with("", more);
 }
 
 static void stop_lookupd(void)
@@ -112,9 +103,6 @@ Test(lookupd, answers_at_each_of_its_ports)
     start_lookupd("");
     cr_expect(response_contains("/ping", "HTTP/1.1 200 OK"));
     cr_expect(response_contains("/no/such/path", "404 Not Found"));
-    cr_assert(wire_open(&wire, gate_port, 0));
-    cr_expect(wire_expect_info(&wire));
-    wire_close(&wire);
     register_server(&wire, "NA", 1);
     wire_close(&wire);
 }
@@ -131,7 +119,7 @@ Test(lookupd, port_in_use_ends_it_with_an_error)
     cr_expect_not_null(strstr(result.output, "listener.failed for=servers"), "%s", result.output);
     cr_expect_not_null(strstr(result.output, port), "%s", result.output);
     snprintf(port, sizeof port, ":%u", http_port);
-    node_run((const char *const[]){"-p", "-1", "--gate", "", "--http", port, NULL}, &result);
+    node_run((const char *const[]){"-p", "-1", "--http", port, NULL}, &result);
     cr_expect_eq(result.status, 1);
     cr_expect_not_null(strstr(result.output, "listener.failed for=http"), "%s", result.output);
 }
@@ -143,13 +131,10 @@ Test(lookupd, ports_file_lists_all_ports)
     char path[128];
     char text[TEXT_SIZE] = "";
     char wanted[TEXT_SIZE];
-    uint16_t websocket_port = node_free_port();
     FILE *file;
 
     cr_assert_not_null(mkdtemp(dir));
-    snprintf(config, sizeof config,
-             "ports_file_dir: \"%s\"\nwebsocket { listen: \"127.0.0.1:%u\", no_tls: true }", dir,
-             websocket_port);
+    snprintf(config, sizeof config, "ports_file_dir: \"%s\"", dir);
     start_lookupd(config);
     cr_expect(node_logs(lookupd, "lookupd.ready"));
     snprintf(path, sizeof path, "%s/natter-lookupd_%d.ports", dir, (int)node_pid(lookupd));
@@ -162,9 +147,9 @@ Test(lookupd, ports_file_lists_all_ports)
     cr_assert_not_null(fgets(text, sizeof text, file));
     fclose(file);
     snprintf(wanted, sizeof wanted,
-             "{\"cluster\":[\"nats://127.0.0.1:%u\"],\"nats\":[\"nats://127.0.0.1:%u\"],"
-             "\"websocket\":[\"ws://127.0.0.1:%u\"],\"monitoring\":[\"http://127.0.0.1:%u\"]}",
-             node_port(lookupd), gate_port, websocket_port, http_port);
+             "{\"cluster\":[\"nats://127.0.0.1:%u\"],"
+             "\"monitoring\":[\"http://127.0.0.1:%u\"]}",
+             node_port(lookupd), http_port);
     cr_expect_str_eq(text, wanted);
     stop_lookupd();
     cr_expect_eq(rmdir(dir), 0, "the ports file is removed on exit");
@@ -176,9 +161,9 @@ Test(lookupd, reload_applies_options_that_can_change)
 
     start_lookupd("zones { \"127.0.0.0/8\": a }");
     snprintf(config, sizeof config,
-             "gate { listen: \"127.0.0.1:%u\" }\nhttp { listen: \"127.0.0.1:%u\" }\n"
+             "http { listen: \"127.0.0.1:%u\" }\n"
              "zones { \"127.0.0.0/8\": b }\ncluster { name: other }\n",
-             gate_port, http_port);
+             http_port);
     node_configure(lookupd, config);
     node_signal(lookupd, SIGHUP);
     cr_expect(node_logs(lookupd, "reload.changed option=zones"));
@@ -201,9 +186,9 @@ Test(lookupd, reload_changes_zones_of_new_servers)
     cr_expect(response_contains("/nodes", "\"zone\":\"before\""));
     wire_close(&server);
     snprintf(config, sizeof config,
-             "gate { listen: \"127.0.0.1:%u\" }\nhttp { listen: \"127.0.0.1:%u\" }\n"
+             "http { listen: \"127.0.0.1:%u\" }\n"
              "zones { \"127.0.0.0/8\": after }\n",
-             gate_port, http_port);
+             http_port);
     node_configure(lookupd, config);
     node_signal(lookupd, SIGHUP);
     cr_assert(node_logs(lookupd, "reload.done"));
@@ -326,36 +311,6 @@ Test(lookupd, event_stream_reports_joining_and_leaving_servers)
     wire_close(&server);
     cr_expect(wire_await(&reader, "event: node.left"));
     wire_close(&reader);
-}
-
-Test(lookupd, gate_sends_client_to_a_server)
-{
-    struct wire server;
-    struct wire client;
-
-    start_lookupd("");
-    register_server(&server, "NA", 7422);
-    cr_assert(response_contains("/nodes", "\"NA\""));
-    cr_assert(wire_open(&client, gate_port, 0));
-    cr_expect(wire_await(&client, "\"connect_urls\":[\"127.0.0.1:7422\""));
-    wire_send_text(&client, "CONNECT {\"verbose\":false}\r\nPING\r\n");
-    cr_expect(wire_await(&client, "-ERR 'maximum connections exceeded'\r\n"));
-    cr_expect(wire_expect_closed(&client));
-    wire_close(&client);
-    wire_close(&server);
-}
-
-Test(lookupd, gate_disconnects_silent_client_in_time)
-{
-    struct wire client;
-
-    start_lookupd_with("timeout: 0.1", "");
-    cr_assert(wire_open(&client, gate_port, 0));
-    cr_expect(wire_expect_info(&client));
-    while (wire_more(&client, now_ms() + NODE_DEADLINE_MS) == WIRE_OPEN)
-        continue;
-    cr_expect_lt(client.received_ms - client.opened_ms, NODE_DEADLINE_MS);
-    wire_close(&client);
 }
 
 /* Subjects with <count> different ends and a first token of <len> digits. */

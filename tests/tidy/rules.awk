@@ -32,7 +32,7 @@ function begin_file()
     is_header = file ~ /\.h$/
     is_test = folder ~ /^tests(\/|$)/
     is_pure = folder ~ /^(lib\/nats|node\/config|node\/broker|lookupd\/(registry|http))(\/|$)/
-    is_pure = is_pure || file ~ /^lookupd\/(gate\/(gate|balance)\.|discovery\/directory\/(directory|instance|reports)|[a-z]+\/api)/
+    is_pure = is_pure || file ~ /^lookupd\/(discovery\/directory\/(directory|instance|reports)|[a-z]+\/api)/
     in_comment = 0
     in_log_call = 0
     print_call = ""
@@ -139,13 +139,12 @@ BEGIN {
     registry = layer("lookupd/registry/members", registry)
     registry = layer("lookupd/registry/choice", registry)
     api = layer("lookupd/http", registry " " net) # lib/net: HTTP requests as plain data
-    gate = layer("lookupd/gate", registry " " net " lib/websocket")
     discovery = layer("lookupd/discovery/directory", registry " " net)
     discovery = layer("lookupd/discovery/dns", discovery) " " layer("lookupd/discovery/api", discovery " " api)
     console = layer("lookupd/console/api", api)
     console = layer("lookupd/console/access", console " lib/login")
     console = console " " layer("lookupd/console/relay", registry " " net) " " layer("lookupd/console/page", net)
-    server = layer("lookupd/server", gate " " discovery " " console " " settings)
+    server = layer("lookupd/server", discovery " " console " " settings)
     layer("lookupd", server)
 
     layer("deploy/bundle", base)

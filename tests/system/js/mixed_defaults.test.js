@@ -90,9 +90,9 @@ it('lets /readyz and readers of stored messages wait for a silent peer, but no o
 
 it('opens a port that nobody has named only on its host', async (t) => {
     const hostOf = (server, label) => until(() => server.log.match(`listener.open for=${label} host=(\\S+)`)[1]);
-    fs.writeFileSync(file('lookupd.conf'), 'port: -1, gate { port: -1 }, http { port: -1 }');
+    fs.writeFileSync(file('lookupd.conf'), 'port: -1, http { port: -1 }');
     const daemon = startProcess(t, programs.daemon, ['-a', '127.0.0.77', '-c', file('lookupd.conf')]);
-    assert.deepEqual([await hostOf(daemon, 'clients'), await hostOf(daemon, 'http')], ['127.0.0.77', '127.0.0.77']);
+    assert.equal(await hostOf(daemon, 'http'), '127.0.0.77');
 
     const start = (config) => startServer({ killAfter: t, config: `lookupd: [ "127.0.0.1:1" ]\n${config}` });
     assert.equal(await hostOf(await start(''), 'routes'), '127.0.0.1');

@@ -56,8 +56,8 @@ describe('the HTTP API', () => {
         for (const path of ['/healthz', '/livez']) assert.deepEqual(await json(path), { status: 'ok' });
         await until(async () => (await ask('/readyz')).code === 200);
         const info = await json('/info');
-        assert.deepEqual([info.route_port, info.gate_port, info.http_port],
-            [daemon.routePort, daemon.gatePort, daemon.httpPort]);
+        assert.deepEqual([info.route_port, info.http_port],
+            [daemon.routePort, daemon.httpPort]);
 
         const { nodes, total } = await json('/nodes');
         assert.equal(total, 2);

@@ -124,7 +124,7 @@ describe('DNS', { concurrency: true }, () => {
         for (const [options, reason] of [['port: -1', /dns: name the accounts/], ['domain: "a..b"', /dns\.domain: expected/],
             [`listen: "127.0.0.7:${daemon.httpPort}", accounts: A`, /cannot use UDP port/]]) {
             const file = `${daemon.folder}/other.conf`;
-            fs.writeFileSync(file, `listen: "127.0.0.1:-1", http { port: 0 }, gate { port: 0 }, dns { ${options} }`);
+            fs.writeFileSync(file, `listen: "127.0.0.1:-1", http { port: 0 }, dns { ${options} }`);
             const { status, stderr } = await run(programs.daemon, ['-c', file]);
             assert.equal(status, 1);
             assert.match(stderr, reason);

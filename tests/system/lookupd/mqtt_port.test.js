@@ -129,8 +129,8 @@ describe('the MQTT port', { concurrency: 3 }, () => {
         for (const device of both) await isServed(device);
     }));
 
-    it('keeps its clients for gate.balance, but not on a drained node', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ gate: 'balance: true, balance_after: 0' });
+    it('keeps its clients for rebalancing, but not on a drained node', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ lines: 'balance: true, balance_after: 0' });
         const node = await mqttNode(cluster);
         const clients = [];
         while (clients.length < 3) clients.push(await mqtt.connect(node.mqttPort));

@@ -33,10 +33,10 @@ for (const kind of ['natter', 'nats-server']) {
         const [alice, bearer] = [await shop.user('alice'), await shop.user('browser', { bearer_token: true })];
         const daemon = await cluster.daemon({ lines: `trust_account_names: true\n${kind === 'natter' ? '' : `system_account: ${operator.system.public}`}` });
         const config = `${operator.config()}authorization { timeout: 45 }`;
-        await (kind === 'natter' ? cluster.node({ config }) : cluster.natsServer({ lines: config }));
+        const node = await (kind === 'natter' ? cluster.node({ config }) : cluster.natsServer({ lines: config }));
         await until(async () => (await daemon.readyNodes()).length === 1);
 
-        const nc = await logIn(t, daemon.gatePort, alice);
+        const nc = await logIn(t, node.port, alice);
         await nc.services.add({ name: 'stock', version: '1.0.0', metadata: { address: '10.0.0.7', port: '80' } });
         nc.subscribe('ask', { callback: (error, message) => message.respond('7 left') });
         const { labels } = await until(async () => (await daemon.json('/prometheus/services?account=shop&status=ok'))[0]);
@@ -48,7 +48,7 @@ for (const kind of ['natter', 'nats-server']) {
 
         await nc.flush();
         assert.ok((await relay(daemon, bearer.jwt, 'SUB r 1\r\nPUB ask r 0\r\n\r\n', /MSG.*\n/)).includes(btoa('7 left')));
-        await natter('pub', 'a', 'b', '--creds', credsFile(daemon.folder, alice), '-s', `127.0.0.1:${daemon.gatePort}`);
+        await natter('pub', 'a', 'b', '--creds', credsFile(daemon.folder, alice), '-s', `127.0.0.1:${node.port}`);
         await nc.close();
     }));
 }
@@ -62,14 +62,14 @@ async function relay(daemon, jwt, operations, awaited) {
     return text;
 }
 
-test('no forged token gets in through the gate or the relay', withCluster(async (cluster) => {
+test('no forged token gets in through the client port or the relay', withCluster(async (cluster) => {
     const operator = await Operator.create();
     const { good, bad } = await forgeUsers(operator);
     const daemon = await cluster.daemon();
-    await cluster.node({ config: `${operator.config()}authorization { timeout: 45 }` });
+    const node = await cluster.node({ config: `${operator.config()}authorization { timeout: 45 }` });
     await until(async () => (await daemon.readyNodes()).length === 1);
     const ways = {
-        gate: (jwt) => connect({ servers: `127.0.0.1:${daemon.gatePort}`, authenticator: jwtAuthenticator(jwt), timeout: TIMEOUT_MS })
+        direct: (jwt) => connect({ servers: `127.0.0.1:${node.port}`, authenticator: jwtAuthenticator(jwt), timeout: TIMEOUT_MS })
             .then((nc) => nc.close().then(() => 'ok'), (error) => (/authorization violation/i.test(error.message) ? 'refused' : error.message)),
         relay: async (jwt) => (await relay(daemon, jwt, '', /PONG/)).replace(/.*PONG.*/s, 'ok').replace(/.*Authorization Violation.*/s, 'refused'),
     };

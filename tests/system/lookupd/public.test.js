@@ -49,15 +49,12 @@ for (const [what, text, count] of [['long lines', CONNECT.slice(0, 4000), 2000],
     });
 }
 
-for (const [port, text, count] of [['gatePort', CONNECT], ['websocketPort', HEAD],
-    ['httpPort', `POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 65000\r\n\r\n${'x'.repeat(64_000)}`, 1000]]) {
-    it(`bounds unfinished input at the ${port} of a daemon`, withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ lines: `max_memory: ${MEMORY_MB}mb`, gate: 'timeout: 60s' });
-        await cluster.node();
-        await until(async () => (await daemon.readyNodes()).length === 1);
-        await assertBounded(daemon.child.pid, daemon[port], text, count);
-    }));
-}
+it('bounds unfinished input at the httpPort of a daemon', withCluster(async (cluster) => {
+    const daemon = await cluster.daemon({ lines: `max_memory: ${MEMORY_MB}mb` });
+    await cluster.node();
+    await until(async () => (await daemon.readyNodes()).length === 1);
+    await assertBounded(daemon.child.pid, daemon.httpPort, `POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 65000\r\n\r\n${'x'.repeat(64_000)}`, 1000);
+}));
 
 it('keeps a daemon within max_memory, with long subjects and answers that nobody reads', { skip }, withCluster(async (cluster, t) => {
     // The last third must hold the program, the events, and the growing buffer of an answer of 8 MB.

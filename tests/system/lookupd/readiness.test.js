@@ -61,7 +61,7 @@ describe('readiness', { concurrency: true }, () => {
         }));
     }
 
-    it('a refused node does not log that it has joined, and the gate does not use it', withCluster(async (cluster) => {
+    it('a refused node does not log that it has joined, and gets no clients', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         await cluster.node({ name: 'old', config: `cluster { ${login('old')} }` });
         await until(async () => (await daemon.readyNodes()).length === 1);

@@ -109,8 +109,8 @@ describe('the Redis port', { concurrency: 3 }, () => {
             ['+PONG', '+PONG', '-ERR max number of clients reached']);
     }));
 
-    it('keeps its clients for gate.balance, but not on a drained node', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ gate: 'balance: true, balance_after: 0' });
+    it('keeps its clients for rebalancing, but not on a drained node', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ lines: 'balance: true, balance_after: 0' });
         const node = await redisNode(cluster);
         const clients = [];
         while (clients.length < 3) clients.push(await subscriber(node));

@@ -24,8 +24,8 @@ async function openStream(cluster) {
 }
 
 describe('a stream', { concurrency: 4 }, () => {
-    it('is not moved by gate.balance', withCluster(async (cluster) => {
-        await cluster.daemon({ gate: 'balance: true, balance_after: 0' });
+    it('is not moved by rebalancing', withCluster(async (cluster) => {
+        await cluster.daemon({ lines: 'balance: true, balance_after: 0' });
         const stream = await openStream(cluster);
         const younger = [];
         while (younger.length < 4) younger.push(await nats.connect({ servers: stream.node.url, reconnect: false }));

@@ -1,5 +1,5 @@
 'use strict';
-// A lookup daemon with TLS for its routes, its gate and its HTTP API.
+// A lookup daemon with TLS for its routes and its HTTP API.
 
 const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
@@ -7,10 +7,7 @@ const fs = require('node:fs');
 const net = require('node:net');
 const path = require('node:path');
 const tls = require('node:tls');
-const nats = require('nats');
-const WebSocket = require('ws');
-const { OPERATOR, TIMEOUT_MS, makeKeys, newFolder, programs, run, until, withCluster } = require('../../harness');
-const cli = require('../../harness/cli.js');
+const { OPERATOR, makeKeys, newFolder, programs, run, until, withCluster } = require('../../harness');
 
 const folder = newFolder();
 const key = (name) => path.join(folder, name);
@@ -30,41 +27,13 @@ const waitForNodes = (daemon, count) => until(async () => (await ask(daemon, 'no
 describe('a lookup daemon with TLS', () => {
     before(() => makeKeys(folder));
 
-    it('sends clients to a node with TLS', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ lines: tlsBlock('server'), websocket: '' });
-        const node = await cluster.node({ args: ['--tlscert', key('server.pem'), '--tlskey', key('server.key')] });
-        await waitForNodes(daemon, 1);
-
-        const client = await nats.connect({ servers: `127.0.0.1:${daemon.gatePort}`, waitOnFirstConnect: true,
-            reconnectTimeWait: 50, timeout: TIMEOUT_MS, tls: { caFile: key('ca.pem') } });
-        await until(() => client.getServer() === `127.0.0.1:${node.port}`);
-        const pub = await run(programs.natter, ['pub', 'greetings', 'hello', '--tlsca', key('ca.pem'),
-            '--server', `nats://127.0.0.1:${daemon.gatePort}`]);
-        assert.equal(pub.status, 0, pub.stderr);
-        await client.close();
-
-        const socket = new WebSocket(`wss://127.0.0.1:${daemon.websocketPort}`, { ca: fs.readFileSync(key('ca.pem')) });
-        const [info] = await new Promise((resolve, reject) => {
-            socket.once('error', reject);
-            socket.once('message', (data) => resolve([String(data)]));
-        });
-        assert.match(info, /^INFO /);
-        socket.terminate();
-    }));
-
-    it('sends natter to its next node, although it knows two gates', withCluster(async (cluster, t) => {
-        const daemons = [await cluster.daemon({ lines: tlsBlock('server') }), await cluster.daemon({ lines: tlsBlock('server') })];
-        const args = ['--tlscert', key('server.pem'), '--tlskey', key('server.key')];
-        const first = await cluster.node({ args });
-        for (const daemon of daemons) await waitForNodes(daemon, 1);
-        const client = cli.start(['register', 'web', '--tlsca', key('ca.pem'),
-            '--server', daemons.map((daemon) => `127.0.0.1:${daemon.gatePort}`).join()]);
-        t.after(() => client.signalled('SIGTERM'));
-        await client.says('stderr', /registered web/);
-        const second = await cluster.node({ args });
-        for (const daemon of daemons) await waitForNodes(daemon, 2);
-        await first.stop();
-        await client.says('stderr', new RegExp(`reconnected to .*${second.port}`));
+    it('relays from HTTPS to a node without TLS', withCluster(async (cluster) => {
+        const daemon = await cluster.daemon({ lines: `tls { cert_file: "${key('server.pem')}", key_file: "${key('server.key')}" }` });
+        const curl = (page, ...more) => run('curl', ['-sf', '--cacert', key('ca.pem'), '-u', OPERATOR, ...more,
+            `https://127.0.0.1:${daemon.httpPort}/${page}`]);
+        await cluster.node();
+        await until(async () => (await curl('connect')).status === 0);
+        assert.match((await curl('relay', '-d', 'CONNECT {}\r\nPING\r\nEND\r\n')).stdout, /"PONG"/);
     }));
 
     it('publishes for people at a node with TLS', withCluster(async (cluster) => {
@@ -74,7 +43,7 @@ describe('a lookup daemon with TLS', () => {
             await until(async () => (await run('curl', ['-sf', ...ca, `${url}/connect`])).status === 0);
             return (await run('curl', ['-s', ...ca, '-u', OPERATOR, '-d', 'CONNECT {}\r\nPUB tea 0\r\n\r\nPING\r\nEND\r\n', `${url}/relay`])).stdout;
         };
-        const daemon = await cluster.daemon({ lines: tlsBlock('server'), websocket: '' });
+        const daemon = await cluster.daemon({ lines: tlsBlock('server') });
         assert.match(await publish(daemon, `https://127.0.0.1:${daemon.httpPort}`, ['--cacert', key('ca.pem')]), /"PONG"/);
         // Without ca_file the daemon trusts only the authorities of the system.
         const other = await cluster.daemon();
@@ -83,8 +52,8 @@ describe('a lookup daemon with TLS', () => {
 
     // The node advertises the address of somebody who claims that it needs no TLS.
     for (const [source, options, scheme, isKnown] of [
-        ['its gate has TLS', { lines: `tls { cert_file: "${key('server.pem')}", key_file: "${key('server.key')}" }` }, 'https', ''],
-        ['it has a CA for nodes', { gate: 'no_tls: true', lines: tlsBlock('server') }, 'https', ''],
+        ['relay_requires_tls is set', { lines: 'relay_requires_tls: true' }, 'http', ''],
+        ['it has a CA for nodes', { lines: tlsBlock('server') }, 'https', ''],
         ['the node has reported TLS', {}, 'http', 'certificate'],
     ]) {
         it(`sends no password without TLS if ${source}`, withCluster(async (cluster, t) => {

@@ -104,16 +104,14 @@ describe('certificates', () => {
     }
 
     it('of clients are checked on each port of a lookup daemon', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ websocket: '', lines: `cluster { ${tlsBlock()} }\n${tlsBlock('verify: true')}` });
-        await cluster.node({ config: `cluster { ${tlsBlock()} }` }); // without a node, the gate sends no INFO
+        const daemon = await cluster.daemon({ lines: `cluster { ${tlsBlock()} }\n${tlsBlock('verify: true')}` });
+        await cluster.node({ config: `cluster { ${tlsBlock()} }` });
         await until(async () => (await run('curl', ['-skf', '--cert', file('good-sub-ca.pem'), '--key', file('leaf.key'),
             `https://127.0.0.1:${daemon.httpPort}/connect`])).status === 0);
         const request = 'GET /ping HTTP/1.1\r\nHost: localhost\r\n\r\n';
         await expectClients({
-            gate: { port: daemon.gatePort, hasInfo: true, request: 'CONNECT {}\r\nPING\r\n' },
             route: { port: daemon.routePort, request: 'CONNECT {"name":"x","cluster":"shop"}\r\nINFO {"server_id":"x"}\r\n' },
             https: { port: daemon.httpPort, request },
-            websocket: { port: daemon.websocketPort, request },
         });
     }));
 });

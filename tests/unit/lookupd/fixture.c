@@ -102,7 +102,6 @@ bool fixture_try_open(void)
         .ping_interval_ns = 3 * (int64_t)CLOCK_NS_A_SECOND,
         .ping_max = 2,
         .tombstone_for_ns = 60 * (int64_t)CLOCK_NS_A_SECOND,
-        .gate_timeout_ns = 2 * (int64_t)CLOCK_NS_A_SECOND,
     };
     if (!registry_init(&fixture.registry, &fixture.options, 42, fixture.now_ns, fixture.wall_ns))
         return false;

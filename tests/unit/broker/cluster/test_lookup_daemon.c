@@ -11,7 +11,7 @@
 /* Lookup daemons in a cluster: they receive INFO and interest, but no messages. The configured
  * one, "l", is at 10.0.0.12. */
 
-/* INFO of a daemon that advertises no gate. The last value of a repeated key counts. */
+/* INFO of a daemon that advertises no address. The last value of a repeated key counts. */
 #define LOOKUPD ",\"lookupd\":true,\"connect_urls\":[]"
 
 static void with_a_daemon(void)
@@ -72,7 +72,7 @@ Test(lookup_daemon, receives_info_and_all_interest)
     cr_expect_eq(count_of(text, "RS+ $SYS "), 4);
 }
 
-Test(lookup_daemon, learns_addresses_for_its_gate_even_with_no_advertise)
+Test(lookup_daemon, learns_addresses_for_clients_even_with_no_advertise)
 {
     struct fake_route *l;
 
@@ -83,17 +83,17 @@ Test(lookup_daemon, learns_addresses_for_its_gate_even_with_no_advertise)
     cr_expect_eq(count_of(fake_route_heard(l), "\"connect_urls\":[\"10.0.0.13:4222\"]"), 1);
 }
 
-Test(lookup_daemon, clients_learn_only_its_gate)
+Test(lookup_daemon, clients_learn_only_its_advertised_address)
 {
     struct fake_route *l;
     struct client *a = join(0);
 
     fixture.options.no_advertise = true;
     l = fake_route_is_reached("l");
-    l->more = LOOKUPD ",\"connect_urls\":[\"gate:4162\"]";
+    l->more = LOOKUPD ",\"connect_urls\":[\"nodes:4222\"]";
     l->version = NATTER_VERSION;
     fake_route_introduces_itself(l);
-    cr_expect_eq(count_of(heard(a), "\"connect_urls\":[\"gate:4162\"]"), 1);
+    cr_expect_eq(count_of(heard(a), "\"connect_urls\":[\"nodes:4222\"]"), 1);
 }
 
 Test(lookup_daemon, clients_keep_its_address_with_no_advertise_until_another_daemon_answers)
@@ -114,18 +114,18 @@ Test(lookup_daemon, clients_keep_its_address_with_no_advertise_until_another_dae
     cr_expect_eq(urls->count, 0);
 }
 
-Test(lookup_daemon, clients_learn_its_gate_when_it_is_ready)
+Test(lookup_daemon, clients_learn_its_advertised_address_when_it_is_ready)
 {
     struct client *a = join(0);
     struct fake_route *l = fake_route_is_reached("l");
 
-    l->more = LOOKUPD ",\"unready\":true,\"connect_urls\":[\"gate:4162\"]";
+    l->more = LOOKUPD ",\"unready\":true,\"connect_urls\":[\"nodes:4222\"]";
     l->version = NATTER_VERSION;
     fake_route_introduces_itself(l);
-    cr_expect_eq(count_of(heard(a), "gate:4162"), 0);
+    cr_expect_eq(count_of(heard(a), "nodes:4222"), 0);
     fake_route_say(
-        l, "INFO {\"server_id\":\"id-l\",\"lookupd\":true,\"connect_urls\":[\"gate:4162\"]}\r\n");
-    cr_expect_eq(count_of(heard(a), "\"connect_urls\":[\"gate:4162\"]"), 1);
+        l, "INFO {\"server_id\":\"id-l\",\"lookupd\":true,\"connect_urls\":[\"nodes:4222\"]}\r\n");
+    cr_expect_eq(count_of(heard(a), "\"connect_urls\":[\"nodes:4222\"]"), 1);
 }
 
 Test(lookup_daemon, receives_each_change_of_interest)
@@ -347,7 +347,7 @@ Test(lookup_daemon, is_not_announced_to_nodes_nor_they_to_it)
     cr_expect_eq(count_of(fake_route_heard(c), "id-l"), 0);
 }
 
-Test(lookup_daemon, clients_learn_nothing_of_one_without_a_gate)
+Test(lookup_daemon, clients_learn_nothing_of_one_without_an_advertised_address)
 {
     struct client *a = join(0);
 

@@ -35,11 +35,9 @@ Test(api_metrics, describes_the_daemon)
     facts = (struct api_facts){.http_answers = {0, 0, 7, 0, 4, 1},
                                .http_connections = 2,
                                .http_streams = 3,
-                               .gate_connections = 4,
                                .resident_bytes = 5000000};
     says(server_registers("a"), "RS+ $G foo\r\nRS+ $G $SRV.PING.adder.1\r\n");
     server_leaves(server_registers("b"));
-    fixture.registry.counts.gate_sent_on = 17;
     expect_line("natter_lookupd_build_info{version=\"" NATTER_VERSION "\"} 1");
     expect_line("natter_lookupd_nodes_joined_total 2");
     expect_line("natter_lookupd_nodes_lost_total 1");
@@ -48,12 +46,10 @@ Test(api_metrics, describes_the_daemon)
     expect_line("natter_lookupd_interest_total 2");
     expect_line("natter_lookupd_tombstones 1");
     expect_line("natter_lookupd_events_total 5");
-    expect_line("natter_lookupd_gate_sent_on_total 17");
     expect_line("natter_lookupd_http_answers_total{class=\"2xx\"} 7");
     expect_line("natter_lookupd_http_answers_total{class=\"5xx\"} 1");
     expect_line("natter_lookupd_http_connections 2");
     expect_line("natter_lookupd_event_streams 3");
-    expect_line("natter_lookupd_gate_connections 4");
     expect_line("natter_lookupd_resident_memory_bytes 5000000");
 }
 

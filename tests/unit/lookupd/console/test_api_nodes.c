@@ -1,5 +1,4 @@
 /* /nodes: registered servers, and the commands of an operator. */
-#include "lookupd/gate/gate.h"
 #include "tests/unit/lookupd/api_request.h"
 #include "tests/unit/lookupd/fixture.h"
 

@@ -102,14 +102,11 @@ Test(api_status, uptime_does_not_depend_on_the_wall_clock)
 
 Test(api_status, info_describes_the_daemon)
 {
-    facts = (struct api_facts){
-        .route_port = 4160, .gate_port = 4222, .websocket_port = 8080, .http_port = 4161};
+    facts = (struct api_facts){.route_port = 4160, .http_port = 4161};
     pass(90.5);
-    expect_answer(
-        "/info", 200,
-        text_of(
-            "{\"version\":\"" NATTER_VERSION "\",\"id\":\"%s\",\"name\":\"%s\","
-            "\"started\":\"2026-11-30T22:55:26.123Z\",\"uptime\":90,"
-            "\"route_port\":4160,\"gate_port\":4222,\"websocket_port\":8080,\"http_port\":4161}",
-            fixture.registry.server_id, fixture.registry.name));
+    expect_answer("/info", 200,
+                  text_of("{\"version\":\"" NATTER_VERSION "\",\"id\":\"%s\",\"name\":\"%s\","
+                          "\"started\":\"2026-11-30T22:55:26.123Z\",\"uptime\":90,"
+                          "\"route_port\":4160,\"http_port\":4161}",
+                          fixture.registry.server_id, fixture.registry.name));
 }

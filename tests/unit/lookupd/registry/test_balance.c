@@ -2,6 +2,7 @@
 #include "lookupd/registry/choice/balance.h"
 
 #include "lookupd/registry/choice/choice.h"
+#include "tests/unit/lookupd/api_request.h"
 #include "tests/unit/lookupd/fixture.h"
 
 #include <criterion/criterion.h>
@@ -65,7 +66,7 @@ Test(balance, only_nodes_that_clients_can_use_instead_count)
 }
 
 /* Otherwise anybody could switch balancing off. */
-Test(balance, connections_to_the_gate_do_not_count)
+Test(balance, clients_that_have_not_arrived_do_not_count)
 {
     struct server *a = server_registers_with("a", "shop", NATTER);
     struct server *b = server_registers_with("b", "shop", NATTER);
@@ -148,6 +149,20 @@ Test(balance, clients_that_always_come_back_may_stay)
     cr_expect_eq(asked_in_vain(a, full, 10), 10, "another node may accept them");
     cr_expect_eq(asked_in_vain(a, full, 100), 20);
     cr_expect_eq(asked_in_vain(a, full, 3600), 30, "tries again after an hour");
+}
+
+Test(balance, pause_is_a_problem_while_the_node_has_too_many_clients)
+{
+    struct server *a = server_registers_with("a", "shop", NATTER);
+    struct server *full = server_registers_with("b", "shop", NATTER);
+
+    asked_in_vain(a, full, 20);
+    expect_part("/problems", "problems", "[]");
+    asked_in_vain(a, full, 20);
+    expect_part("/problems", "problems.0.kind", "\"balance_paused\"");
+    reports_clients(full, 300);
+    expect_part("/problems", "problems", "[]");
+    ask_fini();
 }
 
 Test(balance, node_that_had_its_share_may_move_clients_again)

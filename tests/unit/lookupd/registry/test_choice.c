@@ -141,22 +141,6 @@ Test(choice, connecting_clients_count_for_one_more_report)
     cr_expect_eq(member_of(a)->connecting_clients, 0, "no client was sent there");
 }
 
-Test(choice, choice_take_back_uncounts_a_client)
-{
-    struct server *a = server_registers("a");
-
-    choose_and_count();
-    choose_and_count();
-    choice_take_back(member_of(a));
-    cr_expect_eq(member_of(a)->sent_clients, 1);
-    reports_clients(a, 0);
-    cr_expect_eq(member_of(a)->connecting_clients, 1);
-    choice_take_back(member_of(a));
-    choice_take_back(member_of(a));
-    cr_expect_eq(member_of(a)->connecting_clients, 0);
-    cr_expect_eq(member_of(a)->sent_clients, 0);
-}
-
 Test(choice, nodes_in_the_clients_zone_come_first)
 {
     reports_clients(server_registers_with("a", "shop", ",\"zone\":\"east\""), 100);
@@ -184,16 +168,10 @@ Test(choice, skips_draining_and_tombstoned_nodes)
 
 Test(choice, skips_nodes_without_a_usable_url)
 {
-    struct server *a = server_registers("a");
-
+    server_registers("a");
     server_registers_with("b", "shop", ",\"connect_urls\":[]");
     server_registers_with("c", "shop", ",\"connect_urls\":[\"nonsense\",\"x y:1\"]");
     cr_expect_str_eq(choose(9), "a");
-    says(a, "%s", info_line("a", "shop", ",\"ws_connect_urls\":[\"10.0.0.1:8080\"]"));
-    cr_expect_str_eq(choose_by(&(struct choice_request){.websocket = true, .count = 9}, false),
-                     "a");
-    says(a, "%s", info_line("a", "shop", ""));
-    cr_expect_str_eq(choose_by(&(struct choice_request){.websocket = true, .count = 9}, false), "");
 }
 
 Test(choice, chooses_in_the_requested_cluster)

@@ -77,16 +77,3 @@ Test(client_url, gather_reads_a_limited_number_of_urls)
     items[CLIENT_URLS_LOOKED_AT] = "a:1";
     cr_expect_eq(client_url_gather(&urls, out, 0, 1), 0);
 }
-
-Test(client_url, second_spelling_has_a_zero_before_the_port)
-{
-    char url[CLIENT_URL_MAX + 1];
-    char respelled[CLIENT_URL_MAX + 2];
-
-    client_url_respell("10.0.0.7:4222", respelled);
-    cr_expect_str_eq(respelled, "10.0.0.7:04222");
-    memset(url, 'a', sizeof url);
-    snprintf(url + CLIENT_URL_MAX - 5, 6, ":4222");
-    client_url_respell(url, respelled);
-    cr_expect_str_eq(respelled + CLIENT_URL_MAX - 5, ":04222");
-}

@@ -309,28 +309,11 @@ Test(registration, duplicate_name_pings_the_older_connection)
     cr_expect(!is_closed(again));
 }
 
-/* ---- the gate of a new daemon ---- */
-
-Test(registration, nodes_learn_the_gate_when_the_daemon_has_run_for_a_while)
+Test(registration, nodes_learn_the_advertised_address)
 {
-    struct server *a;
-    struct server *b;
+    struct server *a = server_dials("a");
 
-    snprintf(fixture.options.gate_url, sizeof fixture.options.gate_url, "gate:4222");
-    fixture.options.advertise_after_ns = 20 * (int64_t)CLOCK_NS_A_SECOND;
-    a = server_dials("a");
+    snprintf(fixture.options.client_url, sizeof fixture.options.client_url, "nodes:4222");
     says(a, "%s", connect_line("a", "shop"));
-    cr_expect_not_null(strstr(hears(a), "\"unready\":true"));
-    says(a, "%s", info_line("a", "shop", ""));
-    hears(a);
-    pass(19);
-    cr_expect_null(strstr(hears(a), "gate:4222"));
-    pass(4);
-    cr_expect_not_null(strstr(hears(a), "\"connect_urls\":[\"gate:4222\"]"));
-    pass(60);
-    cr_expect_null(strstr(hears(a), "gate:4222"), "once is enough");
-
-    b = server_dials("b");
-    says(b, "%s", connect_line("b", "shop"));
-    cr_expect_null(strstr(hears(b), "unready"));
+    cr_expect_not_null(strstr(hears(a), "\"connect_urls\":[\"nodes:4222\"]"));
 }

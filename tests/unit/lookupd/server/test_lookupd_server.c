@@ -36,7 +36,7 @@ static void give_up(struct ev_loop *loop, ev_timer *timer, int events)
     ev_break(loop, EVBREAK_ALL);
 }
 
-/* Also without gate.balance, which drained nodes do not need. */
+/* Also without the option balance, which drained nodes do not need. */
 Test(lookupd_server, clients_are_moved_however_busy_the_loop_is)
 {
     const struct options *options =

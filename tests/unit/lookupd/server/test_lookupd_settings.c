@@ -21,8 +21,6 @@ Test(lookupd_settings, defaults_match_the_documentation)
     cr_expect_str_empty(err_text);
     cr_expect_str_eq(o->host, "0.0.0.0");
     cr_expect_eq(o->port, 4160);
-    cr_expect_eq(o->gate_port, 4162);
-    cr_expect_eq(o->gate_timeout_ns, 2000000000);
     cr_expect_eq(o->http_port, 4161);
     cr_expect_str_empty(o->cluster_name);
     cr_expect_eq(o->auth_timeout_ns, 2000000000);
@@ -41,7 +39,7 @@ Test(lookupd_settings, file_sets_every_kind_of_option)
     const struct options *o = config(
         "listen: \"127.0.0.1:5160\"\nserver_name: l1\nping_interval: \"1s\"\nping_max: "
         "3\ncluster { name: shop, authorization { user: a, password: b, timeout: 0.5 } "
-        "}\ngate { listen: \"[::1]:5222\", timeout: 1 }\nhttp { host: \"::\", port: -1 "
+        "}\nhttp { host: \"::\", port: -1 "
         "}\nzones { \"10.0.0.0/8\": eu-a, \"fd00::/8\": \"eu-b\" }\nmax_nodes: 7, "
         "max_subjects: 1k, max_memory: 64mb, tombstone_for: \"5m\", logfile: x, debug: on\n");
 
@@ -55,9 +53,6 @@ Test(lookupd_settings, file_sets_every_kind_of_option)
     cr_expect_str_eq(o->cluster_user, "a");
     cr_expect_str_eq(o->cluster_password, "b");
     cr_expect_eq(o->auth_timeout_ns, 500000000);
-    cr_expect_str_eq(o->gate_host, "::1");
-    cr_expect_eq(o->gate_port, 5222);
-    cr_expect_eq(o->gate_timeout_ns, 1000000000);
     cr_expect_str_eq(o->http_host, "::");
     cr_expect_eq(o->http_port, -1);
     cr_assert_null(o->zones->first->next->next);
@@ -98,18 +93,15 @@ Test(lookupd_settings, flags_match_those_of_natter_node)
     cr_expect_str_eq(o->cluster_name, "shop");
 }
 
-Test(lookupd_settings, flags_move_and_disable_gate_and_http)
+Test(lookupd_settings, flags_move_and_disable_http)
 {
-    const struct options *o = flags("--gate", "127.0.0.1:-1", "--http", ":8161", NULL);
+    const struct options *o = flags("--http", ":8161", NULL);
 
     cr_assert_not_null(o, "%s", err_text);
-    cr_expect_str_eq(o->gate_host, "127.0.0.1");
-    cr_expect_eq(o->gate_port, -1);
     cr_expect_str_eq(o->http_host, "0.0.0.0");
     cr_expect_eq(o->http_port, 8161);
-    o = flags("--gate", "", "--http=", NULL);
+    o = flags("--http=", NULL);
     cr_assert_not_null(o, "%s", err_text);
-    cr_expect_eq(o->gate_port, 0);
     cr_expect_eq(o->http_port, 0);
     cr_expect_eq(flags("-m", "-1", NULL)->http_port, -1);
 }
@@ -170,27 +162,22 @@ Test(lookupd_settings, blocks_that_differ_in_case_are_merged)
                                "n.conf:1 and drops \"authorization\" of line 1; write one block\n");
 }
 
-Test(lookupd_settings, websocket_needs_a_port_and_either_tls_or_no_tls)
+Test(lookupd_settings, removed_options_name_their_replacement)
 {
-    const struct options *o = flags(NULL);
+    cr_expect_not_null(strstr(error_in("gate { port: 4162 }"), "nodes.natter"));
+    cr_expect_not_null(strstr(error_in("gate { balance: true }"), "set relay_requires_tls"));
+    cr_expect_not_null(strstr(error_in("websocket { port: 8080 }"), "on the nodes"));
+    cr_expect_null(flags("--gate_advertise", "a", NULL));
+    cr_expect_not_null(strstr(err_text, "--client_advertise"), "%s", err_text);
+    cr_expect_null(flags("--gate_balance_after=5", NULL));
+    cr_expect_not_null(strstr(err_text, "--balance_after"), "%s", err_text);
+    cr_expect_not_null(config("gate { port: 0 }"), "it was switched off: %s", err_text);
+}
 
-    cr_assert_not_null(o, "%s", err_text);
-    cr_expect_eq(o->websocket_port, 0);
-    o = config("websocket { listen: \"[::1]:8080\", no_tls: true }");
-    cr_assert_not_null(o, "%s", err_text);
-    cr_expect_str_eq(o->websocket_host, "::1");
-    cr_expect_eq(o->websocket_port, 8080);
-    o = config("websocket { port: -1, no_tls: true }");
-    cr_assert_not_null(o, "%s", err_text);
-    cr_expect_str_eq(o->websocket_host, "0.0.0.0");
-    cr_expect_eq(o->websocket_port, -1);
-    cr_expect_str_eq(
-        error_in("websocket { port: 8080 }"),
-        "1:19: websocket: no certificate; set tls.cert_file, or no_tls: true in this block");
-    cr_expect_str_eq(
-        error_in("websocket { port: 8080\nno_tls: false }"),
-        "2:9: websocket: no certificate; set tls.cert_file, or no_tls: true in this block");
-    cr_assert_not_null(config("websocket { host: \"::1\" }"), "it is closed anyway: %s", err_text);
+Test(lookupd_settings, advertised_websocket_address_needs_a_port)
+{
+    cr_expect_not_null(config("websocket { advertise: \"a:443\" }"), "%s", err_text);
+    cr_expect_not_null(strstr(error_in("websocket { advertise: a }"), "add the port"));
 }
 
 Test(lookupd_settings, ports_and_the_cluster_need_a_restart)
@@ -198,13 +185,13 @@ Test(lookupd_settings, ports_and_the_cluster_need_a_restart)
     const struct options *o;
 
     cr_assert_not_null(config("port: 5160, zones { \"10.0.0.0/8\": a }"));
-    o = reload("port: 5161, gate { port: 1, timeout: 1 }, http { port: 2 }, cluster { name: x "
+    o = reload("port: 5161, balance_after: 1, http { port: 2 }, cluster { name: x "
                "}\nzones { \"10.0.0.0/8\": b }, max_nodes: 1");
     cr_assert_not_null(o, "%s", reload_text);
     cr_expect_str_eq(reload_text,
                      "port: 5160 -> 5161 (restart)\ncluster.name: \"\" -> \"x\" (restart)\nzones: "
-                     "*** -> ***\nmax_nodes: 4096 -> 1\ngate.port: 4162 "
-                     "-> 1 (restart)\ngate.timeout: 2s -> 1s\nhttp.port: 4161 -> 2 (restart)\n");
+                     "*** -> ***\nmax_nodes: 4096 -> 1\nbalance_after: 30s -> 1s\nhttp.port: 4161 "
+                     "-> 2 (restart)\n");
     cr_expect_eq(o->port, 5160);
     cr_expect_str_eq(o->zones->first->text, "b");
 }

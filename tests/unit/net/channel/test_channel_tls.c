@@ -233,27 +233,6 @@ Test(channel_tls, client_rejects_the_certificate_of_another_server)
 
 /* --- closing ---------------------------------------------------------------------------------- */
 
-/* Go clients lose a message that they read together with close_notify. */
-Test(channel_tls, close_notify_can_be_delayed)
-{
-    ev_tstamp began;
-
-    channels.limits.delays_tls_end = true;
-    channel_encrypt(user.channel, server_tls);
-    client_says("hello");
-    expect_handler_receives("hello");
-    began = ev_time();
-    channel_write(user.channel, bytes_of_str("too many connections"));
-    channel_close(user.channel);
-    expect_client_receives("too many connections");
-    while (client_result != STREAM_CLOSED)
-        turn_both();
-    cr_expect_geq(ev_time() - began, (TLS_END_DELAY_MS - 10) / 1e3);
-    peer_closes();
-    run_until_closed();
-    cr_expect_eq(user.end, CHANNEL_ENDED);
-}
-
 Test(channel_tls, plain_text_client_is_closed_without_output)
 {
     channel_encrypt(user.channel, server_tls);
