@@ -330,11 +330,27 @@ void lame_duck_stop(struct lame_duck *duck)
 
 /* --- moving clients without shutting down ----------------------------------------------------- */
 
+/* The order in which a node closes clients. */
+enum move_rank {
+    MOVE_BEGUN,   /* was chosen before: it has come back to this node, or still finishes its jobs */
+    MOVE_PASSING, /* a JavaScript client that has probably just left another node; newest first */
+    MOVE_SETTLED, /* oldest first, so that no client is moved again and again */
+};
+
+/* A JavaScript client that is closed during its handshake waits for its connect timeout. */
+#define HANDSHAKE_NS (300 * CLOCK_NS_A_MS)
+#define PASSING_NS (30 * CLOCK_NS_A_SECOND)
+/* One request in this many ignores MOVE_PASSING, because clients that reach no other node would block the rest. */
+#define SETTLED_FIRST_ONE_IN 8
+
 /* Both arrays have <accounts> items, and are indexed by account->index. */
 struct move_task {
     uint32_t accounts;
-    uint32_t *left; /* clients still to close */
-    uint32_t *here; /* clients of this worker; all 0 between workers */
+    uint32_t *left;      /* clients still to close */
+    uint32_t *here;      /* clients of this worker; all 0 between workers */
+    enum move_rank rank; /* of the clients to close now */
+    bool prefers_passing;
+    struct server_urls far_urls; /* of nodes in other zones, where rebalanced clients must not go */
 };
 
 /* Returns the client of <p> if it may be moved, otherwise NULL.
@@ -354,36 +370,67 @@ static const struct client *movable_client(struct peer *p, const struct move_tas
         return NULL;
     if (atomic_load(&p->shard->broker->is_drained))
         return client->is_finishing ? NULL : client;
+    if (client_moves_in_fixed_order(client) && p->shard->now_ns < p->started_ns + HANDSHAKE_NS)
+        return NULL;
     return client_protocol_is_module(client->port_kind) ? NULL : client;
 }
 
-/* The first pass closes clients that were moved once, but have come back to this node: their next attempt leads to
- * another node. It counts all other clients in <here>.
- *
- * The second pass closes the oldest of those, so that no client is moved again and again. The list begins with the
- * newest. So with here = 10 and left = 3, the pass skips seven clients, and closes the last three. */
-static void close_oldest_clients(void *context, struct shard *shard)
+/* JavaScript clients try nodes in the order in which they learned of them, so they reach a new node last. If each node
+ * on the way closed an older client instead, all clients would rotate among the old nodes. */
+static enum move_rank rank_of(const struct client *client, const struct move_task *move)
+{
+    if (client->has_returned || client->is_finishing)
+        return MOVE_BEGUN;
+    if (move->prefers_passing && client_moves_in_fixed_order(client) &&
+        client->peer.shard->now_ns < client->peer.started_ns + PASSING_NS)
+        return MOVE_PASSING;
+    return MOVE_SETTLED;
+}
+
+/* The list begins with the newest client. For MOVE_SETTLED with here = 10 and left = 3, the second pass therefore skips
+ * seven clients, and closes the last three. */
+static void close_clients_of_rank(void *context, struct shard *shard)
 {
     struct move_task *move = context;
+    bool is_oldest_first = move->rank == MOVE_SETTLED;
     const struct client *client;
 
-    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        if ((client = movable_client(p, move)) == NULL)
-            continue;
-        if (!client->has_returned) {
+    for (struct peer *p = shard->peers; is_oldest_first && p != NULL; p = p->next) {
+        if ((client = movable_client(p, move)) != NULL && rank_of(client, move) == move->rank)
             move->here[client->account->index]++;
-        } else if (move->left[client->account->index] > 0) {
-            move->left[client->account->index]--;
-            client_moves_close(client_of(p));
-        }
     }
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        if ((client = movable_client(p, move)) == NULL || client->has_returned ||
-            move->here[client->account->index]-- > move->left[client->account->index])
+        uint32_t *left;
+
+        if ((client = movable_client(p, move)) == NULL || rank_of(client, move) != move->rank)
             continue;
-        move->left[client->account->index]--;
+        left = &move->left[client->account->index];
+        if (is_oldest_first ? move->here[client->account->index]-- > *left : *left == 0)
+            continue;
+        (*left)--;
+        client_withdraw_urls(client_of(p), &move->far_urls);
         client_moves_close(client_of(p));
     }
+}
+
+/* The texts belong to the routes, which cannot change while the home shard waits in worker_call(). */
+static struct server_urls urls_of_other_zones(struct node *node, const char *items[CLIENT_URLS_MAX])
+{
+    const char *zone = node_options(node)->zone;
+    struct server_urls far = {.items = items};
+
+    if (zone == NULL || zone[0] == '\0')
+        return far;
+    for (const struct route *r = cluster_first_node(node->broker.cluster); r != NULL;
+         r = cluster_next_node(r)) {
+        for (enum port_kind kind = 0; !r->is_near && kind <= PORT_WEBSOCKET; kind++) {
+            struct server_urls urls = client_protocol_urls(kind, &r->info);
+
+            for (size_t i = 0; i < urls.count && far.count < CLIENT_URLS_MAX; i++)
+                items[far.count++] = urls.items[i];
+        }
+    }
+    return far;
 }
 
 /* Begins with a random worker, so that all workers lose clients in the long run. */
@@ -392,8 +439,17 @@ void lame_duck_move_clients(struct node *node, uint32_t *counts, uint32_t accoun
     struct move_task move = {
         .accounts = accounts, .left = counts, .here = calloc(accounts, sizeof *move.here)};
     uint64_t first = random_below(&node->workers[0].shard.random, node->worker_count);
+    const char *far_items[CLIENT_URLS_MAX];
 
-    for (unsigned i = 0; i < node->worker_count && move.here != NULL; i++)
-        worker_call(&node->workers[(first + i) % node->worker_count], close_oldest_clients, &move);
+    if (!atomic_load(&node->broker.is_drained)) {
+        move.prefers_passing =
+            random_below(&node->workers[0].shard.random, SETTLED_FIRST_ONE_IN) != 0;
+        move.far_urls = urls_of_other_zones(node, far_items);
+    }
+    for (move.rank = MOVE_BEGUN; move.rank <= MOVE_SETTLED && move.here != NULL; move.rank++) {
+        for (unsigned i = 0; i < node->worker_count; i++)
+            worker_call(&node->workers[(first + i) % node->worker_count], close_clients_of_rank,
+                        &move);
+    }
     free(move.here);
 }

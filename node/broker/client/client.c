@@ -80,25 +80,29 @@ void client_deny(struct client *c, const struct denial *denial)
  * But if it was told of other nodes that are gone now, it gets a list with this node only, because
  * clients ignore an empty one. If lookup daemons advertise addresses, the list has only these. */
 static struct server_urls urls_for_client(const struct broker *broker, const struct client *client,
-                                          bool is_leaving, const char *items[CLIENT_URLS_MAX])
+                                          struct server_urls omitted,
+                                          const char *items[CLIENT_URLS_MAX])
 {
     const char *ip = client->peer.ip;
     const struct server_urls sources[] = {
         broker_urls_for(&broker->own_urls[client->port_kind], ip),
         broker_urls_for(&broker->cluster_urls[client->port_kind], ip)};
     struct server_urls urls = {.items = items};
-    bool includes_own_urls = !is_leaving &&
+    bool includes_own_urls = !broker_is_leaving(broker) &&
                              !broker->cluster_urls[client->port_kind].are_from_lookupd &&
                              (sources[1].count > 0 || client->has_urls);
 
     for (size_t s = includes_own_urls ? 0 : 1; s < sizeof sources / sizeof sources[0]; s++) {
-        for (size_t i = 0; i < sources[s].count && urls.count < CLIENT_URLS_MAX; i++)
-            items[urls.count++] = sources[s].items[i];
+        for (size_t i = 0; i < sources[s].count && urls.count < CLIENT_URLS_MAX; i++) {
+            if (!broker_lists_url(omitted.items, omitted.count, sources[s].items[i]))
+                items[urls.count++] = sources[s].items[i];
+        }
     }
     return urls;
 }
 
-size_t client_write_info(struct client *client, bool names_account, char *out, size_t cap)
+static size_t write_info_without(struct client *client, bool names_account,
+                                 struct server_urls omitted, char *out, size_t cap)
 {
     struct broker *broker = client->peer.shard->broker;
     const struct options *options = client->peer.shard->options;
@@ -143,11 +147,24 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
     broker_read(broker);
     info.cluster = broker->cluster_name;
     if (broker->cluster_name != NULL)
-        info.connect_urls = urls_for_client(broker, client, broker_is_leaving(broker), items);
+        info.connect_urls = urls_for_client(broker, client, omitted, items);
     client->has_urls |= info.connect_urls.count > 0;
     len = server_info_write(&info, out, cap);
     broker_read_end(broker);
     return len;
+}
+
+size_t client_write_info(struct client *client, bool names_account, char *out, size_t cap)
+{
+    return write_info_without(client, names_account, (struct server_urls){0}, out, cap);
+}
+
+void client_withdraw_urls(struct client *c, const struct server_urls *urls)
+{
+    char line[SERVER_INFO_LINE_MAX];
+
+    if (urls->count > 0 && c->has_urls && c->connect.protocol >= 1 && c->peer.has_ponged)
+        peer_send(&c->peer, bytes_of(line, write_info_without(c, false, *urls, line, sizeof line)));
 }
 
 void client_send_info(struct client *c, bool names_account)

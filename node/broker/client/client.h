@@ -139,6 +139,11 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
 
 void client_send_info(struct client *c, bool names_account);
 
+/* Sends an INFO without these connect_urls, so that the client forgets them until its next INFO. Does nothing if the
+ * client accepts no INFO now. */
+struct server_urls;
+void client_withdraw_urls(struct client *c, const struct server_urls *urls);
+
 /* Call this after each PONG. The first one after CONNECT is followed by an INFO that also names the client's account.
  * Clients with protocol 0 do not get it. */
 void client_send_due_info(struct client *c);

@@ -155,18 +155,24 @@ static uint64_t count_in(uint64_t slot, const struct client *c)
     return slot >> COUNT_BITS > c->peer.shard->now_ns / CLOCK_NS_A_SECOND ? slot & COUNT_MAX : 0;
 }
 
+bool client_moves_in_fixed_order(const struct client *client)
+{
+    const char *lang = client->connect.lang; /* "nats.js", "nats.ws" or "nats.deno" */
+
+    return client->has_urls && lang != NULL &&
+           bytes_start_with(bytes_of_str(lang), bytes_of_str("nats."));
+}
+
 /* Closes the client. If it is a JavaScript client on its first move, notes that it will come back. */
 static void close_now(struct client *client)
 {
-    const char *lang = client->connect.lang; /* "nats.js", "nats.ws" or "nats.deno" */
     uint64_t end_s = client->peer.shard->now_ns / CLOCK_NS_A_SECOND + CLIENT_MOVES_RETURN_SECONDS;
     _Atomic uint64_t *slot = slot_of(client);
     uint64_t value = atomic_load(slot);
 
     if (peer_is_ending(&client->peer))
         return;
-    if (client->has_urls && !client->has_returned && lang != NULL &&
-        bytes_start_with(bytes_of_str(lang), bytes_of_str("nats."))) {
+    if (client_moves_in_fixed_order(client) && !client->has_returned) {
         while (!atomic_compare_exchange_weak(
             slot, &value, end_s << COUNT_BITS | ((count_in(value, client) + 1) & COUNT_MAX)))
             continue;

@@ -41,6 +41,9 @@ void client_moves_request(struct system_account *system, uint64_t keep);
 #define CLIENT_MOVES_RETURN_SECONDS 5
 #define CLIENT_MOVES_SLOTS 256 /* for the hashes of addresses */
 
+/* Whether this is a JavaScript client that has learned further addresses. It does not shuffle them. */
+bool client_moves_in_fixed_order(const struct client *client);
+
 /* Closes a client to move it. A worker of a work queue first finishes its jobs. A subscriber whose protocol has
  * notify() is closed by that protocol, which may let it connect elsewhere first. */
 void client_moves_close(struct client *client);

@@ -51,11 +51,12 @@ function startLoadBalancer(t, nodes) {
 }
 
 describe('after a fourth node joins 300 clients, no node is more than 20% above the average', () => {
-    for (const [way, { servers, advertise, zone }] of Object.entries({
+    for (const [way, { servers, advertise, zone, hasGo = true }] of Object.entries({
         'DNS': { servers: ['nodes.natter'] },
         'DNS with client_advertise': { servers: ['nodes.natter'], advertise: 'nodes.natter' },
         'DNS of one zone': { servers: ['nodes.east.zone.natter'], zone: 'east' },
         'seeds': { servers: ['10.0.0.1', '10.0.0.2', '10.0.0.3'] },
+        'seeds and only JavaScript clients': { servers: ['10.0.0.1', '10.0.0.2', '10.0.0.3'], hasGo: false },
         'a load balancer': { servers: ['10.0.1.1'], advertise: '10.0.1.1' },
     })) {
         it(`with ${way}`, withClients(async (cluster, t) => {
@@ -64,10 +65,9 @@ describe('after a fourth node joins 300 clients, no node is more than 20% above 
             while (nodes.length < 3) nodes.push(await addNode(cluster, { zone }));
             const others = zone ? [await addNode(cluster, { zone: 'west' })] : [];
             startLoadBalancer(t, nodes);
-            // Nodes move their oldest clients first, so the libraries alternate.
-            for (let batch = 0; batch < 5; batch++) {
-                await startProcess(t, file('reconnects'), [servers.join()]).logs(`connected ${BATCH}`);
-                for (let i = 0; i < BATCH; i++) await connectJavaScript([nats, modern][i % 2].connect, { servers: [...servers] });
+            for (let batch = 0; batch < (hasGo ? 5 : 10); batch++) {
+                if (hasGo) await startProcess(t, file('reconnects'), [servers.join()]).logs(`connected ${BATCH}`);
+                await Promise.all(Array.from({ length: BATCH }, (_, i) => connectJavaScript([nats, modern][i % 2].connect, { servers: [...servers] })));
             }
             const count = () => Promise.all([...nodes, ...others].map(countClients));
             const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
@@ -87,6 +87,7 @@ describe('after a fourth node joins 300 clients, no node is more than 20% above 
 
             await daemon.stop(); // no further moves
             await until(async () => sum(await count()) === 300);
+            for (const node of others) assert.equal(await countClients(node), 0, 'clients stay in their zone');
         }));
     }
 });
