@@ -60,6 +60,15 @@ static const struct args_option connection_options[] = {
 
 const struct args_group command_connection_group = ARGS_GROUP("Connection", connection_options);
 
+/* Without -l, which is --lines in `natter pub`. */
+static const struct args_option discovery_options[] = {
+    {0, "lookupd", "URL", ARGS_URL, 0, FIELD(lookupd),
+     "in place of --server: get the nodes from this lookup\n"
+     "daemon; separate several with commas"},
+};
+
+const struct args_group command_discovery_group = ARGS_GROUP("Discovery", discovery_options);
+
 static const struct args_option output_options[] = {
     {'r', "raw", NULL, ARGS_FLAG, 0, FIELD(is_raw), "print only payloads, one on each line"},
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(is_json),

@@ -128,6 +128,10 @@ static bool check_peer_options(const struct command *command, enum command_peer 
         return args_fail(error, "'%s'%s does not support --nkey and --creds", command->name, how);
     if ((is_of_server ? common->lookupd : common->server) == NULL)
         return true;
+    for (const struct args_group *const *group = command->groups; *group != NULL; group++) {
+        if (*group == &command_discovery_group)
+            return common->server == NULL || args_fail(error, "use either --server or --lookupd");
+    }
     return args_fail(error, "'%s'%s uses --%s, not --%s", command->name, how,
                      is_of_server ? "server" : "lookupd", is_of_server ? "lookupd" : "server");
 }

@@ -109,7 +109,7 @@ enum command_status {
 /* Options of all commands. This is the first member of each command's options. */
 struct command_common {
     /* URLs, separated by commas. NULL: use the environment or the default. A command has one of
-     * these two options, depending on its peer. */
+     * these two options, depending on its peer. Those with command_discovery_group take either. */
     const char *server;
     const char *lookupd;
     const char *context; /* NULL: the selected one; see context.h */
@@ -183,6 +183,7 @@ const char *command_word_in_group(const struct command *command, const struct co
 extern const struct args_group command_help_group;       /* only --help */
 extern const struct args_group command_common_group;     /* --server, --quiet, --help */
 extern const struct args_group command_connection_group; /* --name */
+extern const struct args_group command_discovery_group;  /* --lookupd in place of --server */
 extern const struct args_group command_output_group;     /* --raw, --json */
 extern const struct args_group command_program_group;    /* --server, --lookupd, ..., --version */
 

@@ -29,9 +29,8 @@
 #define URL_SIZE 8192 /* with escaped credentials */
 #define HOST_SIZE 256
 #define NAMES_WAIT_MS 500
-#define SHUFFLED_TRIES 8 /* to connect through gates in random order, which sometimes fails */
 /* When the machine of its node vanishes, an instance has 5.5 s until lookup daemons let its check expire. libnats
- * reconnects after three PING intervals at most, and may then try a gate on the same machine. */
+ * reconnects after three PING intervals at most, and may then try another node on the same machine. */
 #define REGISTER_PING_MS 1000
 #define REGISTER_TIMEOUT_MS 2000
 
@@ -99,7 +98,6 @@ static atomic_bool is_lost;
 static atomic_bool has_ended;
 static atomic_bool is_opening; /* without a time limit */
 static bool is_left_open;
-static natsConnection *_Atomic replaced; /* by shuffle_gates(); its end means nothing */
 
 /* --- handshakes that hang --------------------------------------------------------------------- */
 
@@ -140,8 +138,6 @@ static void begin_watching_handshakes(void)
 static void on_disconnected(natsConnection *nats, void *arg)
 {
     (void)arg;
-    if (nats == replaced)
-        return;
     atomic_store(&is_lost, true);
     if (!natsConnection_IsClosed(nats) && !interrupt_received())
         report_notice("lost the connection to the server; reconnecting");
@@ -149,9 +145,8 @@ static void on_disconnected(natsConnection *nats, void *arg)
 
 static void on_closed(natsConnection *nats, void *arg)
 {
+    (void)nats;
     (void)arg;
-    if (atomic_compare_exchange_strong(&replaced, &nats, NULL))
-        return;
     atomic_store(&is_lost, false);
     atomic_store(&has_ended, true);
 }
@@ -223,15 +218,10 @@ static natsStatus set_tls(natsOptions *options, const struct connection *c)
     return s;
 }
 
-static bool will_reconnect(const struct attempt *a)
-{
-    return a->use == CONNECTION_TO_LISTEN || a->use == CONNECTION_TO_REGISTER;
-}
-
 static natsStatus set_options(natsOptions *options, const struct attempt *a, int64_t write_ms)
 {
     const struct command_common *common = &a->connection->options;
-    bool reconnects = will_reconnect(a);
+    bool reconnects = a->use == CONNECTION_TO_LISTEN || a->use == CONNECTION_TO_REGISTER;
     /* Each server has its share of the time, so that all of them can be tried. */
     uint64_t share_ms = max_of((uint64_t)a->limit_ms / max_of((uint64_t)a->count, 1), 1);
     uint64_t timeout_ms =
@@ -242,8 +232,7 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
     free(name);
     if (s == NATS_OK)
         s = natsOptions_SetServers(options, (const char **)a->urls, a->count);
-    /* Lookup daemons reject clients, but name a node. libnats would not always try the node if there are several
-     * daemons. */
+    /* Try the servers in the given order: a lookup daemon lists the best node first. */
     if (s == NATS_OK)
         s = natsOptions_SetNoRandomize(options, true);
     if (s == NATS_OK)
@@ -464,39 +453,6 @@ static bool add_variables(struct command_common *common)
            check_file("--tlskey", common->tls_key);
 }
 
-/* Whether the connection leads to none of the given servers, but to one that they have named. */
-static bool is_redirected(natsConnection *nats)
-{
-    char url[URL_SIZE] = "";
-    char **learned = NULL;
-    int count = 0;
-    bool is_found = false;
-
-    natsConnection_GetConnectedUrl(nats, url, sizeof url);
-    natsConnection_GetDiscoveredServers(nats, &learned, &count);
-    for (int i = 0; i < count; i++) {
-        is_found |= strcmp(server_url_address(url), server_url_address(learned[i])) == 0;
-        free(learned[i]);
-    }
-    free(learned);
-    return is_found;
-}
-
-/* In a fixed order, libnats reconnects to a node only after it has tried all gates. With TLS, each gate moves the node
- * to the end of that order again. So replace the connection by one that shuffles its servers. */
-static natsStatus shuffle_gates(struct connection *c, natsOptions *options)
-{
-    natsStatus s = NATS_ERR;
-
-    replaced = c->nats;
-    natsConnection_Destroy(c->nats);
-    c->nats = NULL;
-    natsOptions_SetNoRandomize(options, false);
-    for (int i = 0; i < SHUFFLED_TRIES && s != NATS_OK; i++)
-        s = natsConnection_Connect(&c->nats, options);
-    return s;
-}
-
 static natsStatus connect_in_time(struct attempt *a, natsOptions *options)
 {
     natsStatus s;
@@ -507,9 +463,6 @@ static natsStatus connect_in_time(struct attempt *a, natsOptions *options)
     do
         s = natsConnection_Connect(&a->connection->nats, options);
     while (s != NATS_OK && credentials_need_retry());
-    if (s == NATS_OK && will_reconnect(a) && a->count > 1 && a->connection->wants_tls &&
-        is_redirected(a->connection->nats))
-        s = shuffle_gates(a->connection, options);
     if (!is_opening)
         time_limit_clear();
     is_opening = false;

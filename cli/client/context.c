@@ -405,7 +405,8 @@ bool context_apply(struct command_common *common, enum command_peer peer)
     const char *name = context_choose(common, peer);
     bool is_usable;
 
-    if (name == NULL)
+    /* Like --server, --lookupd may lead to another cluster, which must not get the selected context's login. */
+    if (name == NULL || (common->lookupd != NULL && common->context == NULL))
         return true;
     context = context_load(name);
     is_usable = context != NULL && check_members(name, context);

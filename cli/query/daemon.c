@@ -88,9 +88,9 @@ static bool set_text_option(CURL *curl, CURLoption option, const char *text)
 static const char *set_login(const struct daemon *d)
 {
     const struct daemon_url *url = &d->urls.items[d->at];
-    const char *user = d->common->user;
-    const char *password = d->common->password;
-    const char *token = d->common->token;
+    const char *user = d->is_finding_nodes ? NULL : d->common->user;
+    const char *password = d->is_finding_nodes ? NULL : d->common->password;
+    const char *token = d->is_finding_nodes ? NULL : d->common->token;
     bool is_set;
 
     if (user == NULL && password == NULL && token == NULL && strcmp(url->base, url->shown) != 0)
@@ -234,9 +234,11 @@ static enum command_status give_up(const struct daemon *d, const struct daemon_f
     buffer_init(&all, REPORT_LINE_MAX);
     for (size_t i = 0; i < d->urls.count; i++)
         buffer_printf(&all, "%s%s", i > 0 ? ", " : "", d->urls.items[i].shown);
-    report_error(
-        "no lookup daemon answers at %.*s: %s%s", BYTES_ARG(buffer_bytes(&all)), failure->text,
-        failure->is_not_ready ? "" : "; set --lookupd or " DAEMON_URL_VARIABLE " to its address");
+    report_error("no lookup daemon answers at %.*s: %s%s", BYTES_ARG(buffer_bytes(&all)),
+                 failure->text,
+                 failure->is_not_ready || d->is_finding_nodes
+                     ? ""
+                     : "; set --lookupd or " DAEMON_URL_VARIABLE " to its address");
     buffer_fini(&all);
     return failure->status;
 }
@@ -281,7 +283,11 @@ static const char *find_advice(const char *message)
 static enum command_status report_http_error(const struct daemon *d, const struct daemon_request *q,
                                              long http_status, const char *message)
 {
-    if (find_advice(message) != NULL) {
+    if (d->is_finding_nodes && text_equal(message, "LOGIN_REQUIRED")) {
+        report_error("the lookup daemon at %s needs a login of its own: set %s and %s, or %s",
+                     display_url(d), DAEMON_USER_VARIABLE, DAEMON_PASSWORD_VARIABLE,
+                     DAEMON_TOKEN_VARIABLE);
+    } else if (find_advice(message) != NULL) {
         report_error("the lookup daemon at %s %s", display_url(d), find_advice(message));
     } else if (http_status == 404 && message != NULL && strcmp(message, "NOT_FOUND") != 0) {
         if (!q->ignores_404)
@@ -307,6 +313,11 @@ static enum command_status read_answer(struct daemon *d, const struct daemon_req
     const char *message = json_read_text_or_null(document, "message");
     const char *index = json_read_text(document, "index");
 
+    if (http_status == 503 && text_equal(message, "NO_NODES")) {
+        *failure =
+            (struct daemon_failure){"it has no node for clients (503)", COMMAND_NO_SERVER, true};
+        return failure->status;
+    }
     if (http_status == 503) {
         failure->status = COMMAND_NO_SERVER;
         failure->is_not_ready = text_equal(message, "NOT_KNOWN_YET");
@@ -353,7 +364,8 @@ static enum command_status request_from_current(struct daemon *d, const struct d
 enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *q, json_t **out)
 {
     uint64_t deadline_ns = clock_now_ns() + (uint64_t)d->timeout_ms * CLOCK_NS_A_MS;
-    bool is_repeating = false; /* each failure has been reported */
+    /* Report each failure once, and none while finding nodes, which `natter register` repeats without limit. */
+    bool is_quiet = d->is_finding_nodes;
     bool is_one_not_ready = false;
 
     for (;;) {
@@ -364,7 +376,7 @@ enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *
             return status;
         is_one_not_ready |= failure.is_not_ready;
         if (d->at + 1 < d->urls.count) {
-            if (!is_repeating)
+            if (!is_quiet)
                 report_notice("no answer from %s: %s; trying %s", display_url(d), failure.text,
                               d->urls.items[d->at + 1].shown);
             d->at++;
@@ -372,10 +384,59 @@ enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *
         }
         if (!d->never_gives_up && (!is_one_not_ready || clock_now_ns() >= deadline_ns))
             return give_up(d, &failure);
-        if (!is_repeating && !failure.is_not_ready)
+        if (!is_quiet && !failure.is_not_ready)
             report_notice("no answer from %s: %s; trying again", display_url(d), failure.text);
-        is_repeating = true;
+        is_quiet = true;
         d->at = 0;
         poll(NULL, 0, DAEMON_RETRY_MS);
     }
+}
+
+/* Appends the URLs of the best nodes to <servers>, in the format of --server. */
+static enum command_status fetch_node_urls(struct daemon *d, struct buffer *servers)
+{
+    json_auto_t *answer = NULL;
+    enum command_status status =
+        daemon_fetch(d, &(struct daemon_request){.path = "/connect"}, &answer);
+    const json_t *urls = json_object_get(answer, "urls");
+
+    for (size_t i = 0; i < CONNECTION_SERVERS_MAX && json_is_string(json_array_get(urls, i)); i++)
+        buffer_printf(servers, "%s,", json_string_value(json_array_get(urls, i)));
+    if (status == COMMAND_DONE && servers->len == 0)
+        return report_failure(COMMAND_FAILED, "%s lists no nodes; is it a lookup daemon?",
+                              display_url(d));
+    return status;
+}
+
+enum command_status daemon_connect_to_node(struct connection *c,
+                                           const struct command_common *common, const char *name,
+                                           enum connection_use use, int64_t limit_ms)
+{
+    struct daemon d = {.timeout_ms = limit_ms, .common = common, .is_finding_nodes = true};
+    struct command_common with_nodes = *common;
+    enum command_status status;
+    struct args_error error;
+    struct buffer servers;
+    char *urls;
+
+    if (common->lookupd == NULL)
+        return connection_open(c, common, name, use, limit_ms);
+    if (!daemon_urls_read(&d.urls, common->lookupd, NULL, &error))
+        return report_failure(COMMAND_USAGE, "%s", error.text);
+    if (limit_ms == 0 || limit_ms > DAEMON_TIMEOUT_MS)
+        d.timeout_ms = DAEMON_TIMEOUT_MS;
+    buffer_init(&servers, SIZE_MAX);
+    d.curl = curl_easy_init();
+    status = fetch_node_urls(&d, &servers);
+    curl_easy_cleanup(d.curl);
+    daemon_urls_free(&d.urls);
+
+    urls = buffer_finish(&servers);
+    with_nodes.server = urls;
+    if (status == COMMAND_DONE)
+        status = urls != NULL ? connection_open(c, &with_nodes, name, use, limit_ms)
+                              : report_failure(COMMAND_FAILED, "out of memory");
+    c->options.server = NULL; /* it would outlive <urls> */
+    free(urls);
+    return status;
 }

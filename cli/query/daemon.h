@@ -5,17 +5,18 @@
  * answers 503. Any other error is final. Redirections are not followed, and no proxy is used.
  *
  * There are two exceptions, in which the first daemon follows the last: for --timeout, while a daemon has just started
- * and does not know the answer yet; and without limit after daemon.never_gives_up has been set.
+ * and does not know the answer yet, or has no node for clients; and without limit after daemon.never_gives_up is set.
  *
  * Errors are reported with the daemon's URL, but never with its password.
  *
- * Ownership  Owns libcurl and its handle during daemon_run().
+ * Ownership  Owns libcurl and its handle during daemon_run() and daemon_connect_to_node().
  * Threads    The main thread.
  * Limits     DAEMON_ANSWERS_BYTES_MAX, and --timeout for each answer. */
 #ifndef NATTER_CLI_QUERY_DAEMON_H
 #define NATTER_CLI_QUERY_DAEMON_H
 
 #include "cli/base/command.h"
+#include "cli/client/connection.h"
 #include "cli/query/daemon_url.h"
 #include "lib/base/buffer.h"
 
@@ -75,6 +76,7 @@ struct daemon {
     const struct command_common *common; /* for the credentials and TLS files */
     CURL *curl;
     bool never_gives_up;
+    bool is_finding_nodes; /* see daemon_connect_to_node() */
     /* Of the last answer, even of a 404, for blocking queries; empty: it had none. */
     char index[24];
     size_t taken_bytes; /* total size of the previous answers */
@@ -103,6 +105,14 @@ enum command_status daemon_run(const struct command *command, struct daemon_opti
 /* Sends a request. On COMMAND_DONE, *out is the answer's JSON object; call json_decref() on it.
  * Otherwise the error has been reported. */
 enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *q, json_t **out);
+
+/* Like connection_open(), but if common->lookupd is set, connects to one of the nodes that the daemon recommends.
+ * The login options go only to nodes; the daemon gets the login in its URL or its variables. The TLS options require
+ * TLS of nodes, and also apply to an https:// daemon. Each daemon has <limit_ms> to answer, at most
+ * DAEMON_TIMEOUT_MS. Reconnects do not ask the daemon again: they use these nodes, and those that they announce. */
+enum command_status daemon_connect_to_node(struct connection *c,
+                                           const struct command_common *common, const char *name,
+                                           enum connection_use use, int64_t limit_ms);
 
 /* Describes the error <code> of libcurl, which is not CURLE_OK. */
 void daemon_explain_curl_error(CURL *curl, CURLcode code, struct daemon_failure *silence);

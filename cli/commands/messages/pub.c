@@ -6,6 +6,7 @@
 #include "cli/commands/messages/template.h"
 #include "cli/commands/messages/trace_tree.h"
 #include "cli/print/output.h"
+#include "cli/query/daemon.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -133,7 +134,7 @@ static enum command_status publish(struct publisher *p, const struct buffer *pay
     const struct pub_options *o = p->options;
     enum connection_use use = o->confirms ? CONNECTION_TO_REQUEST : CONNECTION_TO_PUBLISH;
     enum command_status status =
-        connection_open(&p->connection, &o->common, "natter pub", use, o->timeout_ms);
+        daemon_connect_to_node(&p->connection, &o->common, "natter pub", use, o->timeout_ms);
 
     if (status != COMMAND_DONE)
         return status;
@@ -224,7 +225,8 @@ const struct command command_pub = {
                 "  natter pub orders.paid '{\"id\":7}' --confirm\n"
                 "  natter pub load.test '{{Count}} at {{Time}}' --count 10 --sleep 1s\n"
                 "  tail -f access.log | natter pub logs.web --lines\n",
-    .groups = {&own_group, &command_connection_group, &command_common_group},
+    .groups = {&own_group, &command_connection_group, &command_discovery_group,
+               &command_common_group},
     .operands = {{"SUBJECT", true, FIELD(subject), "the subject to publish to"},
                  {"PAYLOAD", false, FIELD(payload), "the message; without it, standard input"}},
     .defaults = &(const struct pub_options){.count = 1, .timeout_ms = 5000},

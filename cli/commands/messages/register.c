@@ -211,7 +211,7 @@ static enum command_status stay_registered(const void *arg)
         enum command_status status;
 
         report_skip_repeats(true);
-        status = connection_open(&c, &r.options->common, name, CONNECTION_TO_REGISTER, 0);
+        status = daemon_connect_to_node(&c, &r.options->common, name, CONNECTION_TO_REGISTER, 0);
         if (status == COMMAND_USAGE)
             return status;
         if (status == COMMAND_DONE) {
@@ -396,7 +396,8 @@ const struct command command_register = {
                 "  natter register redis --port 6379 --check 'redis-cli ping'\n"
                 "  natter register web --port 8080 --check-http http://localhost:8080/ \\\n"
                 "      -- python3 -m http.server 8080\n",
-    .groups = {&instance_group, &check_group, &command_connection_group, &command_common_group},
+    .groups = {&instance_group, &check_group, &command_connection_group, &command_discovery_group,
+               &command_common_group},
     .operands = {{"NAME", true, FIELD(name), "the service: letters, digits, '-' and '_'"},
                  {"-- COMMAND...", false, FIELD(program), "a program and its arguments"}},
     .defaults = &(const struct register_options){.version = "0.0.0",

@@ -10,6 +10,7 @@
 #include "cli/commands/messages/template.h"
 #include "cli/print/headers.h"
 #include "cli/print/output.h"
+#include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/base/random.h"
 #include "lib/nats/version.h"
@@ -219,8 +220,8 @@ static enum command_status answer_requests(struct responder *r)
 {
     const struct reply_options *o = r->options;
     const struct args_list subjects = {.items = {o->subject}, .count = 1};
-    enum command_status status = connection_open(&r->connection, &o->common, "natter reply",
-                                                 CONNECTION_TO_LISTEN, o->timeout_ms);
+    enum command_status status = daemon_connect_to_node(&r->connection, &o->common, "natter reply",
+                                                        CONNECTION_TO_LISTEN, o->timeout_ms);
 
     if (status != COMMAND_DONE)
         return status;
@@ -347,7 +348,8 @@ const struct command command_reply = {
                 "  natter reply 'disk.*' --command 'df -h \"/$2\"'\n"
                 "  natter reply upper --command 'tr a-z A-Z' --service shout\n"
                 "  natter reply config.get --count 1 < config.json\n",
-    .groups = {&own_group, &command_output_group, &command_connection_group, &command_common_group},
+    .groups = {&own_group, &command_output_group, &command_connection_group,
+               &command_discovery_group, &command_common_group},
     .operands = {{"SUBJECT", true, FIELD(subject), "for example time.now, or 'echo.>'"},
                  {"PAYLOAD", false, FIELD(payload), "the reply; without it, standard input"}},
     .defaults = &defaults,

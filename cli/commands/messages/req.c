@@ -7,6 +7,7 @@
 #include "cli/commands/messages/payload.h"
 #include "cli/commands/messages/template.h"
 #include "cli/print/output.h"
+#include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 
@@ -209,8 +210,8 @@ static enum command_status request_all(const struct req_options *o, const struct
 {
     struct connection connection;
     uint64_t printed = 0;
-    enum command_status status = connection_open(&connection, &o->common, "natter req",
-                                                 CONNECTION_TO_REQUEST, o->timeout_ms);
+    enum command_status status = daemon_connect_to_node(&connection, &o->common, "natter req",
+                                                        CONNECTION_TO_REQUEST, o->timeout_ms);
 
     if (status != COMMAND_DONE)
         return status;
@@ -283,7 +284,8 @@ const struct command command_req = {
                 "  natter req '$SRV.PING' '' --replies 0 --timeout 1s --json\n"
                 "  natter req '$SYS.REQ.LAST_VALUE' 'prices.>'\n"
                 "  natter req health.check '' || echo 'service is down'\n",
-    .groups = {&own_group, &command_output_group, &command_connection_group, &command_common_group},
+    .groups = {&own_group, &command_output_group, &command_connection_group,
+               &command_discovery_group, &command_common_group},
     .operands = {{"SUBJECT", true, FIELD(subject), "the subject to send to"},
                  {"PAYLOAD", false, FIELD(payload), "the request; without it, standard input"}},
     .defaults = &(const struct req_options){.timeout_ms = 5000, .count = 1, .replies = 1},

@@ -4,6 +4,7 @@
 #include "cli/client/listen.h"
 #include "cli/client/outgoing.h"
 #include "cli/print/output.h"
+#include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 
@@ -169,8 +170,8 @@ static enum command_status run_sub(const void *options)
 
     if (!check_options(o))
         return COMMAND_USAGE;
-    status =
-        connection_open(&connection, &o->common, "natter sub", CONNECTION_TO_LISTEN, o->timeout_ms);
+    status = daemon_connect_to_node(&connection, &o->common, "natter sub", CONNECTION_TO_LISTEN,
+                                    o->timeout_ms);
     if (status != COMMAND_DONE)
         return status;
     status = listen_run(&connection, &listening, print_message, &s);
@@ -223,7 +224,7 @@ const struct command command_sub = {
                 "  natter sub jobs --queue workers --count 10 --raw\n"
                 "  natter sub orders.paid --count 1 --timeout 30s || echo nobody paid\n",
     .groups = {&own_group, &shown_group, &command_output_group, &command_connection_group,
-               &command_common_group},
+               &command_discovery_group, &command_common_group},
     .operands = {{"SUBJECT...", true, FIELD(subjects),
                   "for example orders.paid, orders.* or 'orders.>'"}},
     .options_bytes = sizeof(struct sub_options),

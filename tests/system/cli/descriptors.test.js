@@ -27,7 +27,7 @@ test('reply with a closed standard output does not write payloads to the server'
 
 for (const [name, args] of [
     ['natter-node', ['-a', '127.0.0.1', '-p']],
-    ['natter-lookupd', ['-a', '127.0.0.1', '--gate', '', '--http', '', '-p']],
+    ['natter-lookupd', ['-a', '127.0.0.1', '--http', '', '-p']],
 ]) {
     test(`${name} runs without standard input, output and error`, async () => {
         const port = await freePort()

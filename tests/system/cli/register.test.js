@@ -136,7 +136,7 @@ test('it tries again after a TLS handshake that hangs', async (t) => {
     await program.signalled('SIGTERM')
 })
 
-test('it gives up a silent node and a silent gate within seconds', async (t) => {
+test('it gives up a node that falls silent and one that never greets within seconds', async (t) => {
     const times = []
     const urls = []
     for (const greeting of ['INFO {"max_payload":1000}\r\n', '', '']) {
