@@ -1,7 +1,9 @@
 # Two lookup daemons and three nodes, for clients on this machine:
 #
 #     docker compose -f deploy/compose.yaml up --build   # or podman-compose
-#     natter nodes                                       # or any NATS client: nats://127.0.0.1:4222, :4223, :4224
+#     natter nodes
+#
+# Give NATS clients all three nodes as seeds: nats://127.0.0.1:4222,nats://127.0.0.1:4223,nats://127.0.0.1:4224
 #
 # There are no users and no TLS yet, so the ports are open on 127.0.0.1 only. NATTER_HOST=192.168.1.5 opens them on
 # another address of this machine; add users first. docs/guides/containers.md explains more.
@@ -32,15 +34,11 @@ services:
   lookupd-1:
     <<: *lookupd
     command: ["--name", "lookupd-1"]
-    ports: # the HTTP API, and the port that sends clients to the best node
-      - "${NATTER_HOST:-127.0.0.1}:4161:4161"
-      - "${NATTER_HOST:-127.0.0.1}:4162:4162"
+    ports: ["${NATTER_HOST:-127.0.0.1}:4161:4161"] # the HTTP API
   lookupd-2:
     <<: *lookupd
     command: ["--name", "lookupd-2"]
-    ports:
-      - "${NATTER_HOST:-127.0.0.1}:4171:4161"
-      - "${NATTER_HOST:-127.0.0.1}:4172:4162"
+    ports: ["${NATTER_HOST:-127.0.0.1}:4171:4161"]
 
   # Clients cannot reach the addresses of containers. So each node tells them the port of this machine that leads to it.
   node-1:

@@ -75,11 +75,6 @@ spec:
       app.kubernetes.io/component: lookupd
   policyTypes: [Ingress, Egress]
   ingress:
-    # Clients at the gate.
-    - ports:
-        - {port: 4162, protocol: TCP}
-      from:
-        - podSelector: {} # this namespace
     # Nodes.
     - ports:
         - port: 4160
@@ -197,7 +192,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-f5a9fce314
+  name: natter-lookupd-4a6ea866aa
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -207,6 +202,7 @@ metadata:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
   lookupd.conf: |
+    client_advertise: "natter.natter:4222"
     cluster: {
       authorization: {
         password_file: "/etc/natter/passwords/cluster"
@@ -215,10 +211,6 @@ data:
       name: "natter"
     }
     drain_timeout: "5s"
-    gate: {
-      advertise: "natter.natter:4222"
-      port: 4162
-    }
     http: {
       allowed_hosts: ["natter-api.natter", "natter-lookupd.natter"]
       no_tls: true
@@ -265,25 +257,6 @@ spec:
     app.kubernetes.io/component: node
   ports:
     - {name: nats, port: 4222, targetPort: nats, protocol: TCP, appProtocol: tcp}
----
-# For clients: the gate of the lookup daemons, which sends them to the best node.
-apiVersion: v1
-kind: Service
-metadata:
-  namespace: "natter"
-  name: natter-gate
-  labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
-    app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.9.0"
-spec:
-  selector:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
-    app.kubernetes.io/component: lookupd
-  ports:
-    - {name: nats, port: 4222, targetPort: gate, protocol: TCP, appProtocol: tcp}
 ---
 # For applications and KEDA: the HTTP API of the lookup daemons that are ready.
 apiVersion: v1
@@ -377,7 +350,7 @@ spec:
         app.kubernetes.io/component: lookupd
       annotations:
         natter/chart: natter
-        natter/restart-options: "5983471559f76f29"
+        natter/restart-options: "883664598d3ea001"
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -411,7 +384,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-f5a9fce314}
+          configMap: {name: natter-lookupd-4a6ea866aa}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -448,13 +421,11 @@ spec:
           ports:
             - {name: cluster, containerPort: 4160}
             - {name: http, containerPort: 4161}
-            - {name: gate, containerPort: 4162, protocol: TCP}
           livenessProbe:
             httpGet: {path: /livez, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
-          # Nodes resolve the name of the daemons every ten seconds. Without nodes, the gate would have to refuse
-          # clients.
+          # Nodes resolve the name of the daemons every ten seconds. Until then, a new daemon has incomplete answers.
           readinessProbe:
             initialDelaySeconds: 15
             httpGet: {path: /readyz, port: http}

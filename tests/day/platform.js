@@ -15,7 +15,6 @@ const { Process, tcpResponse } = require('../harness');
 const HOST = '10.0.0.1'; // of all clients, and of the API server
 const PODS_MAX = 6; // of each kind, including those that have stopped
 const DNS_TIMEOUT_MS = 10_000;
-const GATE = '127.0.0.3';
 // The guide names two daemons. Each of these addresses leads to every second one, and so outlasts an update.
 const SEATS = ['127.0.0.4', '127.0.0.5'];
 const BALANCED = ['web', 'web_db0', 'web_db1', 'web_db2', 'web_primary'];
@@ -31,7 +30,7 @@ const PROXIES = [
     { adminPort: 9001, kind: NODE, mode: 'http', binds: { 8080: '127.0.0.2:8080' } },
     { adminPort: 9002, kind: NODE, mode: 'http', binds: { 8080: '127.0.0.1:8080' } },
     { adminPort: 9003, kind: NODE, mode: 'tcp', binds: { 4222: '127.0.0.1:4222', 6379: '127.0.0.1:6379', 1883: '127.0.0.1:1883' } },
-    { adminPort: 9004, kind: DAEMON, mode: 'tcp', binds: { 4161: '127.0.0.1:4161', 4162: `${GATE}:4222` } },
+    { adminPort: 9004, kind: DAEMON, mode: 'tcp', binds: { 4161: '127.0.0.1:4161' } },
     ...SEATS.map((seat, i) => ({ adminPort: 9005 + i, kind: DAEMON, seat, mode: 'tcp', binds: { 4161: `${seat}:4161`, 4163: `${seat}:4163` } })),
 ];
 
@@ -174,7 +173,7 @@ class Platform {
 
     // Overwrites the mounted file in one piece, so that no server finds it empty.
     writeHosts(pods) {
-        const lines = ['127.0.0.1 localhost', '127.0.0.1 natter.natter', `${GATE} natter-gate.natter`, ...pods.map(({ ip, kind }) => `${ip} ${kind.service}`)];
+        const lines = ['127.0.0.1 localhost', '127.0.0.1 natter.natter', ...pods.map(({ ip, kind }) => `${ip} ${kind.service}`)];
         fs.writeFileSync(process.env.NATTER_HOSTS, lines.join('\n').padEnd(1024, '\n'), { flag: 'r+' });
     }
 

@@ -115,7 +115,7 @@ external:
   trafficPolicy: Cluster
 
 websocket:
-  # Serve WebSocket on port 8080, at the nodes and at the gate.
+  # Serve WebSocket on port 8080 of the nodes.
   enabled: false
   # Host name of an Ingress for WebSocket clients. Empty: no Ingress.
   host: ""
@@ -178,7 +178,7 @@ tls:
   # `secretName`.
   issuerRef: {}
   clients:
-    # Use TLS for clients, at the nodes and at the gate.
+    # Use TLS for clients.
     enabled: false
     # Existing Secret with `tls.crt`, `tls.key` and, for `verify`, `ca.crt`.
     secretName: ""

@@ -345,8 +345,8 @@ describe("the table of the guide", () => {
     "global.image.pullSecretNames": ["registry"],
     "topologySpreadConstraints": [],
     "podSecurityContext": { runAsUser: 1 },
-    "merge": { "Service/gate": { metadata: { annotations: { a: "b" } } } },
-    "patch": { "Service/gate": [{ op: "remove", path: "/spec/ports/0" }] },
+    "merge": { "Service/api": { metadata: { annotations: { a: "b" } } } },
+    "patch": { "Service/api": [{ op: "remove", path: "/spec/ports/0" }] },
     "extraObjects": [{ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "extra" } }],
   };
 

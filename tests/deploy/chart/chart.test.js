@@ -56,6 +56,12 @@ describe("values", () => {
       if (set !== "existing-secrets") assert.match(attempt(set), /existingSecret: name a Secret with the keys/, set);
     }
   });
+  it("of the removed gate are refused with their replacement", () => {
+    assert.match(refusal("--set", "lookupd.config.gate.balance=true"), /gate was removed.* Service shop-natter\. Use client_advertise, balance/);
+    assert.match(refusal("--set", "lookupd.config.websocket.same_origin=true"), /same_origin: the gate was removed.* Use config\.websocket/);
+    assert.match(refusal("--set", "merge.Service/gate.spec.type=NodePort"), /gate was removed.* Use Service\/node/);
+    assert.doesNotMatch(JSON.stringify(render("default", "--set", "lookupd.config.gate=null")), /\bgate\b|\\ngate|port":4162/i);
+  });
   it("that do not fit together are refused with advice", () => {
     assert.match(refusal("--set", "external.type=NodePort"), /external\.nodePort: choose a port/);
     assert.match(refusal("--set", "tls.clients.enabled=true"), /tls\.clients: set secretName .* or tls\.issuerRef/);
@@ -227,10 +233,15 @@ describe("manifests", () => {
     assert.deepEqual([spec.clusterIP, spec.publishNotReadyAddresses], ["None", true], "also those that are not ready: a new cluster has no others");
   });
 
-  it("name clients the Service of the nodes, and never the gate", () => {
+  it("name clients the Service of the nodes", () => {
     const conf = (objects) => objects.find(({ kind, metadata }) => kind === "ConfigMap" && metadata.name.includes("-lookupd-")).data["lookupd.conf"];
-    for (const objects of Object.values(rendered)) assert.doesNotMatch(conf(objects), /-gate\./);
-    assert.match(conf(rendered.default), /advertise: "shop-natter\.trade:4222"/);
+    assert.match(conf(rendered.default), /^client_advertise: "shop-natter\.trade:4222"/m);
+    assert.doesNotMatch(conf(rendered["load-balancer"]), /client_advertise/);
+  });
+
+  it("require TLS of the web UI's relay if clients need it", () => {
+    assert.match(JSON.stringify(rendered.certificates), /relay_requires_tls: true/);
+    assert.doesNotMatch(JSON.stringify(rendered.default), /relay_requires_tls/);
   });
 
   it("have pods that satisfy the restricted Pod Security Standard", () => {
@@ -302,11 +313,9 @@ describe("manifests", () => {
       return policies.flatMap(({ spec }) => spec.ingress).find(({ ports }) => ports[0].port === port)?.from;
     };
     const namespace = (name) => ({ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } } });
-    for (const port of [4222, 4162]) {
-      assert.deepEqual(sources(port), [{ podSelector: {} }]);
-      assert.deepEqual(sources(port, "--set", "networkPolicy.clients={trade,web}").slice(0, 2), [namespace("trade"), namespace("web")]);
-      assert.equal(sources(port, "--set", "external.type=LoadBalancer,accessSecret=users"), undefined);
-    }
+    assert.deepEqual(sources(4222), [{ podSelector: {} }]);
+    assert.deepEqual(sources(4222, "--set", "networkPolicy.clients={trade,web}").slice(0, 2), [namespace("trade"), namespace("web")]);
+    assert.equal(sources(4222, "--set", "external.type=LoadBalancer,accessSecret=users"), undefined);
     assert.equal(sources(8080, "--set", "websocket.enabled=true,websocket.host=ws.example.org,accessSecret=users"), undefined);
     for (const port of [8222, 4161])
       assert.deepEqual(sources(port, "--set", "networkPolicy.monitoring={prometheus}"), [namespace("prometheus")]);
@@ -363,13 +372,13 @@ describe("published ports", () => {
       const rules = objects.filter(({ kind }) => kind === "NetworkPolicy").flatMap(({ spec }) => spec.ingress);
       return [service?.spec.ports.map(({ port }) => port), rules.filter(({ from }) => !from).flatMap(({ ports }) => ports.map(({ port }) => port))];
     };
-    assert.deepEqual(open({ external: external("nats") }), [[4222], [4222, 4162]]);
+    assert.deepEqual(open({ external: external("nats") }), [[4222], [4222]]);
     assert.deepEqual(open({ external: external("leafnodes") }), [[7422], [7422]]);
-    assert.deepEqual(open({ external: external("websocket", "leafnodes") }), [[7422, 8080], [7422, 8080, 8080]]);
+    assert.deepEqual(open({ external: external("websocket", "leafnodes") }), [[7422, 8080], [7422, 8080]]);
     assert.deepEqual(open({ external: external("redis") }), [[6379], [6379]]);
     assert.deepEqual(open({ external: external("mqtt") }), [[1883], [1883]]);
     assert.deepEqual(open({ external: external("redis"), redis: { enabled: true } }), [[6379], [6379]]);
-    assert.deepEqual(open({ websocket: ingress }), [undefined, [8080, 8080]]);
+    assert.deepEqual(open({ websocket: ingress }), [undefined, [8080]]);
   });
 
   it("have sources of their own", () => {
@@ -520,7 +529,7 @@ describe("merge and patch", () => {
 
   it("do what the guide says", () => {
     const objects = examples.flat();
-    assert.ok(objects.some(({ metadata }) => metadata.name === "shop-natter-gate" && metadata.annotations?.["example.org/team"] === "shop"));
+    assert.ok(objects.some(({ metadata }) => metadata.name === "shop-natter-api" && metadata.annotations?.["example.org/team"] === "shop"));
     assert.ok(pods(objects).some(({ name, spec }) => name === "shop-natter-lookupd" && spec.nodeSelector?.pool === "small"));
     assert.ok(pods(objects).some(({ spec }) => spec.containers.map(({ name }) => name).join() === "node,log-shipper"));
     assert.equal(find(objects, "StatefulSet", "shop-natter").spec.serviceName, "shop-natter");

@@ -90,8 +90,7 @@ class RawClient {
         this.hello = new Promise((resolve) => { this.onConnected = resolve; });
     }
 
-    // A gate names a node and closes the connection. A node that closes it sends the client back to the service. If
-    // nobody answers there, the client tries one of the nodes that its last one has named.
+    // After a disconnect, the client returns to the Service. If that fails, it tries an address that a node announced.
     open(url) {
         const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(url ?? this.service.host);
         const socket = net.connect({ host, port });
@@ -109,7 +108,7 @@ class RawClient {
             for (const end of this.waiting.values()) end(new Error('disconnected'));
             if (isEnding) return;
             if (!wasConnected && url === undefined && this.urls.length > 0) {
-                this.open(this.urls[this.hasGreeted ? 0 : Math.floor(Math.random() * this.urls.length)]);
+                this.open(this.urls[Math.floor(Math.random() * this.urls.length)]);
             } else {
                 totals.reconnects += wasConnected;
                 setTimeout(() => this.open(), 50 + Math.random() * 200);

@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const { execFile, execFileSync, spawnSync } = require("node:child_process");
 const { once } = require("node:events");
 const { mkdtempSync, rmSync } = require("node:fs");
+const { get } = require("node:http");
 const { connect } = require("node:net");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
@@ -150,16 +151,14 @@ it("refuses invalid options before anything changes", { timeout: 300_000 }, () =
   forgetRollback();
 });
 
-/** Clients that send requests to each other all the time: half of them connect through the Service of the nodes, and
- * half through the
- *  gate of the lookup daemons. */
+/** Clients that send requests to each other all the time, through the Service of the nodes. */
 class Clients {
-  static services = ["shop-natter", "shop-natter-gate"];
-  static each = 40; // of each service
+  static processes = 2;
+  static each = 40; // in each process
 
   async start() {
-    this.programs = Clients.services.map((service, i) => {
-      const program = spawnChild("node", [join(here, "clients.js"), `nats://${service}.natter:4222`, String(i * Clients.each),
+    this.programs = Array.from({ length: Clients.processes }, (_, i) => {
+      const program = spawnChild("node", [join(here, "clients.js"), "nats://shop-natter.natter:4222", String(i * Clients.each),
         String(Clients.each / 2), String(Clients.each / 2)], { stdio: ["ignore", "pipe", "inherit"] });
       return { program, output: createInterface(program.stdout)[Symbol.asyncIterator]() };
     });
@@ -172,7 +171,7 @@ class Clients {
     for (const [i, { program, output }] of this.programs.entries()) {
       program.kill("SIGUSR2");
       const totals = JSON.parse((await output.next()).value);
-      console.log(Clients.services[i], totals);
+      console.log(`clients ${i}`, totals);
       const { requests, failed, failed_twice, no_responders } = totals;
       assert.ok(requests > 0);
       assert.deepEqual({ failed, failed_twice, no_responders }, { failed: 0, failed_twice: 0, no_responders: 0 });
@@ -181,7 +180,7 @@ class Clients {
 
   /** Waits until each client has answered a request to all. Some may miss one while they move to another node. */
   async expectAnswersOfAll() {
-    const count = Clients.each * Clients.services.length;
+    const count = Clients.each * Clients.processes;
     const answered = new Set();
     await until(() => {
       const { stdout } = spawnSync(process.env.NATTER_CLI, ["req", "all", "", "--replies", String(count), "--timeout", "1s", "--raw",
@@ -196,16 +195,15 @@ class Clients {
   }
 }
 
-/** Asks the gate for a node five times a second, until the test ends. Returns the totals, which keep changing. */
-function askGate(test) {
+/** Asks the lookup daemons for a node five times a second, until the test ends. Returns the totals, which keep changing. */
+function askDaemons(test) {
   const totals = { asked: 0, refused: 0, refused_twice: 0 };
   const ask = () => new Promise((resolve) => {
-    const socket = connect(4222, "shop-natter-gate.natter").on("close", () => resolve(false));
-    createInterface(socket).on("error", () => {}).once("line", (line) => {
-      resolve(/"connect_urls":\["/.test(line));
-      socket.destroy();
-    });
-    socket.on("error", () => {});
+    // A new connection each time, so that the Service chooses the daemon.
+    get("http://shop-natter-api.natter:4161/connect", { agent: false }, (response) => {
+      response.on("error", () => {}).resume();
+      resolve(response.statusCode === 200);
+    }).on("error", () => resolve(false));
   });
   let isOver = false;
   test.after(() => { isOver = true; });
@@ -226,16 +224,6 @@ async function isWhole(count = 3) {
   const all = pods("node");
   const routes = await Promise.all(all.map(async (pod) => JSON.parse(await page(pod, 8222, "/routez")).num_routes));
   return all.length === count && all.every(({ isReady }) => isReady) && routes.every((number) => number === count - 1);
-}
-
-/** Waits until no client has connected for five seconds. */
-async function untilNobodyMoves() {
-  let known, since;
-  await until(async () => {
-    const totals = await Promise.all(pods("node").map(async (pod) => JSON.parse(await page(pod, 8222, "/varz")).total_connections));
-    if (known !== String(totals)) [known, since] = [String(totals), Date.now()];
-    return Date.now() - since >= 5000;
-  });
 }
 
 /** Something has split the cluster at the time `begun`. Within 30 seconds, the metrics of the node `alone` and all
@@ -291,15 +279,15 @@ describe("while clients work", () => {
   }
 
   /** A single connection may reach a daemon in the moment in which it stops. */
-  function expectOpenGate(totals) {
-    console.log("gate", totals);
+  function expectNodesOffered(totals) {
+    console.log("/connect", totals);
     assert.ok(totals.asked > 0);
     assert.equal(totals.refused_twice, 0);
   }
 
   it("switches TLS between servers on in two steps without a pause, also if an old node restarts meanwhile", { timeout: 900_000 }, async (test) => {
     const before = { nodes: nodes("shop"), passwords: secret("shop-natter-passwords") };
-    const gate = askGate(test);
+    const lookups = askDaemons(test);
     const ends = {};
     const watch = spawnChild("kubectl", ["--namespace", "natter", "get", "pods", "--watch", "--selector", "app.kubernetes.io/component=node", "--output",
       'jsonpath={.metadata.name} {.status.containerStatuses[0].state.terminated.exitCode}{"\\n"}']);
@@ -326,7 +314,7 @@ describe("while clients work", () => {
     assert.deepEqual(before.nodes.map((pod) => ends[pod]), [0, 0, 0], "each node ended by itself");
     assert.equal(secret("shop-natter-passwords"), before.passwords);
     assert.equal(kubectl("get", "configmaps", "--output", "name").match(/shop-natter-node-/g).length, 2, "older ones are deleted");
-    expectOpenGate(gate);
+    expectNodesOffered(lookups);
   });
 
   it("does not switch it off in one step, or by a rollback", { timeout: 300_000 }, () => {
@@ -372,7 +360,6 @@ describe("while clients work", () => {
   });
 
   it("starts a node without lookup daemons", { timeout: 300_000 }, async () => {
-    await untilNobodyMoves(); // a client on its way to another node knows only the gate
     kubectl("scale", "deployment/shop-natter-lookupd", "--replicas=0", "--timeout=1m");
     await until(() => kubectl("get", "pods", "--output", "name", "--selector", "app.kubernetes.io/component=lookupd") === "");
     await replaceNode();

@@ -58,7 +58,7 @@ it("the pods of the manifests serve clients", async () => {
     for (const address of nodes) await until(() => isReady(address), `the node at ${address} is ready`, 120_000);
     subscriber = spawnChild(process.env.NATTER_CLI, ["reply", "greet", "good morning", "--server", nodes[0]], { stdio: ["ignore", "ignore", "pipe"] });
     await once(createInterface(subscriber.stderr), "line"); // "listening on greet"
-    const reply = execFileSync(process.env.NATTER_CLI, ["req", "greet", "", "--raw", "--server", `${lookupds[0]}:4162`], { encoding: "utf8" });
+    const reply = execFileSync(process.env.NATTER_CLI, ["req", "greet", "", "--raw", "--lookupd", lookupds.join()], { encoding: "utf8" });
     assert.equal(reply, "good morning\n");
   } finally {
     subscriber?.kill();

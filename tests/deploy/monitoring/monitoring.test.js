@@ -150,7 +150,8 @@ describe('monitoring', { timeout: 280_000 }, () => {
     });
 
     it('nothing fires without a cause', async () => {
-        const isHealthy = (alert) => / (a|b|killed|sender|stopped|small|tiny|impatient|daemon|lonely)$/.test(alert);
+        const isHealthy = (alert) => / (a|b|killed|sender|stopped|small|tiny|impatient|daemon|lonely)$/.test(alert) &&
+            alert !== 'NatterNoNodeForClients lonely';
         assert.deepEqual((await prometheus.firing()).filter(isHealthy), []);
     });
 
@@ -249,7 +250,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
 
     it('NatterReloadRefused: a configuration file is invalid', async () => {
         fs.writeFileSync(nodes.a.config, 'max_payload: lots');
-        fs.writeFileSync(daemon.config, 'gate { port: many }');
+        fs.writeFileSync(daemon.config, 'http { port: many }');
         nodes.a.signal('SIGHUP');
         daemon.signal('SIGHUP');
         await prometheus.fires('NatterReloadRefused a');
@@ -263,10 +264,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
     });
 
     it('NatterNoNodeForClients and NatterLookupdDown: a daemon has no nodes, then it is killed', async () => {
-        await until(async () => {
-            net.connect(lonely.gatePort, '127.0.0.1', function () { this.write('CONNECT {}\r\nPING\r\n'); }).on('error', () => {});
-            return (await prometheus.firing()).includes('NatterNoNodeForClients lonely');
-        }, 'NatterNoNodeForClients fires');
+        await prometheus.fires('NatterNoNodeForClients lonely');
         await lonely.kill();
         await prometheus.fires('NatterLookupdDown lonely');
     });

@@ -145,13 +145,19 @@ tests:
               description: /readyz of b:8222 has failed for 5 minutes, and says why. The node is starting, drained, or full.
               runbook: docs/guides/alerts.md#natternodenotready
 
-  - name: clients that find no node once, and for a long time
+  - name: a daemon without nodes for a moment, and for a long time
     interval: 1m
     input_series:
-      - series: natter_lookupd_gate_empty_total{instance="l1:4161"}
-        values: 0x2 4x20
-      - series: natter_lookupd_gate_empty_total{instance="l2:4161"}
-        values: 0x2 10+10x20
+      - series: natter_lookupd_nodes_joined_total{instance="l1:4161"}
+        values: 3x20
+      - series: natter_lookupd_nodes{instance="l1:4161", cluster="shop", state="up"}
+        values: 3x2 0x2 3x20
+      - series: natter_lookupd_nodes_joined_total{instance="l2:4161"}
+        values: 3x20
+      - series: natter_lookupd_nodes{instance="l2:4161", cluster="shop", state="up"}
+        values: 3x2 0x20
+      - series: natter_lookupd_nodes{instance="l2:4161", cluster="shop", state="draining"}
+        values: 0x2 3x20
     alert_rule_test:
       - alertname: NatterNoNodeForClients
         eval_time: 7m45s
@@ -163,7 +169,7 @@ tests:
               instance: l2:4161
             exp_annotations:
               summary: Lookup daemon l2:4161 has no node for clients
-              description: The daemon has turned away 50 clients in 5 minutes, because no node was ready.
+              description: For 5 minutes, the daemon has known no node that accepts clients, so nodes.natter and /connect return none.
               runbook: docs/guides/alerts.md#natternonodeforclients
 
   # --- messages that are lost ---
@@ -380,7 +386,7 @@ tests:
     input_series:
       - series: natter_certificate_expiry_time_seconds{instance="a:8222", port="clients"}
         values: 605400x30 # 7 days and 10 minutes
-      - series: natter_lookupd_certificate_expiry_time_seconds{instance="l1:4161", port="gate"}
+      - series: natter_lookupd_certificate_expiry_time_seconds{instance="l1:4161", port="clients"}
         values: 605400x30
       - series: natter_certificate_expiry_time_seconds{instance="b:8222", port="clients"}
         values: 864000x30
@@ -401,9 +407,9 @@ tests:
           - exp_labels:
               severity: critical
               instance: l1:4161
-              port: gate
+              port: clients
             exp_annotations:
-              summary: The certificate for gate on l1:4161 expires soon
+              summary: The certificate for clients on l1:4161 expires soon
               description: It is valid for another 6d 23h 54m 0s. Afterwards nobody can connect to this port.
               runbook: docs/guides/alerts.md#nattercertificateexpires
 

@@ -78,13 +78,14 @@ groups:
           runbook: docs/guides/alerts.md#natternodenotready
 
       - alert: NatterNoNodeForClients
-        expr: increase(natter_lookupd_gate_empty_total[5m]) > 0
+        # Every daemon has the first metric, even if no node has registered.
+        expr: natter_lookupd_nodes_joined_total unless ignoring (cluster, state) natter_lookupd_nodes{state="up"} > 0
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has no node for clients
-          description: The daemon has turned away {{ printf "%.0f" $value }} clients in 5 minutes, because no node was ready.
+          description: For 5 minutes, the daemon has known no node that accepts clients, so nodes.natter and /connect return none.
           runbook: docs/guides/alerts.md#natternonodeforclients
 
       # --- messages that are lost ---

@@ -29,7 +29,7 @@
 {{- end -}}
 {{- end }}
 
-{{/* The name of an object in `merge` and `patch`, such as Deployment/node or Service/gate. */}}
+{{/* The name of an object in `merge` and `patch`, such as Deployment/node or Service/api. */}}
 {{- define "natter.key" -}}
 {{- with .object.metadata -}}
 {{ $.object.kind }}/{{ .name | trimPrefix (include "natter.name" $.root) | include "natter.withoutDigest" | trimPrefix "-" | default "node" }}

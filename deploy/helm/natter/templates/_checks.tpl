@@ -32,8 +32,6 @@ port: other ports are not supported, but Services can have any port
 server_name: it is the name of the pod
 tls.cert_file: use tls.clients in the values
 tls.key_file: use tls.clients in the values
-websocket.listen: use websocket.enabled in the values
-websocket.port: use websocket.enabled in the values
 {{- end }}
 
 {{- define "natter.reservedNodeOptions" -}}
@@ -50,6 +48,8 @@ mqtt.listen: use mqtt.enabled in the values
 mqtt.port: use mqtt.enabled in the values
 redis.listen: use redis.enabled in the values
 redis.port: use redis.enabled in the values
+websocket.listen: use websocket.enabled in the values
+websocket.port: use websocket.enabled in the values
 zone: use zone in the values
 {{- end }}
 
@@ -59,15 +59,33 @@ dns.accounts: use dns.accounts in the values
 dns.listen: use dns.enabled in the values
 dns.port: use dns.enabled in the values
 drain_timeout: it is 5 s
-gate.listen: other ports are not supported, but Services can have any port
-gate.port: other ports are not supported, but Services can have any port
 http.listen: other ports are not supported
 http.no_tls: the probes of Kubernetes need plain HTTP
 http.port: other ports are not supported
 name: it is the name of the pod
 {{- end }}
 
+{{/* Refuses the values of the gate, which earlier versions had. The schema still lists Service/gate, so that users
+     get this error. */}}
+{{- define "natter.checkRemoved" -}}
+{{- $advice := printf "the gate was removed, and clients connect to the Service %s" (include "natter.name" .) -}}
+{{- if .Values.lookupd.config.gate -}}
+{{- fail (printf "lookupd.config.gate: %s. Use client_advertise, balance and balance_after in lookupd.config, and set lookupd.config.gate to null" $advice) -}}
+{{- end -}}
+{{- range $key, $value := omit (.Values.lookupd.config.websocket | default dict) "advertise" -}}
+{{- if not (kindIs "invalid" $value) -}}
+{{- fail (printf "lookupd.config.websocket.%s: %s. Use config.websocket" $key $advice) -}}
+{{- end -}}
+{{- end -}}
+{{- range list "merge" "patch" -}}
+{{- if get (get $.Values .) "Service/gate" -}}
+{{- fail (printf "%s.Service/gate: %s. Use Service/node" . $advice) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{- define "natter.check" -}}
+{{- include "natter.checkRemoved" . -}}
 {{- include "natter.checkOptions" (dict "value" "config" "options" (omit .Values.config "authorization" "accounts") "reserved" (include "natter.reservedNodeOptions" . | fromYaml)) -}}
 {{- include "natter.checkOptions" (dict "value" "lookupd.config" "options" .Values.lookupd.config "reserved" (include "natter.reservedLookupdOptions" . | fromYaml)) -}}
 {{- include "natter.checkOptions" (dict "value" "leafnodes" "options" .Values.leafnodes "reserved" dict) -}}

@@ -151,10 +151,10 @@ mqtt:
 {{- define "natter.lookupd.options" -}}
 server_name: << $POD_NAME >>
 port: 4160
-gate:
-  port: 4162
-  # Nodes name their own Service, not the gate. Clients of the gate then forget the addresses of pods, which can vanish.
-  {{ if not (include "natter.port" (list . "nats") | fromYaml).isPublished }}advertise: {{ include "natter.name" . }}.{{ include "natter.namespace" . }}:4222{{ end }}
+{{- if not (include "natter.port" (list . "nats") | fromYaml).isPublished }}
+# Nodes tell clients to reconnect to the Service, because the addresses of pods can vanish.
+client_advertise: {{ include "natter.name" . }}.{{ include "natter.namespace" . }}:4222
+{{- end }}
 http:
   port: 4161
   no_tls: true
@@ -180,11 +180,12 @@ system_account: {{ . | quote }}
 {{- end }}
 {{ include "natter.cluster" . }}
 {{- include "natter.clientTls" . }}
-{{- if .Values.websocket.enabled }}
+{{- if .Values.tls.clients.enabled }}
+relay_requires_tls: true
+{{- end }}
+{{- if and .Values.websocket.enabled (not (include "natter.port" (list . "websocket") | fromYaml).isPublished) }}
 websocket:
-  port: 8080
-  no_tls: {{ not .Values.tls.clients.enabled }}
-  {{ if not (include "natter.port" (list . "websocket") | fromYaml).isPublished }}advertise: {{ include "natter.name" . }}.{{ include "natter.namespace" . }}:8080{{ end }}
+  advertise: {{ include "natter.name" . }}.{{ include "natter.namespace" . }}:8080
 {{- end }}
 {{- end }}
 

@@ -8,7 +8,6 @@
      servicePort   of the Services inside the Kubernetes cluster
      externalPort  of the load balancer, if it is another one
      nodePort      of the machines, if it is not in `external.nodePorts`
-     gate          the same protocol at the lookup daemons: name and port in their containers
      advertise     nodes tell their clients the address of this port. The variable has it if it depends on the machine
      ingress       an Ingress or HTTPRoute leads to it, and whether that has TLS. The port itself then has none
      tls           the blocks of options that can give the port a certificate; the first one that has any applies
@@ -22,7 +21,6 @@
   servicePort: 4222
   externalPort: {{ .Values.external.port }}
   nodePort: {{ .Values.external.nodePort }}
-  gate: {name: gate, port: 4162}
   advertise: CLIENT_ADVERTISE
   tls: [tls]
   tlsValue: tls.clients
@@ -40,7 +38,6 @@
   port: 8080
   protocol: TCP
   servicePort: 8080
-  gate: {name: websocket, port: 8080}
   {{- if .Values.websocket.host }}
   appProtocol: http
   ingress: {hasTls: {{ or .Values.websocket.tlsSecret .Values.websocket.parentRefs | empty | not }}, tlsValue: websocket.tlsSecret}

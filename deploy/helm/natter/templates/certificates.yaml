@@ -21,9 +21,6 @@ spec:
     {{- include "natter.serviceNames" (dict "root" $ "service" (printf "%s-lookupd" $name)) | nindent 4 }}
     {{- else }}
     {{- include "natter.serviceNames" (dict "root" $ "service" $name) | nindent 4 }}
-    {{- if eq $for "clients" }}
-    {{- include "natter.serviceNames" (dict "root" $ "service" (printf "%s-gate" $name)) | nindent 4 }}
-    {{- end }}
     {{- with $.Values.external.host }}
     - {{ . | quote }}
     {{- end }}

@@ -27,11 +27,6 @@ spec:
           ports:
             - {name: cluster, containerPort: 4160}
             - {name: http, containerPort: 4161}
-            {{- range include "natter.ports" . | fromYamlArray }}
-            {{- if .gate }}
-            - {name: {{ .gate.name }}, containerPort: {{ .gate.port }}, protocol: {{ .protocol }}}
-            {{- end }}
-            {{- end }}
             {{- if .Values.dns.enabled }}
             - {name: dns, containerPort: 4163, protocol: UDP}
             - {name: dns-tcp, containerPort: 4163, protocol: TCP}
@@ -40,8 +35,7 @@ spec:
             httpGet: {path: /livez, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
-          # Nodes resolve the name of the daemons every ten seconds. Without nodes, the gate would have to refuse
-          # clients.
+          # Nodes resolve the name of the daemons every ten seconds. Until then, a new daemon has incomplete answers.
           readinessProbe:
             initialDelaySeconds: 15
             httpGet: {path: /readyz, port: http}

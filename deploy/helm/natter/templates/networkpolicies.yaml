@@ -18,7 +18,7 @@ spec:
   ingress:
     # Clients, and leaf nodes of other clusters.
     {{- range include "natter.ports" $ | fromYamlArray }}
-    {{- include "natter.portRule" (dict "root" $ "row" . "port" .port) | nindent 4 }}
+    {{- include "natter.portRule" (dict "root" $ "row" .) | nindent 4 }}
     {{- end }}
     # Other nodes.
     - ports:
@@ -83,12 +83,6 @@ spec:
       {{- include "natter.selector" $lookupd | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
-    # Clients at the gate.
-    {{- range include "natter.ports" $ | fromYamlArray }}
-    {{- if .gate }}
-    {{- include "natter.portRule" (dict "root" $ "row" . "port" .gate.port) | nindent 4 }}
-    {{- end }}
-    {{- end }}
     # Nodes.
     - ports:
         - port: 4160
@@ -148,11 +142,11 @@ spec:
 {{- end }}
 
 {{/* Who may connect to a port of natter.ports. A published port is open to everybody, unless the values name sources.
-     Takes (dict "root" $ "row" ROW "port" NUMBER). */}}
+     Takes (dict "root" $ "row" ROW). */}}
 {{- define "natter.portRule" -}}
 {{- $policy := .root.Values.networkPolicy -}}
 - ports:
-    - {port: {{ .port }}, protocol: {{ .row.protocol }}}
+    - {port: {{ .row.port }}, protocol: {{ .row.protocol }}}
   {{- if or $policy.clients $policy.published (not .row.isPublished) }}
   from:
     {{- with $policy.clients }}

@@ -18,23 +18,6 @@ spec:
     - {name: {{ .name }}, port: {{ .servicePort }}, targetPort: {{ .name }}, protocol: {{ .protocol }}, appProtocol: {{ .appProtocol }}}
     {{- end }}
 ---
-# For clients: the gate of the lookup daemons, which sends them to the best node.
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ $name }}-gate
-  labels:
-    {{- include "natter.labels" $lookupd | nindent 4 }}
-spec:
-  selector:
-    {{- include "natter.selector" $lookupd | nindent 4 }}
-  ports:
-    {{- range $ports }}
-    {{- if .gate }}
-    - {name: {{ .name }}, port: {{ .servicePort }}, targetPort: {{ .gate.name }}, protocol: {{ .protocol }}, appProtocol: {{ .appProtocol }}}
-    {{- end }}
-    {{- end }}
----
 # For applications and KEDA: the HTTP API of the lookup daemons that are ready.
 apiVersion: v1
 kind: Service
