@@ -267,6 +267,9 @@ int main(int argc, char **argv)
         return COMMAND_FAILED;
     }
     secret_keep_from_cores();
+    /* At exit, libnats 3.4 frees OpenSSL's list of compression methods. If libcurl has initialized OpenSSL first,
+     * OpenSSL's own exit handler would run afterwards, and free the list again. */
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
     json_set_alloc_funcs(allocate, free);
     status = server_names_ignore_subject() ? run_program(argc, argv)
                                            : report_failure(COMMAND_FAILED, "out of memory");

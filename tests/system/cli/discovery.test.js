@@ -88,7 +88,9 @@ test('TLS options require TLS of the nodes', async (t) => {
     assert.deepEqual(lines, [])
 
     const broker = await Broker.start(undefined, ['--tls', '--tlscert', key('server.pem'), '--tlskey', key('server.key')])
-    await succeeds([...pub, (await fakeLookupd(() => ({ urls: [`nats://localhost:${broker.port}`] }))).url])
+    const { url } = await fakeLookupd(() => ({ urls: [`nats://localhost:${broker.port}`] }))
+    // Several times, because a double free in the exit handlers of libnats and OpenSSL crashed every second run.
+    for (let i = 0; i < 5; i++) await succeeds([...pub, url])
     await broker.stop()
 })
 
