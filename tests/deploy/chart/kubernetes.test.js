@@ -195,7 +195,7 @@ class Clients {
   }
 }
 
-/** Asks the lookup daemons for a node five times a second, until the test ends. Returns the totals, which keep changing. */
+/** Asks the daemons for a node five times a second, until the test ends. Returns the totals, which keep changing. */
 function askDaemons(test) {
   const totals = { asked: 0, refused: 0, refused_twice: 0 };
   const ask = () => new Promise((resolve) => {
