@@ -488,7 +488,8 @@ describe("merge and patch", () => {
   const refused = (patch) => refusal(...withValues(stringify({ patch })));
 
   it("change every object of the chart", () => {
-    const { enum: names } = JSON.parse(readFileSync(join(chart, "values.schema.json"), "utf8")).definitions.object;
+    const names = JSON.parse(readFileSync(join(chart, "values.schema.json"), "utf8")).definitions.object.enum
+      .filter((name) => name !== "Service/gate"); // listed only so that the chart can explain its removal
     const merge = Object.fromEntries(names.map((name) => [name, { metadata: { annotations: { name } } }]));
     const found = new Set();
     const rare = { websocket: { parentRefs: [{ name: "public" }] }, tls: { cluster: { enabled: true, allowNonTLS: true, secretName: "cluster" } } };
