@@ -465,7 +465,8 @@ static struct auth_account *add_named_account(struct auth_reading *r, const char
 {
     size_t len = strlen(name);
 
-    if (strcmp(name, AUTH_GLOBAL_ACCOUNT) == 0)
+    /* In $SYS.REQ.ACCOUNT.PING.STATZ, "PING" stands for all accounts. */
+    if (strcmp(name, AUTH_GLOBAL_ACCOUNT) == 0 || strcmp(name, "PING") == 0)
         auth_report(r, place, "\"%s\" is a reserved account", name);
     else if (len == 0 || len > AUTH_ACCOUNT_NAME_MAX || !bytes_is_word(bytes_of_str(name))) {
         auth_report(r, place, "expected an account name of up to %d bytes, without spaces",

@@ -108,6 +108,7 @@ Test(auth, accounts_can_be_a_list_of_names)
 Test(auth, invalid_account_names_are_rejected)
 {
     cr_expect(is_refused("accounts { $G { } }", "1:12: \"$G\" is a reserved account"));
+    cr_expect(is_refused("accounts { PING { } }", "1:12: \"PING\" is a reserved account"));
     cr_expect(is_refused("accounts { \"a b\" { } }",
                          "1:12: expected an account name of up to 255 bytes, without spaces"));
 }
