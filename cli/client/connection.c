@@ -10,6 +10,7 @@
 #include "lib/base/minmax.h"
 #include "lib/base/random.h"
 #include "lib/base/secret.h"
+#include "lib/nats/subject.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -237,8 +238,6 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
         s = natsOptions_SetNoRandomize(options, true);
     if (s == NATS_OK)
         s = credentials_set(common, options);
-    if (s == NATS_OK && a->connection->is_pod)
-        s = natsOptions_SetCustomInboxPrefix(options, a->connection->inbox_prefix);
     if (s == NATS_OK)
         s = set_tls(options, a->connection);
     if (s == NATS_OK)
@@ -490,6 +489,10 @@ enum command_status connection_open(struct connection *c, const struct command_c
         natsStatus s = natsOptions_Create(&options);
 
         c->is_pod = credentials_write_inbox_prefix(&c->options, c->inbox_prefix);
+        /* A JWT begins with "eyJ", and can also be part of a URL. */
+        c->asks_for_prefix =
+            !c->is_pod &&
+            strstr(c->options.token != NULL ? c->options.token : c->options.server, "eyJ") != NULL;
         c->wants_tls |= c->options.tls_ca != NULL || c->options.tls_cert != NULL;
         if (s == NATS_OK)
             s = set_options(options, &a, limit_ms);
@@ -520,7 +523,25 @@ bool connection_is_left_open(void)
     return is_left_open;
 }
 
-natsStatus connection_make_inbox(const struct connection *c, const char *prefix,
+const char *connection_inbox_prefix(struct connection *c)
+{
+    natsSubscription *sub = NULL;
+    natsMsg *msg = NULL;
+
+    /* Only the node knows which claim names the user. Other servers send nothing, so the default stays. */
+    if (c->asks_for_prefix && natsConnection_SubscribeSync(&sub, c->nats, USER_INBOX) == NATS_OK &&
+        natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS) == NATS_OK &&
+        natsSubscription_NextMsg(&msg, sub, 0) == NATS_OK &&
+        strcmp(natsMsg_GetSubject(msg), USER_INBOX) != 0 && /* not from another client */
+        natsMsg_GetDataLength(msg) > 0)
+        snprintf(c->inbox_prefix, sizeof c->inbox_prefix, "%s", natsMsg_GetData(msg));
+    c->asks_for_prefix = false;
+    natsMsg_Destroy(msg);
+    natsSubscription_Destroy(sub);
+    return c->inbox_prefix;
+}
+
+natsStatus connection_make_inbox(struct connection *c, const char *prefix,
                                  char out[CONNECTION_INBOX_SIZE])
 {
     unsigned long long random[2];
@@ -529,7 +550,7 @@ natsStatus connection_make_inbox(const struct connection *c, const char *prefix,
     if (!random_secure(random, sizeof random))
         return NATS_SYS_ERROR;
     snprintf(out, CONNECTION_INBOX_SIZE, "%s.%016llx%016llx",
-             prefix != NULL ? prefix : c->inbox_prefix, random[0], random[1]);
+             prefix != NULL ? prefix : connection_inbox_prefix(c), random[0], random[1]);
     return NATS_OK;
 }
 

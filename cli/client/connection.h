@@ -35,6 +35,7 @@ struct connection {
     struct command_common options; /* completed from variables */
     bool wants_tls;                /* an option or a URL requires TLS */
     bool is_pod;                   /* it logs in with the token of a ServiceAccount */
+    bool asks_for_prefix;          /* see connection_inbox_prefix() */
     char inbox_prefix[CREDENTIALS_PREFIX_SIZE];
 };
 
@@ -53,8 +54,11 @@ enum command_status connection_open(struct connection *c, const struct command_c
 /* Writes a new subject below <prefix>, which has at most 200 bytes; NULL: that of the connection.
  * Nobody can guess it. Fails if the kernel gives no random numbers. */
 #define CONNECTION_INBOX_SIZE 256
-natsStatus connection_make_inbox(const struct connection *c, const char *prefix,
+natsStatus connection_make_inbox(struct connection *c, const char *prefix,
                                  char out[CONNECTION_INBOX_SIZE]);
+
+/* Returns the prefix of the user's inboxes. If the user has logged in with a JWT, the first call asks the node. */
+const char *connection_inbox_prefix(struct connection *c);
 
 /* Ends a subscription, which may be NULL. libnats 3.4 can still be adding a message to it on its own thread, so it is
  * freed later: by the next call, when messages have arrived on a newer subscription, or by connection_close(). Do not

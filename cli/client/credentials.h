@@ -40,7 +40,7 @@ bool credentials_read_key(struct user_key *key, const char *option, const char *
 
 /* Writes "_REPLY.<namespace>" and returns true if <c> has the token of a pod. Otherwise writes "_INBOX". Call it after
  * credentials_choose(). */
-#define CREDENTIALS_PREFIX_SIZE 72 /* a namespace has at most 63 bytes */
+#define CREDENTIALS_PREFIX_SIZE 220 /* an inbox then fits the default max_subject of an end user */
 bool credentials_write_inbox_prefix(const struct command_common *c,
                                     char out[CREDENTIALS_PREFIX_SIZE]);
 

@@ -14,8 +14,8 @@
 #include "cli/load/peer.h"
 #include "lib/base/clock.h"
 
-#define INBOX_MAX 95 /* the prefix, a dot and 22 characters, as in client libraries */
-#define TOKEN_LEN 8  /* after a dot: the number of the request */
+#define INBOX_MAX 243 /* the prefix, a dot and 22 characters, as in client libraries */
+#define TOKEN_LEN 8   /* after a dot: the number of the request */
 #define REPLY_MAX (INBOX_MAX + 1 + TOKEN_LEN)
 #define HEAD_MAX (FRAME_SUBJECT_MAX + REPLY_MAX + 64)
 #define EVENTS_A_TURN 256
@@ -187,7 +187,7 @@ static void open_responder(struct exchange *x, struct end *end)
 static void open_requester(struct exchange *x, struct end *end, unsigned number)
 {
     /* Other programs may send requests from here, too. */
-    snprintf(end->inbox, sizeof end->inbox, "%.72s.natterbench%07u%04u",
+    snprintf(end->inbox, sizeof end->inbox, "%.220s.natterbench%07u%04u",
              x->options.inbox_prefix != NULL ? x->options.inbox_prefix : "_INBOX",
              (unsigned)getpid() % 10000000, number % 10000);
     peer_open(&end->peer, "requester", &x->options.broker);

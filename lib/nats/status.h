@@ -50,6 +50,7 @@ enum status_fate {
     X(STATUS_NOT_AUTHORIZED, "Authorization Violation", CLOSES, "Authentication Failure")          \
     X(STATUS_NOT_JUDGED, NULL, CLOSES, "Authentication Unavailable")  /* clients try again */      \
     X(STATUS_ACCOUNT_CHANGED, NULL, CLOSES, "Authentication Failure") /* user moved by reload */   \
+    X(STATUS_USER_CHANGED, "User Changed", CLOSES, "User Changed")    /* by a second CONNECT */    \
     X(STATUS_TOO_MANY_CONNECTIONS, "maximum connections exceeded", CLOSES_AND_LOGS,                \
       "Maximum Connections Exceeded")                                                              \
     X(STATUS_NODE_FULL, "maximum connections exceeded", CLOSES, "No Memory For More Clients")      \

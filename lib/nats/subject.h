@@ -81,6 +81,10 @@ struct bytes subject_literal_prefix(struct bytes pattern);
 /* Inboxes that permissions keep private, such as "_REPLY.<namespace>.<random>" of a pod. */
 #define PRIVATE_INBOX_PREFIX "_REPLY."
 
+/* Begins the inboxes of other users with tokens, such as "_INBOX._user.ann.<random>". When a client with a token
+ * subscribes to exactly this subject, the node sends it one message that contains its inbox prefix. */
+#define USER_INBOX "_INBOX._user"
+
 /* Whether a client library has made this reply subject, perhaps with a prefix such as "_INBOX_ann". */
 static inline bool subject_is_generated_reply(struct bytes subject)
 {

@@ -10,6 +10,11 @@ static bool is_inbox(struct bytes subject)
     return bytes_start_with(subject, bytes_of_str("_INBOX."));
 }
 
+static bool is_user_inbox(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str(USER_INBOX));
+}
+
 static bool is_special(struct bytes subject)
 {
     return subject.len > 0 && (subject.data[0] == '$' || subject.data[0] == '_');
@@ -97,6 +102,8 @@ static bool is_allowed(const struct permissions *p, struct bytes pattern, struct
 
         if (!subject_covers(entry->subject, pattern) || !may_apply(p, entry, pattern))
             continue;
+        if (p->is_personal && is_user_inbox(pattern) && !is_user_inbox(entry->subject))
+            continue;
         if (matches_queue(entry, queue))
             return true;
         has_plain |= entry->queue.len == 0;
@@ -144,7 +151,7 @@ static bool is_allowed_for_person(const struct permissions *p, struct bytes patt
     if (!is_inbox(pattern))
         return is_allowed(p, pattern, queue);
     return permissions_name_inbox(pattern) && !is_inbox_of_lookupd(pattern) &&
-           ((p->has_any_inbox && queue.len == 0) || is_allowed(p, pattern, queue));
+           is_allowed(p, pattern, queue);
 }
 
 bool permissions_name_inbox(struct bytes pattern)
@@ -153,22 +160,14 @@ bool permissions_name_inbox(struct bytes pattern)
            !subject_has_wildcard(bytes_take_until(&pattern, '.'));
 }
 
-bool permissions_list_inboxes(const struct permissions *p)
-{
-    for (size_t i = 0; p != NULL && i < p->subscribe_allow.count; i++) {
-        if (is_inbox(p->subscribe_allow.entries[i].subject))
-            return true;
-    }
-    return false;
-}
-
 struct bytes permissions_reply_prefix(const struct permissions *p)
 {
     for (size_t i = 0; p != NULL && p->is_personal && i < p->subscribe_allow.count; i++) {
         struct bytes pattern = p->subscribe_allow.entries[i].subject;
         struct bytes prefix = subject_literal_prefix(pattern);
 
-        if (bytes_start_with(prefix, bytes_of_str(PRIVATE_INBOX_PREFIX)) &&
+        if ((bytes_start_with(prefix, bytes_of_str(PRIVATE_INBOX_PREFIX)) ||
+             is_user_inbox(prefix)) &&
             bytes_equal_str(bytes_after(pattern, prefix.len), ">"))
             return bytes_of(prefix.data, prefix.len - 1);
     }
@@ -238,7 +237,6 @@ bool permissions_have_same_lists(const struct permissions *a, const struct permi
     a = a == NULL ? &none : a;
     b = b == NULL ? &none : b;
     return a->answers_only == b->answers_only && a->is_personal == b->is_personal &&
-           a->has_any_inbox == b->has_any_inbox &&
            permissions_hide_replies(a) == permissions_hide_replies(b) &&
            is_same_list(&a->publish_allow, &b->publish_allow) &&
            is_same_list(&a->publish_deny, &b->publish_deny) &&

@@ -14,9 +14,9 @@
  *   - *Special* subjects, which begin with '$' or '_', need an entry that begins so, too. For example, "allow: >"
  *     does not allow "$JS.API.INFO".
  *   - A queue group needs an entry that names it. Otherwise a person could take the messages of a service.
- *   - An inbox needs a subscription with a literal second token, which clients choose at random. That token is a
- *     secret, so only a person with allow_responses sees reply subjects. "_INBOX.x7Kq.*" can be allowed, but never
- *     "_INBOX.>".
+ *   - An inbox needs an entry, and a subscription with a literal second token: "_INBOX.x7Kq.*" can be allowed, but
+ *     never "_INBOX.>". The inboxes below USER_INBOX need an entry that begins with USER_INBOX, too.
+ *   - Only a user with allow_responses sees reply subjects.
  *
  * Ownership  Owns its lists. Strings belong to struct auth.
  * Threads    Constant once read. Any thread may read.
@@ -49,9 +49,8 @@ struct permissions {
     struct permission_list publish_deny;
     struct permission_list subscribe_allow;
     struct permission_list subscribe_deny;
-    bool answers_only;  /* may only publish responses: <publish_allow> is ignored */
-    bool is_personal;   /* the stricter rules apply */
-    bool has_any_inbox; /* inboxes need no entry of "allow" */
+    bool answers_only; /* may only publish responses: <publish_allow> is ignored */
+    bool is_personal;  /* the stricter rules apply */
 
     /* allow_responses: the user may publish to the reply subject of a message it has received, unless
      * permissions_deny_by_name() is true for it. */
@@ -103,11 +102,8 @@ static inline bool permissions_hide_replies(const struct permissions *p)
 /* Whether <pattern> is below "_INBOX.", and has a literal second token. */
 bool permissions_name_inbox(struct bytes pattern);
 
-/* Whether an entry allows subscriptions below "_INBOX." by name. <p> may be NULL. */
-bool permissions_list_inboxes(const struct permissions *p);
-
-/* Returns "_REPLY.web" for a user with a token that may subscribe to "_REPLY.web.>". Empty if there is no such entry.
- * <p> may be NULL. */
+/* Returns the inbox prefix of a user with a token, from its first entry such as "_REPLY.web.>" or
+ * "_INBOX._user.ann.>". Empty if there is no such entry. <p> may be NULL. */
 struct bytes permissions_reply_prefix(const struct permissions *p);
 
 /* Return the entry of "deny" that forbids publishing or receiving the message, or NULL. */

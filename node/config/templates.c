@@ -123,9 +123,11 @@ static bool put_encoded(struct buffer *entry, const json_t *value, bool is_joine
     }
     for (size_t i = 0; i < json_string_length(value); i++) {
         char escape[SUBJECT_ESCAPE_BYTES];
+        /* Otherwise "_INBOX.{{sub}}.>" would give a user named "_user" the inboxes of everybody. */
+        bool is_reserved = entry->len == 0 || bytes_equal_str(buffer_bytes(entry), "_INBOX.");
 
         subject_write_escape(text[i], escape);
-        buffer_put(entry, is_plain(text[i], entry->len == 0 || is_joined)
+        buffer_put(entry, is_plain(text[i], is_reserved || is_joined)
                               ? bytes_of(text + i, 1)
                               : bytes_of(escape, sizeof escape));
     }
@@ -181,7 +183,7 @@ static void expand(struct expansion *e, int index, struct buffer *entry, struct 
 }
 
 /* Adds one list of {"publish":[...],"subscribe":{"allow":[...],"deny":[...]}}. Its entries name no queue groups. */
-static void add_claimed(struct expansion *e, int index, const json_t *claim, bool has_open_inboxes)
+static void add_claimed(struct expansion *e, int index, const json_t *claim)
 {
     const json_t *list = json_object_get(claim, index < SUBSCRIBE_ALLOW ? "publish" : "subscribe");
     bool is_deny = index == PUBLISH_DENY || index == SUBSCRIBE_DENY;
@@ -195,11 +197,22 @@ static void add_claimed(struct expansion *e, int index, const json_t *claim, boo
         if (subject.len == 0 || strlen(subject.data) != subject.len || !bytes_is_word(subject) ||
             subject_check_subscription(subject) != STATUS_OK)
             e->error = "invalid subject in the claim with permissions";
-        else if (index == SUBSCRIBE_ALLOW && has_open_inboxes && permissions_name_inbox(subject))
-            e->error = "the claim with permissions names an inbox that others may choose";
         else
             add_entry(e, index, subject);
     }
+}
+
+/* A user whose name is too long for a subject gets no inbox, but can still log in. */
+static void add_own_inbox(struct expansion *e, const struct token_issuer *issuer)
+{
+    char memory[ENTRY_BYTES_MAX];
+    struct buffer entry = buffer_over(memory, sizeof memory);
+
+    buffer_put_str(&entry, issuer->inboxes);
+    put_encoded(&entry, use_claim(e, bytes_of_str(issuer->name_claim)), false);
+    buffer_put_str(&entry, ".>");
+    if (!entry.has_failed)
+        add_entry(e, SUBSCRIBE_ALLOW, buffer_bytes(&entry));
 }
 
 void templates_expand(const struct token_issuer *issuer, struct expansion *e)
@@ -215,7 +228,9 @@ void templates_expand(const struct token_issuer *issuer, struct expansion *e)
 
             expand(e, index, &entry, text_of(&list_at(templates, index)->entries[i]));
         }
-        add_claimed(e, index, claimed, issuer->has_open_inboxes);
+        add_claimed(e, index, claimed);
+        if (index == SUBSCRIBE_ALLOW && e->is_client && issuer->inboxes != NULL)
+            add_own_inbox(e, issuer);
     }
     if (e->text.has_failed)
         e->error = TOO_MANY;

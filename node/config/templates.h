@@ -4,8 +4,9 @@
  *
  * A claim is a text, an integer, or a list of these. It never becomes more than a part of one token of a subject.
  * Otherwise a person named ">" would get the subjects of everybody. So all ASCII characters but letters, digits, '-',
- * '@' and '_' are written as ~XX. So is '_' at the start of a subject, and in the first claim of "{{a}}_{{b}}". A claim
- * that is missing or empty gives no entry of "allow", and is an error in "deny". Internal to node/config.
+ * '@' and '_' are written as ~XX. So is '_' at the start of a subject, directly after "_INBOX.", and in the first claim
+ * of "{{a}}_{{b}}". A claim that is missing or empty gives no entry of "allow", and is an error in "deny".
+ * Internal to node/config.
  *
  * Threads    Any.
  * Limits     TEMPLATES_ENTRIES_MAX and TEMPLATES_BYTES_MAX for all lists together. */
@@ -28,6 +29,7 @@ struct expansion {
     struct buffer text; /* the entries of one list after the other, each ended by NUL */
     uint32_t counts[TEMPLATES_LISTS];
     uint32_t steps;
+    bool is_client;    /* not a leaf node, so it gets its own inbox prefix */
     const char *error; /* why the token must be refused; or NULL */
 };
 
@@ -36,7 +38,8 @@ struct expansion {
  * first claim. */
 const struct permission_entry *templates_find_invalid(const struct permissions *templates);
 
-/* Fills <e>, of which the caller has set <claims>, <used> and <text>. A later call can take <used> as its claims. */
+/* Fills <e>, of which the caller has set <claims>, <used>, <text> and <is_client>. A later call can take <used> as its
+ * claims. */
 void templates_expand(const struct token_issuer *issuer, struct expansion *e);
 
 /* Returns the claim with this name, which may be a path such as "realm.roles". NULL: none. */

@@ -171,6 +171,11 @@ static void fill_lists(struct token_user *t, const struct expansion *e, const ch
     }
 }
 
+static bool is_client_type(enum connection_type type)
+{
+    return (type & (CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET)) == 0;
+}
+
 /* For a user from a token, an empty "allow" list must allow nothing. Clients get the stricter rules of
  * permissions.h. A leaf node does not, because it needs the inboxes of many clients. So its empty list becomes
  * "deny: >". */
@@ -180,9 +185,7 @@ static void restrict_permissions(struct token_user *t)
     struct permissions *p = &t->permissions;
 
     p->answers_only = p->publish_allow.count == 0;
-    p->is_personal = (t->type & (CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET)) == 0;
-    p->has_any_inbox = p->is_personal && !p->has_responses && !permissions_list_inboxes(p) &&
-                       !permissions_list_inboxes(t->issuer->user.permissions);
+    p->is_personal = is_client_type(t->type);
     if (!p->is_personal && p->subscribe_allow.count == 0)
         p->subscribe_deny = (struct permission_list){.entries = &everything, .count = 1};
 }
@@ -251,7 +254,8 @@ static struct token_user *new_user(const struct token_login *login, struct expan
 static struct token_user *issue_user(const struct token_login *login, const json_t *claims,
                                      const char *name, const char **reason)
 {
-    struct expansion e = {.claims = claims, .used = json_object()};
+    struct expansion e = {
+        .claims = claims, .used = json_object(), .is_client = is_client_type(login->type)};
     struct token_user *t = NULL;
     const char *key;
     const json_t *value;

@@ -58,7 +58,7 @@ struct token_issuer {
     const char *permissions_claim; /* NULL: tokens cannot bring permissions */
     struct token_limits limits;
     bool checks_only_at_login; /* connections outlast their tokens */
-    bool has_open_inboxes;     /* some people in its account may choose any inbox */
+    const char *inboxes;       /* such as "_INBOX._user.", which the name follows; NULL: none */
     struct people people;
 };
 

@@ -5,10 +5,12 @@
  *
  * The order matters: a token belongs to the first entry whose issuer, audience and required claims fit. issuer->user
  * is the prototype of the users that log in through the entry. token_keys.c reads the options for keys. */
+#include "lib/nats/subject.h"
 #include "node/config/auth_read.h"
 #include "node/config/templates.h"
 #include "node/config/token_keys.h"
 
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -114,6 +116,29 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
         auth_report(r, place, "tokens: keys of a provider need an issuer and an audience");
 }
 
+/* Two issuers can both have a user "ann", and those must not share an inbox. So only the first origin in an account
+ * gets "_INBOX._user.", and the others add a hash of theirs. Entries with allow_responses list their own inboxes. */
+static void choose_inboxes(struct auth_reading *r, struct token_issuer *issuer)
+{
+    const struct user *user = &issuer->user;
+    const struct token_issuer *first = r->auth->issuers;
+    uint8_t hash[crypto_hash_sha256_BYTES];
+    char text[32] = USER_INBOX ".";
+
+    if (user->origin == NULL || (user->connection_types & ~LEAF_TYPES) == 0 ||
+        (user->permissions != NULL && user->permissions->has_responses))
+        return;
+    while (first != NULL &&
+           (first->inboxes == NULL || !text_equal(first->user.account, user->account)))
+        first = first->next;
+    if (first != NULL && !text_equal(first->user.origin, user->origin)) {
+        crypto_hash_sha256(hash, (const uint8_t *)user->origin, strlen(user->origin));
+        snprintf(text, sizeof text, USER_INBOX "-%02x%02x%02x%02x.", hash[0], hash[1], hash[2],
+                 hash[3]);
+    }
+    issuer->inboxes = auth_keep(r, text);
+}
+
 static void read_issuer(struct auth_reading *r, const struct conf_value *map)
 {
     struct token_issuer **end = &r->auth->issuers;
@@ -155,36 +180,8 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
             auth_report(r, map->place, "tokens: another entry before this one takes its tokens");
         issuer->previous = *end;
     }
+    choose_inboxes(r, issuer);
     *end = issuer;
-}
-
-/* True if the clients of this entry may subscribe to an inbox of their choice: see restrict_permissions() in
- * tokens.c. */
-static bool offers_any_inbox(const struct token_issuer *issuer)
-{
-    const struct permissions *p = issuer->user.permissions;
-
-    return (issuer->user.connection_types & ~LEAF_TYPES) != 0 &&
-           (p == NULL || (!p->has_responses && !permissions_list_inboxes(p)));
-}
-
-/* Refuses a permission such as "_INBOX.{{sub}}.>" if another entry lets people in the same account choose any inbox.
- * An inbox is then protected only by its random name, and anybody could subscribe to "_INBOX.ali.>". */
-static void check_inboxes(struct auth_reading *r, struct token_issuer *issuer)
-{
-    const struct permissions *p = issuer->user.permissions;
-
-    for (const struct token_issuer *other = r->auth->issuers; other != NULL; other = other->next)
-        issuer->has_open_inboxes |=
-            offers_any_inbox(other) && strcmp(other->user.account, issuer->user.account) == 0;
-    for (uint32_t i = 0; issuer->has_open_inboxes && p != NULL && i < p->subscribe_allow.count;
-         i++) {
-        if (permissions_name_inbox(p->subscribe_allow.entries[i].subject)) {
-            auth_report(r, issuer->user.place,
-                        "tokens: people of another entry may subscribe to any inbox in this "
-                        "account. Use a prefix such as _REPLY.{{sub}}, or another account");
-        }
-    }
 }
 
 void tokens_read(struct auth_reading *r, const struct conf_value *list)
@@ -196,8 +193,6 @@ void tokens_read(struct auth_reading *r, const struct conf_value *list)
             read_issuer(r, map);
     }
     r->is_in_tokens = false;
-    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next)
-        check_inboxes(r, issuer);
 }
 
 void tokens_free(struct token_issuer *first)

@@ -65,7 +65,8 @@ static const char *find_inbox_problem(const struct broker *broker)
 
     if (wrong_ns == 0 || clock_now_ns() >= wrong_ns + WRONG_INBOX_NS)
         return NULL;
-    return "A client gets no replies. Set its inbox prefix, which for a pod is _REPLY.NAMESPACE. "
+    return "A client gets no replies. Set its inbox prefix, which for a pod is _REPLY.NAMESPACE, "
+           "and for an end user _INBOX._user.NAME. "
            "Search the node's log for \"client.wrong_inbox\".";
 }
 

@@ -103,7 +103,7 @@ enum command_status load_target_open(struct load_target *t, const struct command
         .trust = {t->parts.host, c.options.tls_ca, c.options.tls_cert, c.options.tls_key},
         .options = c.options,
     };
-    memcpy(t->inbox_prefix, c.inbox_prefix, sizeof t->inbox_prefix);
+    memcpy(t->inbox_prefix, connection_inbox_prefix(&c), sizeof t->inbox_prefix);
     if (natsConnection_GetConnectedUrl(c.nats, t->url, sizeof t->url) != NATS_OK ||
         (t->info = find_server(t)) == NULL) {
         status = report_failure(COMMAND_NO_SERVER, "cannot connect to %s again", c.servers);

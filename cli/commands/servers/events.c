@@ -2,6 +2,7 @@
 #include "cli/base/escape.h"
 #include "cli/base/interrupt.h"
 #include "cli/base/report.h"
+#include "cli/client/answers.h"
 #include "cli/client/connection.h"
 #include "cli/print/headers.h"
 #include "cli/print/output.h"
@@ -256,10 +257,14 @@ static enum command_status watch(struct watcher *w, struct connection *c, natsSu
 /* Subscribes, and makes all servers report at once. */
 static enum command_status start(struct connection *c, natsSubscription **sub)
 {
-    natsMsg *reply = NULL;
-    natsStatus s = natsConnection_RequestString(&reply, c->nats, PING_SUBJECT, "", PING_TIMEOUT_MS);
+    struct answers a = {.connection = c, .timeout_ms = PING_TIMEOUT_MS};
+    natsStatus s;
 
-    natsMsg_Destroy(reply);
+    answers_open(&a, NULL);
+    answers_ask(&a, PING_SUBJECT, "");
+    answers_next(&a, PING_TIMEOUT_MS);
+    s = a.status;
+    answers_close(&a);
     if (s == NATS_NO_RESPONDERS || s == NATS_TIMEOUT) {
         report_error("only users of the system account see events; log in with --user or --creds, "
                      "or ask a lookup daemon for past events with --since 1h");

@@ -134,22 +134,34 @@ static const struct connect_options *connect_of_client(const struct peer *p)
     return &((const struct client *)p)->connect;
 }
 
-/* Whether to refuse a second login because it names another user. Only NATS clients may change their user. A new token
- * for the same person is no such change. */
-static bool must_not_become(const struct client *c, const struct user *user)
+/* Gives the client the user of a login, which may be its second one. Only NATS clients may change their user, and only
+ * if they are not end users, who could otherwise collect subscriptions under several names. A new token for the same
+ * user is no such change. */
+static enum status log_in_as(struct client *c, const struct user *user)
 {
     const struct user *now = c->login.user;
+    const struct person_usage *usage = client_person(c);
+    bool is_other = user != NULL && now != NULL &&
+                    (strcmp(user->account, now->account) != 0 ||
+                     !login_is_same_user(&c->login, &(struct login){.user = user}));
+    enum status st;
 
-    return client_protocol_is_module(c->port_kind) && c->is_logged_in && user != NULL &&
-           now != NULL &&
-           (strcmp(user->account, now->account) != 0 ||
-            !login_is_same_user(&c->login, &(struct login){.user = user}));
+    if (is_other && client_protocol_is_module(c->port_kind) && c->is_logged_in)
+        return STATUS_DENIED;
+    if (is_other && now->is_person)
+        return STATUS_USER_CHANGED;
+    st = apply_user(c, user, false);
+    /* Subscriptions made as no_auth_user, or under another entry of "tokens", must fit the end user's limit. */
+    if (st == STATUS_OK && c->peer.is_person && client_person(c) != usage &&
+        client_subscription_count(c) > 0 &&
+        login_is_at_subscription_limit(&c->peer, client_subscription_count(c) - 1))
+        return STATUS_USER_CHANGED;
+    return st;
 }
 
 static enum status accept_client(struct peer *p, const struct user *user)
 {
-    enum status st =
-        must_not_become(client_of(p), user) ? STATUS_DENIED : apply_user(client_of(p), user, false);
+    enum status st = log_in_as(client_of(p), user);
 
     /* A client without a name gets that of the Kubernetes pod in its token. Other protocols are left alone, because the
      * name has a meaning there, such as the client ID of MQTT. */

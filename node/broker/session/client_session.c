@@ -140,6 +140,13 @@ static enum status on_subscribe(struct client *c, const struct event *e)
                    ? STATUS_OK
                    : STATUS_OUT_OF_MEMORY;
     }
+    if (c->login.permissions != NULL && c->login.permissions->is_personal &&
+        bytes_equal_str(e->subject, USER_INBOX)) {
+        client_send_ok(c);
+        stored_send_notice(c, e->sid, bytes_of("", 0),
+                           permissions_reply_prefix(c->login.permissions));
+        return STATUS_OK;
+    }
     if (!person_may_use(c->login.user, e->subject) || !person_may_use(c->login.user, e->sid)) {
         deny_subscription(c, e, PERSON_NAME_ADVICE);
         return STATUS_OK;

@@ -16,17 +16,33 @@ bool person_may_use(const struct user *user, struct bytes name)
            (name.len <= (size_t)user->max_subject && utf8_is_printable(name));
 }
 
-/* Returns why a block of headers is refused, or NULL. Only lines of the form "name:value" pass, and no status such as
- * 503. Client libraries parse malformed blocks in different ways, so one could hide a forged header or crash a
- * backend. */
-static const char *check_headers(struct bytes block)
+/* Removes a status such as " 503" or " 408 Request Timeout" from the start of <block>, if it is well-formed. */
+static void skip_status(struct bytes *block)
+{
+    struct bytes rest = *block;
+    struct bytes line = bytes_take_until(&rest, '\r');
+    struct bytes words = line;
+    struct bytes code = bytes_skip(&words, " ") ? bytes_take_until(&words, ' ') : bytes_of("", 0);
+
+    if (code.len == 3 && bytes_to_u64(code, 999, &(uint64_t){0}) &&
+        memchr(line.data, '\n', line.len) == NULL)
+        *block = bytes_after(*block, line.len);
+}
+
+/* Returns why a block of headers is refused, or NULL. Only lines of the form "name:value" pass. Client libraries parse
+ * malformed blocks in different ways, so one could hide a forged header or stop a receiver. Only a sender that
+ * <is_trusted> may set a status such as 503, or the node's own headers. */
+static const char *check_headers(struct bytes block, bool is_trusted)
 {
     static const char *const names[] = {
         SENDER_HEADER,          REQUEST_INFO_HEADER, LAST_VALUE_SUBJECT_HEADER,
         UNROUTED_HEADER_PREFIX, "Nats-Last-Value-",  "Nats-Trace-",
         ROLLUP_HEADER};
-    bool is_valid = bytes_skip(&block, HEADERS_VERSION "\r\n");
+    bool is_valid = bytes_skip(&block, HEADERS_VERSION);
 
+    if (is_trusted)
+        skip_status(&block);
+    is_valid = is_valid && bytes_skip(&block, "\r\n");
     while (is_valid && !bytes_equal_str(block, "\r\n")) {
         struct bytes line = bytes_take_until(&block, '\r');
         struct bytes value = line;
@@ -35,12 +51,14 @@ static const char *check_headers(struct bytes block)
         is_valid = bytes_skip(&block, "\n") && name.len > 0 && name.len < line.len &&
                    bytes_is_word(name) && bytes_are_ascii(name) &&
                    memchr(line.data, '\n', line.len) == NULL;
-        for (size_t i = 0; is_valid && i < sizeof names / sizeof names[0]; i++) {
+        for (size_t i = 0; is_valid && !is_trusted && i < sizeof names / sizeof names[0]; i++) {
             if (headers_may_be_named(line, names[i]))
                 return " with a header that only the node may set";
         }
     }
-    return is_valid ? NULL : " with malformed headers, or a status";
+    if (is_valid)
+        return NULL;
+    return is_trusted ? " with malformed headers" : " with malformed headers, or a status";
 }
 
 const char *person_check_message(const struct user *user, const struct event *e)
@@ -53,8 +71,9 @@ const char *person_check_message(const struct user *user, const struct event *e)
         return ", which has a wildcard or an empty token";
     if (user->is_person && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
         return " with a reply that has a wildcard or an empty token";
-    if ((user->is_person || user->names_sender) && e->header_len > 0)
-        return check_headers(bytes_of(e->payload.data, e->header_len));
+    if (e->header_len > 0)
+        return check_headers(bytes_of(e->payload.data, e->header_len),
+                             !user->is_person && !user->names_sender);
     return NULL;
 }
 
@@ -87,7 +106,7 @@ void person_advise_prefix(struct client *c, struct bytes pattern, struct denial 
 {
     struct bytes prefix = permissions_reply_prefix(c->login.permissions);
 
-    if (prefix.len == 0 || !permissions_name_inbox(pattern))
+    if (prefix.len == 0 || !permissions_name_inbox(pattern) || bytes_start_with(pattern, prefix))
         return;
     denial->more = "; set the inbox prefix of this client to ";
     denial->of = prefix;

@@ -123,8 +123,12 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     if (step_visits(step) - step->last.visits >= STEP_ORDINARY_VISITS_MAX)
         ordinary_ns = 0;
     ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
-    if (spent_ns <= ordinary_ns || sharing_was_always_alone(&shard->broker->sharing) ||
-        (!step->blocks_others && sharing_is_alone(&shard->broker->sharing, shard->now_ns)))
+    if (spent_ns <= ordinary_ns)
+        return;
+    /* An account that is alone delays nobody else, but an end user delays the rest of its account. */
+    if (step->person == NULL &&
+        (sharing_was_always_alone(&shard->broker->sharing) ||
+         (!step->blocks_others && sharing_is_alone(&shard->broker->sharing, shard->now_ns))))
         return;
     absent_ns = take_sample(shard, now_ns);
     if (spent_ns <= ordinary_ns + absent_ns)

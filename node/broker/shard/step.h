@@ -17,7 +17,8 @@
  * readings of the clock is *heavy* if it is much longer than its messages and operations ordinarily take. The payer is
  * charged for heavy time (account/work_budget.h), except for the part in which the thread did not run. An account that
  * is alone on the node is not charged. Work without a payer, such as the interest of a link, only has to wait for its
- * next step. For the input of a person (node/config/tokens.h), that person waits in place of its account.
+ * next step. An end user (node/config/tokens.h) is charged for its input in place of its account, even if that account
+ * is alone.
  *
  * For example, a client publishes to ever new subjects that match thousands of wildcards. Each message takes far longer
  * than STEP_ORDINARY_NS_AN_OPERATION, so its account is charged. Once the account has used up its budget it is

@@ -8,7 +8,7 @@ const { Feed } = require('../feed.js');
 const FORGED = 'NATS/1.0\r\nNats-Request-Info: {"user":"ann"}\r\n\r\n';
 const SUBSCRIPTIONS = 100_000;
 const ATTACKS = [
-    `PUB room.support.eve _INBOX.${'\xff'.repeat(1500)} 0\r\n\r\n`,
+    `PUB room.support.eve _INBOX._user.eve.${'\xff'.repeat(1500)} 0\r\n\r\n`,
     `HPUB room.support.eve ${FORGED.length} ${FORGED.length}\r\n${FORGED}\r\n`,
     Array.from({ length: SUBSCRIPTIONS }, (_, i) => `SUB user.eve.a ${i}\r\n`).join(''),
 ];

@@ -23,7 +23,7 @@ before(async () => {
     cluster = await Cluster.start(natterNode, `
         trace: true, debug: true, lookupd: ["${daemon.address}"]
         authorization { timeout: 45, tokens: [{
-          key_file: "${folder}/key.pem", account: SHOP, permissions { subscribe: "user.{{sub}}" }
+          key_file: "${folder}/key.pem", account: SHOP, permissions { subscribe: "user.{{sub}}", publish: "$SYS.REQ.USER.INFO" }
         }] }`)
 })
 
@@ -86,4 +86,14 @@ test('a lookup daemon does the same for its operators', async () => {
     assert.ok(both.every(isOpen))
     assert.equal((await (await post('account=SHOP&user=mallory')).json()).nodes, 2)
     await until(() => !both.some(isOpen), 'the end of both connections')
+})
+
+test('the CLI finds the inbox prefix of an end user by itself', async () => {
+    const [server] = cluster.servers
+    const token = tokenOf(`${'long'.repeat(20)}@example.com`)
+    for (const login of [['-s', server.url, '--token', token], ['-s', `nats://${token}@127.0.0.1:${server.port}`]]) {
+        const { stdout, stderr } = await run(['req', '$SYS.REQ.USER.INFO', '', '--timeout', '45s', ...login])
+        assert.match(stdout, /_INBOX\._user\.(long)+@example~2Ecom/, stderr)
+    }
+    assert.doesNotMatch(server.log, /wrong_inbox/)
 })

@@ -235,8 +235,8 @@ it('the many connections of one person leave room for the presence of others', a
 
 it('a person cannot appear online through a request, which would never end', async (t) => {
     const [node] = await nodeWithPeople(t);
-    assert.match(await sayAsEve(node, 'PUB online.eve _INBOX.a 1\r\nx\r\n'), /Permissions Violation.*ends_with_client/);
-    assert.doesNotMatch(await sayAsEve(node, 'PUB chat.eve _INBOX.a 1\r\nx\r\n'), /-ERR/);
+    assert.match(await sayAsEve(node, 'PUB online.eve _INBOX._user.eve.a 1\r\nx\r\n'), /Permissions Violation.*ends_with_client/);
+    assert.doesNotMatch(await sayAsEve(node, 'PUB chat.eve _INBOX._user.eve.a 1\r\nx\r\n'), /-ERR/);
 });
 
 it('a person cannot publish to a wildcard, which a page could take for any subject', async (t) => {

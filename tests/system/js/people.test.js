@@ -5,6 +5,7 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const http = require('node:http');
 const { once } = require('node:events');
+const nats = require('nats');
 const mqtt = require('../mqtt.js');
 const resp = require('../resp.js');
 const { dial, listen, startMember, until } = require('../../harness');
@@ -102,7 +103,7 @@ it('keeps harmful replies and forged headers from the backend', async (t) => {
     const node = await startMember(t, guideConfig());
     const [service, eve] = [await backend(node, 'SUB chat.* 1\r\n'), await person(node, 'eve')];
     for (const token of ['x'.repeat(300), '\xff']) {
-        for (const text of [`PUB chat.red _INBOX.${token} 0\r\n\r\n`, `SUB _INBOX.${token} 1\r\n`, `SUB news.a ${token}\r\n`])
+        for (const text of [`PUB chat.red _INBOX._user.eve.${token} 0\r\n\r\n`, `SUB _INBOX._user.eve.${token} 1\r\n`, `SUB news.a ${token}\r\n`])
             assert.match(await say(eve, text), /Permissions Violation.*limits.max_subject/);
     }
     for (const line of ['Nats-Request-Info: {"user":"ann"}', 'nats-sender:ann', 'A: b\r\nNats-Last-Value-Deleted: x', 'Nats-Subject: a'])
@@ -115,11 +116,25 @@ it('keeps harmful replies and forged headers from the backend', async (t) => {
     assert.equal(service.text.match(/MSG /g).length, 1);
 });
 
+it('answers a burst of requests from nats.js with its inbox prefix, and requests by HTTP without one', async (t) => {
+    const node = await startMember(t, guideConfig().replace(/limits \{.*/, ''));
+    const service = await nats.connect({ port: node.port, user: 'backend', pass: 'x' });
+    const ann = await nats.connect({ port: node.port, token: tokenOf('ann.lee'), inboxPrefix: `_INBOX._user.${encode('ann.lee')}` });
+    t.after(() => Promise.all([service.close(), ann.close()]));
+    service.subscribe('chat.red', { callback: (error, request) => request.respond(request.data) });
+    await service.flush();
+    const replies = await Promise.all(times(5000, (i) => ann.request('chat.red', String(i), { timeout: 45_000 })));
+    assert.deepEqual(replies.map((reply) => reply.string()), times(5000, String));
+    const response = await fetch(`http://127.0.0.1:${node.websocketPort}/request/chat.red?timeout_ms=45000`,
+        { method: 'POST', body: 'web', headers: bearer('ann.lee') });
+    assert.equal(await response.text(), 'web');
+});
+
 it('names the sender of each message, for a backend at another node', async (t) => {
     const other = await startMember(t, guideConfig());
     const service = await backend(other, 'SUB chat.* 1\r\n');
     const node = await startMember(t, guideConfig('sender_header: true'), [other.routePort]);
-    await person(node, 'ann.lee', `PUB chat.red 3\r\none\r\nPUB chat.red _INBOX.a 3\r\ntwo\r\n${hpub('chat.red', 'A: b')}`);
+    await person(node, 'ann.lee', `PUB chat.red 3\r\none\r\nPUB chat.red _INBOX._user.ann~2Elee.a 3\r\ntwo\r\n${hpub('chat.red', 'A: b')}`);
     await post(node, 'chat.red', 'web', bearer('ann.lee'));
     (await mqtt.connect(node.mqttPort, { user: 'bob', password: tokenOf('ann.lee') })).publish('chat/red', 'device', { retain: true });
     for (const rest of ['\r\none', '\r\ntwo', 'A: b', '\r\nweb', '\r\ndevice'])

@@ -25,7 +25,7 @@ const CONFIG = `
                last_value: [ { subject: "orders.*", keep: 10000 } ] }
     }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, confirm_subscriptions: true, permissions {
-        subscribe: [ "room.{{rooms}}", "orders.*", "price.*", "online.*", "brief.*", "burst", "plain.>", "_INBOX.>" ]
+        subscribe: [ "room.{{rooms}}", "orders.*", "price.*", "online.*", "brief.*", "burst", "plain.>" ]
         publish: [ "online.{{sub}}", "brief.{{sub}}", "plain.>" ] }`)} ] }`;
 
 const numbers = (count, first = 0) => Array.from({ length: count }, (_, i) => String(first + i));
@@ -180,6 +180,18 @@ describe('natter.js', { concurrency: 3 }, () => {
         }
         await receives(burst, numbers(count));
         assert.deepEqual([status.got, natter.states, site.upgrades, tokens], [['online', 'busy'], ['live'], 1, 2]);
+    });
+
+    it('reconnects with the new token if that names another user', async (t) => {
+        const site = await Site.start(t);
+        let claims = {};
+        const natter = await site.connect(() => claims);
+        const a = await subscribe(natter, 'room.a');
+        claims = { sub: 'bob', rooms: ['a', 'z'] };
+        const z = await subscribe(natter, 'room.z');
+        await Promise.all([site.publish('room.a', '1'), site.publish('room.z', '1')]);
+        for (const sub of [a, z]) await receives(sub, ['1']);
+        assert.deepEqual([natter.states, site.upgrades], [['live', 'reconnecting', 'live'], 2]);
     });
 
     it('joins and reconnects with its valid token while token() fails', async (t) => {

@@ -606,6 +606,7 @@ class Client {
         this.#sentNumber = login.number;
         this.#sendNew();
         const error = await accepted;
+        if (error?.message === "User Changed") this.#login = login; // the token is valid, but needs a new connection
         if (error) throw error;
         const leftMs = connection.expiresAt - performance.now();
         login.expiresAt = connection.expiresAt;

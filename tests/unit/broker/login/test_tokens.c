@@ -229,14 +229,14 @@ Test(tokens, nobody_else_reads_a_reply_even_with_the_widest_permissions)
     cr_expect_not(may_subscribe(bob, "_INBOX.>") || may_subscribe(bob, "_INBOX.*.1"));
     cr_expect_not(may_subscribe(bob, "_INBOX.*.* workers") || may_subscribe(bob, "_R_.>"));
     cr_expect_not(may_publish(bob, "$SYS.REQ.ACCOUNT.PING.CONNZ"));
-    cr_expect_not(may_publish(bob, "_INBOX.secret.1"));
-    say(bob, "SUB > 1\r\nSUB *.*.1 2\r\nSUB *.> workers 3\r\nSUB ask workers 4\r\n");
+    cr_expect_not(may_publish(bob, "_INBOX._user.ann.1"));
+    say(bob, "SUB > 1\r\nSUB *.*.*.1 2\r\nSUB *.> workers 3\r\nSUB ask workers 4\r\n");
     say(backend, "SUB ask 1\r\n");
-    say(ann, "SUB _INBOX.secret.* 1\r\nPUB ask _INBOX.secret.1 1\r\n?\r\n");
-    cr_expect_str_eq(heard(backend), "MSG ask 1 _INBOX.secret.1 1\r\n?\r\n");
+    say(ann, "SUB _INBOX._user.ann.* 1\r\nPUB ask _INBOX._user.ann.1 1\r\n?\r\n");
+    cr_expect_str_eq(heard(backend), "MSG ask 1 _INBOX._user.ann.1 1\r\n?\r\n");
     cr_expect_str_eq(heard(bob), "MSG ask 1 1\r\n?\r\nMSG ask 4 1\r\n?\r\n");
-    say(backend, "PUB _INBOX.secret.1 1\r\n!\r\n");
-    cr_expect_str_eq(heard(ann), "MSG _INBOX.secret.1 1 1\r\n!\r\n");
+    say(backend, "PUB _INBOX._user.ann.1 1\r\n!\r\n");
+    cr_expect_str_eq(heard(ann), "MSG _INBOX._user.ann.1 1 1\r\n!\r\n");
     cr_expect_str_eq(heard(bob), "");
 }
 
@@ -277,7 +277,7 @@ Test(tokens, person_who_answers_cannot_subscribe_to_the_inbox_that_it_sees)
     cr_expect_str_eq(heard(backend), "MSG _INBOX.secret.1 1 0\r\n\r\n");
 }
 
-Test(tokens, listed_inboxes_are_the_only_ones)
+Test(tokens, listed_inboxes_are_private)
 {
     struct client *bob;
 
@@ -288,21 +288,19 @@ Test(tokens, listed_inboxes_are_the_only_ones)
     cr_expect_not(may_subscribe(person("eve", ""), "_INBOX.ann.>"));
 }
 
-Test(tokens, claim_names_no_inbox_that_others_could_choose)
+Test(tokens, inbox_from_a_claim_is_private)
 {
-    const char *claim = ",\"nats\":{\"subscribe\":\"_INBOX.ann.>\"}";
-
     trust("permissions_claim: nats");
-    expect_refusal(token_of("ann", claim), "names an inbox");
-    trust("permissions_claim: nats, permissions { allow_responses: true }");
-    cr_expect(may_subscribe(person("ann", claim), "_INBOX.ann.>"));
+    cr_expect(
+        may_subscribe(person("ann", ",\"nats\":{\"subscribe\":\"_INBOX.ann.>\"}"), "_INBOX.ann.>"));
+    cr_expect_not(may_subscribe(person("eve", ""), "_INBOX.ann.>"));
 }
 
 Test(tokens, inbox_of_a_lookup_daemon_is_closed_although_its_id_is_public)
 {
     struct client *eve;
 
-    trust(OWN);
+    trust("permissions { subscribe: \"_INBOX.>\", publish: ask }");
     eve = person("eve", "");
     cr_expect_not(may_publish(eve, "ask _INBOX.ID.lookupd.1"));
     say(eve, "SUB _INBOX.ID.> 1\r\nSUB _INBOX.ID.*.* 2\r\n");
@@ -336,7 +334,7 @@ Test(tokens, reply_subject_cannot_make_a_service_publish_elsewhere)
 
     trust(OWN);
     bob = person("bob", "");
-    cr_expect(may_publish(bob, "ask _INBOX.a.1") && may_publish(bob, "ask chat"));
+    cr_expect(may_publish(bob, "ask _INBOX._user.bob.1") && may_publish(bob, "ask chat"));
     cr_expect_not(may_publish(bob, "ask user.ann.mail") || may_publish(bob, "ask $SYS.x"));
 }
 
@@ -347,10 +345,11 @@ Test(tokens, request_for_last_values_keeps_to_the_permissions)
     trust("permissions { subscribe: \"{{sub}}.>\", publish: \"$SYS.REQ.LAST_VALUE\" }");
     bob = person("bob", "");
     say(join_as(0, "backend"), "PUB ann.kept 6\r\nsecret\r\nPUB bob.kept 4\r\nmine\r\n");
-    say(bob, "SUB _INBOX.a 1\r\nPUB $SYS.REQ.LAST_VALUE _INBOX.a 8\r\nbob.kept\r\n");
+    say(bob,
+        "SUB _INBOX._user.bob.a 1\r\nPUB $SYS.REQ.LAST_VALUE _INBOX._user.bob.a 8\r\nbob.kept\r\n");
     cr_expect_not_null(strstr(heard(bob), "mine"));
-    say(bob, "PUB $SYS.REQ.LAST_VALUE _INBOX.a 8\r\nann.kept\r\n");
-    say(bob, "PUB $SYS.REQ.LAST_VALUE _INBOX.a 6\r\n*.kept\r\n");
+    say(bob, "PUB $SYS.REQ.LAST_VALUE _INBOX._user.bob.a 8\r\nann.kept\r\n");
+    say(bob, "PUB $SYS.REQ.LAST_VALUE _INBOX._user.bob.a 6\r\n*.kept\r\n");
     cr_expect_null(strstr(heard(bob), "secret"));
 }
 
@@ -624,10 +623,6 @@ Test(tokens, unsafe_configurations_are_errors)
     expect_error(issuer_with(OWN ", require { role: a, role: b }"), "once");
     expect_error(issuer_with(OWN ", require { role: \"\" }"), "with content");
     expect_error(issuer_with(OWN ", require { realm { role: a } }"), "require");
-    expect_error(text_of("{ secret_file: \"/proc/self/fd/%d\", issuer: services\n"
-                         "permissions { subscribe: \"_INBOX.{{sub}}.>\" } }, %s",
-                         secret_fd, issuer_with(OWN)),
-                 "any inbox");
 }
 
 Test(tokens, people_get_confirm_subscriptions_from_their_issuer_or_account)

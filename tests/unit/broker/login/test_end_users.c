@@ -1,0 +1,193 @@
+/* A user with a token cannot harm the others in its account, and the defences leave legitimate traffic alone. */
+#include "tests/unit/broker/login/token_users.h"
+
+TestSuite(end_users, .init = begin, .fini = fixture_close);
+
+#define USER_CHANGED "-ERR 'User Changed'\r\n"
+
+/* --- inboxes --------------------------------------------------------------------------------- */
+
+Test(end_users, guessed_inbox_is_refused_and_the_error_names_the_prefix)
+{
+    struct client *eve;
+
+    trust(OWN);
+    eve = person("eve.x", "");
+    say(eve, "SUB _INBOX.guess.* 1\r\n");
+    say(join_as(0, "backend"), "PUB _INBOX.guess.1 0\r\n\r\n");
+    cr_expect_str_eq(heard(eve),
+                     "-ERR 'Permissions Violation for Subscription to \"_INBOX.guess.*\"; "
+                     "set the inbox prefix of this client to _INBOX._user.eve~2Ex'\r\n");
+    cr_expect_not(may_publish(eve, "ask _INBOX.guess.1") ||
+                  may_publish(eve, "ask _INBOX._user.eve.1"));
+    trust(OWN ", limits { max_connections: 7 }");
+    cr_expect(may_subscribe(eve, "_INBOX._user.eve~2Ex.a.*"), "after a reload");
+}
+
+Test(end_users, wide_permissions_do_not_cover_the_inboxes_of_other_users)
+{
+    struct client *eve;
+
+    trust("permissions { subscribe: [\">\", \"_INBOX.>\", \"_INBOX.{{sub}}.>\"] }");
+    eve = person("_user", "");
+    cr_expect(may_subscribe(eve, "_INBOX.random.*"));
+    cr_expect_not(may_subscribe(eve, "_INBOX._user.>") || may_subscribe(eve, "_INBOX._user.ann.*"));
+}
+
+Test(end_users, equal_names_of_two_issuers_have_different_inboxes)
+{
+    struct client *other;
+
+    configure(
+        text_of("authorization { tokens: [ %s, { secret_file: \"/proc/self/fd/%d\", issuer: b, " OWN
+                " } ] }",
+                issuer_with(OWN), secret_fd));
+    other = show(sign(HS256, "\"iss\":\"b\",\"exp\":4000000000,\"sub\":\"ann\"", SECRET));
+    say(other, "SUB _INBOX._user 1\r\n");
+    cr_expect_str_eq(heard(other), "MSG $SYS.CATCH_UP 1 25\r\n_INBOX._user-413ee65d.ann\r\n");
+    cr_expect(may_subscribe(other, "_INBOX._user-413ee65d.ann.*"));
+    cr_expect_not(may_subscribe(other, "_INBOX._user.ann.*"));
+    cr_expect_not(may_subscribe(person("ann", ""), "_INBOX._user-413ee65d.ann.*"));
+}
+
+Test(end_users, ten_thousand_requests_get_their_replies_without_a_throttle)
+{
+    struct client *users[20], *backend;
+
+    trust(OWN);
+    say(backend = join_as(0, "backend"), "SUB ask 1\r\n");
+    for (int u = 0; u < 20; u++)
+        sayf(users[u] = person(text_of("u%d", u), ""), "SUB _INBOX._user.u%d.x.* 1\r\n", u);
+    for (int i = 0; i < 10000; i++) {
+        sayf(users[i % 20], "PUB ask _INBOX._user.u%d.x.%d 0\r\n\r\n", i % 20, i);
+        cr_assert_eq(count_of(heard(backend), "MSG ask"), 1);
+        sayf(backend, "PUB _INBOX._user.u%d.x.%d 0\r\n\r\n", i % 20, i);
+        cr_assert_eq(count_of(heard(users[i % 20]), "MSG _INBOX"), 1);
+    }
+}
+
+/* --- CPU time -------------------------------------------------------------------------------- */
+
+Test(end_users, heavy_work_throttles_only_its_user_even_in_the_only_account)
+{
+    struct client *eve, *backend;
+
+    trust(OWN);
+    backend = join_as(0, "backend");
+    eve = person("eve", "");
+    fixture.work_ns_a_reading = CLOCK_NS_A_MS;
+    for (int i = 0; i < 100 && !peer_is_waiting(&eve->peer); i++)
+        say(eve, "PUB chat 0\r\n\r\n");
+    fixture.work_ns_a_reading = 0;
+    cr_expect_gt(step_person_wait_ns(client_person(eve), fixture.now_ns), 0);
+    say(backend, "SUB chat 1\r\n");
+    say(person("ann", ""), "PUB chat 1\r\na\r\n");
+    cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\na\r\n");
+}
+
+Test(end_users, hundred_messages_per_second_to_2000_subscribers_are_not_throttled)
+{
+    struct client *ann, *room;
+
+    trust(OWN);
+    ann = person("ann", "");
+    room = join_as(0, "backend");
+    for (int i = 0; i < 2000; i++)
+        sayf(room, "SUB chat %d\r\n", i);
+    for (int i = 0; i < 200; i++) {
+        say(ann, "PUB chat 0\r\n\r\n");
+        cr_assert_eq(step_person_wait_ns(client_person(ann), fixture.now_ns), 0);
+        pass(0.01);
+        cr_assert_not_null(strstr(heard(room), "MSG chat 1999 "));
+    }
+}
+
+/* --- a second CONNECT ------------------------------------------------------------------------ */
+
+Test(end_users, connection_cannot_change_to_another_user)
+{
+    struct client *c;
+
+    trust(OWN);
+    say(c = person("ann", ""), connect_with(token_of("bob", "")));
+    cr_expect_str_eq(heard(c), USER_CHANGED);
+    cr_expect(c->peer.is_closing);
+    heard(c = join_saying(0, NULL));
+    say(c, text_of("%s%s", connect_with(token_of("ann", "")), connect_with(token_of("bob", ""))));
+    cr_expect_str_eq(heard(c), USER_CHANGED, "both in one input");
+}
+
+Test(end_users, user_at_its_limits_renews_a_thousand_times)
+{
+    struct client *ann;
+
+    trust(OWN ", limits { max_subscriptions: 1, max_connections: 1 }");
+    say(ann = person("ann", ""), "SUB chat 1\r\n");
+    for (unsigned i = 0; i < 1000; i++) {
+        say(ann, connect_with(token_until(4000000000 + i)));
+        say(ann, "PUB chat 0\r\n\r\n");
+        cr_assert_str_eq(heard(ann), "MSG chat 1 0\r\n\r\n");
+    }
+}
+
+Test(end_users, login_after_no_auth_user_keeps_subscriptions_within_the_limit)
+{
+    configure(text_of("no_auth_user: guest, authorization { users: [ {user: guest, password: x} ], "
+                      "tokens: [ %s ] }",
+                      issuer_with(OWN ", limits { max_subscriptions: 2 }")));
+    for (int i = 1; i <= 3; i++) {
+        struct client *c = join_saying(0, NULL);
+
+        heard(c);
+        say(c, "CONNECT {\"verbose\":false}\r\nSUB chat 1\r\n");
+        say(c, connect_with(token_of("ann", "")));
+        cr_expect_str_eq(heard(c), i <= 2 ? "" : USER_CHANGED);
+    }
+}
+
+/* --- headers --------------------------------------------------------------------------------- */
+
+static bool may_send(struct client *c, const char *block)
+{
+    return is_accepted(c,
+                       text_of("HPUB chat %zu %zu\r\n%s\r\n", strlen(block), strlen(block), block));
+}
+
+Test(end_users, backend_with_a_token_cannot_send_malformed_headers)
+{
+    static const char *const blocks[] = {"NATS/1.0\r\na b: c\r\n\r\n",
+                                         "NATS/1.0\r\n\xc3\xa4: c\r\n\r\n",
+                                         "NATS/1.0\r\na: b\nc\r\n\r\n",
+                                         "NATS/1.0 5\r\n\r\n",
+                                         "NATS/1.0 \r\n\r\n",
+                                         "NATS/1.0 abc\r\n\r\n",
+                                         "NATS/1.0 503 a\nb\r\n\r\n",
+                                         "NATS/1.0 503",
+                                         "NATS/1.0\r\n",
+                                         "x"};
+    struct client *pod, *receiver;
+
+    trust(OWN ", backends: true");
+    pod = person("pod", "");
+    say(receiver = join_as(0, "backend"), "SUB chat 1\r\n");
+    for (size_t i = 0; i < sizeof blocks / sizeof blocks[0]; i++)
+        cr_expect_not(may_send(pod, blocks[i]), "%s", blocks[i]);
+    cr_expect_str_eq(heard(receiver), "");
+}
+
+Test(end_users, backend_with_a_token_sends_ten_thousand_well_formed_headers)
+{
+    static const char *const blocks[] = {"NATS/1.0\r\n\r\n", "NATS/1.0 503\r\n\r\n",
+                                         "NATS/1.0 408 Request Timeout\r\nA: b\r\n\r\n",
+                                         "NATS/1.0\r\nNats-Sender: ann\r\nNats-Rollup: sub\r\n\r\n",
+                                         "NATS/1.0\r\nA:\r\nA: \xc3\xa4:\tb\r\n\r\n"};
+    struct client *pod, *receiver;
+
+    trust(OWN ", backends: true");
+    pod = person("pod", "");
+    say(receiver = join_as(0, "backend"), "SUB chat 1\r\n");
+    for (int i = 0; i < 10000; i++) {
+        cr_assert(may_send(pod, blocks[i % 5]));
+        cr_assert_not_null(strstr(heard(receiver), blocks[i % 5]));
+    }
+}
