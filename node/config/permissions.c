@@ -20,6 +20,13 @@ static bool is_special(struct bytes subject)
     return subject.len > 0 && (subject.data[0] == '$' || subject.data[0] == '_');
 }
 
+bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject)
+{
+    return p != NULL && p->is_personal &&
+           subject_covers(bytes_of_str("_INBOX.*" HTTP_INBOX_SUFFIX), subject) &&
+           !subject_has_wildcard(subject);
+}
+
 /* Whether an entry of "allow" counts for <subject>. */
 static bool may_apply(const struct permissions *p, const struct permission_entry *entry,
                       struct bytes subject)
@@ -148,6 +155,8 @@ static bool is_inbox_of_lookupd(struct bytes pattern)
 static bool is_allowed_for_person(const struct permissions *p, struct bytes pattern,
                                   struct bytes queue)
 {
+    if (permissions_reserve_inbox(p, pattern))
+        return true;
     if (!is_inbox(pattern))
         return is_allowed(p, pattern, queue);
     return permissions_name_inbox(pattern) && !is_inbox_of_lookupd(pattern) &&
@@ -205,6 +214,8 @@ bool permissions_may_receive(const struct permissions *p, struct bytes subject, 
 bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
                              struct bytes subject, struct bytes queue)
 {
+    if (permissions_reserve_inbox(p, subject) && !bytes_equal(pattern, subject))
+        return false;
     return permissions_may_receive(p, subject, queue) &&
            (!p->is_personal || !is_inbox(subject) || is_inbox(pattern));
 }

@@ -93,6 +93,15 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
  * empty; <p> may be NULL. */
 bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue);
 
+/* The inbox of an HTTP request is "_INBOX.<128 random bits>._http". Nobody can guess it, so it is safe to let
+ * responders publish to "_INBOX.*._http". The random token comes second because older nodes let end users subscribe
+ * below any second token that they know. */
+#define HTTP_INBOX_SUFFIX "._http"
+
+/* Whether <subject> is such an inbox, and <p>, which may be NULL, belongs to a token. Only the node may then subscribe
+ * to it, on behalf of the client. The caller must enforce this: the other functions allow it without an entry. */
+bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject);
+
 /* Whether messages arrive without their reply subjects. <p> may be NULL. */
 static inline bool permissions_hide_replies(const struct permissions *p)
 {

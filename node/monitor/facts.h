@@ -29,6 +29,7 @@ struct monitor_facts {
     uint64_t logins_not_judged;
     /* A text for /problems, which lives as long as the node; NULL: none. */
     const char *login_problem;
+    const char *reply_problem;   /* the same, if the response of a backend was denied */
     const char *gateway_problem; /* the same, if a server of the cluster has gateways */
     const char *inbox_problem;   /* the same, if a client lacks its inbox prefix */
     const char *keys_problem;    /* the same, if an issuer of tokens has no keys at all */

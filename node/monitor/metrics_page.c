@@ -249,6 +249,8 @@ static void put_problems(const struct monitor_facts *facts, struct buffer *out)
 {
     metrics_put_head(out, "natter_problem", "gauge", "1 while /varz has a problem of this kind.");
     buffer_printf(out, "natter_problem{kind=\"logins\"} %d\n", facts->login_problem != NULL);
+    buffer_printf(out, "natter_problem{kind=\"response_denied\"} %d\n",
+                  facts->reply_problem != NULL);
     buffer_printf(out, "natter_problem{kind=\"no_keys\"} %d\n", facts->keys_problem != NULL);
     buffer_printf(out, "natter_problem{kind=\"gateways\"} %d\n", facts->gateway_problem != NULL);
     buffer_printf(out, "natter_problem{kind=\"inbox_prefix\"} %d\n", facts->inbox_problem != NULL);

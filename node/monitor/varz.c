@@ -291,6 +291,7 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
     page_str_if(page, "gateways", &facts->gateway_problem);
     page_str_if(page, "inbox_prefix", &facts->inbox_problem);
     page_str_if(page, "logins", &facts->login_problem);
+    page_str_if(page, "response_denied", &facts->reply_problem);
     MODULES_WITH (entry, problem)
         page_str_if(page, entry->name, &(const char *){entry->module->problem(facts->home)});
     page_close(page, '}');

@@ -55,6 +55,19 @@ static const char *find_login_problem(struct node *node)
     return NULL;
 }
 
+#define DENIED_RESPONSE_NS (600 * CLOCK_NS_A_SECOND)
+
+static const char *find_reply_problem(const struct broker *broker)
+{
+    uint64_t denied_ns = atomic_load(&broker->denied_response_ns);
+
+    if (denied_ns == 0 || clock_now_ns() >= denied_ns + DENIED_RESPONSE_NS)
+        return NULL;
+    return "A response was denied. To respond after a reconnect, a pod needs publish: "
+           "[_REPLY.CALLER.>] "
+           "in serviceAccounts.grants. Search the node's log for \"client.response_denied\".";
+}
+
 /* How long the node reports that it has denied a client's subscription to its inbox. A client subscribes only once,
  * so the event does not repeat, although the client keeps missing its replies. */
 #define WRONG_INBOX_NS (600 * CLOCK_NS_A_SECOND)
@@ -118,6 +131,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .token_keys_failing = key_sources_count_failing(&node->key_sources),
         .logins_not_judged = atomic_load(&broker->unjudged_logins),
         .keys_problem = key_sources_find_problem(&node->key_sources, false),
+        .reply_problem = find_reply_problem(broker),
         .login_problem = find_login_problem(node),
         .inbox_problem = find_inbox_problem(broker),
         .is_full = is_full(broker),

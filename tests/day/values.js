@@ -23,7 +23,10 @@ function fromGuide(name, pattern) {
 
 // The site supplies the Secrets `certificate` and `people`.
 const makeValues = () => ({
-    serviceAccounts: { enabled: true },
+    serviceAccounts: {
+        enabled: true, // with the grants of "Long jobs for other namespaces" in kubernetes.md
+        grants: { 'shop/worker': { publish: ['_REPLY.web.>'] }, 'web/front': { publish: ['shop.jobs.>'] } },
+    },
     tls: { cluster: { enabled: true, secretName: 'certificate' } },
     websocket: { enabled: true, host: 'shop.example' },
     redis: { enabled: true },

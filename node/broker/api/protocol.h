@@ -241,7 +241,8 @@ struct subscribing {
     bool skips_stored;  /* it gets no stored messages now */
     /* From now on, echoes() of the format decides about the client's own messages. */
     bool may_skip_echo;
-    bool is_optional; /* a denial is not logged */
+    bool is_optional;  /* a denial is not logged */
+    bool is_own_inbox; /* the node has chosen the pattern: see permissions_reserve_inbox() */
     /* If this is not 0, nothing is added. The call only checks the subscription, and that the client has room for this
      * many new ones. A protocol can so refuse a command with several patterns as a whole. */
     uint32_t check_count;

@@ -371,7 +371,8 @@ static enum status add_subscription(struct client *c, const struct subscribing *
         added.sid.len > UINT16_MAX || subject_token_count(added.pattern) > INTEREST_TOKENS_MAX)
         return STATUS_LINE_TOO_LONG;
     st = client_session_check_subscription(c, added.pattern, added.queue,
-                                           client_subscription_count(c) + planned);
+                                           client_subscription_count(c) + planned,
+                                           request->is_own_inbox);
     return st != STATUS_OK || request->check_count > 0 ? st : client_add_subscription(c, &added);
 }
 

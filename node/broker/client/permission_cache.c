@@ -26,16 +26,24 @@ struct allowed_reply {
     uint64_t due_ns; /* when the permission expires; UINT64_MAX: never */
     int64_t left;    /* remaining messages; negative: no limit */
     uint32_t hash;
-    size_t len;
+    uint16_t len;
+    bool is_answered;
     char subject[];
+};
+
+struct reply_queue {
+    struct allowed_reply *oldest;
+    struct allowed_reply *newest;
 };
 
 struct permission_cache {
     const struct permissions *permissions;
     struct table replies; /* by subject */
     size_t reply_bytes;
-    struct allowed_reply *oldest;
-    struct allowed_reply *newest;
+    struct reply_queue unanswered; /* by the time of the request */
+    struct reply_queue answered;   /* by the time of the last response */
+    uint32_t answered_count;
+    bool sends_parts; /* it has responded more than once to a request */
     uint32_t verdict_count;
     uint32_t last;          /* the one used last */
     struct verdicts *known; /* NULL until the client publishes: most readers never do */
@@ -53,7 +61,7 @@ struct permission_cache *permission_cache_new(const struct permissions *permissi
 size_t permission_cache_bytes(const struct permission_cache *cache)
 {
     return sizeof *cache + (cache->known == NULL ? 0 : sizeof *cache->known) + cache->reply_bytes +
-           table_count(&cache->replies) * (sizeof *cache->oldest + 2 * sizeof(void *));
+           table_count(&cache->replies) * (sizeof(struct allowed_reply) + 2 * sizeof(void *));
 }
 
 /* --- replies --------------------------------------------------------------------------------- */
@@ -65,9 +73,27 @@ static bool is_reply_to(const void *item, const void *key)
     return bytes_equal(bytes_of(allowed->subject, allowed->len), *(const struct bytes *)key);
 }
 
+static void enqueue_reply(struct permission_cache *cache, struct allowed_reply *allowed,
+                          bool is_answered)
+{
+    struct reply_queue *queue = is_answered ? &cache->answered : &cache->unanswered;
+
+    QUEUE_ADD(queue, allowed);
+    allowed->is_answered = is_answered;
+    cache->answered_count += is_answered;
+}
+
+static void dequeue_reply(struct permission_cache *cache, struct allowed_reply *allowed)
+{
+    struct reply_queue *queue = allowed->is_answered ? &cache->answered : &cache->unanswered;
+
+    QUEUE_REMOVE(queue, allowed);
+    cache->answered_count -= allowed->is_answered;
+}
+
 static void remove_reply(struct permission_cache *cache, struct allowed_reply *allowed)
 {
-    QUEUE_REMOVE(cache, allowed);
+    dequeue_reply(cache, allowed);
     table_remove(&cache->replies, allowed->hash, allowed);
     cache->reply_bytes -= allowed->len;
     free(allowed);
@@ -78,15 +104,32 @@ static struct allowed_reply *find_reply(struct permission_cache *cache, struct b
     return table_find(&cache->replies, bytes_hash(subject), is_reply_to, &subject);
 }
 
-/* Removes expired replies, and the oldest ones until there is room for one of <len> bytes. All expire after the same
- * time, so the oldest one expires first. */
-static void evict_replies(struct permission_cache *cache, size_t len, uint64_t now_ns)
+/* Evicts replies, answered ones first, until they fit into the room for <count> of typical length. */
+static void evict_replies(struct permission_cache *cache, size_t count)
 {
-    while (cache->oldest != NULL && cache->oldest->due_ns <= now_ns)
-        remove_reply(cache, cache->oldest);
-    while (cache->oldest != NULL && (table_count(&cache->replies) == PERMISSION_CACHE_REPLIES_MAX ||
-                                     cache->reply_bytes + len > PERMISSION_CACHE_REPLY_BYTES_MAX))
-        remove_reply(cache, cache->oldest);
+    while (table_count(&cache->replies) > count ||
+           cache->reply_bytes > count * PERMISSION_CACHE_BYTES_PER_REPLY)
+        remove_reply(cache, cache->answered.oldest != NULL ? cache->answered.oldest
+                                                           : cache->unanswered.oldest);
+}
+
+/* Removes expired replies, and answered ones that are unlikely to get another response. */
+static void remove_stale_replies(struct permission_cache *cache, uint64_t now_ns)
+{
+    uint32_t answered_max =
+        cache->sends_parts ? PERMISSION_CACHE_MULTIPART_MAX : PERMISSION_CACHE_ANSWERED_MAX;
+    struct allowed_reply *oldest;
+
+    while ((oldest = cache->unanswered.oldest) != NULL && oldest->due_ns <= now_ns)
+        remove_reply(cache, oldest);
+    while ((oldest = cache->answered.oldest) != NULL &&
+           (oldest->due_ns <= now_ns || cache->answered_count > answered_max))
+        remove_reply(cache, oldest);
+}
+
+void permission_cache_trim_replies(struct permission_cache *cache)
+{
+    evict_replies(cache, PERMISSION_CACHE_REPLIES_TRIMMED);
 }
 
 static struct allowed_reply *add_reply(struct permission_cache *cache, struct bytes reply)
@@ -95,13 +138,12 @@ static struct allowed_reply *add_reply(struct permission_cache *cache, struct by
 
     if (allowed == NULL)
         return NULL;
-    *allowed = (struct allowed_reply){.hash = bytes_hash(reply), .len = reply.len};
+    *allowed = (struct allowed_reply){.hash = bytes_hash(reply), .len = (uint16_t)reply.len};
     memcpy(allowed->subject, reply.data, reply.len);
     if (!table_add(&cache->replies, allowed->hash, allowed)) {
         free(allowed);
         return NULL;
     }
-    QUEUE_ADD(cache, allowed);
     cache->reply_bytes += reply.len;
     return allowed;
 }
@@ -112,22 +154,22 @@ void permission_cache_allow_response(struct permission_cache *cache, struct byte
     const struct permissions *p = cache->permissions;
     struct allowed_reply *allowed;
 
-    if (!p->has_responses || reply.len == 0 ||
+    if (!p->has_responses || reply.len == 0 || reply.len > UINT16_MAX ||
         (p->is_personal && permissions_may_publish(p, reply)))
         return;
-    evict_replies(cache, reply.len, now_ns);
+    remove_stale_replies(cache, now_ns);
     allowed = find_reply(cache, reply);
-    if (allowed == NULL) {
+    if (allowed == NULL)
         allowed = add_reply(cache, reply);
-    } else {
-        QUEUE_REMOVE(cache, allowed);
-        QUEUE_ADD(cache, allowed);
-    }
+    else
+        dequeue_reply(cache, allowed);
     if (allowed == NULL)
         return;
+    enqueue_reply(cache, allowed, false);
     allowed->left = p->responses_max;
     allowed->due_ns =
         p->responses_expires_ns < 0 ? UINT64_MAX : now_ns + (uint64_t)p->responses_expires_ns;
+    evict_replies(cache, PERMISSION_CACHE_REPLIES_MAX);
 }
 
 void permission_cache_take_replies(struct permission_cache *cache, struct permission_cache *before,
@@ -136,18 +178,16 @@ void permission_cache_take_replies(struct permission_cache *cache, struct permis
     const struct permissions *p = cache->permissions;
     uint64_t due_ns =
         p->responses_expires_ns < 0 ? UINT64_MAX : now_ns + (uint64_t)p->responses_expires_ns;
+    struct allowed_reply *allowed;
 
-    assert(cache->oldest == NULL);
+    assert(table_count(&cache->replies) == 0 && cache->known == NULL);
     if (!p->has_responses)
         return;
-    cache->replies = before->replies;
-    cache->oldest = before->oldest;
-    cache->newest = before->newest;
-    cache->reply_bytes = before->reply_bytes;
-    table_init(&before->replies);
-    before->oldest = before->newest = NULL;
-    before->reply_bytes = 0;
-    for (struct allowed_reply *allowed = cache->oldest; allowed != NULL; allowed = allowed->newer) {
+    permission_cache_shrink(before);
+    *cache = *before;
+    cache->permissions = p;
+    *before = (struct permission_cache){.permissions = before->permissions};
+    for (uint32_t at = 0; (allowed = table_next(&cache->replies, &at)) != NULL;) {
         if (allowed->due_ns > due_ns)
             allowed->due_ns = due_ns;
         if (p->responses_max >= 0 && (allowed->left < 0 || allowed->left > p->responses_max))
@@ -155,17 +195,39 @@ void permission_cache_take_replies(struct permission_cache *cache, struct permis
     }
 }
 
-/* Whether allow_responses permits a message to <subject>. If so, counts the message towards the limit of that reply. */
-static bool use_reply(struct permission_cache *cache, struct bytes subject, uint64_t now_ns)
+/* Returns the entry by which allow_responses permits a message to <subject>, or NULL. */
+static struct allowed_reply *find_valid_reply(struct permission_cache *cache, struct bytes subject,
+                                              uint64_t now_ns)
 {
     struct allowed_reply *allowed = find_reply(cache, subject);
 
-    if (allowed == NULL || permissions_deny_by_name(cache->permissions, subject))
+    if (allowed == NULL || allowed->due_ns <= now_ns ||
+        permissions_deny_by_name(cache->permissions, subject))
+        return NULL;
+    return allowed;
+}
+
+bool permission_cache_pass_on(struct permission_cache *cache, struct bytes reply, uint64_t now_ns)
+{
+    struct allowed_reply *allowed = find_valid_reply(cache, reply, now_ns);
+
+    if (allowed == NULL)
         return false;
-    if (allowed->due_ns <= now_ns) {
-        remove_reply(cache, allowed);
+    dequeue_reply(cache, allowed);
+    enqueue_reply(cache, allowed, true);
+    return true;
+}
+
+/* Whether allow_responses permits a message to <subject>. If so, counts the message towards the limit of that reply. */
+static bool use_reply(struct permission_cache *cache, struct bytes subject, uint64_t now_ns)
+{
+    struct allowed_reply *allowed = find_valid_reply(cache, subject, now_ns);
+
+    if (allowed == NULL)
         return false;
-    }
+    cache->sends_parts |= allowed->is_answered;
+    dequeue_reply(cache, allowed);
+    enqueue_reply(cache, allowed, true);
     if (allowed->left > 0 && --allowed->left == 0)
         remove_reply(cache, allowed);
     return true;
@@ -238,11 +300,7 @@ bool permission_cache_may_publish(struct permission_cache *cache, struct bytes s
 bool permission_cache_would_allow(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns)
 {
-    const struct allowed_reply *allowed = find_reply(cache, subject);
-
-    return check_publish(cache, subject) ||
-           (allowed != NULL && allowed->due_ns > now_ns &&
-            !permissions_deny_by_name(cache->permissions, subject));
+    return check_publish(cache, subject) || find_valid_reply(cache, subject, now_ns) != NULL;
 }
 
 bool permission_cache_is_steady(const struct permission_cache *cache)
@@ -263,8 +321,7 @@ void permission_cache_free(struct permission_cache *cache)
 {
     if (cache == NULL)
         return;
-    while (cache->oldest != NULL)
-        remove_reply(cache, cache->oldest);
+    evict_replies(cache, 0);
     table_fini(&cache->replies);
     free(cache->known);
     free(cache);
@@ -272,19 +329,23 @@ void permission_cache_free(struct permission_cache *cache)
 
 void permission_cache_check(const struct permission_cache *cache)
 {
-    uint32_t count = 0;
+    const struct allowed_reply *allowed;
+    uint32_t answered_count = 0;
     size_t bytes = 0;
 
     table_check(&cache->replies);
-    for (const struct allowed_reply *allowed = cache->oldest; allowed != NULL;
-         allowed = allowed->newer) {
-        assert(allowed->newer == NULL ? cache->newest == allowed
-                                      : allowed->newer->older == allowed);
-        assert(allowed->newer == NULL || allowed->due_ns <= allowed->newer->due_ns);
+    for (uint32_t at = 0; (allowed = table_next(&cache->replies, &at)) != NULL;) {
+        const struct reply_queue *queue =
+            allowed->is_answered ? &cache->answered : &cache->unanswered;
+
+        assert(allowed == (allowed->newer == NULL ? queue->newest : allowed->newer->older));
+        assert(allowed == (allowed->older == NULL ? queue->oldest : allowed->older->newer));
+        assert(allowed->is_answered || allowed->newer == NULL ||
+               allowed->due_ns <= allowed->newer->due_ns);
         assert(allowed->left != 0);
         bytes += allowed->len;
-        count++;
+        answered_count += allowed->is_answered;
     }
-    assert(bytes == cache->reply_bytes);
-    assert(count == table_count(&cache->replies) && count <= PERMISSION_CACHE_REPLIES_MAX);
+    assert(bytes == cache->reply_bytes && answered_count == cache->answered_count);
+    assert(table_count(&cache->replies) <= PERMISSION_CACHE_REPLIES_MAX);
 }

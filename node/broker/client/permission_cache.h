@@ -6,8 +6,8 @@
  *
  * Ownership  Owns the results and reply subjects. The permissions belong to the auth configuration.
  * Threads    The client's shard.
- * Limits     PERMISSION_CACHE_VERDICTS, PERMISSION_CACHE_REPLIES_MAX, PERMISSION_CACHE_REPLY_BYTES_MAX. Beyond
- *            them, the oldest reply subjects are forgotten.
+ * Limits     See the constants. Answered reply subjects are evicted first, beginning with the least recently used one,
+ *            and then the oldest unanswered ones.
  * Memory     Allocates for the first result, and for each allowed reply. If memory runs out, the result is not kept,
  *            or the reply is not allowed. */
 #ifndef NATTER_NODE_BROKER_CLIENT_PERMISSION_CACHE_H
@@ -25,9 +25,16 @@ struct permission_cache;
 #define PERMISSION_CACHE_VERDICTS 16
 #define PERMISSION_CACHE_SUBJECT_MAX 64
 
-/* Reply subjects that one client may use at the same time: their number, and their bytes. */
-#define PERMISSION_CACHE_REPLIES_MAX 4096
-#define PERMISSION_CACHE_REPLY_BYTES_MAX ((size_t)256 << 10)
+/* Reply subjects that one client may use at the same time, normally and under memory pressure. Fewer fit if their
+ * average length exceeds PERMISSION_CACHE_BYTES_PER_REPLY. */
+#define PERMISSION_CACHE_REPLIES_MAX 65536
+#define PERMISSION_CACHE_REPLIES_TRIMMED 4096
+#define PERMISSION_CACHE_BYTES_PER_REPLY 64
+
+/* Answered reply subjects that are kept, because nothing marks the last part of a response. The higher limit applies
+ * once the client has sent a response in several parts. */
+#define PERMISSION_CACHE_ANSWERED_MAX 1024
+#define PERMISSION_CACHE_MULTIPART_MAX 16384
 
 struct permission_cache *permission_cache_new(const struct permissions *permissions);
 void permission_cache_free(struct permission_cache *cache);
@@ -54,8 +61,15 @@ bool permission_cache_is_steady(const struct permission_cache *cache);
 void permission_cache_allow_response(struct permission_cache *cache, struct bytes reply,
                                      uint64_t now_ns);
 
+/* Whether the client may currently respond to <reply>, and may therefore pass the request on. The request then counts
+ * as answered for eviction, but no response is used up. */
+bool permission_cache_pass_on(struct permission_cache *cache, struct bytes reply, uint64_t now_ns);
+
+/* Evicts reply subjects down to PERMISSION_CACHE_REPLIES_TRIMMED. */
+void permission_cache_trim_replies(struct permission_cache *cache);
+
 /* After a reload: moves the allowed replies from <before>, and applies the new limits to them.
- * <cache> must not have any yet. */
+ * <cache> must be unused. */
 void permission_cache_take_replies(struct permission_cache *cache, struct permission_cache *before,
                                    uint64_t now_ns);
 

@@ -24,6 +24,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
+/* Subscribers that never answer accumulate reply subjects. Trim those before the node rejects new clients. */
+#define TRIM_REPLIES_PERCENT (FULL_FOR_PEOPLE_PERCENT - 5)
+
 /* --- one outbox ------------------------------------------------------------------------------- */
 
 /* Returns how many bytes to cut from the end of each reply subject. Between servers, a JetStream consumer appends
@@ -52,6 +55,8 @@ static void allow_responses(struct shard *shard, struct client *to, const struct
                                         shard->now_ns);
         at = what->next == NULL ? at + 1 : what->next[at];
     }
+    if (atomic_load(&shard->broker->base_memory_percent) >= TRIM_REPLIES_PERCENT)
+        permission_cache_trim_replies(to->permission_cache);
 }
 
 /* Appends the rendered messages to one subscriber's outbox, and applies the rules that concern their publisher.

@@ -55,10 +55,12 @@ static bool is_reserved_queue(struct bytes queue)
 }
 
 enum status client_session_check_subscription(const struct client *c, struct bytes pattern,
-                                              struct bytes queue, uint32_t count)
+                                              struct bytes queue, uint32_t count, bool is_own_inbox)
 {
     const struct options *options = c->peer.shard->options;
 
+    if (!is_own_inbox && permissions_reserve_inbox(c->login.permissions, pattern))
+        return STATUS_DENIED;
     if (is_reserved_queue(queue) || !person_may_use(c->login.user, pattern) ||
         !person_may_use(c->login.user, queue) ||
         (c->login.permissions != NULL &&
@@ -108,7 +110,8 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
     if ((is_last ? bytes_to_u64(start, INT64_MAX, &last) : is_all || is_after) &&
         e->queue.len == 0 && subject_check_subscription(rest) == STATUS_OK &&
         person_may_use(c->login.user, e->sid))
-        st = client_session_check_subscription(c, rest, e->queue, client_subscription_count(c));
+        st = client_session_check_subscription(c, rest, e->queue, client_subscription_count(c),
+                                               false);
     if (st == STATUS_OK)
         st = client_add_subscription(c, &request);
     c->has_subscribed = true;
@@ -151,7 +154,8 @@ static enum status on_subscribe(struct client *c, const struct event *e)
         deny_subscription(c, e, PERSON_NAME_ADVICE);
         return STATUS_OK;
     }
-    st = client_session_check_subscription(c, e->subject, e->queue, client_subscription_count(c));
+    st = client_session_check_subscription(c, e->subject, e->queue, client_subscription_count(c),
+                                           false);
     if (st == STATUS_DENIED) {
         deny_subscription(c, e, NULL);
         return STATUS_OK;
@@ -286,6 +290,28 @@ static bool is_permitted(struct client *c, struct bytes subject)
                : permission_cache_may_publish(c->permission_cache, subject, shard->now_ns);
 }
 
+/* Whether the client's permissions let it name <reply> as a reply subject. With allow_responses, naming a subject is
+ * as good as publishing to it, because a second connection of the same user can receive the request. */
+static bool check_reply_permission(struct client *c, struct bytes reply)
+{
+    const struct permissions *p = c->login.permissions;
+    const char *advice = NULL;
+
+    if (p->has_responses &&
+        permission_cache_pass_on(c->permission_cache, reply, c->peer.shard->now_ns))
+        return true;
+    if (p->has_responses && !permissions_may_publish(p, reply) &&
+        (reply.data[0] != '_' ||
+         permissions_may_subscribe(p, reply, bytes_of("", 0)) == SUBSCRIBE_DENIED))
+        advice = "; with allow_responses, it needs a publish permission, or a leading _ and a "
+                 "subscribe permission";
+    else if ((!p->is_personal && !c->account->has_last_values) ||
+             storable_allows_reply(c->peer.shard, c->account, p, reply))
+        return true;
+    deny_publish(c, "Publish with Reply of", reply, advice);
+    return false;
+}
+
 /* Applies person.h. False if the message must not be delivered. */
 static bool check_token_user(struct client *c, struct event *e)
 {
@@ -348,6 +374,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
         (c->has_ended && !login_may_still_publish(&c->peer, e->subject)) ||
         (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
+        person_report_denied_response(c, e->subject);
         deny_publish(c, "Publish to", e->subject, NULL);
         return false;
     }
@@ -360,14 +387,11 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         return false;
     }
     if ((may_be_reserved(e->reply) && is_reserved_reply(e->reply)) ||
-        (e->reply.len > 0 && c->login.permissions != NULL &&
-         (c->login.permissions->is_personal || c->account->has_last_values) &&
-         !storable_allows_reply(c->peer.shard, c->account, c->login.permissions, e->reply)) ||
         (is_response && !service_import_may_respond(c, e->reply))) {
         deny_publish(c, "Publish with Reply of", e->reply, NULL);
         return false;
     }
-    return true;
+    return e->reply.len == 0 || c->login.permissions == NULL || check_reply_permission(c, e->reply);
 }
 
 /* Checks the permission when a batch begins. The result also applies to the next messages to that subject. With

@@ -61,10 +61,12 @@ void client_session_yield(struct client *c);
 struct published client_session_publish(struct client *c, struct event *e,
                                         struct block *input_block, unsigned flags);
 
-/* Whether a client with <count> subscriptions may add this one. <queue> may be empty. The first error counts:
+/* Whether a client with <count> subscriptions may add this one. <queue> may be empty. <is_own_inbox> is as in struct
+ * subscribing. The first error counts:
  *   STATUS_DENIED, STATUS_LINE_TOO_LONG (above max_sub_tokens), STATUS_TOO_MANY_SUBSCRIPTIONS */
 enum status client_session_check_subscription(const struct client *c, struct bytes pattern,
-                                              struct bytes queue, uint32_t count);
+                                              struct bytes queue, uint32_t count,
+                                              bool is_own_inbox);
 
 /* The functions of a NATS client. Other protocols replace some of them in a copy. */
 extern const struct peer_kind client_kind;

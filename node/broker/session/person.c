@@ -4,6 +4,7 @@
 #include "lib/base/log.h"
 #include "lib/base/utf8.h"
 #include "lib/nats/headers.h"
+#include "lib/nats/server_info.h"
 #include "lib/nats/subject.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/unrouted.h"
@@ -75,6 +76,19 @@ const char *person_check_message(const struct user *user, const struct event *e)
         return check_headers(bytes_of(e->payload.data, e->header_len),
                              !user->is_person && !user->names_sender);
     return NULL;
+}
+
+void person_report_denied_response(struct client *c, struct bytes subject)
+{
+    const struct permissions *p = c->login.permissions;
+
+    if (p == NULL || !p->is_personal || !p->has_responses || c->login.user->is_person ||
+        !bytes_start_with(subject, bytes_of_str("_")) ||
+        subject_matches(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), subject))
+        return;
+    atomic_store(&c->peer.shard->broker->denied_response_ns, c->peer.shard->now_ns);
+    log_ratelimited(LOG_WARN, "client.response_denied", "cid=%llu user=%s subject=%.*s",
+                    (unsigned long long)c->peer.cid, c->login.user->name, BYTES_ARG(subject));
 }
 
 enum status person_add_sender(struct client *c, struct event *e)

@@ -24,6 +24,10 @@ bool person_may_use(const struct user *user, struct bytes name);
  * violation, a constant text. */
 const char *person_check_message(const struct user *user, const struct event *e);
 
+/* Call it for a denied publish. Reports a problem if it looks like the response of a backend whose allow_responses does
+ * not cover it, for example after a reconnect. A late answer to a health check is harmless, and is not reported. */
+void person_report_denied_response(struct client *c, struct bytes subject);
+
 /* Gives *e a payload with SENDER_HEADER, which is valid until the next call, and no tail.
  *   STATUS_PAYLOAD_TOO_LARGE, STATUS_OUT_OF_MEMORY  *e is unchanged */
 enum status person_add_sender(struct client *c, struct event *e);

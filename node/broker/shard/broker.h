@@ -85,7 +85,8 @@ struct broker {
     _Atomic uint64_t total_connections; /* clients since the start */
     /* A shard has set its flag of the same name, and the home shard has yet to act on it. */
     _Atomic bool has_system_changes;
-    _Atomic uint64_t event_seq; /* number of the last event in the system account */
+    _Atomic uint64_t event_seq;          /* number of the last event in the system account */
+    _Atomic uint64_t denied_response_ns; /* see person_report_denied_response(); 0: never */
     /* Logins whose check could not be completed (STATUS_NOT_JUDGED). */
     _Atomic uint64_t unjudged_logins;
     _Atomic uint64_t unjudged_ns; /* the time of the last one; 0: none */

@@ -76,18 +76,17 @@ static bool read_request(struct http_client *h, const struct http_request *reque
 /* Each request has an inbox that nobody can guess, and that no late reply to another request reaches. */
 static bool open_inbox(struct http_client *h)
 {
-    struct bytes prefix = permissions_reply_prefix(client_view(h->client).permissions);
     struct buffer *reply = &h->exchange->reply;
     unsigned long long random[2];
 
     if (!random_secure(random, sizeof random))
         return http_refuse(h, 503, "the node has no random numbers");
-    buffer_put(reply, prefix.len > 0 ? prefix : bytes_of_str("_INBOX"));
-    buffer_printf(reply, ".%016llx%016llx.1", random[0], random[1]);
+    buffer_printf(reply, "_INBOX.%016llx%016llx" HTTP_INBOX_SUFFIX, random[0], random[1]);
     if (reply->has_failed)
         return http_refuse(h, 503, "out of memory");
     http_subscribe(h, 1,
-                   (struct subscribing){.pattern = buffer_bytes(reply), .skips_stored = true});
+                   (struct subscribing){
+                       .pattern = buffer_bytes(reply), .skips_stored = true, .is_own_inbox = true});
     return true;
 }
 

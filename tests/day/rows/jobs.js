@@ -1,6 +1,6 @@
 'use strict';
 // jobs: work queues with default rules. Pods send requests, and a backend posts jobs by HTTP. The workers are pods with
-// nats.js and nats.go.
+// nats.js and nats.go. Two of the three callers are in another namespace, for which the workers have a grant.
 
 const readline = require('node:readline');
 const { pause, spawnChild, until } = require('../../harness');
@@ -143,7 +143,7 @@ class Queue {
 }
 
 module.exports = async (row, site) => {
-    const callers = await several(3, () => connectNats(row, site, 'shop.caller'));
+    const callers = await several(3, (i) => connectNats(row, site, i === 0 ? 'shop.caller' : 'web.front'));
     for (const kind in LOADS)
         if (kind !== 'minute' || row.column.lastsAMinute) await new Queue(row, site, kind).start(callers);
 };

@@ -732,6 +732,69 @@ describe("a pod", () => {
     assert.match(await problem(), /_REPLY\.NAMESPACE/);
   })(test));
 
+  /** Returns a function that sends lines, and returns all that the node has sent so far. */
+  function logIn(test, node, login = { auth_token: token }) {
+    let text = "", pings = 0;
+    const socket = connect(node.port, "127.0.0.1").on("data", (data) => { text += data; }).on("error", () => {});
+    test.after(() => socket.destroy());
+    socket.write(`CONNECT ${JSON.stringify({ verbose: false, ...login })}\r\n`);
+    return async (...lines) => {
+      socket.write([...lines, "PING", ""].join("\r\n"));
+      pings++;
+      await until(() => text.split("PONG\r\n").length > pings);
+      return text;
+    };
+  }
+  const urlOf = (node, name) => `http://127.0.0.1:${node.log.match(`for=${name} .*port=(\\d+)`)[1]}`;
+  const billing = tokenOf("system:serviceaccount:billing:api", { "kubernetes.io": { namespace: "billing", serviceaccount: { name: "api" } } });
+
+  it("answers and passes on a burst from another namespace, but forges no reply", (test) => withCluster(async (cluster) => {
+    const node = await startNode(cluster);
+    const problem = async () => (await (await fetch(`${urlOf(node, "monitoring")}/varz`)).json()).natter.problems.response_denied;
+    const [caller, dispatcher, worker] = [logIn(test, node, { auth_token: billing }), logIn(test, node), logIn(test, node)];
+    const burst = (subject) => Array.from({ length: 10_000 }, (_, i) => `PUB ${subject}_REPLY.billing.a.${i} 0\r\n`);
+    const receivesBurst = (client) => until(async () => (await client()).match(/^MSG /gm)?.length === 10_000);
+    await Promise.all([caller("SUB _REPLY.billing.a.* 1"), dispatcher("SUB billing.ask 1"), worker("SUB web.next 1")]);
+    await caller(...burst("billing.ask "));
+    await receivesBurst(dispatcher);
+    await dispatcher(...burst("web.next "));
+    await receivesBurst(worker);
+    await worker(...burst(""));
+    await receivesBurst(caller);
+    assert.match(await dispatcher("PUB _INBOX.a.lookupd.1 0", ""), /Violation/);
+    assert.equal(await problem(), undefined);
+
+    const forged = ["_REPLY.billing.a.10000", "web.next _REPLY.billing.a.10000", "_INBOX.a.1", "_R_.a.b"];
+    assert.equal((await worker(...forged.map((words) => `PUB ${words} 0\r\n`))).match(/Violation/g)?.length, forged.length);
+    assert.match(await problem(), /serviceAccounts\.grants/);
+    await until(() => /client\.response_denied .*web:front subject=_REPLY\.billing\.a\.10000/.test(node.log));
+  })(test));
+
+  it("answers its namespace and HTTP requests after a reconnect", (test) => withCluster(async (cluster) => {
+    const node = await startNode(cluster);
+    for (const authorization of [`Bearer ${billing}`, `Basic ${btoa("shop:x")}`]) {
+      const [first, second] = [logIn(test, node), logIn(test, node)];
+      await first("SUB billing.ask 1");
+      const response = fetch(`${urlOf(node, "websocket")}/request/billing.ask?timeout_ms=45000`, { method: "POST", headers: { authorization } });
+      const [, reply] = await until(async () => (await first()).match(/MSG billing.ask 1 (\S+)/));
+      assert.match(await first(`SUB ${reply} 2`), /Violation/);
+      assert.doesNotMatch(await second(`PUB ${reply} 4`, "done", "PUB _REPLY.web.a.1 0", ""), /Violation/);
+      assert.equal(await (await response).text(), "done");
+    }
+  })(test));
+
+  it("answers a request that another account has imported", (test) => withCluster(async (cluster) => {
+    const node = await startNode({ node: (options) => cluster.node({ ...options, config: `${options.config.replace(/backends: true/g, "$&\naccount: PODS")}
+      accounts { PODS { exports: [{service: web.ask}] }
+        OTHER { users: [{user: other, password: x}], imports: [{service: {account: PODS, subject: web.ask}}] } }` }) });
+    const [pod, caller] = [logIn(test, node), logIn(test, node, { user: "other", pass: "x" })];
+    await pod("SUB web.ask 1");
+    await caller("SUB in 1", "PUB web.ask in 0", "");
+    const [reply] = await until(async () => (await pod()).match(/_R_\.\S+/));
+    await pod(`PUB ${reply} 4`, "done");
+    await until(async () => (await caller()).includes("MSG in 1 4\r\ndone"));
+  })(test));
+
   it("joins only the granted queue groups of others, and has only its own names", withCluster(async (cluster) => {
     const node = await startNode(cluster);
     const allowed = ["web.jobs workers", "billing.jobs", "billing.news readers", "$SRV.PING", "$SRV.PING.web_front.1"];

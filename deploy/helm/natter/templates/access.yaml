@@ -29,7 +29,8 @@ metadata:
 {{- if .Values.serviceAccount.create }}{{ include "natter.objects" (list . "natter.serviceAccount") }}{{ end }}
 
 {{/* The option pod_tokens, as YAML. The first entry that fits a token applies, so grants come before that for all pods.
-     Micro-services need the broadcasts $SRV.*. Lookup daemons send none, so these register nothing. */}}
+     Micro-services need the broadcasts $SRV.*. Lookup daemons send none, so these register nothing.
+     Inboxes can be guessed, except those of HTTP requests, so other responses rely on allow_responses. */}}
 {{- define "natter.podTokens" -}}
 pod_tokens:
 {{- $namespace := "{{kubernetes.io.namespace}}" }}
@@ -49,7 +50,7 @@ pod_tokens:
   check_only_at_login: {{ $.checkOnlyAtLogin }}
   limits: {max_subscriptions: {{ int $.maxSubscriptions }}}
   permissions:
-    publish: {{ concat (list "_REPLY.>" "_INBOX.>" "_R_.>" "$SYS.REQ.LAST_VALUE") $own ($grant.publish | default list) | toJson }}
+    publish: {{ concat (list (print "_REPLY." $namespace ".>") "_INBOX.*._http" "$SYS.REQ.LAST_VALUE") $own ($grant.publish | default list) | toJson }}
     subscribe: {{ concat (list (print "_REPLY." $namespace ".>") "$SRV.*" (print $namespace ".> >")) $own ($grant.subscribe | default list) | toJson }}
     allow_responses: {max: -1, expires: 24h}
 {{- end }}

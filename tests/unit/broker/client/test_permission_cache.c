@@ -150,7 +150,7 @@ Test(cache, oldest_reply_is_forgotten_beyond_the_limit)
 
 Test(cache, long_replies_are_limited_by_their_bytes)
 {
-    int room = (int)(PERMISSION_CACHE_REPLY_BYTES_MAX / 4000);
+    int room = PERMISSION_CACHE_REPLIES_MAX * PERMISSION_CACHE_BYTES_PER_REPLY / 4000;
     char reply[4001];
 
     for (int i = 0; i <= room; i++) {
@@ -163,6 +163,89 @@ Test(cache, long_replies_are_limited_by_their_bytes)
     cr_expect_not(may_publish(reply));
     snprintf(reply, sizeof reply, "%04000d", 1);
     cr_expect(may_publish(reply));
+}
+
+static struct bytes numbered_reply(int number)
+{
+    static char text[80];
+
+    snprintf(text, sizeof text, "_REPLY.web.0123456789abcdefghijkl.%08d", number);
+    return bytes_of_str(text);
+}
+
+static void receive_requests(struct permission_cache *pod, int first, int count)
+{
+    for (int i = first; i < first + count; i++)
+        permission_cache_allow_response(pod, numbered_reply(i), now_ns);
+}
+
+static bool answer_requests(struct permission_cache *pod, int first, int count)
+{
+    bool is_allowed = true;
+
+    for (int i = first; i < first + count; i++)
+        is_allowed &= permission_cache_may_publish(pod, numbered_reply(i), now_ns);
+    return is_allowed;
+}
+
+static void serve_requests(struct permission_cache *pod, int first, int count)
+{
+    bool is_allowed = true;
+
+    for (int i = first; i < first + count; i++) {
+        receive_requests(pod, i, 1);
+        is_allowed &= answer_requests(pod, i, 1);
+    }
+    cr_assert(is_allowed);
+}
+
+Test(cache, burst_of_10000_requests_is_answered)
+{
+    receive_requests(cache, 0, 10000);
+    cr_expect(answer_requests(cache, 0, 10000));
+}
+
+Test(cache, long_job_outlasts_200000_short_ones)
+{
+    permissions.responses_max = -1;
+    allow_response("long");
+    serve_requests(cache, 0, 200000);
+    cr_expect(may_publish("long"));
+}
+
+Test(cache, multipart_response_continues_beside_other_requests)
+{
+    permissions.responses_max = -1;
+    allow_response("parts");
+    for (int part = 0; part < 10; part++) {
+        cr_assert(may_publish("parts"), "part %d", part);
+        serve_requests(cache, part * 10000, part == 0 ? 1000 : 10000);
+    }
+}
+
+Test(cache, full_cache_evicts_answered_replies_first)
+{
+    permissions.responses_max = -1;
+    allow_response("long");
+    serve_requests(cache, 0, 100);
+    receive_requests(cache, 100, PERMISSION_CACHE_REPLIES_MAX - 1);
+    cr_expect(may_publish("long"));
+    cr_expect_not(answer_requests(cache, 99, 1));
+}
+
+Test(cache, two_hundred_busy_pods_need_less_than_24_mib)
+{
+    size_t bytes = 0;
+
+    permissions.responses_max = -1;
+    for (int i = 0; i < 200; i++) {
+        struct permission_cache *pod = permission_cache_new(&permissions);
+
+        serve_requests(pod, 0, 3000);
+        bytes += permission_cache_bytes(pod);
+        permission_cache_free(pod);
+    }
+    cr_expect_lt(bytes, (size_t)24 << 20, "%zu bytes", bytes);
 }
 
 Test(cache, reload_keeps_allowed_responses_within_new_limits)

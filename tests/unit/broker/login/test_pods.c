@@ -31,6 +31,79 @@ Test(pods, pod_passes_a_request_on_with_its_reply)
     cr_expect(may_publish(person("bob", ""), "next _INBOX.a.1"));
 }
 
+/* Unlike POD, this has no grant for the inboxes of others. */
+#define PLAIN_POD                                                                                  \
+    "backends: true\npermissions { subscribe: [\">\", \"_REPLY.{{sub}}.>\"], publish: [ask, "      \
+    "next, \"_REPLY.{{sub}}.>\"], allow_responses {max: -1} }"
+
+static void send_requests(struct client *caller, int count)
+{
+    for (int i = 0; i < count; i++)
+        sayf(caller, "PUB ask _REPLY.ann.%d 0\r\n\r\n", i);
+}
+
+Test(pods, pod_without_a_grant_passes_on_only_what_it_may_answer)
+{
+    struct client *bob, *cat;
+
+    trust(PLAIN_POD);
+    bob = person("bob", "");
+    cat = person("cat", "");
+    say(bob, "SUB ask 1\r\n");
+    say(cat, "SUB next 1\r\n");
+    send_requests(person("ann", ""), 1);
+    say(join_as(0, "backend"), "PUB ask custom.1 0\r\n\r\n");
+    cr_expect_not(may_publish(cat, "_REPLY.ann.0"));
+    cr_expect(may_publish(bob, "next _REPLY.ann.0") && may_publish(cat, "_REPLY.ann.0"));
+    cr_expect(may_publish(bob, "next custom.1") && may_publish(cat, "custom.1"));
+    cr_expect_not(may_publish(bob, "next _REPLY.ann.1") || may_publish(cat, "_REPLY.ann.1"));
+}
+
+Test(pods, unanswered_requests_are_trimmed_under_memory_pressure)
+{
+    struct client *bob;
+
+    trust(PLAIN_POD);
+    bob = person("bob", "");
+    say(bob, "SUB ask 1\r\n");
+    send_requests(person("ann", ""), 5000);
+    cr_expect(may_publish(bob, "_REPLY.ann.1"));
+    fixture.broker.base_memory_percent = 70;
+    send_requests(person("ann", ""), 1);
+    cr_expect_not(may_publish(bob, "_REPLY.ann.2"));
+    cr_expect(may_publish(bob, "_REPLY.ann.4999"));
+}
+
+Test(pods, no_token_reads_the_inbox_of_an_http_request)
+{
+    struct client *bob;
+
+    trust(
+        "backends: true, permissions { subscribe: [\">\", \"_INBOX.>\"], allow_responses: true }");
+    bob = person("bob", "");
+    cr_expect_not(may_subscribe(bob, "_INBOX.a._http") || may_subscribe(bob, "_INBOX.*._http"));
+    say(bob, "SUB > 1\r\nSUB _INBOX.a.* 2\r\n");
+    heard(bob);
+    say(join_as(0, "backend"), "PUB _INBOX.a._http 0\r\n\r\n");
+    cr_expect_str_eq(heard(bob), "");
+}
+
+Test(pods, second_connection_of_a_responder_grants_it_nothing)
+{
+    struct client *first, *second;
+
+    configure("authorization { users: [ {user: bot, password: x, permissions { publish: "
+              "\"orders.*\", subscribe { deny: _private }, allow_responses: true }} ] }");
+    first = join_as(0, "bot");
+    second = join_as(1, "bot");
+    say(first, "SUB orders.x 1\r\n");
+    cr_expect_not(may_publish(second, "orders.x admin.delete"));
+    cr_expect_not(may_publish(first, "admin.delete"));
+    cr_expect_not(may_publish(second, "orders.x _private"));
+    cr_expect(may_publish(second, "orders.x orders.done"));
+    cr_expect(may_publish(second, "orders.x _custom.1") && may_publish(first, "_custom.1"));
+}
+
 Test(pods, replies_to_pods_are_never_stored)
 {
     struct client *backend;

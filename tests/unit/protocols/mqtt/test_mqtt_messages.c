@@ -116,9 +116,13 @@ Test(mqtt_messages, device_may_answer_once_with_allow_responses)
 {
     struct peer *p;
 
-    configure(USERS("permissions { publish: t, allow_responses: true }"));
+    configure(
+        USERS("permissions { publish: t, allow_responses: true } }, { user: caller, password: x"));
     p = open_device(true, "t");
-    say(join_as(1, "u"), "PUB t r 0\r\n\r\n");
+    device_sends(p, 0x32,
+                 B("\0\1t\0\7\4\x08\0\1r")); /* it may not name that response topic itself */
+    EXPECT_PACKETS(p, "\x40\4\0\7\x87\0");
+    say(join_as(1, "caller"), "PUB t r 0\r\n\r\n");
     EXPECT_PACKETS(p, "\x30\x08\0\1t\4\x08\0\1r");
     device_publishes(p, 1, 1, "r", "");
     device_publishes(p, 1, 2, "r", "");
