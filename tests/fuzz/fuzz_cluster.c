@@ -5,6 +5,7 @@
  *
  *     N P     a NATS client sends the rest; N has logged in as "ali"
  *     S L     the same as N, at the second node or the leaf node
+ *     F       a leaf connection that has logged in as "ali" sends the rest
  *     R H     a Redis or HTTP client sends the rest
  *     M       an MQTT client sends these packets (mqtt_script.h)
  *     n p ... this client disconnects; its next step connects it again
@@ -14,10 +15,12 @@
  *     T       a second passes
  *
  * No link may close or get stuck. The other servers may deliver, store and list only subjects that the node knows, too.
- * No client may publish to FORBIDDEN, or receive SECRET_TEXT. */
+ * No client may receive SECRET_TEXT. No subscriber may see FORBIDDEN or FORBIDDEN_ANSWER as the subject of a message,
+ * whatever its subject was on the wire. */
 #include "lib/base/conf.h"
 #include "node/broker/api_impl/protocol.h"
 #include "node/broker/client/client.h"
+#include "node/broker/session/leaf_session.h"
 #include "node/config/auth.h"
 #include "node/protocols/http/http_client.h"
 #include "tests/fuzz/mqtt_script.h"
@@ -41,6 +44,8 @@
 #define STEP_TIME_NS (20 * SIM_MS_NS)
 #define ACCOUNT "APP"
 #define FORBIDDEN "price.gold"
+#define FORBIDDEN_ANSWER "_R_.gold"
+#define DENIED "[" FORBIDDEN ", " FORBIDDEN_ANSWER "]"
 #define SECRET_TEXT "only-for-watchers"
 #define TOKEN_KEY "0123456789abcdef0123456789abcdef"
 #define LOGIN(user)                                                                                \
@@ -53,7 +58,7 @@ size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t max);
 size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max, unsigned seed);
 
 static const char configuration[] =
-    "rights: { publish: {allow: \">\", deny: " FORBIDDEN "}\n"
+    "rights: { publish: {allow: \">\", deny: " DENIED "}\n"
     "          subscribe: {allow: \">\", deny: price.secret} }\n"
     "accounts {\n"
     "  " ACCOUNT " {\n"
@@ -75,7 +80,7 @@ static const char configuration[] =
     "    limits { max_connections: 3, max_subscriptions: 8 }\n"
     "    permissions { allow_responses: true\n"
     "      publish: { allow: [\"chat.{{teams}}\", \"here.{{sub}}\", \"price.*\", \"ask.*\"]\n"
-    "                 deny: " FORBIDDEN " }\n"
+    "                 deny: " DENIED " }\n"
     "      subscribe: { allow: [\"chat.{{teams}}\", \"here.*\", \"price.*\"]\n"
     "                   deny: price.secret } } } ] }\n";
 
@@ -91,13 +96,16 @@ static const struct role {
     unsigned node;
     enum port_kind port;
     const char *greeting;
-} roles[] = {{'N', FIRST, PORT_NATS, LOGIN("ali")},
+} roles[] = {{'F', FIRST, PORT_NATS,
+              "CONNECT {\"name\":\"site\",\"headers\":true,\"user\":\"ali\",\"pass\":\"x\"}\r\n"},
+             {'N', FIRST, PORT_NATS, LOGIN("ali")},
              {'S', SECOND, PORT_NATS, LOGIN("ali")},
              {'L', LEAF, PORT_NATS, LOGIN("ali")},
              {'P', FIRST, PORT_NATS, ""},
              {'R', FIRST, PORT_REDIS, ""},
              {'H', FIRST, PORT_HTTP, ""},
              {'M', FIRST, PORT_MQTT, ""}};
+#define LEAF_ROLE 0
 #define ROLES (sizeof roles / sizeof roles[0])
 
 static struct conf *conf;
@@ -145,6 +153,7 @@ static void connect_as(struct connection *c, const struct role *role)
     static const struct sim_socket_kind kind = {
         .room = unlimited_room, .send = keep_output, .closed = ignore_close};
     struct sim_node *node = &sim->nodes[role->node];
+    struct auth *leaf_auth = node->options.leaf_auth;
     struct peer_setup setup = {.shard = node->shards[sim_below(sim, node->shard_count)],
                                .cid = atomic_fetch_add(&node->broker.last_cid, 1) + 1,
                                .ip = "192.0.2.7",
@@ -154,9 +163,16 @@ static void connect_as(struct connection *c, const struct role *role)
     c->socket = (struct sim_socket){.kind = &kind, .node = node};
     c->heard.max = SIZE_MAX / 2;
     sim_node_begin(node);
-    sim_socket_open(&c->socket, &protocol_begin_client(&setup)->peer);
+    if (role == &roles[LEAF_ROLE]) {
+        node->options.leaf_auth = NULL; /* unlike the simulator's leaf node, it logs in as a user */
+        setup.shard = node->shards[SHARD_HOME];
+        sim_socket_open(&c->socket, &leaf_session_open(&node->leaf.leafnodes, &setup, NULL)->peer);
+    } else {
+        sim_socket_open(&c->socket, &protocol_begin_client(&setup)->peer);
+    }
     sim_node_end(node);
     say(c, bytes_of_str(role->greeting));
+    node->options.leaf_auth = leaf_auth;
 }
 
 static void disconnect(struct connection *c)
@@ -248,6 +264,7 @@ static void reload(void)
 {
     struct auth *former = sim->nodes[FIRST].options.auth;
 
+    disconnect(&clients[LEAF_ROLE]); /* its user is not in leaf_auth */
     sim_node_reload(&sim->nodes[FIRST], build_auth());
     sim_run(sim, STEP_TIME_NS);
     auth_free(former);
@@ -290,6 +307,7 @@ static void check_subject(struct bytes subject)
     while (rest.len > 0 && !is_unchanged)
         is_unchanged = bytes_equal(bytes_take_until(&rest, '\n'), subject);
     assert(!bytes_equal_str(subject, FORBIDDEN));
+    assert(!bytes_equal_str(subject, FORBIDDEN_ANSWER));
     assert(is_unchanged);
 }
 

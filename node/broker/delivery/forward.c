@@ -229,6 +229,13 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
 
         if (to == NULL || !receives(d, to, form))
             continue;
+        /* The plan has checked only the subject on the wire. As for a client, "deny" also covers the stored one. */
+        if (d->source.stored_subject.len > 0 && to->type == PEER_LEAF &&
+            !permissions_may_receive(&leaf_of(to)->rules.permissions, d->source.stored_subject,
+                                     bytes_of("", 0))) {
+            delivery_lose(shard, LOSS_ROUTE_DENIED, what.count, to);
+            continue;
+        }
         /* Usually even the sums of the batch fit. */
         if (!fits(link, form, d->batch.payload_bytes,
                   d->batch.tail_bytes - d->batch.payload_bytes + d->batch.subject_max) &&

@@ -310,6 +310,10 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     struct route *route = route_of(sub->peer);
     struct plan_match *match;
 
+    if ((builder->plan->marks & MESSAGE_ANSWER) != 0 &&
+        leaf_rules_is_answer(plan_subject(builder->plan)) &&
+        subscription_pattern(sub).data[0] != plan_subject(builder->plan).data[0])
+        return true; /* the pattern begins with a wildcard */
     if (route == NULL && sub->peer->type != PEER_LEAF && !subscription_has_sid(sub))
         return collect_without_sid(builder, sub);
     builder->depends_on_subject = builder->depends_on_subject || is_for_one_subject(builder, sub);
@@ -730,10 +734,8 @@ static bool collect_matches(struct builder *builder, struct account *account)
         builder->plan->has_too_many_wildcards = builder->depends_on_subject = true;
         has_memory = true; /* the limit has ended the search */
     }
-    if (builder->plan->is_for_retained) {
-        builder->depends_on_subject = true;
-        has_memory = has_memory &&
-                     interest_match_literal(&account->interest, bytes_of_str(INTEREST_RETAINED),
+    if ((builder->plan->marks & MESSAGE_RETAINED) != 0 && has_memory) {
+        has_memory = interest_match_literal(&account->interest, bytes_of_str(INTEREST_RETAINED),
                                             collect_retaining, builder);
     }
     cache->visits = 1 + visited + cache->match_count +
@@ -798,6 +800,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     struct builder builder = {.shard = shard,
                               .cache = cache,
                               .plan = p,
+                              .depends_on_subject = p->marks != 0,
                               .affinity = (enum queue_affinity)shard->options->queue_affinity,
                               .goes_to_routes =
                                   route_permissions_export(shard, account, plan_subject(p))};
@@ -920,8 +923,7 @@ static inline bool plan_is_for(const struct plan *p, const struct source *from,
                                struct bytes subject, uint32_t hash)
 {
     return p->hash == hash && p->account == from->account &&
-           bytes_equal(plan_subject(p), subject) &&
-           p->is_for_retained == ((from->flags & MESSAGE_RETAINED) != 0) &&
+           bytes_equal(plan_subject(p), subject) && p->marks == (from->flags & MESSAGE_MARKS) &&
            (!p->depends_on_left_accounts ||
             bytes_equal(plan_left_accounts(p), from->left_accounts));
 }
@@ -982,7 +984,7 @@ struct plan *plan_find(struct shard *shard, const struct source *from, struct by
     if (is_found && plan_is_current(p))
         return p;
     bytes_before = plan_bytes(p);
-    p->is_for_retained = (from->flags & MESSAGE_RETAINED) != 0;
+    p->marks = from->flags & MESSAGE_MARKS;
     is_built = (is_found && bytes_equal(plan_left_accounts(p), from->left_accounts)) ||
                plan_set_subject(p, from->account, subject, from->left_accounts, hash);
     is_built = is_built && build_for_payer(p, shard, from->account, is_found);

@@ -197,7 +197,7 @@ struct plan {
     bool is_special;       /* <is_stored> or <may_wait> */
     bool checks_replies;   /* an importer on this shard has last values: see storable.h */
     bool depends_on_left_accounts; /* there are stream imports */
-    bool is_for_retained;          /* messages with MESSAGE_RETAINED */
+    uint8_t marks;                 /* the MESSAGE_MARKS of its messages */
     bool is_general; /* the receivers are the same for all subjects that match the same patterns */
 
     struct plan_group *groups;

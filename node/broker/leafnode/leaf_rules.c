@@ -140,9 +140,7 @@ char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direc
 
 /* --- decisions -------------------------------------------------------------------------------- */
 
-/* Whether the message answers a request from another account, or acknowledges a stored message. Servers make up these
- * subjects, and accept them whatever the permissions. */
-static bool is_answer(struct bytes subject)
+bool leaf_rules_is_answer(struct bytes subject)
 {
     return bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX)) ||
            jetstream_is_ack(subject);
@@ -152,7 +150,7 @@ static bool is_permitted(const struct leaf_rules *rules, enum leaf_direction dir
                          struct bytes subject)
 {
     if (direction == LEAF_INWARD)
-        return is_answer(subject) || permissions_may_publish(&rules->permissions, subject);
+        return permissions_may_publish(&rules->permissions, subject);
     return permissions_may_subscribe(&rules->permissions, subject_without_gateway(subject),
                                      bytes_of("", 0)) == SUBSCRIBE_ALLOWED;
 }
@@ -165,7 +163,21 @@ enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction
         return LEAF_JS_BLOCKED;
     if (leaf->rules.listed_bytes[direction] == 0 || is_permitted(&leaf->rules, direction, subject))
         return LEAF_CROSSES;
-    return LEAF_DENIED;
+    return direction == LEAF_INWARD && leaf_rules_is_answer(subject) ? LEAF_ANSWER_ONLY
+                                                                     : LEAF_DENIED;
+}
+
+bool leaf_rules_accept_stored_subject(const struct leaf *leaf, struct bytes reply)
+{
+    const struct permissions *p = &leaf->rules.permissions;
+    struct bytes stored;
+
+    while (subject_without_gateway(reply).len < reply.len) /* each server may remove one prefix */
+        reply = subject_without_gateway(reply);
+    stored = jetstream_stored_subject(reply);
+    return stored.len == 0 ||
+           (leaf->dial == NULL ? permissions_may_publish(p, stored)
+                               : permissions_find_publish_denial(p, stored) == NULL);
 }
 
 /* Whether <sub> is the subscription, such as "_R_.x1Yz0a.>", with which the other side awaits the responses of the
@@ -197,7 +209,7 @@ bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
 
 bool leaf_rules_deny(const struct leaf_rules *rules, struct bytes subject)
 {
-    return !is_answer(subject) &&
+    return !leaf_rules_is_answer(subject) &&
            permissions_find_publish_denial(&rules->permissions, subject) != NULL;
 }
 

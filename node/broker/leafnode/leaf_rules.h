@@ -45,13 +45,24 @@ char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direc
 
 enum leaf_crossing {
     LEAF_CROSSES,
-    LEAF_DENIED,    /* by the permissions */
-    LEAF_JS_BLOCKED /* it is one of JetStream's subjects, and names no domain */
+    LEAF_DENIED,      /* by the permissions */
+    LEAF_ANSWER_ONLY, /* inward: denied, but see leaf_rules_is_answer() */
+    LEAF_JS_BLOCKED   /* it is one of JetStream's subjects, and names no domain */
 };
 
 /* Whether a message to <subject> may cross the connection. <subject> is the one on the wire. */
 enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,
                                     struct bytes subject);
+
+/* Whether <subject> is for the response of an imported service, or acknowledges a JetStream message. Servers generate
+ * these subjects, so they are accepted without a permission. Such a message is marked with MESSAGE_ANSWER, and then
+ * matches no pattern that begins with a wildcard. */
+bool leaf_rules_is_answer(struct bytes subject);
+
+/* Whether the other side may send a message with this <reply>, which can name the subject that subscribers see
+ * (jetstream_stored_subject()). A connection that this node has accepted needs permission to publish to that subject.
+ * On a dialled connection this node is the subscriber, so only "deny" applies, as for a client. */
+bool leaf_rules_accept_stored_subject(const struct leaf *leaf, struct bytes reply);
 
 /* Whether every message may go to the other side, unless its subject begins with '$'. */
 static inline bool leaf_rules_allow_all(const struct leaf_rules *rules)

@@ -586,6 +586,16 @@ static bool has_interest_in(struct leaf *leaf, struct bytes subject)
     return !has_none;
 }
 
+/* Whether a restricted sender may use this reply subject. It must not get around its permissions by showing subscribers
+ * another subject, or by letting a responder publish to a subject with last values. */
+static bool may_use_reply(struct leaf *leaf, struct bytes reply)
+{
+    return leaf_rules_accept_stored_subject(leaf, reply) &&
+           (!leaf->account->has_last_values ||
+            storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
+                                  reply));
+}
+
 static enum status on_message(struct link *link, const struct route_event *e,
                               struct block *input_block)
 {
@@ -609,11 +619,13 @@ static enum status on_message(struct link *link, const struct route_event *e,
     leaf->peer.shard->stats.leaf_in_bytes += e->message.payload.len;
     if (leaf->move != NULL && !leaf_move_admits(leaf, e, &kind))
         return STATUS_OK;
-    /* The sender must not get around its permissions by letting a responder publish to a stored subject. */
-    if (leaf->rules.listed_bytes[LEAF_INWARD] > 0 && crossing == LEAF_CROSSES &&
-        leaf->account->has_last_values &&
-        !storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
-                               e->message.reply))
+    if (crossing == LEAF_ANSWER_ONLY) {
+        plain = *e;
+        plain.queues = storable_mark_of(MESSAGE_ANSWER);
+        e = &plain;
+    }
+    if (leaf->rules.listed_bytes[LEAF_INWARD] > 0 && crossing != LEAF_JS_BLOCKED &&
+        !may_use_reply(leaf, e->message.reply))
         crossing = LEAF_DENIED;
     if (traffic_is_sample(&leaf->peer)) {
         traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,

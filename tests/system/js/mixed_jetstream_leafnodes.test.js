@@ -65,3 +65,48 @@ default_js_domain { "$G": hub }`) });
         });
     }
 });
+
+it('consumers and imports work across a leaf connection with permissions', async (t) => {
+    const COUNT = 2000;
+    const options = { domain: 'site', timeout: TIMEOUT_MS };
+    const hub = await startServer({ stopAfter: t, config: ({ leafPort }) => `leafnodes { listen: "127.0.0.1:${leafPort}" }
+accounts {
+  SHOP { exports: [ { service: ask } ], users: [ { user: shop, password: x },
+    { user: site, password: x, permissions { publish: ["_INBOX.>", "orders.>"], subscribe { deny: secret } } },
+    { user: service, password: x, permissions { publish: status, subscribe: ask } } ] }
+  WEB { imports: [ { service: { account: SHOP, subject: ask } } ], users: [ { user: web, password: x } ] } }` });
+    const remote = (user) => `leafnodes { remotes: [ { url: "nats-leaf://${user}:x@127.0.0.1:${hub.leafPort}" } ] }`;
+    const client = async (server, user) => {
+        const nc = await connect({ servers: server.address, user, pass: user && 'x', reconnect: false });
+        t.after(() => nc.close());
+        return nc;
+    };
+    const times = (action) => Promise.all(Array.from({ length: COUNT }, (_, i) => action(i)));
+    const site = await client(await startServer({ stopAfter: t, program: process.env.NATTER_NATS_SERVER,
+        config: `${remote('site')}\njetstream { domain: site, store_dir: "${newFolder()}" }` }));
+    const [shop, web] = [await client(hub, 'shop'), await client(hub, 'web')];
+
+    const manager = await jetstreamManager(site, options);
+    await manager.streams.add({ name: 'orders', subjects: ['orders.>'], storage: 'memory' });
+    await manager.consumers.add('orders', { durable_name: 'all', ack_policy: AckPolicy.Explicit });
+    await times((i) => jetstream(site, options).publish(`orders.${i}`, 'tea'));
+    await until(() => jetstreamManager(shop, { ...options, timeout: 1000 }), 'the hub knows the streams', TIMEOUT_MS);
+    const consumer = await jetstream(shop, options).consumers.get('orders', 'all');
+    const subjects = new Set();
+    for await (const message of await consumer.fetch({ max_messages: COUNT, expires: TIMEOUT_MS })) {
+        subjects.add(message.subject);
+        message.ack();
+    }
+    assert.equal(subjects.size, COUNT);
+    await until(async () => (await consumer.info()).num_ack_pending === 0);
+
+    // The leaf node has no permission for the reply subjects of the import.
+    const service = await client(await startServer({ stopAfter: t, config: remote('service') }));
+    service.subscribe('ask', { callback: (_, message) => message.respond(message.data) });
+    const all = shop.subscribe('*.*.*');
+    await shop.flush();
+    await until(() => web.request('ask'), 'the hub knows the service', TIMEOUT_MS);
+    await times(async (i) => assert.equal((await web.request('ask', `${i}`, { timeout: TIMEOUT_MS })).string(), `${i}`));
+    await shop.flush();
+    assert.equal(all.getReceived(), 0);
+});

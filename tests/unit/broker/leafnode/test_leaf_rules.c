@@ -201,6 +201,7 @@ Test(leaf_rules, default_domain_takes_requests_to_the_hub)
 
 Test(leaf_rules, subjects_of_servers_need_permission_to_reach_a_hub)
 {
+    struct client *server = join(0);
     struct leaf *hub =
         fake_hub_accepts(",\"import\":{\"allow\":[\"down.>\"]},\"export\":{\"allow\":[\"up.>\"]}");
 
@@ -211,7 +212,9 @@ Test(leaf_rules, subjects_of_servers_need_permission_to_reach_a_hub)
     cr_expect_str_eq(
         accepted(hub, join(0),
                  "$LDS.x $GR.x _R_.x.y $JS.ACK.S _GR_.abcdef.ghijkl.x _GR_.abcdef.ghijkl.down.x"),
-        "_R_.x.y $JS.ACK.S _GR_.abcdef.ghijkl.down.x");
+        "_GR_.abcdef.ghijkl.down.x");
+    say(server, "SUB _R_.x.> 1\r\nSUB $JS.ACK.* 2\r\n");
+    cr_expect_str_eq(accepted(hub, server, "_R_.x.y $JS.ACK.S"), "_R_.x.y $JS.ACK.S");
 }
 
 Test(leaf_rules, hub_may_name_permissions_with_queue_groups)
@@ -275,6 +278,76 @@ Test(leaf_rules, leaf_node_answers_other_accounts_but_cannot_read_the_answers_of
     fake_leaf_say(leaf, text_of("LS+ %.11s>\r\nLMSG %s 2\r\nhi\r\n", reply, reply));
     cr_expect_str_eq(heard(web), "MSG in 1 2\r\nhi\r\n");
     cr_expect_str_eq(sent(ali, leaf, reply), "");
+}
+
+#define ACK "$JS.ACK.S.C.1.2.3.4.0"
+#define GATEWAY "_GR_.abcdef.ghijkl."
+
+Test(leaf_rules, leaf_node_needs_permission_for_the_subject_that_subscribers_see)
+{
+    struct leaf *leaf;
+    struct client *ali;
+
+    configure(SHOP("publish: { allow: [in, \"site.*\"], deny: site.x }", "") "}");
+    leaf = leaf_joins_as("site", "west", "");
+    ali = join_as(1, "ali");
+    say(ali, "SUB in 1\r\nSUB _R_.a.> 2\r\n");
+    fake_leaf_say(leaf, "LMSG in " ACK "@admin 0\r\n\r\n"
+                        "LMSG in " ACK "@site.x 0\r\n\r\n"
+                        "LMSG in " ACK "@_R_.a.b 0\r\n\r\n"
+                        "LMSG _R_.a.b " ACK "@admin 0\r\n\r\n"
+                        "LMSG in " GATEWAY ACK "@admin 0\r\n\r\n"
+                        "LMSG in " GATEWAY GATEWAY ACK "@admin 0\r\n\r\n"
+                        "LMSG in " ACK "@site.a 0\r\n\r\n");
+    cr_expect_str_eq(heard(ali), "MSG site.a 1 " ACK " 0\r\n\r\n");
+}
+
+Test(leaf_rules, leaf_node_receives_no_stored_subject_that_is_denied)
+{
+    struct leaf *leaf;
+
+    configure(SHOP("subscribe: { allow: in, deny: secret }", "") "}");
+    leaf = leaf_joins_as("site", "west", "");
+    fake_leaf_say(leaf, "LS+ in\r\n");
+    fake_route_say(node_joins(),
+                   "RMSG SHOP in " ACK "@secret 0\r\n\r\nRMSG SHOP in " ACK "@orders 0\r\n\r\n");
+    greeting = fake_leaf_heard(leaf);
+    cr_expect(count_of(greeting, "@secret") == 0 && count_of(greeting, "@orders") == 1);
+}
+
+Test(leaf_rules, hub_sends_no_stored_subject_that_is_denied)
+{
+    struct leaf *hub = fake_hub_accepts(",\"import\":{\"allow\":[\"in\"],\"deny\":[\"secret\"]}");
+    struct client *c = join(1);
+
+    say(c, "SUB in 1\r\n");
+    fake_leaf_say(hub, "LMSG in " ACK "@secret 0\r\n\r\nLMSG in " ACK "@orders 0\r\n\r\n");
+    cr_expect_str_eq(heard(c), "MSG orders 1 " ACK " 0\r\n\r\n");
+}
+
+Test(leaf_rules, answer_without_permission_reaches_no_wildcard_subscriber_on_any_node)
+{
+    struct fake_route *b;
+    struct leaf *leaf;
+    struct client *ali;
+
+    configure(SHOP("publish: { deny: \">\" }", "mappings: { \"*.old\": new }") "}");
+    b = node_joins();
+    leaf = leaf_joins_as("site", "west", "");
+    ali = join_as(0, "ali");
+    say(ali, "SUB > 1\r\nSUB *.*.* q 2\r\nPUB _R_.a.b 0\r\n\r\n");
+    cr_expect_eq(count_of(heard(ali), "MSG _R_.a.b"), 2);
+    fake_route_say(b, "RS+ SHOP >\r\nRS+ SHOP _R_.a.>\r\n");
+    fake_route_heard(b);
+    fake_leaf_say(leaf,
+                  "LMSG _R_.a.b | q 0\r\n\r\nLMSG _R_.c.d 0\r\n\r\nLMSG _R_.old 0\r\n\r\nLMSG " ACK
+                  " 0\r\n\r\n");
+    greeting = fake_route_heard(b);
+    cr_expect(count_of(greeting, "MSG ") == 1 && count_of(greeting, "_R_.a.b | _sys_. 0") == 1,
+              "%s", greeting);
+    cr_expect_str_eq(heard(ali), "");
+    fake_route_say(b, "RMSG SHOP x | _sys_. 0\r\n\r\nRMSG SHOP _R_.x | _sys_. 0\r\n\r\n");
+    cr_expect_str_eq(heard(ali), "MSG x 1 0\r\n\r\n");
 }
 
 Test(leaf_rules, leaf_node_learns_only_interest_that_it_may_publish_to)
