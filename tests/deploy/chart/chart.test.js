@@ -701,6 +701,13 @@ describe("configuration", () => {
   });
 });
 
+it("no shipped manifest or compose file opens a nats-server to clients", () => {
+  const deploy = join(here, "../../../deploy");
+  const { stdout } = spawnSync("grep", ["-rlE", "image:.*\\bnats(:|$)", "."], { cwd: deploy, encoding: "utf8" });
+  assert.equal(stdout, "./compose.streams.yaml\n");
+  assert.match(readFileSync(join(deploy, "streams.conf"), "utf8"), /^listen: "127\.0\.0\.1:/m);
+});
+
 describe("a pod", () => {
   const token = tokenOf("system:serviceaccount:web:front", { "kubernetes.io": { namespace: "web", serviceaccount: { name: "front" } } });
 

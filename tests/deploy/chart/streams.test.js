@@ -1,5 +1,5 @@
 "use strict";
-// Streams on a real Kubernetes: nodes of the chart, and the nats-servers of deploy/kubernetes/streams.yaml. `run` sets
+// Streams on a real Kubernetes: nodes of the chart, and the nats-servers of nats-servers.yaml. `run` sets
 // the variables NATTER_*. The cluster cannot show whether network policies let the servers connect: chart.test.js
 // checks their rules. The last test installs another release, in operator mode.
 const assert = require("node:assert/strict");
@@ -66,9 +66,9 @@ function makeVolume(name) {
 }
 
 it("clients of natter nodes create streams on nats-servers", { timeout: 600_000 }, async () => {
-  const guide = readFileSync(join(here, "../../../docs/guides/kubernetes.md"), "utf8");
-  const [, values] = guide.match(/^## Streams\n.*?^```yaml\n(.*?)^```/ms);
-  const manifests = readFileSync(join(here, "../../../deploy/kubernetes/streams.yaml"), "utf8");
+  const values = stringify({ config: { cluster: { routes: ["nats-route://streams:6222"] } },
+    networkPolicy: { cluster: [{ podSelector: { matchLabels: { app: "streams" } } }] } });
+  const manifests = readFileSync(join(here, "nats-servers.yaml"), "utf8");
 
   kubectl("create", "namespace", "natter");
   kubectl("label", "namespace", "natter", "pod-security.kubernetes.io/enforce=restricted");

@@ -1,6 +1,4 @@
-# Three nats-servers that keep streams, key-value and object stores for the clients of natter nodes.
-# docs/guides/kubernetes.md explains how to use them. "shop" is the name of the Helm release: change it here to that of
-# yours.
+# Three nats-servers for streams.test.js. Do not deploy them: without logins, they open all subjects to every pod.
 apiVersion: v1
 kind: Service
 metadata: {name: streams}
