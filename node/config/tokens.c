@@ -133,7 +133,7 @@ uint32_t tokens_other_subscriptions(const struct user *user)
 {
     const struct token_user *t = token_user_of(user);
 
-    return t == NULL || user->usage == NULL || !t->issuer->user.is_person
+    return t == NULL || user->usage == NULL
                ? 0
                : atomic_load(&user->usage->subscriptions) - t->subscriptions;
 }

@@ -103,8 +103,8 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
  * and users without <usage>. */
 void tokens_count_subscriptions(const struct user *user, uint32_t count);
 
-/* Returns the subscriptions of its person's other connections; 0 for a user without <usage>, and for
- * backends, whose replicas share a name. */
+/* Returns the subscriptions of the other connections with the same user name, such as the replicas of a backend; 0 for
+ * a user without <usage>. */
 uint32_t tokens_other_subscriptions(const struct user *user);
 
 /* <user> must be of AUTH_JWT. The result lives as long as the user. */

@@ -33,6 +33,7 @@ struct monitor_facts {
     const char *gateway_problem; /* the same, if a server of the cluster has gateways */
     const char *inbox_problem;   /* the same, if a client lacks its inbox prefix */
     const char *keys_problem;    /* the same, if an issuer of tokens has no keys at all */
+    const char *limit_problem;   /* the same, if a backend has reached max_subscriptions */
     const struct broker *broker;
     const struct shard *home;
     const struct options *options;

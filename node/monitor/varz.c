@@ -288,6 +288,7 @@ static void put_condition(struct page *page, const struct monitor_facts *facts)
     page_flag(page, "reload_refused", facts->is_reload_refused);
     page_open(page, "problems", '{');
     page_str_if(page, "no_keys", &facts->keys_problem);
+    page_str_if(page, "subscription_limit", &facts->limit_problem);
     page_str_if(page, "gateways", &facts->gateway_problem);
     page_str_if(page, "inbox_prefix", &facts->inbox_problem);
     page_str_if(page, "logins", &facts->login_problem);

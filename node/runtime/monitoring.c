@@ -95,6 +95,20 @@ static bool is_full(const struct broker *broker)
            (refused_ns != 0 && clock_now_ns() < refused_ns + FULL_NS);
 }
 
+/* How long the node reports that it has refused a backend's subscription. */
+#define SUBSCRIPTION_LIMIT_NS (600 * CLOCK_NS_A_SECOND)
+
+static const char *find_limit_problem(const struct broker *broker)
+{
+    uint64_t refused_ns = atomic_load(&broker->subscription_limit_ns);
+
+    if (refused_ns == 0 || clock_now_ns() >= refused_ns + SUBSCRIPTION_LIMIT_NS)
+        return NULL;
+    return "A backend has reached limits.max_subscriptions (Helm: "
+           "serviceAccounts.maxSubscriptions). "
+           "Search the node's log for \"client.subscription_limit\".";
+}
+
 /* <cluster> is NULL if the node is alone. */
 static void collect_cluster(const struct cluster *cluster, struct monitor_facts *facts)
 {
@@ -130,6 +144,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .token_key_failures = node->key_sources.failures,
         .token_keys_failing = key_sources_count_failing(&node->key_sources),
         .logins_not_judged = atomic_load(&broker->unjudged_logins),
+        .limit_problem = find_limit_problem(broker),
         .keys_problem = key_sources_find_problem(&node->key_sources, false),
         .reply_problem = find_reply_problem(broker),
         .login_problem = find_login_problem(node),

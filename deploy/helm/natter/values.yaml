@@ -52,8 +52,10 @@ serviceAccounts:
   # A connection outlasts its token, even a stolen one. `false` closes each pod once an hour, which nats-py does not
   # survive.
   checkOnlyAtLogin: true
-  # Subscriptions that one connection of a pod may have. -1: no limit.
+  # Subscriptions that all pods of one ServiceAccount together may have at each node. -1: no limit.
   maxSubscriptions: 50000
+  # Maximum length of a pod's subjects and queue groups, which must also be printable UTF-8. -1: no restriction.
+  maxSubjectBytes: 512
   # Account of the pods, from `config.accounts` or `accessSecret`. Empty: the global one.
   account: ""
   # Further subjects and names of services for a ServiceAccount, such as

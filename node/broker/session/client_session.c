@@ -72,8 +72,10 @@ enum status client_session_check_subscription(const struct client *c, struct byt
     /* Even a full node allows one subscription, which the client needs for replies. */
     if (count > 0 && !login_has_memory_to_subscribe(&c->peer))
         return STATUS_TOO_MANY_SUBSCRIPTIONS;
-    return login_is_at_subscription_limit(&c->peer, count) ? STATUS_TOO_MANY_SUBSCRIPTIONS
-                                                           : STATUS_OK;
+    if (!login_is_at_subscription_limit(&c->peer, count))
+        return STATUS_OK;
+    person_report_backend_limit(c, count);
+    return STATUS_TOO_MANY_SUBSCRIPTIONS;
 }
 
 /* Refuses a SUB to READ_PREFIX with a message to its sid. Most -ERR texts do not name the subscription. */

@@ -10,6 +10,7 @@
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
+#include "node/config/tokens.h"
 
 bool person_may_use(const struct user *user, struct bytes name)
 {
@@ -89,6 +90,18 @@ void person_report_denied_response(struct client *c, struct bytes subject)
     atomic_store(&c->peer.shard->broker->denied_response_ns, c->peer.shard->now_ns);
     log_ratelimited(LOG_WARN, "client.response_denied", "cid=%llu user=%s subject=%.*s",
                     (unsigned long long)c->peer.cid, c->login.user->name, BYTES_ARG(subject));
+}
+
+void person_report_backend_limit(const struct client *c, uint32_t count)
+{
+    const struct user *user = c->login.user;
+
+    if (user == NULL || user->kind != AUTH_JWT || user->is_person ||
+        count + tokens_other_subscriptions(user) < (uint32_t)user->max_subscriptions)
+        return;
+    atomic_store(&c->peer.shard->broker->subscription_limit_ns, c->peer.shard->now_ns);
+    log_ratelimited(LOG_WARN, "client.subscription_limit", "cid=%llu ip=%s user=\"%s\"",
+                    (unsigned long long)c->peer.cid, c->peer.ip, user->name);
 }
 
 enum status person_add_sender(struct client *c, struct event *e)

@@ -28,6 +28,10 @@ const char *person_check_message(const struct user *user, const struct event *e)
  * not cover it, for example after a reconnect. A late answer to a health check is harmless, and is not reported. */
 void person_report_denied_response(struct client *c, struct bytes subject);
 
+/* Call it when a limit refuses a subscription of a client that has <count> of them. Reports a problem if it is the
+ * limit that the replicas of a backend share. */
+void person_report_backend_limit(const struct client *c, uint32_t count);
+
 /* Gives *e a payload with SENDER_HEADER, which is valid until the next call, and no tail.
  *   STATUS_PAYLOAD_TOO_LARGE, STATUS_OUT_OF_MEMORY  *e is unchanged */
 enum status person_add_sender(struct client *c, struct event *e);

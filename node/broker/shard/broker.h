@@ -87,6 +87,8 @@ struct broker {
     _Atomic bool has_system_changes;
     _Atomic uint64_t event_seq;          /* number of the last event in the system account */
     _Atomic uint64_t denied_response_ns; /* see person_report_denied_response(); 0: never */
+    /* When a backend with a token last exceeded its max_subscriptions; 0: never. */
+    _Atomic uint64_t subscription_limit_ns;
     /* Logins whose check could not be completed (STATUS_NOT_JUDGED). */
     _Atomic uint64_t unjudged_logins;
     _Atomic uint64_t unjudged_ns; /* the time of the last one; 0: none */

@@ -313,6 +313,7 @@ describe("the table of the guide", () => {
     "serviceAccounts.account": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { account: "SHOP" } }],
     "serviceAccounts.grants": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { grants: { "web/front": { publish: ["a"] } } } }],
     "serviceAccounts.checkOnlyAtLogin": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { checkOnlyAtLogin: false } }],
+    "serviceAccounts.maxSubjectBytes": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { maxSubjectBytes: 99 } }],
     "serviceAccounts.maxSubscriptions": () => [{ serviceAccounts: { enabled: true } }, { serviceAccounts: { maxSubscriptions: 9 } }],
     "accessSecret": () => [{ config: { authorization: null }, external: { allowAnonymous: ["nats", "websocket"] } }, { accessSecret: "users" }],
     "existingSecret": "other-password",

@@ -802,6 +802,39 @@ describe("a pod", () => {
     await until(async () => (await caller()).includes("MSG in 1 4\r\ndone"));
   })(test));
 
+  it("shares a subscription limit with its replicas, which stops a leak but no rolling update", withCluster(async (cluster) => {
+    const node = await startNode(cluster);
+    const monitoring = `http://127.0.0.1:${node.log.match(/for=monitoring .*port=(\d+)/)[1]}`;
+    const varz = async () => (await fetch(`${monitoring}/varz`)).json();
+    const startPod = async (count, { auth_token = token, prefix = "web.item" } = {}) => {
+      let text = "";
+      const socket = connect(node.port, "127.0.0.1").on("data", (data) => { text += data; }).on("error", () => {});
+      socket.write([`CONNECT ${JSON.stringify({ verbose: false, auth_token })}`,
+        ...Array.from({ length: count }, (_, sid) => `SUB ${prefix}.${sid} ${sid}`), "PING", ""].join("\r\n"));
+      await until(() => text.includes("PONG\r\n"));
+      return { socket, errors: text.match(/^-ERR.*/gm) ?? [] };
+    };
+
+    let replicas = [];
+    for (let revision = 0; revision < 3; revision++) {
+      const old = replicas;
+      replicas = await Promise.all(Array.from({ length: 200 }, () => startPod(100)));
+      assert.deepEqual(replicas.flatMap(({ errors }) => errors), []);
+      for (const { socket } of old) socket.destroy();
+      await until(async () => (await varz()).connections === 200);
+    }
+    assert.equal((await varz()).natter.problems.subscription_limit, undefined);
+
+    assert.match((await startPod(30_001)).errors.join(), /maximum subscriptions/);
+    assert.match((await varz()).natter.problems.subscription_limit, /serviceAccounts\.maxSubscriptions/);
+    assert.match(await (await fetch(`${monitoring}/metrics`)).text(), /kind="subscription_limit"\} 1/);
+    await until(() => /client\.subscription_limit.*web:front/.test(node.log));
+
+    const auth_token = tokenOf("system:serviceaccount:web:back", { "kubernetes.io": { namespace: "web", serviceaccount: { name: "back" } } });
+    assert.deepEqual((await startPod(100, { auth_token, prefix: `web.${"x".repeat(500)}` })).errors, []);
+    assert.match((await startPod(1, { auth_token, prefix: `web.${"x".repeat(512)}` })).errors.join(), /max_subject/);
+  }));
+
   it("joins only the granted queue groups of others, and has only its own names", withCluster(async (cluster) => {
     const node = await startNode(cluster);
     const allowed = ["web.jobs workers", "billing.jobs", "billing.news readers", "$SRV.PING", "$SRV.PING.web_front.1"];

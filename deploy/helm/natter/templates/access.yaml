@@ -48,7 +48,7 @@ pod_tokens:
   account: {{ $.account | default nil | toJson }}
   backends: true
   check_only_at_login: {{ $.checkOnlyAtLogin }}
-  limits: {max_subscriptions: {{ int $.maxSubscriptions }}}
+  limits: {max_subscriptions: {{ int $.maxSubscriptions }}, max_subject: {{ int $.maxSubjectBytes }}}
   permissions:
     publish: {{ concat (list (print "_REPLY." $namespace ".>") "_INBOX.*._http" "$SYS.REQ.LAST_VALUE") $own ($grant.publish | default list) | toJson }}
     subscribe: {{ concat (list (print "_REPLY." $namespace ".>") "$SRV.*" (print $namespace ".> >")) $own ($grant.subscribe | default list) | toJson }}

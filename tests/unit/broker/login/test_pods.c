@@ -210,17 +210,22 @@ Test(pods, pod_gets_and_loses_a_grant_without_a_reconnect)
     cr_expect(ann->peer.is_closing);
 }
 
-Test(pods, replicas_of_a_backend_do_not_share_their_limit_of_subscriptions)
+Test(pods, replicas_of_a_backend_share_their_limit_of_subscriptions)
 {
-    trust("backends: true, limits { max_subscriptions: 1 }, " OWN);
-    for (int i = 0; i < 2; i++) {
-        struct client *replica = person("ann", "");
+    struct client *first, *second, *other;
 
-        say(replica, "SUB chat 1\r\n");
-        cr_expect_str_eq(heard(replica), "");
-        say(replica, "SUB chat 2\r\n");
-        cr_expect_not_null(strstr(heard(replica), "maximum subscriptions"));
-    }
+    trust("backends: true, limits { max_subscriptions: 1 }, " OWN);
+    first = person("ann", "");
+    second = person("ann", "");
+    other = person("bob", "");
+    say(first, "SUB chat 1\r\n");
+    say(second, "SUB chat 1\r\n");
+    cr_expect_not_null(strstr(heard(second), "maximum subscriptions"));
+    say(other, "SUB chat 1\r\n");
+    cr_expect_str_eq(heard(other), "");
+    say(first, "UNSUB 1\r\n");
+    say(second, "SUB chat 1\r\n");
+    cr_expect_str_eq(heard(second), "");
 }
 
 Test(pods, claims_that_an_underscore_joins_stay_distinct)
