@@ -55,28 +55,27 @@ static const char *find_login_problem(struct node *node)
     return NULL;
 }
 
-#define DENIED_RESPONSE_NS (600 * CLOCK_NS_A_SECOND)
+/* How long the node reports that it has refused a subscription or a response. Clients do not retry these, so the event
+ * may not repeat although the problem persists. */
+#define REFUSAL_NS (600 * CLOCK_NS_A_SECOND)
+
+static bool is_recent_refusal(uint64_t refused_ns)
+{
+    return refused_ns != 0 && clock_now_ns() < refused_ns + REFUSAL_NS;
+}
 
 static const char *find_reply_problem(const struct broker *broker)
 {
-    uint64_t denied_ns = atomic_load(&broker->denied_response_ns);
-
-    if (denied_ns == 0 || clock_now_ns() >= denied_ns + DENIED_RESPONSE_NS)
+    if (!is_recent_refusal(broker->denied_response_ns))
         return NULL;
     return "A response was denied. To respond after a reconnect, a pod needs publish: "
            "[_REPLY.CALLER.>] "
            "in serviceAccounts.grants. Search the node's log for \"client.response_denied\".";
 }
 
-/* How long the node reports that it has denied a client's subscription to its inbox. A client subscribes only once,
- * so the event does not repeat, although the client keeps missing its replies. */
-#define WRONG_INBOX_NS (600 * CLOCK_NS_A_SECOND)
-
 static const char *find_inbox_problem(const struct broker *broker)
 {
-    uint64_t wrong_ns = atomic_load(&broker->wrong_inbox_ns);
-
-    if (wrong_ns == 0 || clock_now_ns() >= wrong_ns + WRONG_INBOX_NS)
+    if (!is_recent_refusal(broker->wrong_inbox_ns))
         return NULL;
     return "A client gets no replies. Set its inbox prefix, which for a pod is _REPLY.NAMESPACE, "
            "and for an end user _INBOX._user.NAME. "
@@ -95,14 +94,9 @@ static bool is_full(const struct broker *broker)
            (refused_ns != 0 && clock_now_ns() < refused_ns + FULL_NS);
 }
 
-/* How long the node reports that it has refused a backend's subscription. */
-#define SUBSCRIPTION_LIMIT_NS (600 * CLOCK_NS_A_SECOND)
-
 static const char *find_limit_problem(const struct broker *broker)
 {
-    uint64_t refused_ns = atomic_load(&broker->subscription_limit_ns);
-
-    if (refused_ns == 0 || clock_now_ns() >= refused_ns + SUBSCRIPTION_LIMIT_NS)
+    if (!is_recent_refusal(broker->subscription_limit_ns))
         return NULL;
     return "A backend has reached limits.max_subscriptions (Helm: "
            "serviceAccounts.maxSubscriptions). "
