@@ -83,8 +83,15 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
     client_set_checked(c);
 }
 
-/* Gives the client the account and the permissions of <user>, which is NULL without a configuration. With <is_reload>
- * it is the same user as before, so the client may still respond to the requests that it has received. */
+static bool is_other_user(const struct client *c, const struct user *user)
+{
+    return user != NULL && c->login.user != NULL &&
+           (strcmp(user->account, c->login.user->account) != 0 ||
+            !login_is_same_user(&c->login, &(struct login){.user = user}));
+}
+
+/* Gives the client the account and the permissions of <user>, which is NULL without a configuration. After a reload or
+ * the renewal of a token, the client may still respond to the requests that it has received. */
 static enum status apply_user(struct client *c, const struct user *user, bool is_reload)
 {
     const struct permissions *permissions = user == NULL ? NULL : user->permissions;
@@ -103,7 +110,7 @@ static enum status apply_user(struct client *c, const struct user *user, bool is
         permission_cache_free(cache);
         return st;
     }
-    if (cache != NULL && c->permission_cache != NULL && is_reload)
+    if (cache != NULL && c->permission_cache != NULL && (is_reload || !is_other_user(c, user)))
         permission_cache_take_replies(cache, c->permission_cache, c->peer.shard->now_ns);
     permission_cache_free(c->permission_cache);
     c->permission_cache = cache;
@@ -140,10 +147,8 @@ static const struct connect_options *connect_of_client(const struct peer *p)
 static enum status log_in_as(struct client *c, const struct user *user)
 {
     const struct user *now = c->login.user;
-    const struct person_usage *usage = client_person(c);
-    bool is_other = user != NULL && now != NULL &&
-                    (strcmp(user->account, now->account) != 0 ||
-                     !login_is_same_user(&c->login, &(struct login){.user = user}));
+    const struct person_usage *usage = now == NULL ? NULL : now->usage;
+    bool is_other = is_other_user(c, user);
     enum status st;
 
     if (is_other && client_protocol_is_module(c->port_kind) && c->is_logged_in)
@@ -151,8 +156,8 @@ static enum status log_in_as(struct client *c, const struct user *user)
     if (is_other && now->is_person)
         return STATUS_USER_CHANGED;
     st = apply_user(c, user, false);
-    /* Subscriptions made as no_auth_user, or under another entry of "tokens", must fit the end user's limit. */
-    if (st == STATUS_OK && c->peer.is_person && client_person(c) != usage &&
+    /* Subscriptions made under the former login, such as no_auth_user, must fit the limit of the new user. */
+    if (st == STATUS_OK && user != NULL && user->usage != NULL && user->usage != usage &&
         client_subscription_count(c) > 0 &&
         login_is_at_subscription_limit(&c->peer, client_subscription_count(c) - 1))
         return STATUS_USER_CHANGED;

@@ -53,6 +53,9 @@ static const char *check_headers(struct bytes block, bool is_trusted)
         is_valid = bytes_skip(&block, "\n") && name.len > 0 && name.len < line.len &&
                    bytes_is_word(name) && bytes_are_ascii(name) &&
                    memchr(line.data, '\n', line.len) == NULL;
+        /* nats.go makes no difference between this header and a status in the first line. */
+        if (!is_trusted && bytes_equal_str(name, "Status") && headers_mention(value, "503"))
+            is_valid = false;
         for (size_t i = 0; is_valid && !is_trusted && i < sizeof names / sizeof names[0]; i++) {
             if (headers_may_be_named(line, names[i]))
                 return " with a header that only the node may set";

@@ -117,6 +117,31 @@ Test(end_users, connection_cannot_change_to_another_user)
     cr_expect_str_eq(heard(c), USER_CHANGED, "both in one input");
 }
 
+Test(end_users, backend_cannot_collect_subscriptions_under_another_name)
+{
+    struct client *c;
+
+    trust(OWN ", backends: true, limits { max_subscriptions: 1 }");
+    say(person("bob", ""), "SUB chat 1\r\n");
+    say(c = person("ann", ""), "SUB chat 1\r\n");
+    say(c, connect_with(token_of("bob", "")));
+    cr_expect_str_eq(heard(c), USER_CHANGED);
+}
+
+Test(end_users, pending_request_can_be_answered_after_a_renewal_but_not_as_another_user)
+{
+    struct client *c;
+
+    trust("backends: true, permissions { subscribe: ask, allow_responses: true }");
+    say(c = person("ann", ""), "SUB ask 1\r\n");
+    say(join_as(0, "backend"), "PUB ask _INBOX.a 0\r\n\r\nPUB ask _INBOX.b 0\r\n\r\n");
+    say(c, connect_with(token_until(4000000001)));
+    heard(c);
+    cr_expect(may_publish(c, "_INBOX.a"));
+    say(c, connect_with(token_of("bob", "")));
+    cr_expect_not(may_publish(c, "_INBOX.b"));
+}
+
 Test(end_users, user_at_its_limits_renews_a_thousand_times)
 {
     struct client *ann;
@@ -190,4 +215,15 @@ Test(end_users, backend_with_a_token_sends_ten_thousand_well_formed_headers)
         cr_assert(may_send(pod, blocks[i % 5]));
         cr_assert_not_null(strstr(heard(receiver), blocks[i % 5]));
     }
+}
+
+/* nats.go takes an empty message with "Status: 503" for "no responders", as if that were in the first line. */
+Test(end_users, status_cannot_be_sent_as_a_header)
+{
+    struct client *eve;
+
+    trust(OWN);
+    eve = person("eve", "");
+    cr_expect_not(may_send(eve, "NATS/1.0\r\nStatus: 503\r\n\r\n"));
+    cr_expect(may_send(eve, "NATS/1.0\r\nStatus: away\r\n\r\n"));
 }
