@@ -30,7 +30,8 @@ static bool answers(const struct sockaddr *address, socklen_t len)
 }
 
 /* Starts <program> with <config>, and expects an answer on each port, over IPv4 and IPv6. */
-static void expect_answers(const char *program, const char *config, const uint16_t ports[PORTS])
+static void expect_answers(const char *program, const char *config, const uint16_t *ports,
+                           unsigned count)
 {
     struct process *process = process_new("server", program);
     char path[TEXT_SIZE];
@@ -38,9 +39,9 @@ static void expect_answers(const char *program, const char *config, const uint16
     process_write(process, "server.conf", config);
     snprintf(path, sizeof path, "%s", process_file(process, "server.conf"));
     process_start(process, (const char *const[]){"-a", "localhost", "-c", path, NULL});
-    if (!process_comes_up(process, ports, PORTS))
+    if (!process_comes_up(process, ports, count))
         process_give_up(process);
-    for (int i = 0; i < PORTS; i++) {
+    for (unsigned i = 0; i < count; i++) {
         struct sockaddr_in v4 = {.sin_family = AF_INET,
                                  .sin_port = htons(ports[i]),
                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -48,8 +49,8 @@ static void expect_answers(const char *program, const char *config, const uint16
                                   .sin6_port = htons(ports[i]),
                                   .sin6_addr = IN6ADDR_LOOPBACK_INIT};
 
-        cr_expect(answers((struct sockaddr *)&v4, sizeof v4), "port %d of 127.0.0.1", i);
-        cr_expect(answers((struct sockaddr *)&v6, sizeof v6), "port %d of ::1", i);
+        cr_expect(answers((struct sockaddr *)&v4, sizeof v4), "port %u of 127.0.0.1", i);
+        cr_expect(answers((struct sockaddr *)&v6, sizeof v6), "port %u of ::1", i);
     }
     cr_expect(process_end(process, false));
     cr_expect(process_free(process));
@@ -67,20 +68,17 @@ Test(host_names, node_listens_on_all_addresses_with_every_port)
              "port: %u\nhttp_port: %u\ncluster { name: test, listen: \"localhost:%u\" }\n"
              "websocket { listen: \"localhost:%u\", no_tls: true }\n",
              ports[0], ports[1], ports[2], ports[3]);
-    expect_answers(getenv("NATTER_NODE"), config, ports);
+    expect_answers(getenv("NATTER_NODE"), config, ports, PORTS);
 }
 
 Test(host_names, lookupd_listens_on_all_addresses_with_every_port)
 {
-    const uint16_t ports[PORTS] = {node_free_port(), node_free_port(), node_free_port(),
-                                   node_free_port()};
+    const uint16_t ports[] = {node_free_port(), node_free_port()};
     char config[TEXT_SIZE];
 
-    snprintf(config, sizeof config,
-             "port: %u\nhttp { listen: \"localhost:%u\" }\ngate { listen: \"localhost:%u\" }\n"
-             "websocket { listen: \"localhost:%u\", no_tls: true }\n",
-             ports[0], ports[1], ports[2], ports[3]);
-    expect_answers(getenv("NATTER_LOOKUPD_PROGRAM"), config, ports);
+    snprintf(config, sizeof config, "port: %u\nhttp { listen: \"localhost:%u\" }\n", ports[0],
+             ports[1]);
+    expect_answers(getenv("NATTER_LOOKUPD_PROGRAM"), config, ports, 2);
 }
 
 static struct node *start_node(const char *name, uint16_t route_port, const char *cluster_lines)

@@ -39,8 +39,7 @@ static void give_up(struct ev_loop *loop, ev_timer *timer, int events)
 /* Also without the option balance, which drained nodes do not need. */
 Test(lookupd_server, clients_are_moved_however_busy_the_loop_is)
 {
-    const struct options *options =
-        config("listen: \"127.0.0.1:-1\"\ngate { port: 0 }\nhttp { port: 0 }\n");
+    const struct options *options = config("listen: \"127.0.0.1:-1\"\nhttp { port: 0 }\n");
     struct ev_loop *loop = ev_loop_new(0);
     struct server server;
     ev_timer often;
@@ -88,8 +87,7 @@ static void announce_subjects(int fd, uint32_t count)
 /* Otherwise a client that subscribes very often would delay all others, through its node. */
 Test(lookupd_server, flood_of_subjects_takes_several_turns)
 {
-    const struct options *options =
-        config("listen: \"127.0.0.1:-1\"\ngate { port: 0 }\nhttp { port: 0 }\n");
+    const struct options *options = config("listen: \"127.0.0.1:-1\"\nhttp { port: 0 }\n");
     struct ev_loop *loop = ev_loop_new(0);
     struct server server;
     const struct table *subjects = &server.registry.subjects.by_name;
@@ -116,7 +114,7 @@ Test(lookupd_server, flood_of_subjects_takes_several_turns)
 Test(lookupd_server, subjects_take_a_third_of_max_memory)
 {
     const struct options *options =
-        config("listen: \"127.0.0.1:-1\"\ngate { port: 0 }\nhttp { port: 0 }\nmax_memory: 96mb\n");
+        config("listen: \"127.0.0.1:-1\"\nhttp { port: 0 }\nmax_memory: 96mb\n");
     struct ev_loop *loop = ev_loop_new(0);
     struct server server;
 
@@ -130,8 +128,7 @@ Test(lookupd_server, subjects_take_a_third_of_max_memory)
 /* This test may run in a control group with a limit. */
 Test(lookupd_server, subjects_take_a_quarter_of_the_memory_limit_by_default)
 {
-    const struct options *options =
-        config("listen: \"127.0.0.1:-1\"\ngate { port: 0 }\nhttp { port: 0 }\n");
+    const struct options *options = config("listen: \"127.0.0.1:-1\"\nhttp { port: 0 }\n");
     uint64_t limit = cgroup_memory_limit_bytes(&system_folders_usual);
     struct ev_loop *loop = ev_loop_new(0);
     struct server server;
