@@ -234,7 +234,8 @@ static enum command_status give_up(const struct daemon *d, const struct daemon_f
     buffer_init(&all, REPORT_LINE_MAX);
     for (size_t i = 0; i < d->urls.count; i++)
         buffer_printf(&all, "%s%s", i > 0 ? ", " : "", d->urls.items[i].shown);
-    report_error("no lookup daemon answers at %.*s: %s%s", BYTES_ARG(buffer_bytes(&all)),
+    report_error("no lookup daemon %s at %.*s: %s%s",
+                 failure->is_not_ready ? "is ready" : "answers", BYTES_ARG(buffer_bytes(&all)),
                  failure->text,
                  failure->is_not_ready || d->is_finding_nodes
                      ? ""
