@@ -14,7 +14,7 @@
     "accounts {\n"                                                                                 \
     " \"$SYS\" { users: [ {user: admin, password: x} ] }\n"                                        \
     " SHOP { users: [ {user: ali, password: x}, {user: eve, password: x, permissions: {\n"         \
-    "   publish: { allow: [\"$SYS.REQ.>\", \"shop.>\"], deny: \"shop.secret\" }\n"                 \
+    "   publish: { allow: [\"$SYS.REQ.>\", \"shop.>\", \"in.>\"], deny: \"shop.secret\" }\n"       \
     "   subscribe: [\"in.>\", \"jobs q\"], allow_responses: true } } ] }\n"                        \
     " WEB { users: [ {user: bob, password: x} ] }\n"                                               \
     "}"
@@ -235,7 +235,7 @@ Test(system_requests, client_learns_its_user_and_permissions)
 
     cr_expect_eq(count_of(text, "\"data\":{\"user\":\"eve\",\"account\":\"SHOP\",\"account_name\":"
                                 "\"SHOP\",\"permissions\":{\"publish\":{\"allow\":["
-                                "\"$SYS.REQ.>\",\"shop.>\"],\"deny\":[\"shop.secret\"]},"
+                                "\"$SYS.REQ.>\",\"shop.>\",\"in.>\"],\"deny\":[\"shop.secret\"]},"
                                 "\"subscribe\":{\"allow\":[\"in.>\",\"jobs q\"]},\"responses\":{"),
                  1, "%s", text);
     text = request(join_as(0, "admin"), "$SYS.REQ.USER.INFO", "");
