@@ -379,7 +379,9 @@ size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_tra
     lookup.is_remote = !server_info_is_loopback(ip);
     code = query.error != 0 ? query.error : resolve(&lookup, &query);
     counts->dns_failed += code == ns_r_servfail;
-    if (transport == DNS_UDP && leaves_to_others(dns, &query, code))
+    /* HAProxy asks all daemons for SRV records over TCP, and acts on the error that arrives last. A SERVFAIL could
+     * therefore hide another daemon's NXDOMAIN, and HAProxy would keep a failed instance. */
+    if ((transport == DNS_UDP || query.type == ns_t_srv) && leaves_to_others(dns, &query, code))
         return 0;
     len = dns_reply_end(&lookup.reply, code);
     if (transport == DNS_UDP && len > NS_PACKETSZ && !may_get_large_answer(dns, ip)) {

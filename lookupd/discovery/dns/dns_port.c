@@ -5,6 +5,7 @@
 #include "lib/base/log.h"
 #include "lib/net/acceptor.h"
 #include "lib/net/channel/channel.h"
+#include "lookupd/discovery/dns/message.h"
 
 #include <errno.h>
 #include <stdalign.h>
@@ -179,6 +180,10 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
     len = dns_answer(&port->dns, bytes_of(in.data + NS_INT16SZ, query_len),
                      channel_peer(channel)->ip, DNS_TCP, port->tcp_answer + NS_INT16SZ);
     port->tcp_ns += clock_now_ns() - begin_ns;
+    if (len == 0 &&
+        dns_query_read(&(struct dns_query){0}, bytes_of(in.data + NS_INT16SZ, query_len)))
+        return NS_INT16SZ +
+               query_len; /* it is left to other daemons, but further queries may follow */
     if (len == 0) {
         channel_close(channel);
         return 0;

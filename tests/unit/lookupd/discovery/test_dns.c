@@ -275,7 +275,8 @@ Test(dns, daemon_in_doubt_denies_no_service_and_stays_healthy_for_coredns)
     cr_expect_eq(code_of("new.service.natter", ns_t_a), -1);
     cr_expect_eq(code_of("", ns_t_ns), ns_r_refused);
     last.transport = DNS_TCP;
-    expect("_web._tcp.service.natter", ns_t_srv, "SERVFAIL");
+    expect("web.service.natter", ns_t_a, "SERVFAIL");
+    cr_expect_eq(code_of("_web._tcp.service.natter", ns_t_srv), -1, "HAProxy's query");
 }
 
 Test(dns, daemon_without_nodes_does_not_know)
@@ -313,7 +314,8 @@ Test(dns, daemon_that_misses_a_node_leaves_the_answer_to_another_daemon)
     pass(7); /* the instance does not answer, and load balancers must learn that */
     expect("_web._tcp.service.natter", ns_t_srv, "NXDOMAIN");
     pass(10);
-    expect("_web._tcp.service.natter", ns_t_srv, "SERVFAIL");
+    expect("web.service.natter", ns_t_a, "SERVFAIL");
+    cr_expect_eq(code_of("_web._tcp.service.natter", ns_t_srv), -1, "HAProxy's query");
 }
 
 Test(dns, order_is_random_with_near_instances_first)
