@@ -304,12 +304,13 @@ static bool check_reply_permission(struct client *c, struct bytes reply)
         return true;
     if (p->has_responses && !permissions_may_publish(p, reply) &&
         (reply.data[0] != '_' ||
-         permissions_may_subscribe(p, reply, bytes_of("", 0)) == SUBSCRIBE_DENIED))
+         permissions_may_subscribe(p, reply, bytes_of("", 0)) == SUBSCRIBE_DENIED)) {
         advice = "; with allow_responses, it needs a publish permission, or a leading _ and a "
                  "subscribe permission";
-    else if ((!p->is_personal && !c->account->has_last_values) ||
-             storable_allows_reply(c->peer.shard, c->account, p, reply))
+    } else if ((!p->is_personal && !c->account->has_last_values) ||
+               storable_allows_reply(c->peer.shard, c->account, p, reply)) {
         return true;
+    }
     deny_publish(c, "Publish with Reply of", reply, advice);
     return false;
 }

@@ -579,10 +579,11 @@ static uint64_t rank_by_messages(const struct pressure_end *end, const struct co
         rank -= conn->cut_len;
     if (p->type != PEER_CLIENT && rank < end->budget.bytes / LINK_PART)
         return 0;
-    if (rank < HELD_BYTES_MIN)
-        return p->blocked_ns != 0 && end->level == MEMORY_CRITICAL && is_full_of_messages(end)
-                   ? rank
-                   : 0;
+    if (rank < HELD_BYTES_MIN) {
+        bool closes_small_ones = end->level == MEMORY_CRITICAL && is_full_of_messages(end);
+
+        return closes_small_ones && p->blocked_ns != 0 ? rank : 0;
+    }
     if (has_stalled(conn))
         rank |= UINT64_C(1) << 62;
     if (account_of(conn) == NULL || uses_much_memory(end, account_of(conn)))
