@@ -288,8 +288,10 @@ if(NOT NATTER_SANITIZE)
     foreach(name small_messages large_message old_cluster old_cluster_backlog old_cluster_rollup)
         natter_add_test(system/memory/${name} LABELS system clients slow COMMAND ${memory_scenarios} ${name})
     endforeach()
-    # Unread requests with MQTT and NATS, partial messages with Redis, a restart, and three partitions.
-    natter_add_test(system/memory/seeds LABELS system clients slow COMMAND ${memory_scenarios} 24 49 30 21 484 1065)
+    # Unread requests with MQTT and NATS, partial messages with Redis, a restart, three partitions, and unread
+    # requests after a partition.
+    natter_add_test(system/memory/seeds LABELS system clients slow COMMAND ${memory_scenarios}
+        24 49 30 21 484 1065 2547543082)
     natter_add_test(system/frameworks/full_node LABELS system clients slow
         COMMAND env NATTER_BIN=$<TARGET_FILE_DIR:natter-node> ${CMAKE_CURRENT_SOURCE_DIR}/frameworks/run full_node.test.js)
 endif()

@@ -47,7 +47,8 @@
 #define IDLE_MESSAGE_BYTES 1024
 #define IDLE_STATE_BYTES (16u << 10)
 #define RELEASABLE_PART_MIN 16
-#define REGROWTH_PART 64 /* see apply_hard_limit() */
+#define UNCOUNTED_PART_MAX 16 /* see trim_if_underestimated() */
+#define REGROWTH_PART 64      /* see apply_hard_limit() */
 
 /* Clients that catch up with stored messages may fill the memory up to 75 %, and may always use 1/128 of it. Their
  * portions can pin blocks of OUTBOX_PIN_FACTOR times that size, which must not take the node from 85 % to 95 %. */
@@ -734,6 +735,26 @@ static uint64_t victim_bytes_min(const struct pressure_end *end, uint64_t used)
            min_of((used - hard_limit_bytes(end)) * 128 / end->budget.bytes, 16);
 }
 
+static void trim_and_measure(struct pressure_end *end, struct shard *shard)
+{
+    malloc_trim(0);
+    pressure_end_trim(end);
+    measure(end, shard);
+}
+
+/* The memory of an earlier burst counts as free until the next trim, although something else may be using it by now.
+ * That must not hide a process that has grown beyond the hard limit. */
+static void trim_if_underestimated(struct pressure_end *end, struct shard *shard)
+{
+    struct pressure *pressure = end->pressure;
+    uint64_t resident =
+        atomic_load(&pressure->resident_bytes) + atomic_load(&pressure->kernel_bytes);
+
+    if (resident > hard_limit_bytes(end) &&
+        resident > pressure_used_bytes(pressure) + end->budget.bytes / UNCOUNTED_PART_MAX)
+        trim_and_measure(end, shard);
+}
+
 /* The last resort: above the hard limit, closes the connections that hold the most, until the rest fits into the
  * budget.
  *
@@ -776,9 +797,7 @@ static void apply_hard_limit(struct pressure_end *end, struct worker *worker)
     log_ratelimited(LOG_WARN, "memory.hard_limit", "used=%llu budget=%llu released=%llu",
                     (unsigned long long)used, (unsigned long long)end->budget.bytes,
                     (unsigned long long)released);
-    malloc_trim(0);
-    pressure_end_trim(end);
-    measure(end, &worker->shard);
+    trim_and_measure(end, &worker->shard);
     /* If that was too little, the other shards have to close connections, too. */
     if (released >= used - hard_limit_bytes(end))
         atomic_store(&pressure->tolerated_bytes,
@@ -841,6 +860,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     sample_accounts(end, worker);
     close_stalled_people(end, worker);
     close_largest_connections(end, worker);
+    trim_if_underestimated(end, shard);
     apply_hard_limit(end, worker);
     close_leaking_subscriber(end, shard);
     set_refill_allowance(end, shard);
