@@ -143,7 +143,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-095ca37ac7
+  name: natter-access-1f16bccd7f
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -159,7 +159,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-095ca37ac7
+  name: natter-node-1f16bccd7f
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -192,7 +192,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-4a6ea866aa
+  name: natter-lookupd-c6f7ec18d8
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -202,7 +202,7 @@ metadata:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
   lookupd.conf: |
-    client_advertise: "natter.natter:4222"
+    client_advertise: "natter.natter.svc:4222"
     cluster: {
       authorization: {
         password_file: "/etc/natter/passwords/cluster"
@@ -350,7 +350,7 @@ spec:
         app.kubernetes.io/component: lookupd
       annotations:
         natter/chart: natter
-        natter/restart-options: "883664598d3ea001"
+        natter/restart-options: "39448b4d1fd71f87"
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -384,7 +384,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-4a6ea866aa}
+          configMap: {name: natter-lookupd-c6f7ec18d8}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -425,6 +425,7 @@ spec:
             httpGet: {path: /livez, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 1
           # Nodes resolve the name of the daemons every ten seconds. Until then, a new daemon has incomplete answers.
           readinessProbe:
             initialDelaySeconds: 15
@@ -519,13 +520,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-095ca37ac7}
+          configMap: {name: natter-node-1f16bccd7f}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-095ca37ac7}
+          secret: {secretName: natter-access-1f16bccd7f}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]
@@ -566,6 +567,8 @@ spec:
             httpGet: {path: /livez, port: monitoring}
             timeoutSeconds: 5
             failureThreshold: 6
+            # A hung node cannot drain, and its clients wait until it is killed.
+            terminationGracePeriodSeconds: 1
           readinessProbe:
             httpGet: {path: /readyz, port: monitoring}
             periodSeconds: 2

@@ -173,7 +173,8 @@ class Platform {
 
     // Overwrites the mounted file in one piece, so that no server finds it empty.
     writeHosts(pods) {
-        const lines = ['127.0.0.1 localhost', '127.0.0.1 natter.natter', ...pods.map(({ ip, kind }) => `${ip} ${kind.service}`)];
+        const lines = ['127.0.0.1 localhost', '127.0.0.1 natter.natter natter.natter.svc',
+            ...pods.map(({ ip, kind }) => `${ip} ${kind.service}`)];
         fs.writeFileSync(process.env.NATTER_HOSTS, lines.join('\n').padEnd(1024, '\n'), { flag: 'r+' });
     }
 

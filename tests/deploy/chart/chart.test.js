@@ -115,6 +115,13 @@ describe("manifests", () => {
     assert.match(typeErrors([wrong])[0], /keys.* does not exist in type 'Toleration'/);
   });
 
+  it("give a hung server no time to drain", () => {
+    for (const name of ["shop-natter", "shop-natter-lookupd"]) {
+      const [server] = find(rendered.default, "Deployment", name).spec.template.spec.containers;
+      assert.equal(server.livenessProbe.terminationGracePeriodSeconds, 1, name);
+    }
+  });
+
   it("have a namespace, and name the protocol of each port for a service mesh", () => {
     for (const { kind, metadata, spec } of [...examples, rendered.dns, rendered.monitoring].flat().filter(({ metadata }) => metadata.labels)) {
       assert.equal(metadata.namespace, "trade", metadata.name);
@@ -235,8 +242,22 @@ describe("manifests", () => {
 
   it("name clients the Service of the nodes", () => {
     const conf = (objects) => objects.find(({ kind, metadata }) => kind === "ConfigMap" && metadata.name.includes("-lookupd-")).data["lookupd.conf"];
-    assert.match(conf(rendered.default), /^client_advertise: "shop-natter\.trade:4222"/m);
+    assert.match(conf(rendered.default), /^client_advertise: "shop-natter\.trade\.svc:4222"/m);
     assert.doesNotMatch(conf(rendered["load-balancer"]), /client_advertise/);
+  });
+
+  it("advertise the name with .svc only if the certificate is known to contain it", () => {
+    const renderWith = (values) => render("default", "--set", `websocket.enabled=true,${values}`);
+    const hosts = (objects) => find(objects, "ConfigMap", "shop-natter-lookupd").data["lookupd.conf"].match(/(?<=advertise: ")[^:]+/g);
+    const [short, long] = ["shop-natter.trade", "shop-natter.trade.svc"];
+    const issued = renderWith("tls.clients.enabled=true,tls.issuerRef.name=ca");
+    assert.deepEqual(hosts(issued), [long, long]);
+    assert.ok(find(issued, "Certificate", "shop-natter-clients").spec.dnsNames.includes(long));
+
+    const secret = "tls.clients.enabled=true,tls.clients.secretName=own";
+    for (const values of [secret, "config.tls.certs[0].cert_file=a", "config.websocket.tls.cert_file=a", "config.include=a"])
+      assert.deepEqual(hosts(renderWith(values)), [short, short], values);
+    assert.equal(hosts(renderWith(`${secret},lookupd.config.client_advertise=${long}:4222`))[0], long);
   });
 
   it("require TLS of the web UI's relay if clients need it", () => {

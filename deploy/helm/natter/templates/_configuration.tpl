@@ -153,7 +153,7 @@ server_name: << $POD_NAME >>
 port: 4160
 {{- if not (include "natter.port" (list . "nats") | fromYaml).isPublished }}
 # Nodes tell clients to reconnect to the Service, because the addresses of pods can vanish.
-client_advertise: {{ include "natter.name" . }}.{{ include "natter.namespace" . }}:4222
+client_advertise: {{ include "natter.advertisedHost" . }}:4222
 {{- end }}
 http:
   port: 4161
@@ -185,7 +185,7 @@ relay_requires_tls: true
 {{- end }}
 {{- if and .Values.websocket.enabled (not (include "natter.port" (list . "websocket") | fromYaml).isPublished) }}
 websocket:
-  advertise: {{ include "natter.name" . }}.{{ include "natter.namespace" . }}:8080
+  advertise: {{ include "natter.advertisedHost" . }}:8080
 {{- end }}
 {{- end }}
 

@@ -87,6 +87,16 @@ helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version | replace "+" "_" }
 {{- include "natter.image" (dict "root" . "image" $image) -}}
 {{- end }}
 
+{{/* The name of the Service that nodes advertise. The suffix .svc makes it differ from the name in the clients' URL,
+     because nats.go waits 2 s before it reconnects if it knows only one address. Certificates that the chart does not
+     request may lack that name, so the suffix is omitted for them, and for included files, which may set one. */}}
+{{- define "natter.advertisedHost" -}}
+{{- $hasSecret := and .Values.tls.clients.enabled .Values.tls.clients.secretName -}}
+{{- $hasFile := pick .Values.config "tls" "websocket" | toJson | contains "cert_file" -}}
+{{- $suffix := or $hasSecret $hasFile .Values.config.include | empty | ternary ".svc" "" -}}
+{{ include "natter.name" . }}.{{ include "natter.namespace" . }}{{ $suffix }}
+{{- end }}
+
 {{/* All names of a Service within the Kubernetes cluster, as a YAML list. Takes (dict "root" $ "service" NAME). */}}
 {{- define "natter.serviceNames" -}}
 - {{ .service }}

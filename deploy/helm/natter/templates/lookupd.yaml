@@ -35,6 +35,7 @@ spec:
             httpGet: {path: /livez, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 1
           # Nodes resolve the name of the daemons every ten seconds. Until then, a new daemon has incomplete answers.
           readinessProbe:
             initialDelaySeconds: 15

@@ -46,6 +46,8 @@ spec:
             httpGet: {path: /livez, port: monitoring}
             timeoutSeconds: 5
             failureThreshold: 6
+            # A hung node cannot drain, and its clients wait until it is killed.
+            terminationGracePeriodSeconds: 1
           readinessProbe:
             httpGet: {path: /readyz, port: monitoring}
             periodSeconds: 2
