@@ -243,8 +243,10 @@ bool directory_instances(const struct directory *directory, const struct directo
 static bool until_doubted(void *arg, const struct instance *instance)
 {
     const struct service *service = instance->service;
+    const bool *distrusts_silence = arg;
 
-    (void)arg;
+    if (*distrusts_silence && !service->is_loss_confirmed)
+        return false;
     return !(instance->is_expired && (service->is_out_of_sight || service->was_healthy) &&
              (instance->doubt_end_ns != 0 || instance->member != NULL));
 }
@@ -253,6 +255,7 @@ bool directory_can_answer(const struct directory *directory, const struct direct
 {
     struct directory_query healthy = *query;
     struct directory_query silent = *query;
+    bool distrusts_silence = directory->distrusts_silence;
 
     healthy.statuses = DIRECTORY_HEALTHY;
     silent.statuses = DIRECTORY_STATUS(INSTANCE_SILENT);
@@ -260,7 +263,7 @@ bool directory_can_answer(const struct directory *directory, const struct direct
         (directory->is_blind && !directory_instances(directory, query, NULL, NULL)))
         return false;
     return query->name.len == 0 || directory_instances(directory, &healthy, NULL, NULL) ||
-           !directory_instances(directory, &silent, until_doubted, NULL);
+           !directory_instances(directory, &silent, until_doubted, &distrusts_silence);
 }
 
 /* --- the index -------------------------------------------------------------------------------- */

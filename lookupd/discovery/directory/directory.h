@@ -49,8 +49,9 @@ struct service {
     struct directory_account *owner;
     uint64_t digest; /* the sum of those of its instances */
     bool was_healthy;
-    bool is_out_of_sight; /* the last instance that ceased to be healthy has only expired */
-    bool has_lasted;      /* it has been down for long enough to be an incident */
+    bool is_out_of_sight;   /* the last instance that ceased to be healthy has only expired */
+    bool is_loss_confirmed; /* the latest one: a check failed, or a healthy instance ended */
+    bool has_lasted;        /* it has been down for long enough to be an incident */
     bool has_incident;
     struct timer timer; /* while it is down */
     char text[];
@@ -71,6 +72,8 @@ struct directory {
     bool is_partial;  /* some nodes, or all, are out of the daemon's reach */
     bool is_blind;    /* all are */
     bool is_in_doubt; /* about some cluster: see unseen.h */
+    /* In doubt, and for INSTANCES_RECOVERY_NS after a start, a stall or doubt. */
+    bool distrusts_silence;
     struct directory_list services; /* by account, name without regard to case, name, and cluster */
     struct table accounts;          /* struct directory_account by name */
     uint32_t instance_count;
@@ -98,7 +101,8 @@ struct directory_query {
 };
 
 /* False if the directory is not known, or is blind and has nothing for the query. Also if a query with a name finds no
- * healthy instance, but one that may be healthy out of the daemon's sight. Answer 503 or SERVFAIL in that case. */
+ * healthy instance, but one that may be healthy out of the daemon's sight. With <distrusts_silence> that is any silent
+ * instance, unless the service's latest loss is confirmed. Answer 503 or SERVFAIL in these cases. */
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query);
 
 /* Reads the name of a status, or "passing". False if it is neither. */
@@ -124,7 +128,8 @@ bool directory_has_service(const struct directory *directory, const struct direc
 uint64_t directory_index(const struct directory *directory, const struct directory_query *query);
 
 /* Changes whenever the index of <query> or directory_can_answer() may have, and looks at no instance. A blocked reader
- * compares this when directory->changes has grown, and the index only if this differs. */
+ * compares this when directory->changes has grown, and the index only if this differs. It ignores <distrusts_silence>,
+ * since a 503 would only tell the reader to keep the answer that it has. */
 uint64_t directory_version(const struct directory *directory, const struct directory_query *query);
 
 /* The number of its instances with one of <statuses>; 0 counts all. */

@@ -107,8 +107,13 @@ static void review_instance(struct registry *registry, struct instance *instance
 
     instance->status = find_status(instance);
     if ((DIRECTORY_STATUS(before) & DIRECTORY_HEALTHY) != 0 &&
-        has_status(instance, DIRECTORY_BROKEN))
+        has_status(instance, DIRECTORY_BROKEN)) {
         instance->service->is_out_of_sight = instance->is_expired;
+        instance->service->is_loss_confirmed = false;
+    }
+    if (instance->status == INSTANCE_FAILING && before != INSTANCE_FAILING &&
+        before != INSTANCE_NEW)
+        instance->service->is_loss_confirmed = true;
     if (before != INSTANCE_NEW && before != instance->status &&
         has_status(instance, DIRECTORY_BROKEN))
         instance->service->last_loss_ns = registry->now_ns;
@@ -128,6 +133,12 @@ static bool may_move(const struct instance *instance)
 {
     return instance->is_expired ||
            has_status(instance, DIRECTORY_HEALTHY | DIRECTORY_STATUS(INSTANCE_FAILING));
+}
+
+/* Whether it may be healthy, and connected to a node that the daemon has yet to hear from. */
+static bool may_be_elsewhere(const struct registry *registry, const struct instance *instance)
+{
+    return directory_of(registry)->distrusts_silence && instance->status == INSTANCE_SILENT;
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */
@@ -276,8 +287,10 @@ static void remove_instance(struct registry *registry, struct instance *instance
 
     if (instance->member == NULL || !instance->member->needs_reset)
         report_instance(registry, instance, "service.removed");
-    if (has_status(instance, DIRECTORY_HEALTHY))
+    if (has_status(instance, DIRECTORY_HEALTHY)) {
         service->is_out_of_sight = false;
+        service->is_loss_confirmed = true;
+    }
     service->last_loss_ns = registry->now_ns;
     free_instance(registry, instance);
     review_service(registry, service);
@@ -410,6 +423,7 @@ static void lose_instance(struct registry *registry, struct instance *instance)
     bool is_node_leaving = member->session->is_closing || member->is_lame_duck ||
                            member->is_drained || member->is_shutting_down;
 
+    instance->is_expired |= may_be_elsewhere(registry, instance);
     if (!instance->has_mute_node || instance->stats.has_check || instance->is_expired)
         instance->end_ns = registry->now_ns + INSTANCES_MOVING_NS;
     if (instance->goodbye_ns != 0 && registry->now_ns < instance->goodbye_ns + REQUESTS_WAIT_NS)
@@ -439,9 +453,10 @@ static void instances_goodbye(struct registry *registry, const struct member *me
         instance = directory_find(directory_of(registry), &service, id);
     if (instance == NULL || instance->node != member->watcher_state)
         return;
-    /* A client also closes its connection when it gives up a node that stalls. */
-    if (instance->node->lagged_ns != 0 &&
-        registry->now_ns < instance->node->lagged_ns + REQUESTS_WAIT_NS)
+    /* A client also closes its connection when it gives up a node that stalls or is partitioned. */
+    if (may_be_elsewhere(registry, instance) ||
+        (instance->node->lagged_ns != 0 &&
+         registry->now_ns < instance->node->lagged_ns + REQUESTS_WAIT_NS))
         seconds = max_of(seconds, RECONNECT_SECONDS);
     instance->end_ns = instance->goodbye_ns = registry->now_ns + seconds * CLOCK_NS_A_SECOND;
     if (instance->member == NULL)
@@ -816,19 +831,22 @@ static void sweep(struct registry *registry)
     if (!directory_of(registry)->is_in_doubt)
         instances_of(registry)->doubt_since_wall_ns = registry->wall_ns;
     directory_of(registry)->is_in_doubt = nodes.are_half;
-    instances_of(registry)->sweep_ns = registry->now_ns + SWEEP_NS;
     for (uint32_t at = 0; at < services->count; at++) {
         const struct service *service = services->items[at];
 
         for (uint32_t i = 0; i < service->instances.count; i++)
             review_age(registry, service->instances.items[i], nodes);
     }
+    unseen_review_recovery(instances_of(registry), registry->now_ns);
+    instances_of(registry)->sweep_ns = registry->now_ns + SWEEP_NS;
 }
 
-/* Whether the daemon may only be cut off from the instance's node. */
+/* Whether the daemon may only be cut off from the instance's node, or from the one to which it has moved. */
 static bool may_be_cut_off(struct registry *registry, const struct instance *instance)
 {
     return instance->doubt_end_ns != 0 ||
+           (may_be_elsewhere(registry, instance) && !instance->node->is_lost &&
+            instance->goodbye_ns == 0) ||
            (registry->now_ns < instance->answered_ns + UNSEEN_NS_MAX &&
             unseen_find_relay(registry, instance) != NULL);
 }

@@ -29,6 +29,7 @@
 /* A node that has another daemon of the same host name finds this one only at its next DNS lookup, within ten seconds.
  * The daemon waits this long for nodes that the registered ones have routes to. */
 #define INSTANCES_LATE_NODES_NS (12 * CLOCK_NS_A_SECOND)
+#define INSTANCES_RECOVERY_NS INSTANCES_INTERVAL_NS /* in which every instance is asked again */
 /* Trouble that lasts so long is an incident. */
 #define INSTANCES_LASTING_NS (30 * CLOCK_NS_A_SECOND)
 /* A service without any instance is down for this time. Then it counts as stopped on purpose, and is forgotten. */
@@ -53,6 +54,7 @@ struct instances {
     uint32_t probe_count;
     uint64_t sweep_ns;     /* when to look at the age of all instances */
     uint64_t blind_end_ns; /* a moment after it has a node again */
+    uint64_t recovery_end_ns;
     uint64_t doubt_since_wall_ns;
     uint64_t partial_since_wall_ns; /* since when it hears only some nodes */
     uint64_t first_join_ns;

@@ -15,7 +15,8 @@
 #define REPRIEVE_NS (2 * CLOCK_NS_A_SECOND)
 /* After a partition, the nodes do not return at the same moment. */
 #define DOUBT_LINGERS_NS (3 * CLOCK_NS_A_SECOND)
-#define WITNESSES_MAX 16 /* nodes whose routes are searched for one name */
+#define STALL_NS CLOCK_NS_A_SECOND /* a sweep is this late */
+#define WITNESSES_MAX 16           /* nodes whose routes are searched for one name */
 
 struct probe {
     struct dialler dialler;
@@ -100,6 +101,15 @@ struct unseen_nodes unseen_find_nodes(struct registry *registry)
         }
     }
     return nodes;
+}
+
+void unseen_review_recovery(struct instances *instances, uint64_t now_ns)
+{
+    struct directory *directory = &instances->directory;
+
+    if (!directory->is_known || directory->is_in_doubt || now_ns >= instances->sweep_ns + STALL_NS)
+        instances->recovery_end_ns = now_ns + INSTANCES_RECOVERY_NS;
+    directory->distrusts_silence = now_ns < instances->recovery_end_ns;
 }
 
 /* --- ports ------------------------------------------------------------------------------------ */

@@ -13,7 +13,8 @@
  * The daemon is *in doubt* about a cluster while it hears, directly or through others, at most half of the nodes. The
  * others are those that went missing (lost_nodes.h) within UNSEEN_NS_MAX. It may then be on the small side of a
  * partition. So instances that would end stay listed as silent, and directory_can_answer() does not deny them.
- * The same holds while it hears no node at all, even if they have stopped in order.
+ * The same holds while it hears no node at all, even if they have stopped in order. Silent instances of the nodes that
+ * it hears are not denied either, since they may have moved to the other side.
  *
  * Threads   The registry's thread.
  * Limits    UNSEEN_PROBES_MAX connections are opened at a time. */
@@ -33,6 +34,9 @@ struct unseen_nodes {
 };
 
 struct unseen_nodes unseen_find_nodes(struct registry *registry);
+
+/* Updates <distrusts_silence> of the directory. Call it in each sweep, before <sweep_ns> advances. */
+void unseen_review_recovery(struct instances *instances, uint64_t now_ns);
 
 /* Returns a node through which to ask the instance. NULL if there is none, or the daemon hears the instance's node. */
 struct member *unseen_find_relay(struct registry *registry, const struct instance *instance);

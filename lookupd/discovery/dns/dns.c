@@ -97,13 +97,20 @@ static bool until_recent_loss(void *arg, const struct service *service)
     return service->last_loss_ns == 0 || registry->now_ns >= service->last_loss_ns + LOSS_TOLD_NS;
 }
 
-/* A daemon that misses a node says "none" only until load balancers have dropped what it has seen fail or end. */
+/* A daemon that misses a node says "none" only until load balancers have dropped what it has seen fail or end. While it
+ * distrusts silence, it leaves unknown names, and instances that have yet to answer, to other daemons. */
 static bool may_miss_instances(struct registry *registry, struct directory_query query)
 {
     const struct directory *directory = directory_of(registry);
 
+    if (directory_instances(directory, &query, NULL, NULL))
+        return false;
     query.wants_empty = true;
-    return directory->is_partial && !directory_instances(directory, &query, NULL, NULL) &&
+    query.statuses = DIRECTORY_STATUS(INSTANCE_NEW);
+    if (directory->distrusts_silence && (!directory_has_service(directory, &query) ||
+                                         directory_instances(directory, &query, NULL, NULL)))
+        return true;
+    return directory->is_partial &&
            !directory_services(directory, &query, until_recent_loss, registry);
 }
 
@@ -128,9 +135,6 @@ static int find_instances(struct lookup *lookup, const struct dns_name *name)
     if (name->is_srv_form ? directory_instances(directory, &query, NULL, NULL)
                           : directory_has_service(directory, &query))
         return ns_r_noerror;
-    query.wants_empty = true;
-    if (directory->is_in_doubt && !directory_has_service(directory, &query))
-        return ns_r_servfail; /* another daemon may know the name */
     /* "_tcp.service" has names below it. */
     return name->service.data[0] == '_' && name->tag[0] == '\0' ? ns_r_noerror : ns_r_nxdomain;
 }
@@ -352,7 +356,7 @@ static bool leaves_to_others(const struct dns *dns, const struct dns_query *quer
 {
     const struct directory *directory = directory_of(dns->registry);
 
-    if (directory->is_in_doubt)
+    if (directory->is_in_doubt || (directory->distrusts_silence && code == ns_r_servfail))
         return code == ns_r_servfail;
     return (code == ns_r_servfail || (code == ns_r_refused && query->name_len == 1)) &&
            (directory->is_partial || dns->registry->members == NULL);

@@ -2,8 +2,8 @@
  *
  * A query comes in as bytes, and its answer goes out as bytes. names.h lists the names, and
  * docs/guides/service-discovery.md describes the answers. The daemon answers only for its own domain, and never asks
- * another server. While it misses some nodes or has none, it is silent in place of SERVFAIL: over UDP, and for SRV
- * queries also over TCP.
+ * another server. While it misses some nodes, has none, or distrusts silence (directory.h), it is silent in place of
+ * SERVFAIL: over UDP, and for SRV queries also over TCP.
  *
  * Ownership  Borrows the registry and the texts of the options.
  * Threads    The registry's thread.

@@ -20,6 +20,7 @@ async function startService(url, name, handler, statsHandler) {
 it('both daemons notice instances that hang, fail, lose their node and end', withCluster(async (cluster) => {
     const daemons = [await cluster.daemon(), await cluster.daemon()];
     const [a, b] = [await cluster.node({ name: 'a' }), await cluster.node({ name: 'b' })];
+    await cluster.node({ name: 'c' }); // so that the loss of b leaves a majority, and silence counts
     const bothSay = (name, status) => until(async () => {
         const answers = await Promise.all(daemons.map((daemon) => daemon.json(`/services/${name}`)));
         return answers.every(({ instances }) => instances?.length === 1 && instances[0].status === status);

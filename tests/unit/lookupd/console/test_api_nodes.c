@@ -119,7 +119,7 @@ Test(api_nodes, drain_and_undrain_change_the_state)
 Test(api_nodes, tombstoned_node_is_hidden_for_a_minute)
 {
     says(server_registers("a"), "RS+ $G foo\r\nRS+ $G $SRV.PING.adder.1\r\n");
-    pass(5); /* until the daemon knows its services */
+    pass(10); /* until the daemon knows its services, and trusts silence */
     expect_part("POST /nodes/a/tombstone", "state", "\"tombstoned\"");
     expect_answer("/lookup?subject=foo", 404, "{\"message\":\"SUBJECT_NOT_FOUND\"}");
     expect_part("/services/adder", "total", "1"); /* its services still run */

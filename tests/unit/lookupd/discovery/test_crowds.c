@@ -180,7 +180,7 @@ Test(crowds, greedy_account_does_not_hide_the_problems_and_metrics_of_others)
         server_session_input(node->session, bytes_of_str(line));
     }
     announce('+', "mute.", 1, "");
-    run_for(3);
+    run_for(8); /* until the new daemon trusts silence */
     cr_expect_eq(count_of(ask_text("/problems"), "\"service_down\""), 21);
     cr_expect_eq(
         count_of(ask_text("/metrics"),

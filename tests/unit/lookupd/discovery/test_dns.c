@@ -37,6 +37,7 @@ static void open_dns(void)
     east = server_registers_with("a", "shop", ",\"zone\":\"east\"");
     west = server_registers_with("b", "shop", ",\"zone\":\"West\"");
     services_answer();
+    pass(4); /* a new daemon denies no name */
 }
 
 static void close_dns(void)
@@ -277,6 +278,19 @@ Test(dns, daemon_in_doubt_denies_no_service_and_stays_healthy_for_coredns)
     last.transport = DNS_TCP;
     expect("web.service.natter", ns_t_a, "SERVFAIL");
     cr_expect_eq(code_of("_web._tcp.service.natter", ns_t_srv), -1, "HAProxy's query");
+}
+
+Test(dns, daemon_denies_no_unknown_name_for_four_seconds_after_a_stall)
+{
+    sleep_through(2);
+    cr_expect_eq(code_of("web.service.natter", ns_t_a), -1);
+    cr_expect_eq(code_of("", ns_t_ns), ns_r_refused, "the health check of CoreDNS");
+    service_starts(east, "$G", "web", "10.1.0.1", 80, "");
+    cr_expect_eq(code_of("web.service.natter", ns_t_a), -1, "it has not answered yet");
+    services_answer();
+    expect("web.service.natter", ns_t_a, "10.1.0.1");
+    pass(4);
+    expect("db.service.natter", ns_t_a, "NXDOMAIN");
 }
 
 Test(dns, daemon_without_nodes_does_not_know)

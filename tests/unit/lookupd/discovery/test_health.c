@@ -631,7 +631,7 @@ Test(health, only_healthy_instances_move_from_a_draining_node)
 {
     starts(a, 1, "");
     starts(a, 2, "")->hangs = true;
-    run_for(3);
+    run_for(5); /* until the new daemon trusts silence */
     registry_drain(&fixture.registry, member_of(a));
     cr_expect_str_eq(list_of(ALL), "1:ok 2:silent");
     is_closed_by_node(1);

@@ -137,7 +137,7 @@ Test(api, failed_allocations_become_500)
     says(server_registers("a"), "RS+ $G orders.eu\r\nRS+ $G orders.eu q 2\r\nRS+ $G orders.*\r\n"
                                 "RS+ $G $SRV.PING.adder.1\r\nRS+ $G $SRV.PING.adder.2\r\n");
     says(server_registers("b"), "RS+ $G orders.eu q 1\r\nRS+ $G $SRV.PING.adder.2\r\n");
-    pass(5); /* until the daemon knows its services */
+    pass(10); /* until the daemon knows its services, and trusts silence */
     for (size_t i = 0; i < sizeof questions / sizeof questions[0]; i++) {
         bool has_failed = true;
 

@@ -1,0 +1,140 @@
+/* When a silent instance makes the answer "unknown" instead of "none": in doubt, and after a start or a stall. */
+#include "lib/nats/version.h"
+#include "tests/unit/lookupd/api_request.h"
+#include "tests/unit/lookupd/discovery/programs.h"
+
+#include <criterion/criterion.h>
+
+#define NATTER ",\"version\":\"" NATTER_VERSION "\",\"natter_proto\":1"
+#define PASSING_CHECK "\"data\":{\"check\":\"passing\"}"
+#define FAILING_CHECK "\"data\":{\"check\":\"failing\",\"output\":\"disk full\"}"
+
+static struct server *a;
+static struct server *b;
+
+#define PASSING "/v1/health/service/web?passing"
+#define expect_unknown() cr_expect_eq(ask(PASSING)->status, 503)
+#define expect_none() cr_expect_str_eq(ask_text(PASSING), "[]")
+
+static void run_for(double seconds)
+{
+    for (int steps = (int)(seconds * 10 + 0.5); steps > 0; steps--) {
+        pass(0.1);
+        programs_answer(b);
+    }
+}
+
+static struct program *starts(unsigned id)
+{
+    programs[id] = (struct program){.server = b, .metadata = "", .endpoint = "", .ip = "10.1.1.1"};
+    says(b, "RS+ $G $SRV.PING.web.%u\r\n", id);
+    return &programs[id];
+}
+
+static void ends(unsigned id)
+{
+    says(b, "RMSG $G $SYS.LOOKUPD.GOODBYE 17\r\n0 $SRV.PING.web.%u\r\n", id);
+    says(b, "RS- $G $SRV.PING.web.%u\r\n", id);
+}
+
+static void open_cluster(void)
+{
+    fixture_open();
+    a = server_registers_with("a", "shop", NATTER);
+    b = server_registers_with("b", "shop", NATTER);
+    run_for(2);
+}
+
+static void close_cluster(void)
+{
+    ask_fini();
+    fixture_close();
+}
+
+TestSuite(silence, .init = open_cluster, .fini = close_cluster);
+
+/* The daemon and b are the minority side. Instance 1 has lost its link to b, which has not noticed that yet. */
+static void partition_instance_from_its_node(void)
+{
+    starts(1)->endpoint = PASSING_CHECK;
+    run_for(10);
+    server_leaves(a);
+    programs[1].hangs = true;
+    run_for(7);
+}
+
+Test(silence, silence_means_unknown_in_doubt_and_for_four_seconds_afterwards)
+{
+    partition_instance_from_its_node();
+    expect_unknown();
+    a = server_registers_with("a", "shop", NATTER);
+    run_for(3.4);
+    expect_unknown();
+    run_for(1.2);
+    expect_none();
+}
+
+Test(silence, silent_instance_that_its_node_closes_stays_unknown_in_doubt)
+{
+    partition_instance_from_its_node();
+    says(b, "RS- $G $SRV.PING.web.1\r\n");
+    run_for(40);
+    cr_expect_str_eq(ask_text("/v1/catalog/services"), "{\"web\":[]}");
+    expect_unknown();
+    run_for(25);
+    expect_none();
+}
+
+Test(silence, silent_instance_that_disconnects_in_doubt_has_two_seconds_to_appear_elsewhere)
+{
+    partition_instance_from_its_node();
+    ends(1);
+    run_for(1.9);
+    expect_unknown();
+    run_for(0.2);
+    expect_none();
+}
+
+Test(silence, silent_instance_hides_no_later_failed_check_or_deregistration)
+{
+    starts(2)->endpoint = FAILING_CHECK;
+    partition_instance_from_its_node();
+    expect_unknown();
+    programs[2].endpoint = PASSING_CHECK;
+    run_for(4);
+    programs[2].endpoint = FAILING_CHECK;
+    run_for(4);
+    expect_none();
+    starts(3);
+    run_for(1);
+    programs[3].hangs = true;
+    run_for(7);
+    expect_unknown();
+    starts(4);
+    run_for(1);
+    ends(4);
+    expect_none();
+}
+
+Test(silence, silence_means_unknown_for_four_seconds_after_a_start)
+{
+    starts(1)->hangs = true;
+    run_for(2.5);
+    expect_unknown();
+    run_for(1.6);
+    expect_none();
+}
+
+Test(silence, silence_means_unknown_for_four_seconds_after_a_stall)
+{
+    starts(1)->hangs = true;
+    run_for(10);
+    expect_none();
+    says(a, "PONG\r\n");
+    says(b, "PONG\r\n");
+    sleep_through(1.6); /* too short to cause doubt */
+    run_for(3.9);
+    expect_unknown();
+    run_for(0.7);
+    expect_none();
+}
