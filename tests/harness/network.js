@@ -84,12 +84,12 @@ function listen(socket, event = 'data') {
 
 const dial = (port, localAddress) => net.connect({ port, host: '127.0.0.1', localAddress, noDelay: true });
 
-// Returns a server that passes its connections on to <port>, with a delay of 1 ms each way.
-async function delayingProxy(port) {
+// Returns a server that passes its connections on to <port>, with a delay of <delayMs> each way.
+async function delayingProxy(port, delayMs = 1) {
     const proxy = net.createServer({ noDelay: true }, (near) => {
         const far = net.connect({ port, host: '127.0.0.1', noDelay: true });
         for (const [from, to] of [[near, far], [far, near]]) {
-            from.on('data', (data) => setTimeout(() => to.write(data), 1));
+            from.on('data', (data) => setTimeout(() => to.write(data), delayMs));
             from.on('error', () => {}).on('close', () => to.destroy());
         }
     });

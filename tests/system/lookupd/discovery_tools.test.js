@@ -7,7 +7,7 @@ const fs = require('node:fs');
 const http = require('node:http');
 const path = require('node:path');
 const nats = require('nats');
-const { TIMEOUT_MS, freePort, newFolder, spawnChild, startProcess, until, withCluster } = require('../../harness');
+const { TIMEOUT_MS, delayingProxy, freePort, newFolder, spawnChild, startProcess, until, withCluster } = require('../../harness');
 const { dnsDaemon, records, register } = require('./dns.js');
 
 // Starts a web server that answers with <text>, and registers it.
@@ -32,6 +32,9 @@ function get(port, target, headers = {}) {
         }).once('error', reject);
     });
 }
+
+const prometheusSample = (port, query) => until(async () =>
+    JSON.parse((await get(port, `/api/v1/query?query=${encodeURIComponent(query)}`)).body).data.result[0], query);
 
 async function checkTraefik(cluster, t, option) {
     const token = 'sesame-sesame-sesame';
@@ -59,6 +62,25 @@ async function checkTraefik(cluster, t, option) {
     await reaches('first', 'second');
     await second.close(); // its web server still runs
     await reaches('first');
+}
+
+const readSource = (file) => fs.readFileSync(path.join(__dirname, '../../..', file), 'utf8');
+const guideExample = (start) => readSource('docs/guides/service-discovery.md').match(new RegExp(`^${start}.*?(?=^\`\`\`)`, 'ms'))[0];
+
+// Starts a node, two daemons, and a load balancer for them. One daemon is 5 ms away from the node. The load balancer
+// makes the worst choice: blocking queries go to the daemon that is ahead, and all others to the one that is behind.
+async function startUnequalDaemons(cluster, t) {
+    const [ahead, behind] = [await cluster.daemon(), await cluster.daemon()];
+    const link = await delayingProxy(behind.routePort, 5);
+    const node = await cluster.node({ daemons: [ahead, { routePort: link.address().port }] });
+    const balancer = http.createServer(({ url }, response) => {
+        http.get((url.includes('index=') ? ahead : behind).url + url,
+            (answer) => answer.pipe(response.writeHead(answer.statusCode, answer.headers))).on('error', () => response.destroy());
+    });
+    await new Promise((resolve) => balancer.listen(0, '127.0.0.1', resolve));
+    t.after(() => { balancer.closeAllConnections(); balancer.close(); });
+    for (const daemon of [ahead, behind]) await until(() => daemon.json('/v1/catalog/services'));
+    return { node, address: `127.0.0.1:${balancer.address().port}` };
 }
 
 // The names and types of all members. Consul has more in the objects that are named here.
@@ -91,8 +113,7 @@ describe('other programs', { concurrency: true }, () => {
             }));
             return [`--config.file=${folder}/config.yml`, `--storage.tsdb.path=${folder}/data`, `--web.listen-address=127.0.0.1:${port}`];
         });
-        const sample = (query) => until(async () =>
-            JSON.parse((await get(port, `/api/v1/query?query=${encodeURIComponent(query)}`)).body).data.result[0], query);
+        const sample = (query) => prometheusSample(port, query);
         const orders = await sample('orders_total{job="services"}');
         await sample('orders_total{job="consul"}');
         assert.deepEqual([orders.value[1], orders.metric.team], ['7', 'a "b"']);
@@ -104,6 +125,54 @@ describe('other programs', { concurrency: true }, () => {
 
     it('Traefik follows the instances with blocking requests', withCluster((cluster, t) =>
         checkTraefik(cluster, t, ['--providers.consulcatalog.watch=true', '--providers.consulcatalog.refreshinterval=1h'])));
+
+    it('Traefik, as in the guide, follows 200 changes although one daemon is behind', withCluster(async (cluster, t) => {
+        const { node, address } = await startUnequalDaemons(cluster, t);
+        const port = await freePort();
+        await toolAt(t, 'traefik', port, (folder) => {
+            fs.writeFileSync(path.join(folder, 'config.yml'), [guideExample('providers:').replace('lookupd:4161', address),
+                '  providersThrottleDuration: 10ms', 'global: { checkNewVersion: false }', 'api: { insecure: true }',
+                `entryPoints: { traefik: { address: "127.0.0.1:${port}" } }`].join('\n'));
+            return [`--configfile=${folder}/config.yml`];
+        });
+        const servers = async () => JSON.parse((await get(port, '/api/http/services')).body)
+            .flatMap((service) => service.loadBalancer?.servers ?? []).map(({ url }) => url).sort();
+        const connection = await nats.connect({ servers: node.url, reconnect: false });
+        t.after(() => connection.close());
+
+        // Each round replaces the only instance of some services. Large rounds save time, but only small ones reliably
+        // expose the race, because each further change makes Traefik read all services again.
+        const instances = [];
+        let lastPort = 1000;
+        for (const count of [...Array(8).fill(1), 64, 64, 64]) {
+            await Promise.all(Array.from({ length: count }, async (_, i) => {
+                await instances[i]?.stop();
+                instances[i] = await connection.services.add({ name: `db${i}`, version: '1.0.0',
+                    metadata: { port: String(++lastPort), tags: 'traefik.enable=true' } });
+            }));
+            const expected = instances.map((instance) => `http://127.0.0.1:${instance.info().metadata.port}`).sort();
+            await until(async () => (await servers()).join() === expected.join(), `Traefik has change ${lastPort - 1000}`);
+        }
+    }));
+
+    it('Prometheus, as in the guide, fires NatterNodeLost for a killed node', withCluster(async (cluster, t) => {
+        const daemons = [await cluster.daemon(), await cluster.daemon()];
+        const [port, monitoring] = [await freePort(), await freePort()];
+        const node = await cluster.node({ name: 'a', args: ['-m', String(monitoring)] });
+        await cluster.node({ name: 'b' });
+        for (const daemon of daemons) await until(async () => (await daemon.json('/prometheus/nodes')).length === 2);
+        await toolAt(t, 'prometheus', port, (folder) => {
+            const config = guideExample('scrape_configs:').replace('8222', monitoring)
+                .replace(/(?:lookupd|10\.0\.0\.([12])):4161/g, (_, number = 1) => `127.0.0.1:${daemons[number - 1].httpPort}`);
+            fs.writeFileSync(path.join(folder, 'config.yml'), `${config}global: { scrape_interval: 1s, evaluation_interval: 1s }`);
+            fs.writeFileSync(path.join(folder, 'alerts.yaml'), readSource('deploy/monitoring/alerts.yaml').replace(/\bfor: \w+/g, 'for: 1s')
+                .replaceAll(' | toTime', '')); // this Prometheus is too old for that template function
+            return [`--config.file=${folder}/config.yml`, `--storage.tsdb.path=${folder}/data`, `--web.listen-address=127.0.0.1:${port}`];
+        });
+        await prometheusSample(port, 'up{job="natter"} == 1');
+        await node.kill();
+        assert.equal((await prometheusSample(port, 'ALERTS{alertname="NatterNodeLost",alertstate="firing"}')).metric.node, 'a');
+    }));
 
     it('consul watch follows a service', withCluster(async (cluster, t) => {
         const token = 'sesame-sesame-sesame';
