@@ -7,6 +7,7 @@
 #include "cli/client/credentials.h"
 #include "cli/client/server_url.h"
 #include "lib/base/clock.h"
+#include "lib/base/ip_network.h"
 #include "lib/base/minmax.h"
 #include "lib/base/random.h"
 #include "lib/base/secret.h"
@@ -501,11 +502,61 @@ enum command_status connection_open(struct connection *c, const struct command_c
         result = s == NATS_OK ? COMMAND_DONE : explain_failure(&a, s);
         natsOptions_Destroy(options);
     }
+    if (result == COMMAND_DONE && use == CONNECTION_TO_REGISTER)
+        c->first_url = strdup(a.urls[0]);
     while (a.count > 0)
         secret_free(a.urls[--a.count]);
     explicit_bzero(urls, strlen(c->options.server));
     free(urls);
     return result;
+}
+
+/* While the first connection is lost, this one may be the last, and closing it would deregister the instance. */
+static void leave_draining_node(natsConnection *nats, void *arg)
+{
+    (void)arg;
+    if (!is_lost)
+        natsConnection_Close(nats);
+}
+
+static bool is_ip_address(const char *host)
+{
+    return ip_parse(bytes_of_str(host), (uint8_t[16]){0}) > 0;
+}
+
+bool connection_open_standby(struct connection *c, const struct connection *first,
+                             const char *address, const char *host)
+{
+    char url[URL_SIZE];
+    const struct attempt a = {.connection = c,
+                              .urls = {url},
+                              .count = 1,
+                              .use = CONNECTION_TO_REQUEST,
+                              .limit_ms = REGISTER_TIMEOUT_MS};
+    natsOptions *options = NULL;
+    struct server_url given;
+    bool is_open;
+
+    if (first->first_url == NULL || !server_url_parse(&given, first->first_url))
+        return false;
+    *c = (struct connection){
+        .options = first->options, .wants_tls = first->wants_tls, .is_standby = true};
+    /* Like libnats, expect the given name in the certificate of a node that advertises an IP address. */
+    if (is_ip_address(host))
+        host = given.host;
+    if (c->options.tls_host == NULL && !is_ip_address(host))
+        c->options.tls_host = host;
+    snprintf(url, sizeof url, "%.*s%s", BYTES_ARG(given.login), address);
+    is_opening = true;
+    is_open = natsOptions_Create(&options) == NATS_OK && set_options(options, &a, 0) == NATS_OK &&
+              natsOptions_SetPingInterval(options, REGISTER_PING_MS) == NATS_OK &&
+              natsOptions_SetLameDuckModeCB(options, leave_draining_node, NULL) == NATS_OK &&
+              natsConnection_Connect(&c->nats, options) == NATS_OK;
+    is_opening = false;
+    c->options.tls_host = NULL; /* it would outlive <host> */
+    natsOptions_Destroy(options);
+    explicit_bzero(url, sizeof url);
+    return is_open;
 }
 
 bool connection_is_lost(void)
@@ -556,7 +607,7 @@ natsStatus connection_make_inbox(struct connection *c, const char *prefix,
 
 void connection_unsubscribe(struct connection *c, natsSubscription *sub)
 {
-    if (connection_is_lost())
+    if (!c->is_standby && connection_is_lost())
         return; /* the connection and its subscriptions are left open */
     natsSubscription_Unsubscribe(sub);
     natsSubscription_Destroy(c->ended);
@@ -571,11 +622,13 @@ void connection_keep(struct connection *c, natsSubscription *sub)
 
 void connection_close(struct connection *c)
 {
-    if (connection_is_lost()) {
+    secret_free(c->first_url);
+    if (!c->is_standby && connection_is_lost()) {
         is_left_open = true;
         return;
     }
     natsConnection_Close(c->nats);
+    natsSubscription_Destroy(c->failing);
     natsSubscription_Destroy(c->ended);
     for (size_t i = 0; i < c->kept_count; i++)
         natsSubscription_Destroy(c->kept[i]);

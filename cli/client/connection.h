@@ -32,6 +32,9 @@ struct connection {
     natsSubscription *ended;                     /* see connection_unsubscribe() */
     natsSubscription *kept[CONNECTION_KEPT_MAX]; /* see connection_keep() */
     size_t kept_count;
+    natsSubscription *failing; /* see micro_service_refresh() */
+    char *first_url;           /* with its login; only for CONNECTION_TO_REGISTER */
+    bool is_standby;
     struct command_common options; /* completed from variables */
     bool wants_tls;                /* an option or a URL requires TLS */
     bool is_pod;                   /* it logs in with the token of a ServiceAccount */
@@ -50,6 +53,12 @@ const char *connection_urls(const struct command_common *common);
  * blocked write. 0 sets no limit. */
 enum command_status connection_open(struct connection *c, const struct command_common *common,
                                     const char *name, enum connection_use use, int64_t limit_ms);
+
+/* Opens another connection with the login and options of <first>, which is a CONNECTION_TO_REGISTER. <address> is
+ * "IP:port", resolved from <host>. It reports nothing, never reconnects, and closes when its node asks it to move.
+ * Any thread may call this, but only one at a time. That thread also calls connection_close(). */
+bool connection_open_standby(struct connection *c, const struct connection *first,
+                             const char *address, const char *host);
 
 /* Writes a new subject below <prefix>, which has at most 200 bytes; NULL: that of the connection.
  * Nobody can guess it. Fails if the kernel gives no random numbers. */

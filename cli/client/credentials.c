@@ -10,6 +10,7 @@
 #include "lib/nats/subject.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <sodium.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -87,12 +88,17 @@ bool credentials_read_key(struct user_key *key, const char *option, const char *
  * and would not escape quotes. */
 static const char *read_token(void *file)
 {
-    static char token[TOKEN_BYTES_MAX + 1];
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    static char latest[TOKEN_BYTES_MAX + 1];
+    static _Thread_local char token[sizeof latest]; /* several threads may be connecting */
     char room[TOKEN_BYTES_MAX];
     struct bytes text;
 
+    pthread_mutex_lock(&lock);
     if (system_file_read(file, room, sizeof room, &text) && text.len > 0)
-        snprintf(token, sizeof token, "%.*s", (int)text.len, text.data);
+        snprintf(latest, sizeof latest, "%.*s", (int)text.len, text.data);
+    memcpy(token, latest, sizeof token);
+    pthread_mutex_unlock(&lock);
     token[strcspn(token, " \t\r\n")] = '\0';
     return strpbrk(token, "\"\\") == NULL ? token : "";
 }

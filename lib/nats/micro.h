@@ -11,6 +11,11 @@
  * client can do that. */
 #define MICRO_GOODBYE_SUBJECT "$SYS.LOOKUPD.GOODBYE"
 
+/* An instance that may be connected to several nodes has this member in its answer to $SRV.STATS. It is
+ * the server ID of its first connection. The others are standby connections. */
+#define MICRO_FIRST_NODE "first_node"
+#define MICRO_NODE_ID_SIZE 64
+
 /* A daemon leaves out the metadata beyond these limits, and says so. */
 #define MICRO_METADATA_BYTES_MAX 16384 /* of all keys and values */
 #define MICRO_METADATA_KEYS_MAX 64

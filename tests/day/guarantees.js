@@ -16,10 +16,11 @@ const table = (head, rows) => `${line(head)}|${'---|'.repeat(head.length)}\n${ro
 const seconds = (ms) => `${Math.ceil(ms / 100) / 10} s`;
 
 // What a failure may cost a row.
-function harm(row, { harms, blindDaemon }) {
+function harm(row, { harms, blindDaemon, listsNodes }) {
     const way = harms.length > 1 ? 'across the link' : 'through that node';
     if (ROWS[row].isKept) return `delay or \`gap\` only ${way}`;
     if (row !== 'instances') return `loss only ${way}`;
+    if (listsNodes) return 'no sidecar with a list of nodes missing';
     if (harms.length > 1) return 'none missing';
     return blindDaemon ? 'only those of the other side missing' : 'only those of that node missing';
 }

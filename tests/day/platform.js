@@ -37,6 +37,7 @@ const PROXIES = [
 const ADDRESSES = {
     nats: '127.0.0.1:4222', web: 'http://127.0.0.1:8080', webForCrowd: 'http://127.0.0.2:8080', redis: '127.0.0.1:6379',
     mqtt: '127.0.0.1:1883', dns: '127.0.0.1:53', api: 'http://127.0.0.1:4161', proxyAdminPort: 9003, balancers: BALANCERS,
+    nodeList: [1, 2, 3].map((number) => `${NODE.network}.${number}`).join(), allNodes: NODE.service,
 };
 
 // The second line names the node for the rows. The others are from the guide for browsers.

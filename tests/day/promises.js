@@ -22,6 +22,7 @@ const ANY_NODE = 'any'; // a queue group or the proxy has chosen a node, and the
 //   harms           a failure may harm only the traffic that passes all of these nodes
 //   avoidedAfterMs  from then on, nothing chooses such a way any more
 //   endsConnections, delaysConnections   what the failure does to the clients of its node
+//   listsNodes      all sidecars have the same list of nodes, which begins with the harmed one. Nothing may harm them
 //   problem         what /problems must show within <namedMs>, except at the <blindDaemon>
 //   leaves          the kinds of problems that may stay. Losses stay in the list for a while, on purpose
 //   remains         the kind of problem that must stay for the harmed node
@@ -37,6 +38,7 @@ const COLUMNS = {
     kill: { ...FAILURE, title: 'a node is killed', avoidedAfterMs: 0, endsConnections: true, remains: 'node_crashed' },
     hang: { ...FAILURE, title: `a node hangs for ${HANG_MS / 1000} s`, avoidedAfterMs: HANG_MS, delaysConnections: true },
     partition: { ...CUT, title: 'a node and a daemon are cut off' },
+    isolate: { ...FAILURE, title: 'a node is isolated', avoidedAfterMs: SILENCE_MS, listsNodes: true },
     link: { ...CUT, title: 'a link is broken', harms: [FIRST, SECOND], problem: 'no_route', namedMs: 50_000 },
 };
 

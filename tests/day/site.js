@@ -178,12 +178,13 @@ class Site {
         node.signal('SIGCONT');
     }
 
-    async partition(noticed) {
-        const machine = [this.running(NODE)[0], this.running(DAEMON)[0]];
+    async partition(noticed, machine = [this.running(NODE)[0], this.running(DAEMON)[0]]) {
         await this.platform.cut(machine, this.servers.filter((server) => !machine.includes(server)));
         await Promise.all([pause(CUT_MS), noticed()]);
         await this.platform.heal();
     }
+
+    isolate(noticed) { return this.partition(noticed, [this.running(NODE)[0]]); }
 
     // There are two kinds of links. One of each breaks, and the two have no server in common.
     async link(noticed) {

@@ -122,6 +122,7 @@ target_link_options(test_access PRIVATE LINKER:--wrap=password_fits_hash)
 target_sources(test_dns PRIVATE lookupd/discovery/services.c)
 target_sources(test_health PRIVATE lookupd/discovery/programs.c)
 target_sources(test_silence PRIVATE lookupd/discovery/programs.c)
+target_sources(test_sidecars PRIVATE lookupd/discovery/programs.c)
 # These check pages generated from the tables of options.
 foreach(name test_settings_table test_lookupd_settings)
     target_compile_definitions(${name} PRIVATE NATTER_DOCS="${CMAKE_SOURCE_DIR}/docs/reference")

@@ -27,8 +27,11 @@ static struct {
     uint64_t error_count;
     uint64_t busy_ns;
     char last_error[128];
-    json_t *check;             /* the endpoint's "data"; may be NULL */
-    natsSubscription *failing; /* see micro_service_push_check() */
+    json_t *check; /* the endpoint's "data"; may be NULL */
+    atomic_bool is_failing;
+    natsConnection *_Atomic first; /* the connection that is no standby */
+    char first_node[MICRO_NODE_ID_SIZE];
+    json_t *own_address; /* NULL: the server of the first connection sees it */
 } service = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 bool micro_service_check_name(const char *what, const char *name)
@@ -96,6 +99,8 @@ static json_t *make_stats(void)
                         json_integer((json_int_t)(requests > 0 ? service.busy_ns / requests : 0)));
     if (service.check != NULL)
         json_object_set_new(endpoint, "data", json_deep_copy(service.check));
+    if (*service.first_node != '\0')
+        json_object_set_new(stats, MICRO_FIRST_NODE, json_string(service.first_node));
     json_object_set_new(stats, "started", json_string(service.started));
     json_object_set_new(stats, "endpoints", json_pack("[o]", endpoint));
     return stats;
@@ -108,22 +113,33 @@ static const struct verb {
 } verbs[] = {{"INFO", make_info}, {"STATS", make_stats}, {"PING", make_ping}};
 
 /* Through a load balancer, the server sees another address than that of this machine. */
-static void add_own_address(natsConnection *nats, json_t *metadata)
+static void note_node_and_address(natsConnection *nats)
 {
     static atomic_flag is_reported = ATOMIC_FLAG_INIT;
     char *seen = NULL;
     char *own = NULL;
+    char node[MICRO_NODE_ID_SIZE] = "";
+    json_t *address = NULL;
     int port;
 
-    if (json_object_get(metadata, "address") == NULL &&
+    if (json_object_get(service.options.metadata, "address") == NULL &&
         natsConnection_GetLocalIPAndPort(nats, &own, &port) == NATS_OK &&
         !server_info_is_loopback(own) &&
         (natsConnection_GetClientIP(nats, &seen) != NATS_OK || strcmp(seen, own) != 0)) {
-        json_object_set_new(metadata, "address", json_string(own));
+        address = json_string(own);
         if (!atomic_flag_test_and_set(&is_reported))
             report_notice("registering %s, although the server sees another address; see --address",
                           own);
     }
+    natsConnection_GetConnectedServerId(nats, node, sizeof node);
+    pthread_mutex_lock(&service.lock);
+    if (*node != '\0') { /* it is still connected */
+        memcpy(service.first_node, node, sizeof node);
+        json_decref(service.own_address);
+        service.own_address = json_incref(address);
+    }
+    json_decref(address);
+    pthread_mutex_unlock(&service.lock);
     free(seen);
     free(own);
 }
@@ -137,11 +153,14 @@ static void answer(natsConnection *nats, natsSubscription *sub, natsMsg *msg, vo
     char *text;
 
     (void)sub;
+    if (service.options.subject == NULL && nats == service.first)
+        note_node_and_address(nats);
     pthread_mutex_lock(&service.lock);
     document = verb->make();
+    if (service.own_address != NULL)
+        json_object_set_new(json_object_get(document, "metadata"), "address",
+                            json_copy(service.own_address));
     pthread_mutex_unlock(&service.lock);
-    if (service.options.subject == NULL)
-        add_own_address(nats, json_object_get(document, "metadata"));
     text = json_dumps(document, JSON_COMPACT);
     if (reply != NULL && *reply != '\0' && text != NULL)
         natsConnection_PublishString(nats, reply, text);
@@ -169,6 +188,8 @@ natsStatus micro_service_start(struct connection *c, const struct micro_service_
 {
     natsStatus s = *service.id == '\0' ? make_identity(options) : NATS_OK;
 
+    if (!c->is_standby)
+        service.first = c->nats;
     for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
         const char *tokens[] = {verbs[i].name, service.options.name, service.id};
         char subject[SUBJECT_SIZE] = "$SRV";
@@ -177,6 +198,8 @@ natsStatus micro_service_start(struct connection *c, const struct micro_service_
             natsSubscription *sub = NULL;
 
             snprintf(subject + strlen(subject), sizeof subject - strlen(subject), ".%s", tokens[k]);
+            if (c->is_standby && tokens[k] != service.id)
+                continue;
             s = natsConnection_Subscribe(&sub, c->nats, subject, answer, (void *)&verbs[i]);
             if (s == NATS_OK)
                 connection_keep(c, sub);
@@ -197,21 +220,38 @@ void micro_service_set_check(const char *failure)
     service.check = *failure == '\0'
                         ? json_pack("{s:s}", "check", "passing")
                         : json_pack("{s:s, s:s}", "check", "failing", "output", failure);
+    service.is_failing = *failure != '\0';
     pthread_mutex_unlock(&service.lock);
 }
 
-void micro_service_push_check(struct connection *c, bool is_failing)
+bool micro_service_is_first_node(const char *id)
 {
+    bool is_first;
+
+    pthread_mutex_lock(&service.lock);
+    is_first = strcmp(id, service.first_node) == 0;
+    pthread_mutex_unlock(&service.lock);
+    return is_first;
+}
+
+void micro_service_refresh(struct connection *c)
+{
+    bool is_failing = service.is_failing;
     char subject[SUBJECT_SIZE];
 
-    if (connection_is_lost() || is_failing == (service.failing != NULL))
+    if (!c->is_standby) {
+        if (connection_is_lost())
+            return;
+        note_node_and_address(c->nats);
+    }
+    if (is_failing == (c->failing != NULL))
         return;
     snprintf(subject, sizeof subject, MICRO_CHECK_PREFIX "%s.%s", service.options.name, service.id);
     if (is_failing) {
-        natsConnection_Subscribe(&service.failing, c->nats, subject, answer, (void *)verbs);
+        natsConnection_Subscribe(&c->failing, c->nats, subject, answer, (void *)verbs);
     } else {
-        connection_unsubscribe(c, service.failing);
-        service.failing = NULL;
+        connection_unsubscribe(c, c->failing);
+        c->failing = NULL;
     }
 }
 

@@ -3,13 +3,14 @@
  * It answers $SRV.PING, $SRV.INFO and $SRV.STATS, so `natter service`, `nats micro` and others
  * find it. It has one endpoint.
  *
- * Threads   The main thread calls these functions. A thread of libnats answers, even while the main
+ * Threads   A connection's owner calls these functions. A thread of libnats answers, even while the main
  *           thread is busy. One service in a process: libnats may still call it after the
  *           connection has been closed. */
 #ifndef NATTER_CLI_COMMANDS_MESSAGES_MICRO_SERVICE_H
 #define NATTER_CLI_COMMANDS_MESSAGES_MICRO_SERVICE_H
 
 #include "cli/client/connection.h"
+#include "lib/nats/micro.h"
 
 #include <jansson.h>
 #include <stdint.h>
@@ -28,7 +29,8 @@ struct micro_service_options {
 /* Reports a name that is not allowed and returns false. <what> is the option or operand. */
 bool micro_service_check_name(const char *what, const char *name);
 
-/* Subscribes. The texts must live as long as the process. On a later connection, the instance keeps its id. */
+/* Subscribes. The texts must live as long as the process. On a later connection, the instance keeps its id.
+ * A standby connection ignores <options>, and subscribes only to $SRV.*.NAME.ID, so broadcasts get one answer. */
 natsStatus micro_service_start(struct connection *c, const struct micro_service_options *options);
 
 /* Valid after micro_service_start(). */
@@ -37,9 +39,12 @@ const char *micro_service_id(void);
 /* Sets the result of a health check, which the statistics then contain. <failure> is UTF-8; empty: it has passed. */
 void micro_service_set_check(const char *failure);
 
-/* Tells the lookup daemons at once whether the check fails, unless the connection is lost. Call it with false before
- * closing <c>. */
-void micro_service_push_check(struct connection *c, bool is_failing);
+/* Tells the lookup daemons at once whether the check fails, unless the connection is lost. Of the first
+ * connection, it also notes the node and the address, which all connections report. Call it regularly. */
+void micro_service_refresh(struct connection *c);
+
+/* Whether the first connection is, or was last, at the server with this ID. Any thread may call it. */
+bool micro_service_is_first_node(const char *id);
 
 /* Counts a request that took <ns>. <error>: why it failed; NULL: it did not. */
 void micro_service_count(uint64_t ns, const char *error);

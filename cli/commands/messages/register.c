@@ -4,6 +4,7 @@
 #include "cli/base/supervisor.h"
 #include "cli/commands/messages/micro_service.h"
 #include "cli/commands/messages/shell_command.h"
+#include "cli/commands/messages/standby.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/base/utf8.h"
@@ -40,6 +41,7 @@ struct register_options {
     int64_t check_interval_ms;
     int64_t check_timeout_ms;
     int64_t stop_delay_ms;
+    uint32_t connections;
 };
 static_assert(offsetof(struct register_options, common) == 0, "common comes first");
 
@@ -177,10 +179,12 @@ static bool serve(struct registration *r, struct connection *c)
     if (is_refused(r, c, &has_warned))
         return false;
     report_notice("registered %s as instance %s", r->options->name, micro_service_id());
+    micro_service_refresh(c);
+    standby_start(c, r->options->connections - 1);
     while (!connection_has_ended()) {
         nats_Sleep(INTERRUPT_POLL_MS);
         check(r, 0);
-        micro_service_push_check(c, *r->failure != '\0');
+        micro_service_refresh(c);
         if (is_refused(r, c, &has_warned))
             return false;
     }
@@ -218,7 +222,7 @@ static enum command_status stay_registered(const void *arg)
             report_skip_repeats(false);
             check(&r, 0); /* connecting may have taken long */
             is_allowed = serve(&r, &c);
-            micro_service_push_check(&c, false);
+            standby_stop();
             connection_close(&c);
         }
         if (is_allowed) {
@@ -261,6 +265,8 @@ static bool check_options(const struct register_options *o)
     }
     if (count_checks(o) > 1)
         report_error("use only one of --check-tcp, --check-http and --check");
+    else if (o->connections > 1 + STANDBY_MAX)
+        report_error("--connections takes a number from 1 to %d", 1 + STANDBY_MAX);
     else if (o->checks_tcp && o->port == 0)
         report_error("--check-tcp needs --port");
     else if (o->check_ca != NULL && access(o->check_ca, R_OK) != 0)
@@ -360,6 +366,7 @@ static const struct args_option instance_options[] = {
     {0, "description", "TEXT", ARGS_TEXT, 0, FIELD(description), "description of the service"},
     {0, "stop-delay", "DURATION", ARGS_DURATION, 0, FIELD(stop_delay_ms),
      "time from leaving to stopping COMMAND"},
+    {0, "connections", "N", ARGS_NUMBER, 1, FIELD(connections), "stay connected to up to N nodes"},
 };
 
 static const struct args_option check_rows[] = {
@@ -402,6 +409,7 @@ const struct command command_register = {
                  {"-- COMMAND...", false, FIELD(program), "a program and its arguments"}},
     .defaults = &(const struct register_options){.version = "0.0.0",
                                                  .description = "",
+                                                 .connections = 1 + STANDBY_MAX,
                                                  .check_failures = 1,
                                                  .check_interval_ms = 1000,
                                                  .check_timeout_ms = 2000,

@@ -185,7 +185,7 @@ struct walk {
 
 static bool is_in_zone(const struct walk *walk, const struct instance *instance, struct bytes zone)
 {
-    return compare(bytes_of_str(instance->node->zone), zone, walk->query->ignores_case) == 0;
+    return compare(bytes_of_str(instance->listed_node->zone), zone, walk->query->ignores_case) == 0;
 }
 
 static bool is_selected(const struct walk *walk, const struct instance *instance)
@@ -316,9 +316,9 @@ static uint64_t digest_instance(const struct instance *instance)
                                   profile->version,
                                   profile->description,
                                   profile->metadata,
-                                  bytes_of_str(instance->node->id),
-                                  bytes_of_str(instance->node->name),
-                                  bytes_of_str(instance->node->zone),
+                                  bytes_of_str(instance->listed_node->id),
+                                  bytes_of_str(instance->listed_node->name),
+                                  bytes_of_str(instance->listed_node->zone),
                                   bytes_of_str(instance->client.name),
                                   bytes_of_str(instance->client.ip),
                                   bytes_of_str(instance_status_name(instance->status))};

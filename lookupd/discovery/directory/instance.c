@@ -136,12 +136,12 @@ static struct bytes find_description(struct bytes error)
     return description.len > 0 ? description : error;
 }
 
-enum { NAME, VERSION, DESCRIPTION, METADATA, ENDPOINTS, ANSWER_MEMBERS };
+enum { NAME, VERSION, DESCRIPTION, METADATA, ENDPOINTS, FIRST_NODE, ANSWER_MEMBERS };
 
 static bool scan_answer(struct bytes json, struct bytes members[ANSWER_MEMBERS])
 {
-    static const char *const names[] = {"name",     "version",   "description",
-                                        "metadata", "endpoints", NULL};
+    static const char *const names[] = {"name",      "version",        "description", "metadata",
+                                        "endpoints", MICRO_FIRST_NODE, NULL};
 
     if (json.len > INSTANCE_ANSWER_MAX)
         return false;
@@ -367,12 +367,15 @@ static void read_endpoints(struct bytes endpoints, struct instance_stats *out)
 bool instance_stats_read(struct bytes json, struct instance_stats *out)
 {
     struct bytes members[ANSWER_MEMBERS];
+    char id[MICRO_NODE_ID_SIZE];
 
     *out = (struct instance_stats){.requests = 0};
     if (!scan_answer(json, members))
         return false;
     out->profile_digest = bytes_digest(members[METADATA], bytes_digest(members[VERSION], 0));
     out->has_metadata = members[METADATA].len > 0;
+    if (has_text(members[FIRST_NODE]))
+        out->first_node = bytes_digest(json_scan_text(members[FIRST_NODE], id, sizeof id), 0);
     read_endpoints(members[ENDPOINTS], out);
     return true;
 }

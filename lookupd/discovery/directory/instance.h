@@ -82,6 +82,7 @@ struct instance_stats {
     bool has_metadata;         /* some libraries send it only with $SRV.INFO */
     uint64_t profile_digest;   /* of version and metadata, as they were sent */
     uint64_t endpoints_digest; /* of their names and subjects */
+    uint64_t first_node; /* the digest of MICRO_FIRST_NODE; 0: it has no standby connections */
 };
 
 /* The connection of an instance, as its node reports it. */
@@ -120,6 +121,8 @@ struct instance {
     struct instance_stats stats;
     struct instance_client client;
     struct instance_node *node; /* never NULL; while it is moving, the node that it had */
+    /* The node to show. That is <node>, unless the daemon has switched to a standby connection. */
+    struct instance_node *listed_node;
     uint64_t since_wall_ns;
     bool may_not_answer; /* its node says that permissions keep it from answering */
 

@@ -164,6 +164,15 @@ static void stop_asking(struct registry *registry, struct instance *instance)
     set_due(instances_of(registry), instance, false);
 }
 
+/* Further calls neither delay the question, nor end one that waits for its answer. */
+static void ask_soon(struct registry *registry, struct instance *instance)
+{
+    if (instance->member == NULL || instance->is_urgent || instances_of(registry)->is_passive)
+        return;
+    instance->is_urgent = true;
+    (void)timers_set(&instances_of(registry)->timers, &instance->timer, registry->now_ns + SLOT_NS);
+}
+
 /* --- nodes ------------------------------------------------------------------------------------ */
 
 static void release_node(struct instance_node *node)
@@ -278,6 +287,7 @@ static void free_instance(struct registry *registry, struct instance *instance)
     unseen_forget(instance);
     host_name_forget(instance);
     release_node(instance->node);
+    release_node(instance->listed_node);
     directory_remove(directory_of(registry), instance);
 }
 
@@ -311,6 +321,11 @@ static struct subject *find_subject(const struct registry *registry,
                                                 .pattern = buffer_bytes(&pattern)});
 }
 
+static bool is_first_node(const struct instance *instance, const char *id)
+{
+    return instance->stats.first_node == bytes_digest(bytes_of_str(id), 0);
+}
+
 /* The node of <member> must have been prepared, and the timer be set or reserved. */
 static void place_instance(struct registry *registry, struct instance *instance,
                            struct member *member)
@@ -323,8 +338,16 @@ static void place_instance(struct registry *registry, struct instance *instance,
     instance->node = node;
     instance->member = member;
     instance->has_mute_node = false;
-    instance->goodbye_ns = 0;
-    instance->since_wall_ns = registry->wall_ns / CLOCK_NS_A_SECOND * CLOCK_NS_A_SECOND;
+    /* The connections of a killed sidecar end one by one, so only an answer cancels its deregistration. */
+    if (instance->stats.first_node == 0 || instance->goodbye_ns > registry->now_ns)
+        instance->goodbye_ns = 0;
+    if (instance->listed_node == NULL || is_first_node(instance, node->id) ||
+        !is_first_node(instance, instance->listed_node->id)) {
+        node->users++;
+        release_node(instance->listed_node);
+        instance->listed_node = node;
+        instance->since_wall_ns = registry->wall_ns / CLOCK_NS_A_SECOND * CLOCK_NS_A_SECOND;
+    }
     if (!instances_of(registry)->is_passive)
         (void)timers_set(&instances_of(registry)->timers, &instance->timer,
                          registry->now_ns + INSTANCES_DELAY_NS);
@@ -451,7 +474,11 @@ static void instances_goodbye(struct registry *registry, const struct member *me
     if (bytes_take_u64(&text, 9, &seconds) && bytes_take_word(&text, &subject) &&
         subjects_service(subject, &service.name, &id))
         instance = directory_find(directory_of(registry), &service, id);
-    if (instance == NULL || instance->node != member->watcher_state)
+    if (instance == NULL)
+        return;
+    if (instance->stats.first_node != 0 && instance->member != NULL && seconds == 0)
+        ask_soon(registry, instance); /* it may have closed only one of its connections */
+    else if (instance->node != member->watcher_state)
         return;
     /* A client also closes its connection when it gives up a node that stalls or is partitioned. */
     if (may_be_elsewhere(registry, instance) ||
@@ -538,6 +565,23 @@ static bool try_next_member(struct registry *registry, struct instance *instance
     return true;
 }
 
+/* Moves an instance to the node that its answer names as its first, so that all daemons list the same connection. */
+static void follow_first_node(struct registry *registry, struct instance *instance)
+{
+    const struct subject *subject = find_subject(registry, instance);
+    struct member *first = instance->member;
+
+    for (const struct holding *h = subject == NULL ? NULL : subject->holdings;
+         h != NULL && h->queue_len == 0; h = h->next) {
+        if (is_first_node(instance, h->member->info.server_id) && member_is_heard(h->member) &&
+            prepare_node(h->member))
+            first = h->member;
+    }
+    if (first != instance->member || (instance->listed_node != instance->node &&
+                                      !is_first_node(instance, instance->listed_node->id)))
+        place_instance(registry, instance, first);
+}
+
 /* Returns the instance of a subject $SRV.CHECK.NAME.ID, or NULL. */
 static struct instance *find_by_check(const struct registry *registry,
                                       const struct subject_name *name)
@@ -549,15 +593,6 @@ static struct instance *find_by_check(const struct registry *registry,
         return NULL;
     service.name = bytes_take_until(&rest, '.');
     return directory_find(directory_of(registry), &service, rest);
-}
-
-/* Further calls neither delay the question, nor end one that waits for its answer. */
-static void ask_soon(struct registry *registry, struct instance *instance)
-{
-    if (instance->member == NULL || instance->is_urgent || instances_of(registry)->is_passive)
-        return;
-    instance->is_urgent = true;
-    (void)timers_set(&instances_of(registry)->timers, &instance->timer, registry->now_ns + SLOT_NS);
 }
 
 static void instances_interest(struct registry *registry, struct member *member,
@@ -619,6 +654,8 @@ static void on_client(void *arg, uint32_t tag, const struct request_client *clie
     instance->may_not_answer = client->is_denied;
     if (client->is_denied && may_move(instance))
         return; /* this may be another client than the one that has answered */
+    if (instance->listed_node != instance->node)
+        return; /* this is a standby connection */
     describe_machine(instance->member, own);
     own->cid = client->cid;
     snprintf(own->name, sizeof own->name, "%.*s", BYTES_ARG(client->name));
@@ -698,6 +735,8 @@ static void take_stats(struct registry *registry, struct instance *instance,
     }
     free((char *)(uintptr_t)instance->stats.details.data);
     instance->stats = *stats;
+    if (stats->first_node != 0)
+        instance->goodbye_ns = 0;
     instance->health = stats->fails_check ? INSTANCE_FAILING : INSTANCE_OK;
     if (instance->needs_info && instance->info_request == NULL && instance->member != NULL)
         instance->info_request =
@@ -711,6 +750,11 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
     struct registry *registry = session->registry;
     uint64_t due_ns = instance->request->due_ns;
     bool is_first = instance->health == INSTANCE_NEW;
+    bool is_retry = instance->tried_members > 0;
+    /* Waiting for its third connection, too, would keep a hung sidecar listed for longer. */
+    bool is_hung = is_retry && instance->stats.first_node != 0 && json.data == NULL &&
+                   registry->now_ns >= due_ns &&
+                   instance->node->lagged_ns + REQUESTS_WAIT_NS <= due_ns;
     struct instance_stats stats;
     bool is_mute;
 
@@ -720,7 +764,7 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
         return; /* the daemon was suspended, and may not have read the answer yet */
     if (!instance->has_user)
         directory_set_user(directory_of(registry), instance, 0);
-    if (json.len == 0 && try_next_member(registry, instance))
+    if (json.len == 0 && !is_hung && try_next_member(registry, instance))
         return;
     instance->tried_members = 0;
     if (instance->is_urgent) /* the answer may be older than the reason to ask */
@@ -743,6 +787,8 @@ static void on_stats(void *arg, uint32_t tag, struct bytes json)
     host_name_resolve(instances_of(registry)->resolver, instance);
     if (is_first && may_move(instance))
         remove_former(registry, instance);
+    if (json.len > 0 && !is_retry && instance->stats.first_node != 0)
+        follow_first_node(registry, instance);
     (void)limit_growth(registry, instance);
 }
 

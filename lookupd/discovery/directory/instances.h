@@ -7,6 +7,9 @@
  * The results are in the directory (directory.h). The wall clock and the instance's ID decide when it is asked.
  * So the requests are spread evenly, and all daemons see the same counters at the same time.
  *
+ * A sidecar also subscribes at other nodes, through standby connections (MICRO_FIRST_NODE). The daemon asks there while
+ * the first node does not answer, but keeps listing the node, zone and address of the first connection.
+ *
  * Threads    The registry's thread.
  * Limits     A full directory drops statistics, and then refuses the growth of the users who hold most. No instance
  *            leaves for another. Instances are asked at a fixed pace, whether or not others have answered. */

@@ -56,6 +56,9 @@ async function addInstance(site, name, start) {
 
 module.exports = async (row, site) => {
     lastPort = 20_000 + 1000 * Object.values(COLUMNS).findIndex(({ title }) => title === row.column.title);
+    const { listsNodes } = row.column;
+    const sidecars = listsNodes ? { ...site, nats: site.nodeList } : site;
+    const byName = { ...site, nats: site.allNodes ?? site.nats };
     const isPartition = row.column.blindDaemon && row.column.harms.length === 1;
     const newResolver = (options) => {
         const resolver = new Resolver(options);
@@ -69,11 +72,13 @@ module.exports = async (row, site) => {
     const addMicroService = async (port) => new Svcm(await connectNats(row, site, 'web.front'))
         .add({ name: 'web', version: '1.0.0', metadata: { port: `${port}`, tags: tagsOf('web').join() } });
 
-    const healthy = await several(6, (i) => addInstance(site, 'web', i < 3 ? (port) => register(site, port) : addMicroService));
-    const demoted = await several(3, () => addInstance(site, 'web', (port) => register(site, port)));
-    const databases = await several(3, (i) => addInstance(site, `web_db${i}`, (port) => register(site, port, `web_db${i}`, `web.db${i}`)));
-    const primary = await addInstance(site, 'web_primary', (port) => register(site, port, 'web_primary', 'web.primary'));
-    register(site, CLOSED_PORT);
+    const healthy = await several(6, (i) => addInstance(site, 'web', i < 3 ? (port) => register(sidecars, port) : addMicroService));
+    const demoted = await several(3, () => addInstance(site, 'web', (port) => register(sidecars, port)));
+    const databases = await several(3, (i) => addInstance(site, `web_db${i}`, (port) => register(i === 0 ? byName : sidecars, port, `web_db${i}`, `web.db${i}`)));
+    const primary = await addInstance(site, 'web_primary', (port) => register(sidecars, port, 'web_primary', 'web.primary'));
+    register(sidecars, CLOSED_PORT);
+    // Without a node, no failure excuses a fault.
+    if (listsNodes) for (const instance of [...healthy.slice(0, 3), ...databases, primary]) delete instance.node;
     await until(async () => (await Promise.all([...healthy, ...databases].map(async ({ name, port }) => (await lookUp(name)).includes(port)))).every(Boolean));
     const balancers = Object.entries(site.balancers ?? {});
     for (const [title, port] of balancers)
@@ -141,9 +146,9 @@ module.exports = async (row, site) => {
 
     row.repeat('deployments', { everyMs: 2000 }, async () => {
         const { port } = await openPort();
-        const instance = register(site, port);
+        const instance = register(sidecars, port);
         instance.once('exit', () => stoppedFrom.set(port, Date.now() + (row.column.harms ? CHECK_MS + 1000 : GOODBYE_MS)));
         await until(() => row.isStopped || latest.includes(port), 'a new instance is in DNS', REQUEST_TIMEOUT_MS)
-            .catch((error) => { throw Object.assign(error, { nodes: [ANY_NODE] }); }).finally(() => instance.kill());
+            .catch((error) => { throw Object.assign(error, { nodes: listsNodes ? [] : [ANY_NODE] }); }).finally(() => instance.kill());
     });
 };

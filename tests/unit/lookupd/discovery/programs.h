@@ -11,6 +11,7 @@ struct program {
     const char *endpoint;    /* the same */
     const char *ip;          /* of its client */
     struct server *intruder; /* there, a client that may not answer has the same subscription */
+    const char *first_node;  /* the server ID that a sidecar reports; may be NULL */
     bool hangs;
     bool is_reached; /* also through another node */
     bool is_denied;
