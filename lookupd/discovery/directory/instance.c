@@ -9,6 +9,8 @@
 #include "lib/base/utf8.h"
 #include "lib/json/put.h"
 #include "lib/json/scan.h"
+#include "lookupd/registry/members/member.h"
+#include "lookupd/registry/members/server_session.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -377,5 +379,36 @@ bool instance_stats_read(struct bytes json, struct instance_stats *out)
     if (has_text(members[FIRST_NODE]))
         out->first_node = bytes_digest(json_scan_text(members[FIRST_NODE], id, sizeof id), 0);
     read_endpoints(members[ENDPOINTS], out);
+    return true;
+}
+
+/* --- its node --------------------------------------------------------------------------------- */
+
+void instance_node_release(struct instance_node *node)
+{
+    if (node != NULL && --node->users == 0)
+        free(node);
+}
+
+void instance_node_describe(const struct member *member, struct instance_node *node)
+{
+    snprintf(node->id, sizeof node->id, "%.63s", member->info.server_id);
+    snprintf(node->name, sizeof node->name, "%.256s", member_name(member));
+    snprintf(node->zone, sizeof node->zone, "%s", member->zone);
+    node->has_named_cluster = !member->has_generated_cluster;
+}
+
+bool instance_node_prepare(struct member *member)
+{
+    struct instance_node *node;
+
+    if (member->watcher_state != NULL)
+        return true;
+    member->watcher_state = node = calloc(1, sizeof *node);
+    if (node == NULL)
+        return false;
+    node->registry = member->session->registry;
+    node->users = 1;
+    instance_node_describe(member, node);
     return true;
 }

@@ -182,4 +182,14 @@ static inline struct bytes instance_copy_text(char **room, struct bytes text)
 bool instance_profile_read(struct bytes json, struct instance_profile *out);
 bool instance_stats_read(struct bytes json, struct instance_stats *out);
 
+/* Gives <member> a struct instance_node in its <watcher_state>, unless it has one. The member holds the first
+ * reference. Returns false if memory runs out. */
+bool instance_node_prepare(struct member *member);
+
+/* Copies the current ID, name and zone of <member>. */
+void instance_node_describe(const struct member *member, struct instance_node *node);
+
+/* Drops a reference, and frees <node> after the last one. Accepts NULL. */
+void instance_node_release(struct instance_node *node);
+
 #endif

@@ -175,42 +175,12 @@ static void ask_soon(struct registry *registry, struct instance *instance)
 
 /* --- nodes ------------------------------------------------------------------------------------ */
 
-static void release_node(struct instance_node *node)
-{
-    if (node != NULL && --node->users == 0)
-        free(node);
-}
-
-static void describe_node(const struct member *member, struct instance_node *node)
-{
-    snprintf(node->id, sizeof node->id, "%.63s", member->info.server_id);
-    snprintf(node->name, sizeof node->name, "%.256s", member_name(member));
-    snprintf(node->zone, sizeof node->zone, "%s", member->zone);
-    node->has_named_cluster = !member->has_generated_cluster;
-}
-
-/* False if memory runs out. */
-static bool prepare_node(struct member *member)
-{
-    struct instance_node *node;
-
-    if (member->watcher_state != NULL)
-        return true;
-    member->watcher_state = node = calloc(1, sizeof *node);
-    if (node == NULL)
-        return false;
-    node->registry = member->session->registry;
-    node->users = 1;
-    describe_node(member, node);
-    return true;
-}
-
 /* The index of each instance follows with its next answer. */
 static void instances_member_changed(struct registry *registry, struct member *member)
 {
     (void)registry;
     if (member->watcher_state != NULL)
-        describe_node(member, member->watcher_state);
+        instance_node_describe(member, member->watcher_state);
 }
 
 /* --- whether the directory is known ----------------------------------------------------------- */
@@ -253,7 +223,7 @@ static void instances_member_left(struct registry *registry, struct member *memb
 
     if (node != NULL)
         node->is_lost = !member->is_shutting_down;
-    release_node(node);
+    instance_node_release(node);
     member->watcher_state = NULL;
     review_nodes(registry);
 }
@@ -286,8 +256,8 @@ static void free_instance(struct registry *registry, struct instance *instance)
     timers_cancel(&instances_of(registry)->timers, &instance->timer);
     unseen_forget(instance);
     host_name_forget(instance);
-    release_node(instance->node);
-    release_node(instance->listed_node);
+    instance_node_release(instance->node);
+    instance_node_release(instance->listed_node);
     directory_remove(directory_of(registry), instance);
 }
 
@@ -334,7 +304,7 @@ static void place_instance(struct registry *registry, struct instance *instance,
 
     stop_asking(registry, instance);
     node->users++;
-    release_node(instance->node);
+    instance_node_release(instance->node);
     instance->node = node;
     instance->member = member;
     instance->has_mute_node = false;
@@ -344,7 +314,7 @@ static void place_instance(struct registry *registry, struct instance *instance,
     if (instance->listed_node == NULL || is_first_node(instance, node->id) ||
         !is_first_node(instance, instance->listed_node->id)) {
         node->users++;
-        release_node(instance->listed_node);
+        instance_node_release(instance->listed_node);
         instance->listed_node = node;
         instance->since_wall_ns = registry->wall_ns / CLOCK_NS_A_SECOND * CLOCK_NS_A_SECOND;
     }
@@ -406,7 +376,7 @@ static void add_instance(struct registry *registry, struct subject *subject)
     struct bytes id;
 
     if (instances_need(registry, &name) && subjects_service(name.pattern, &service.name, &id) &&
-        prepare_node(member) && timers_reserve(&instances_of(registry)->timers))
+        instance_node_prepare(member) && timers_reserve(&instances_of(registry)->timers))
         instance = directory_add(directory_of(registry), &service, id);
     if (instance == NULL) {
         mark_refused(registry, subject, false);
@@ -559,7 +529,7 @@ static bool try_next_member(struct registry *registry, struct instance *instance
         if (h->member != instance->member && (others++ == 0 || h->prev->member == instance->member))
             next = h->member;
     }
-    if (instance->tried_members++ >= others || !prepare_node(next))
+    if (instance->tried_members++ >= others || !instance_node_prepare(next))
         return false;
     place_instance(registry, instance, next);
     return true;
@@ -574,7 +544,7 @@ static void follow_first_node(struct registry *registry, struct instance *instan
     for (const struct holding *h = subject == NULL ? NULL : subject->holdings;
          h != NULL && h->queue_len == 0; h = h->next) {
         if (is_first_node(instance, h->member->info.server_id) && member_is_heard(h->member) &&
-            prepare_node(h->member))
+            instance_node_prepare(h->member))
             first = h->member;
     }
     if (first != instance->member || (instance->listed_node != instance->node &&
@@ -619,7 +589,7 @@ static void instances_interest(struct registry *registry, struct member *member,
         return;
     if (member == NULL)
         lose_instance(registry, instance);
-    else if (prepare_node(member))
+    else if (instance_node_prepare(member))
         place_instance(registry, instance, member);
     else
         remove_instance(registry, instance);
