@@ -200,6 +200,9 @@ void lame_duck_begin(struct lame_duck *duck, struct node *node)
 #define CLOSE_PART 0.3
 #define RELEASE_PART 0.95
 
+/* All clients have been asked after this much of ASK_PART, so that even the last one can finish its publishes. */
+#define ALL_ASKED_PART 0.9
+
 /* A *share* is a fraction of the clients, from 0 to BROKER_MOVE_ALL. A client's cid decides whether the client is
  * within a share. The share grows during a drain, and this task asks the clients that are within <to>, but not
  * within <from>. */
@@ -256,7 +259,9 @@ static void on_ask_step(struct ev_loop *loop, ev_timer *timer, int events)
 
     if (leave_if_empty(duck))
         return;
-    ask_share(duck->node, part >= 1 ? BROKER_MOVE_ALL : (uint32_t)(part * BROKER_MOVE_ALL));
+    ask_share(duck->node, part >= ALL_ASKED_PART
+                              ? BROKER_MOVE_ALL
+                              : (uint32_t)(part / ALL_ASKED_PART * BROKER_MOVE_ALL));
     if (part >= 1)
         start_closing(loop, timer, events);
     else

@@ -12,7 +12,7 @@
  *     lame_duck_drain()    SIGTERM             /readyz fails; the port stays open, because the Services of Kubernetes
  *                                              still send clients for some seconds
  *                          20% (at most 5 s)   the port closes; workers of work queues move when they are idle
- *                          20% to 60%          clients are asked to move, and devices are closed, a few at a time
+ *                          20% to 56%          clients are asked to move, and devices are closed, a few at a time
  *                          60% to 90%          remaining clients are closed
  *                          95%                 wills wait no longer for their devices
  *                          100%                the node exits, whatever is left
