@@ -18,13 +18,14 @@ struct field {
 
 static const struct field fields[] = {
 #define FIELD(name, type) {#name, type, offsetof(struct connect_options, name)}
-    FIELD(verbose, FLAG),     FIELD(pedantic, FLAG),        FIELD(echo, FLAG),
-    FIELD(headers, FLAG),     FIELD(no_responders, FLAG),   FIELD(tls_required, FLAG),
-    FIELD(new_account, FLAG), FIELD(protocol, NUMBER),      FIELD(name, TEXT),
-    FIELD(lang, TEXT),        FIELD(version, TEXT),         FIELD(user, TEXT),
-    FIELD(pass, SECRET),      FIELD(auth_token, SECRET),    FIELD(nkey, TEXT),
-    FIELD(sig, SECRET),       FIELD(jwt, SECRET),           FIELD(account, HAS_TEXT),
-    FIELD(cluster, TEXT),     FIELD(cluster_dynamic, FLAG), FIELD(heartbeats, FLAG),
+    FIELD(verbose, FLAG),      FIELD(pedantic, FLAG),        FIELD(echo, FLAG),
+    FIELD(headers, FLAG),      FIELD(no_responders, FLAG),   FIELD(tls_required, FLAG),
+    FIELD(new_account, FLAG),  FIELD(protocol, NUMBER),      FIELD(name, TEXT),
+    FIELD(lang, TEXT),         FIELD(version, TEXT),         FIELD(user, TEXT),
+    FIELD(pass, SECRET),       FIELD(auth_token, SECRET),    FIELD(nkey, TEXT),
+    FIELD(sig, SECRET),        FIELD(jwt, SECRET),           FIELD(account, HAS_TEXT),
+    FIELD(cluster, TEXT),      FIELD(cluster_dynamic, FLAG), FIELD(heartbeats, FLAG),
+    FIELD(publish_acks, FLAG),
 #undef FIELD
 };
 

@@ -23,6 +23,7 @@ struct connect_options {
     bool no_responders; /* report requests that no subscriber receives; needs <headers> */
     bool tls_required;
     bool heartbeats;      /* natter only: it wants frequent PINGs, and an INFO for each login */
+    bool publish_acks;    /* natter only: it wants +ACK or -NAK for its messages */
     bool account;         /* it names one; obsolete, and refused */
     bool new_account;     /* obsolete; refused if set */
     bool cluster_dynamic; /* the name <cluster> was generated, not configured */

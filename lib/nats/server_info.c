@@ -70,6 +70,7 @@ static const struct field fields[] = {
     FIELD(lists_ready, FLAG, false),
     FIELD(ready_nodes, NUMBER, false),
     FIELD(expires_in_ms, NUMBER, false),
+    FIELD(publish_acks, FLAG, false),
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
     FIELD(natter_proto, NUMBER, false),

@@ -82,6 +82,7 @@ struct server_info {
     bool ldm;                           /* lame duck: the server is about to shut down */
     /* natter only, to clients with heartbeats: the time until their login expires; 0: it never does */
     int64_t expires_in_ms;
+    bool publish_acks; /* natter only: the node has accepted this option of CONNECT */
 
     /* clients: only in the INFO after their first PONG */
     bool connect_info;

@@ -317,6 +317,19 @@ struct intake_results {
  * reply. */
 bool client_await_intakes(struct client *client, uint64_t due_ns, enum loss *loss);
 
+/* Why a confirmed publish has failed. HTTP and the NATS option "publish_acks" report the same errors. */
+struct publish_error {
+    int status; /* of HTTP; 0: no error */
+    char text[200];
+};
+
+/* The errors for the <loss> of struct published, and for a job that has reached no worker. Both accept LOSS_NONE. */
+struct publish_error publish_error_of_refusal(enum loss loss);
+struct publish_error publish_error_of_lost_job(enum loss loss);
+
+/* The error of delivered messages: for <job_loss> from client_await_intakes(), or else for client_take_refusal(). */
+struct publish_error client_take_publish_error(struct client *client, enum loss job_loss);
+
 /* Counts a message of the client that the protocol could not pass on. */
 void client_lose(struct client *client, enum loss reason);
 

@@ -448,7 +448,7 @@ void client_confirm_messages(struct client *c)
 
 bool client_await_intakes(struct client *c, uint64_t due_ns, enum loss *loss)
 {
-    struct intake_results *results = client_state(c);
+    struct intake_results *results = waiting_intake_results(c);
 
     c->awaits_intakes = c->has_open_results && c->peer.shard->now_ns < due_ns;
     if (c->awaits_intakes) {
@@ -467,7 +467,7 @@ void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss)
 
     if (c == NULL)
         return;
-    results = client_state(c);
+    results = waiting_intake_results(c);
     if (loss != LOSS_NONE)
         results->loss = loss;
     c->has_open_results = --results->open_count > 0;

@@ -127,6 +127,7 @@ static size_t write_info_without(struct client *client, bool names_account,
         .client_ip = client->peer.network == ADDRESS_UNKNOWN ? NULL : client->peer.ip,
         .auth_required = client_auth_asks_for_credentials(client),
         .nonce = client->login.nonce,
+        .publish_acks = client->connect.publish_acks,
         .ldm = client->must_move || broker_asks_to_move(broker, client->peer.cid),
     };
     size_t len;

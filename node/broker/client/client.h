@@ -64,10 +64,12 @@ struct client {
     bool awaits_intakes : 1; /* it sleeps in client_await_intakes() */
     /* Work queues have yet to confirm some of its messages: see intake_confirm(). */
     bool has_open_results : 1;
-    bool watches_for_close : 1;  /* see client_watch_for_close() */
-    uint32_t shed_at;            /* where client_shed() continues in <subs> */
-    struct table subs;           /* struct subscription by sid */
-    uint64_t subscription_bytes; /* estimated memory for them */
+    bool watches_for_close : 1;   /* see client_watch_for_close() */
+    bool awaits_ack : 1;          /* see session/publish_acks.h */
+    bool is_in_acked_publish : 1; /* the message that is being delivered will get +ACK or -NAK */
+    uint32_t shed_at;             /* where client_shed() continues in <subs> */
+    struct table subs;            /* struct subscription by sid */
+    uint64_t subscription_bytes;  /* estimated memory for them */
     /* imported subscriptions, in other accounts: see stream_import.h */
     struct table stream_imports;
     struct waiting *waiting; /* messages that are not in its outbox yet; NULL: never needed */
@@ -153,10 +155,11 @@ void client_send_due_info(struct client *c);
 bool client_ask_to_move(struct client *c);
 
 /* Call it before a planned close. Returns true if the client waits for a work queue to confirm its messages. The client
- * is then asked to move, and closes by itself after the confirmation, so the caller must not close it. */
+ * is then asked to move, and closes by itself after the confirmation, so the caller must not close it. A NATS
+ * client gets no such delay, because nothing would force it to close. */
 static inline bool client_closes_later(struct client *c)
 {
-    return c->awaits_intakes && client_ask_to_move(c);
+    return c->awaits_intakes && !c->awaits_ack && client_ask_to_move(c);
 }
 
 /* Calls finish_client() of the feature that has given the client work (api/module.h). False if there is none. */

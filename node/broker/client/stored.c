@@ -384,3 +384,18 @@ void client_notify(struct client *c, struct bytes sid, enum notice notice, struc
     else
         stored_send_notice(c, sid, id, bytes_of_str(notice_name(notice)));
 }
+
+void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes pattern, enum status why)
+{
+    struct buffer text = {.max = SIZE_MAX / 2};
+
+    peer_log_refusal(&c->peer, why);
+    if (why == STATUS_DENIED)
+        BUFFER_FORMAT(&text, "refused Permissions Violation for Subscription to \"%\"", pattern);
+    else
+        buffer_printf(&text, "refused %s", status_text(why));
+    if (text.has_failed)
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    stored_send_notice(c, sid, bytes_of("", 0), buffer_bytes(&text));
+    buffer_fini(&text);
+}

@@ -60,4 +60,8 @@ void stored_refill(struct client *c, bool is_urgent);
 /* Call it before waiting_follow_client(). */
 void stored_follow_client(struct client *c);
 
+/* Refuses a SUB to READ_PREFIX with a message to its sid. Most -ERR texts do not name the subscription. */
+void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes pattern,
+                          enum status why);
+
 #endif

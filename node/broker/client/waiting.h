@@ -37,7 +37,7 @@
 
 #include "lib/base/bytes.h"
 #include "lib/base/table.h"
-#include "node/broker/shard/peer.h"
+#include "node/broker/client/client.h"
 
 struct client;
 struct form;
@@ -85,7 +85,16 @@ struct waiting {
     uint64_t refilled_bytes;           /* where the last portion ends: see waiting_mark_outbox() */
     uint64_t rules_digest;
     uint64_t rule_id; /* the rule of its last message that had one; 0: none */
+    /* The job for which a client with publish_acks waits. These are here to keep struct client small. */
+    struct intake_results job_results;
+    uint64_t job_due_ns;
 };
+
+/* Only for a client whose publishes are confirmed, by its protocol or by publish_acks. */
+static inline struct intake_results *waiting_intake_results(struct client *c)
+{
+    return c->peer.kind->extra_bytes > 0 ? client_state(c) : &c->waiting->job_results;
+}
 
 /* Gives the client a struct waiting, unless it has one. False when out of memory. */
 bool waiting_begin(struct client *c);

@@ -523,19 +523,20 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
 }
 
 /* Gives a chain to the intake's feature for a publisher that wants a confirmation, such as an HTTP POST. The feature
- * reports a loss at once, or leaves note.cid set and calls intake_confirm() later. A client with a subscription
+ * reports a loss at once, or leaves note.cid set and calls intake_confirm() later. An HTTP client with a subscription
  * awaits a reply instead, so it asks for no later result. */
 static void confirm_intake(struct client *c, const struct plan_queue *q,
                            const struct shard_batch *batch)
 {
-    struct intake_results *results = client_state(c);
+    struct intake_results *results = waiting_intake_results(c);
 
     for (uint32_t at = batch->at; at != BATCH_END; at = batch->next[at]) {
-        struct note note = {.account = batch->source.account,
-                            .slot = q->intake_slot,
-                            .cid = table_count(&c->subs) == 0 ? c->peer.cid : 0,
-                            .group = batch->source.queues,
-                            .message = delivery_event_of(batch->subject, &batch->messages[at])};
+        struct note note = {
+            .account = batch->source.account,
+            .slot = q->intake_slot,
+            .cid = c->is_in_acked_publish || table_count(&c->subs) == 0 ? c->peer.cid : 0,
+            .group = batch->source.queues,
+            .message = delivery_event_of(batch->subject, &batch->messages[at])};
         enum loss loss = modules[note.slot].module->on_confirmed_intake(c->peer.shard, &note);
 
         if (note.cid != 0)
@@ -567,7 +568,9 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
         d->pacing.receiver_shards |= UINT64_C(1) << SHARD_HOME;
-    if (c != NULL && client_protocols[c->port_kind].confirms_publishes && !tracing_is_only(shard)) {
+    if (c != NULL &&
+        (client_protocols[c->port_kind].confirms_publishes || c->is_in_acked_publish) &&
+        !tracing_is_only(shard)) {
         confirm_intake(c, q, &batch);
         return batch.count;
     }

@@ -221,7 +221,7 @@ struct event delivery_message(const struct shard *shard, uint32_t index)
 /* Whether the publisher will ask what has become of the batch: see api/history.h. */
 static bool is_awaited(const struct client *c, const struct source *from)
 {
-    return client_protocols[c->port_kind].confirms_publishes ||
+    return client_protocols[c->port_kind].confirms_publishes || c->is_in_acked_publish ||
            ((from->flags & MESSAGE_RETAINED) != 0 && !c->has_ended);
 }
 

@@ -21,6 +21,7 @@
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/person.h"
+#include "node/broker/session/publish_acks.h"
 #include "node/broker/session/service_checks.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -78,22 +79,6 @@ enum status client_session_check_subscription(const struct client *c, struct byt
     return STATUS_TOO_MANY_SUBSCRIPTIONS;
 }
 
-/* Refuses a SUB to READ_PREFIX with a message to its sid. Most -ERR texts do not name the subscription. */
-static void refuse_reader(struct client *c, struct bytes sid, struct bytes pattern, enum status why)
-{
-    struct buffer text = {.max = SIZE_MAX / 2};
-
-    peer_log_refusal(&c->peer, why);
-    if (why == STATUS_DENIED)
-        BUFFER_FORMAT(&text, "refused Permissions Violation for Subscription to \"%\"", pattern);
-    else
-        buffer_printf(&text, "refused %s", status_text(why));
-    if (text.has_failed)
-        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
-    stored_send_notice(c, sid, bytes_of("", 0), buffer_bytes(&text));
-    buffer_fini(&text);
-}
-
 /* Handles a SUB to READ_PREFIX, whose <rest> is "ALL.pattern", "LAST.count.pattern" or "AFTER.id.pattern". */
 static enum status on_read(struct client *c, const struct event *e, struct bytes rest)
 {
@@ -120,7 +105,7 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
     if (st == STATUS_OUT_OF_MEMORY)
         return st;
     if (st != STATUS_OK)
-        refuse_reader(c, e->sid, rest, st);
+        stored_refuse_reader(c, e->sid, rest, st);
     else if (store_callbacks == NULL)
         client_notify(c, e->sid, NOTICE_LIVE, bytes_of("", 0));
     else if (!waiting_begin(c) || !store_callbacks->read(client_find_subscription(c, e->sid),
@@ -328,7 +313,8 @@ static bool check_token_user(struct client *c, struct event *e)
         delivery_flush(c->peer.shard);
         lost_count_one(&c->peer, st == STATUS_OUT_OF_MEMORY ? LOSS_OUT_OF_MEMORY : LOSS_TOO_LARGE,
                        c->account, e->subject);
-        if (st == STATUS_OUT_OF_MEMORY || !client_protocols[c->port_kind].repeats_messages)
+        if (st == STATUS_OUT_OF_MEMORY ||
+            !(client_protocols[c->port_kind].repeats_messages || c->is_in_acked_publish))
             peer_close(&c->peer, st);
     }
     return fault == NULL && st == STATUS_OK;
@@ -761,11 +747,16 @@ void client_session_end_input(struct client *c)
         client_note_login(c);
 }
 
+static inline bool needs_slow_path(const struct client *c)
+{
+    return c->peer.has_delaying_limit || c->connect.publish_acks;
+}
+
 /* Processes all complete operations, and returns the rest of the input. The rest may begin with a message that waits
  * for a rate limit.
  *
- * The function is inlined twice. The copy with <is_plain> is for clients without a delaying rate limit or a protocol
- * log, and omits these checks. It returns early if a second CONNECT gives the client such a limit. */
+ * The function is inlined twice. The copy with <is_plain> is for clients without a delaying rate limit, publish_acks
+ * or a protocol log, and omits these checks. It returns early if a CONNECT changes that. */
 static inline __attribute__((always_inline)) struct bytes
 process_operations(struct client *c, struct bytes in, struct block *input_block, bool is_plain)
 {
@@ -782,8 +773,7 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
             if (on_publish(c, d, &event, input_block))
                 continue;
         } else if (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) {
-            if (client_session_publish(c, &event, input_block, 0).status == STATUS_MORE &&
-                !is_plain)
+            if (!publish_acks_publish(c, &event, input_block) && !is_plain)
                 return left;
         } else {
             if (st == STATUS_OK && protocol_log_is_on())
@@ -797,7 +787,7 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
             reject_operation(p, st);
         if (p->shard->step.is_over)
             client_session_yield(c);
-        if (peer_is_waiting(p) || (is_plain && p->has_delaying_limit) || peer_is_ending(p))
+        if (peer_is_waiting(p) || (is_plain && needs_slow_path(c)) || peer_is_ending(p))
             break;
     }
     return in;
@@ -812,9 +802,9 @@ static struct bytes process_input(struct client *c, struct bytes in, struct bloc
         process_before_login(c, &in);
     if (!client_session_begin_input(c))
         return in;
-    if (!p->has_delaying_limit && !protocol_log_is_on()) {
+    if (!needs_slow_path(c) && !protocol_log_is_on()) {
         in = process_operations(c, in, input_block, true);
-        if (!p->has_delaying_limit || peer_is_waiting(p) || peer_is_ending(p))
+        if (!needs_slow_path(c) || peer_is_waiting(p) || peer_is_ending(p))
             return in;
     }
     return process_operations(c, in, input_block, false);
@@ -826,6 +816,8 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
     size_t taken_len = in.len - process_input(c, in, input_block).len;
 
     p->shard->confirms |= c->verbose;
+    if (c->awaits_ack)
+        publish_acks_send(c);
     client_session_end_input(c);
     return taken_len;
 }
@@ -937,7 +929,7 @@ const struct peer_kind client_kind = {
     .info_changed = client_update_info,
     .ping_rules = client_session_ping_rules,
     .moved = delayed_pongs_moved,
-    .resumed = client_resumed,
+    .resumed = publish_acks_resumed,
     .free = client_session_free,
 };
 

@@ -129,13 +129,11 @@ void http_end(struct client *c, enum status why);
 
 bool http_header_mentions(const struct http_request *request, const char *name, const char *word);
 
-/* At an error, both set the status and the reason of the response. http_fail_if_not_stored() fails with <status> if the
- * store has refused one of the client's messages since the last call. */
+/* At an error, it sets the status and the reason of the response. */
 void http_subscribe(struct http_client *h, unsigned sid, struct subscribing request);
-void http_fail_if_not_stored(struct http_client *h, int status);
 
-/* Fails with 503 and the reason why a job has reached no worker, unless <loss> is LOSS_NONE. */
-void http_fail_if_lost(struct http_client *h, enum loss loss);
+/* Calls http_fail() if there is an error. */
+void http_fail_publish(struct http_client *h, struct publish_error error);
 
 /* --- http_stream.c --- */
 

@@ -89,12 +89,8 @@ bool http_publish(struct http_client *h)
         return false;
     if (result.status != STATUS_OK)
         client_close(h->client, result.status);
-    else if (result.loss == LOSS_PUBLISH_DENIED)
-        http_fail(h, 403, "Permissions Violation");
-    else if (result.loss == LOSS_RATE_LIMIT)
-        http_fail(h, 429, "a rate limit has dropped a message");
-    else if (result.loss == LOSS_OUT_OF_MEMORY)
-        http_fail(h, 503, "out of memory");
+    else if (result.loss != LOSS_NONE)
+        http_fail_publish(h, publish_error_of_refusal(result.loss));
     http_forget_message(x);
     return x->phase != HTTP_IS_OVER;
 }

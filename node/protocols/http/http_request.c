@@ -283,25 +283,10 @@ void http_subscribe(struct http_client *h, unsigned sid, struct subscribing requ
         http_set_reason(h, "a subject exceeds max_control_line or max_sub_tokens");
 }
 
-void http_fail_if_lost(struct http_client *h, enum loss loss)
+void http_fail_publish(struct http_client *h, struct publish_error error)
 {
-    char text[200];
-
-    if (loss == LOSS_NONE)
-        return;
-    snprintf(text, sizeof text, "a job is lost (%s): %s", loss_name(loss), loss_text(loss));
-    http_fail(h, 503, text);
-}
-
-void http_fail_if_not_stored(struct http_client *h, int status)
-{
-    const char *limit = client_take_refusal(h->client);
-    char text[100];
-
-    if (limit == NULL)
-        return;
-    snprintf(text, sizeof text, "a message was delivered, but not stored: %s", limit);
-    http_fail(h, status, text);
+    if (error.status != 0)
+        http_fail(h, error.status, error.text);
 }
 
 /* The body is read only after the login. */
@@ -345,12 +330,8 @@ static bool await_work_queues(struct http_client *h)
 
     if (!client_await_intakes(h->client, x->due_ns, &loss))
         return false;
-    if (loss == LOSS_UNCONFIRMED) {
-        x->is_last = true;
-        http_fail(h, 504, "a job is perhaps lost: the owner of its queue has not confirmed it");
-    }
-    http_fail_if_lost(h, loss);
-    http_fail_if_not_stored(h, 507);
+    x->is_last |= loss == LOSS_UNCONFIRMED;
+    http_fail_publish(h, client_take_publish_error(h->client, loss));
     if (x->action != HTTP_REQUESTS && x->status == 0)
         x->status = 204;
     return true;

@@ -218,6 +218,7 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
 static bool hold_presence(struct http_client *h, const char *subject, const char *value)
 {
     struct http_exchange *x = h->exchange;
+    struct publish_error error;
 
     http_forget_message(x);
     buffer_put_str(&x->message, value);
@@ -226,7 +227,9 @@ static bool hold_presence(struct http_client *h, const char *subject, const char
         !http_publish(h))
         return false;
     client_begin_operation(h->client);
-    http_fail_if_not_stored(h, 429);
+    error = client_take_publish_error(h->client, LOSS_NONE);
+    if (error.status != 0)
+        http_fail(h, 429, error.text);
     return x->status == 0 || http_refuse(h, x->status, NULL);
 }
 

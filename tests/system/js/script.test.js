@@ -26,7 +26,7 @@ const CONFIG = `
     }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, confirm_subscriptions: true, permissions {
         subscribe: [ "room.{{rooms}}", "orders.*", "price.*", "online.*", "brief.*", "burst", "plain.>" ]
-        publish: [ "online.{{sub}}", "brief.{{sub}}", "plain.>" ] }`)} ] }`;
+        publish: [ "online.{{sub}}", "brief.{{sub}}", "plain.>", "price.{{rooms}}" ] }`)} ] }`;
 
 const numbers = (count, first = 0) => Array.from({ length: count }, (_, i) => String(first + i));
 const basic = (user) => ({ authorization: `Basic ${btoa(`${user}:x`)}` });
@@ -478,6 +478,102 @@ describe('natter.js', { concurrency: 3 }, () => {
         assert.equal(await natter.request('plain.ask', '', { headers: { lang: 'en' }, timeoutMs: 45_000 }), 'en');
         natter.close();
         await until(() => site.streams.size === 0);
+    });
+});
+
+describe('publishing over the WebSocket', { concurrency: 3 }, () => {
+    const countPosts = (site) => site.paths.filter((path) => path.startsWith('/publish')).length;
+    const publishAll = (natter, subject, list) => Promise.all(list.map((data) => natter.publish(subject, data)));
+
+    // A client whose input waits in <held>, if that is a list. <deliver> passes text to the client.
+    async function connectWithTap(site, constants) {
+        const tap = { sent: '' };
+        tap.natter = await site.connect(undefined, constants, { WebSocket: watchedSocket({
+            onsend: (text) => { tap.sent += text; },
+            onframe(socket, bytes, deliver) {
+                tap.deliver = (text) => deliver(Buffer.from(text));
+                if (tap.held) tap.held.push(bytes);
+                else deliver(bytes);
+            },
+        }) });
+        tap.release = () => { tap.held.forEach(tap.deliver); tap.held = undefined; };
+        tap.hasSent = (count) => until(() => tap.sent.match(/PUB /g)?.length === count);
+        await subscribe(tap.natter, 'room.a');
+        return tap;
+    }
+
+    it('rejects with the statuses of POST, and stays connected', async (t) => {
+        const site = await Site.start(t);
+        const [browser, backend] = [await site.connect(), await site.connect()];
+        await subscribe(browser, 'room.a');
+        for (const natter of [browser, backend]) {
+            assert.equal(countPosts(site), 0);
+            await assert.rejects(natter.publish('room.a', 'x'), { status: 403, message: /"room.a"/ });
+            await assert.rejects(natter.publish('plain.*', 'x'), { status: 400 });
+            await assert.rejects(natter.publish('plain.a b', 'x'), { status: 400 });
+            await assert.rejects(natter.publish('plain.a', 'x'.repeat(66_000)), { status: 413 });
+            await natter.publish('plain.a');
+        }
+        assert.deepEqual(browser.states, ['live']);
+    });
+
+    it('renews the token once after 403, and keeps the order', async (t) => {
+        const site = await Site.start(t, 2);
+        let calls = 0;
+        const natter = await site.connect(() => (calls++ > 0 ? { rooms: ['z'] } : {}));
+        const price = await subscribe(natter, 'price.z');
+        await publishAll(natter, 'price.z', numbers(100));
+        await receives(price, numbers(100));
+        assert.deepEqual([calls, countPosts(site)], [2, 0]);
+    });
+
+    it('pipelines, finishes pending publishes in a drain, and sends new ones after the reconnect', async (t) => {
+        const site = await Site.start(t);
+        const plain = await subscribe(await site.connect(), 'plain.a');
+        const tap = await connectWithTap(site, { RECONNECT_WAIT_MS: 60_000 });
+        tap.held = [];
+        const published = publishAll(tap.natter, 'plain.a', numbers(70));
+        await tap.hasSent(64);
+        tap.deliver('INFO {"ldm":true}\r\n');
+        tap.release();
+        await published;
+        await receives(plain, numbers(70));
+        assert.equal(tap.sent.split('CONNECT')[2].match(/PUB /g).length, 6);
+    });
+
+    it('never repeats an unconfirmed publish, and uses POST if it cannot reconnect', async (t) => {
+        const site = await Site.start(t);
+        const plain = await subscribe(await site.connect(), 'plain.a');
+        const tap = await connectWithTap(site, { ACK_SILENCE_MS: 200, RECONNECT_WAIT_MS: 100 });
+        tap.held = [];
+        await assert.rejects(tap.natter.publish('plain.a', '0'), /unconfirmed: the node is silent/);
+        await receives(plain, ['0']);
+        await tap.natter.publish('plain.a', '1');
+        await receives(plain, ['0', '1']);
+        assert.equal(countPosts(site), 1);
+    });
+
+    it('keeps the order while it switches to POST and back', async (t) => {
+        const site = await Site.start(t);
+        const { natter, deliver } = await connectWithTap(site);
+        const plain = await subscribe(natter, 'plain.a');
+        await publishAll(natter, 'plain.a', numbers(9).map((n) => (n % 3 === 1 ? new Blob([n]) : n)));
+        deliver('INFO {"headers":true}\r\n'); // as from an older node
+        await publishAll(natter, 'plain.a', numbers(2, 9));
+        await receives(plain, numbers(11));
+        assert.equal(countPosts(site), 5);
+    });
+
+    it('does not time out while history is still arriving', async (t) => {
+        const site = await Site.start(t);
+        await site.publish('room.b', ...numbers(50));
+        const tap = await connectWithTap(site, { RESPONSE_TIMEOUT_MS: 1500 });
+        tap.held = [];
+        tap.natter.subscribe('room.b', () => {});
+        const published = tap.natter.publish('plain.a', 'x');
+        for (let i = 0; i < 40; i++) await pause(50).then(() => tap.deliver('PING\r\n'));
+        tap.release();
+        await published;
     });
 });
 

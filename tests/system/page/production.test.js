@@ -228,10 +228,43 @@ async function useForeignOrigin(t) {
     assert.equal(await firstState(), 'unauthorized');
 }
 
+// The browser publishes 15 messages per second with a round trip of 100 ms, while the other node hangs, and then
+// during a rolling upgrade.
+async function publishThroughFaults(t) {
+    const site = await startSite(t), network = await startLink(t, site.port);
+    const tab = await openPage(t, `http://${network.address}`);
+    network.delayMs = 50;
+    await tab.evaluate(() => {
+        Object.assign(window, { got: [], results: [] });
+        natter.subscribe('room.7.ann', ({ data }) => got.push(Number(data)));
+        window.timer = setInterval(() => {
+            const start = performance.now();
+            results.push(natter.publish('room.7.ann', `${results.length}`).then(() => performance.now() - start, String));
+        }, 1000 / 15);
+    });
+    const hasPublished = (count) => until(() => tab.evaluate((count) => results.length >= count, count));
+    await hasPublished(60);
+    const other = site.nodes[await countPages([site.nodes[0]])];
+    other.signal('SIGSTOP');
+    await hasPublished(105);
+    assert.equal(typeof await tab.evaluate(() => results.at(-1)), 'number', 'a publish succeeds during the hang');
+    other.signal('SIGCONT');
+    for (const node of site.nodes) await isReady(node);
+    for (const node of site.nodes) await restart(node, 'SIGTERM');
+    const results = await tab.evaluate(() => clearInterval(timer) ?? Promise.all(results));
+    assert.deepEqual(results.filter((result) => typeof result !== 'number'), []);
+    await until(() => tab.evaluate(() => got.length >= results.length));
+    assert.deepEqual(await tab.evaluate(() => got), [...results.keys()]);
+    const medianMs = results.sort((a, b) => a - b)[results.length >> 1];
+    t.diagnostic(`${results.length} publishes: median ${Math.round(medianMs)} ms, maximum ${Math.round(results.at(-1))} ms`);
+    assert.ok(medianMs < 2000, 'publishes keep up');
+}
+
 describe('the guide in production', { concurrency: 4 }, () => {
     it('an answer of 5,000 words is right in old and new tabs, through an update, kills and stalls', streamLongAnswer);
     for (const proxy of Object.keys(PROXIES))
         it(`${proxy} refuses no idle page during a quick update`, (t) => updateWithIdlePages(t, proxy));
+    it('15 publishes per second keep up, and none fails in a hang or a rolling upgrade', publishThroughFaults);
     it('a page places parts by number, and says if an answer is incomplete', missParts);
     it('a page in the back/forward cache has no connection, and catches up when it returns', followLinks);
     it('a page reconnects as soon as its browser is online', comeOnline);

@@ -1,7 +1,8 @@
 // natter.js: subscriptions, presence and publishing, for browsers and Node.js.
 //
 // One WebSocket serves all subscriptions and held values, in the NATS protocol. Each subscription remembers the id of
-// its last kept message, and goes on there after a reconnect. publish() and request() are HTTP requests.
+// its last kept message, and goes on there after a reconnect. publish() uses that WebSocket if it can, and otherwise
+// an HTTP request, as request() always does.
 //
 // Browsers delay the timers of a background tab by up to a minute. So the node's PINGs drive all routine work.
 //
@@ -9,6 +10,9 @@
 
 const RESPONSE_TIMEOUT_MS = 10_000;
 const SILENCE_MS = 44_000; // the node sends something at least every 20 s
+const ACK_SILENCE_MS = 12_000; // while a publish is unconfirmed; the node may wait 11 s for a work queue
+const RECONNECT_WAIT_MS = 5000; // after this time without a connection, publishes use POST
+const UNCONFIRMED_MAX = 64; // under a rate limit, more publishes would hold up subscriptions, logins and a drain
 const HEARTBEAT_MS = 15_000; // the node's PING may wait behind many messages, so a busy client speaks by itself
 const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
 const MISSING_MS = 2000; // a value that changes while the node lists all values comes after that list
@@ -43,9 +47,14 @@ async function call(callback, ...values) {
     }
 }
 
-function inTime(promise, what) {
+// The time starts again at <progressAt>(), on the clock of performance.now().
+function inTime(promise, what, progressAt = () => -Infinity) {
     return new Promise((resolve, reject) => {
-        const timer = setTimeout(() => reject(new Error(`${what} has timed out`)), RESPONSE_TIMEOUT_MS);
+        let timer = setTimeout(function check() {
+            const leftMs = progressAt() + RESPONSE_TIMEOUT_MS - performance.now();
+            if (leftMs > 0) timer = setTimeout(check, leftMs);
+            else reject(new Error(`${what} has timed out`));
+        }, RESPONSE_TIMEOUT_MS);
         Promise.resolve(promise).then(resolve, reject).finally(() => clearTimeout(timer));
     });
 }
@@ -108,17 +117,22 @@ function readMessage([operation, subject, , ...rest], payload) {
     return { subject, data, bytes, headers, reply: rest[0], id, stored: age !== undefined, ageMs: Number(age ?? 0) };
 }
 
-// One WebSocket. <events> has onmessage(sub, message), onrevoked(sub, reason), oninput() and onclose().
+// One WebSocket. <events> has onmessage(sub, message), onrevoked(sub, reason), oninput(), onleave() and onclose().
 class Connection {
     hasOpened = false;
     error; // why it has ended
     expiresAt = Infinity; // the end of its login, on the clock of performance.now()
     payloadMax = Infinity;
+    canPublish = false; // the node acknowledges publishes, and the connection is not about to end
+    unconfirmed = new Map(); // the number of a publish -> { subject, result, resolve }
     subs = new Map(); // by sid
     #socket;
     #events;
     #unread = new Uint8Array();
     #unsent = [];
+    #messageCount = 0;
+    #denial; // the text of the last -ERR about a publish, which precedes its -NAK
+    #leaving; // the result of leave()
     #flushes = []; // { resolve, subject, denial } of each PING without a PONG
     #sentAt = performance.now();
     #silenceMs = RESPONSE_TIMEOUT_MS;
@@ -156,9 +170,26 @@ class Connection {
         const size = head.length + body.length;
         if (!fitsLine(subject)) return Promise.resolve(errorWith("invalid subject", 400));
         if (size > this.payloadMax) return Promise.resolve(errorWith("the value is too large", 413));
-        if (head.length === 0) this.send(`PUB $SYS.HOLD.${verb}.${subject} ${size}\r\n`, body, "\r\n");
-        else this.send(`HPUB $SYS.HOLD.${verb}.${subject} ${head.length} ${size}\r\n`, head, body, "\r\n");
+        this.#sendMessage(`$SYS.HOLD.${verb}.${subject}`, body, head);
         return this.flush(subject);
+    }
+
+    // Resolves when the node has confirmed the message, or with an error. An oversized PUB would end the connection.
+    publish(subject, body, head) {
+        if (!fitsLine(subject) || subject.startsWith("$SYS.HOLD.")) return errorWith("invalid subject", 400);
+        if (head.length + body.length > this.payloadMax) return errorWith("the message is too large", 413);
+        if (this.unconfirmed.size === 0) this.#expectData(ACK_SILENCE_MS);
+        const publish = { subject };
+        this.unconfirmed.set(this.#sendMessage(subject, body, head), publish);
+        return (publish.result = new Promise((resolve) => (publish.resolve = resolve)));
+    }
+
+    // Closes the connection once its publishes have ended, and resolves then.
+    leave(error) {
+        this.#stopPublishing();
+        if (this.unconfirmed.size === 0) return this.close(error);
+        const results = [...this.unconfirmed.values()].map(({ result }) => result);
+        return (this.#leaving ??= Promise.all(results).then(() => this.close(error)));
     }
 
     // Finds out soon whether the connection still works.
@@ -173,7 +204,26 @@ class Connection {
         clearTimeout(this.#timer);
         this.#socket.close();
         for (const { resolve } of this.#flushes.splice(0)) resolve(error);
+        for (const number of this.unconfirmed.keys()) this.#settle(number, new Error(`unconfirmed: ${error.message}`));
+        this.#stopPublishing();
         this.#events.onclose();
+    }
+
+    #stopPublishing() {
+        if (this.canPublish) this.#events.onleave();
+        this.canPublish = false;
+    }
+
+    // Returns the number that the node gives the message.
+    #sendMessage(subject, body, head) {
+        const start = head.length === 0 ? `PUB ${subject}` : `HPUB ${subject} ${head.length}`;
+        this.send(`${start} ${head.length + body.length}\r\n`, head, body, "\r\n");
+        return ++this.#messageCount;
+    }
+
+    #settle(number, error) {
+        this.unconfirmed.get(number)?.resolve(error);
+        this.unconfirmed.delete(number);
     }
 
     #write() {
@@ -202,7 +252,7 @@ class Connection {
         }
         if (this.error) return;
         this.#unread = rest;
-        this.#expectData(this.#silenceMs);
+        this.#expectData(this.unconfirmed.size > 0 ? ACK_SILENCE_MS : this.#silenceMs);
         this.#events.oninput();
         if (this.#unsent.length === 0 && performance.now() - this.#sentAt > HEARTBEAT_MS) this.flush();
     }
@@ -218,7 +268,13 @@ class Connection {
             const info = JSON.parse(text);
             this.payloadMax = info.max_payload;
             this.expiresAt = performance.now() + (info.expires_in_ms ?? Infinity);
-            if (info.ldm) this.close(plannedEnd("Lame Duck Mode"));
+            if (info.ldm) this.leave(plannedEnd("Lame Duck Mode"));
+            else this.canPublish = Boolean(info.publish_acks && info.headers && !this.#leaving);
+        } else if (operation === "+ACK") {
+            for (const number of this.unconfirmed.keys()) if (number <= Number(text)) this.#settle(number);
+        } else if (operation === "-NAK") {
+            const [, number, status, reason] = text.match(/^(\d+) (\d+) (.*)/);
+            this.#settle(Number(number), errorWith((status === "403" && this.#denial) || reason, Number(status)));
         } else if (operation === "-ERR") {
             this.#handleError(text.slice(1, -1));
         }
@@ -234,6 +290,7 @@ class Connection {
             const status = /rate limit/.test(more) ? 429 : /not stored/.test(more) ? 507 : 403;
             const flush = this.#flushes.find((each) => each.subject === subject && !each.denial);
             if (flush) flush.denial = errorWith(reason, status);
+            this.#denial = reason;
         } else {
             const isRefused = /Authorization Violation|Authentication (Expired|Revoked)/.test(reason);
             this.close(errorWith(reason, isRefused ? 401 : undefined));
@@ -341,13 +398,16 @@ class Client {
     #subs = new Set();
     #holds = new Map(); // subject -> { value, tokenNumber, isSent, awaitsLogin, refusal, change }
     #heldAt = 0; // when they were last renewed
-    #publishes = new Map(); // subject -> the last publish that has not ended
+    #publishes = new Map(); // subject -> { sent, ended } of the last publish that has not ended
+    #reconnect; // a promise, while publishes wait for the next connection
+    #endReconnect;
+    #inputAt = -Infinity; // when a live connection last received data
     #tokenNumber = 0;
     #fetching; // the running call of token()
     #latest; // { token, number } from the last call
     #login; // the last of these that a node has accepted, with <expiresAt>, <renewAt> and <failedRenewals>
     #sentNumber; // of the last login on this connection
-    #isRenewing = false;
+    #renewal; // the running call of #renew()
     #renewalTimer;
     #isHidden = false; // the page is in the browser's back/forward cache
     #listeners = new AbortController();
@@ -403,14 +463,14 @@ class Client {
 
     async publish(subject, data, { headers } = {}) {
         const before = this.#publishes.get(subject);
-        const published = this.#prepare(data).finally(() => before).then(() => {
-            if (this.#holds.has(subject)) return this.#changeHold(this.#holds.get(subject), data, writeHeaders(headers));
-            return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
+        let onsent;
+        const sent = new Promise((resolve) => (onsent = resolve)); // with the login's number, if over the WebSocket
+        const published = this.#publishInOrder({ subject, data, headers }, before, onsent);
+        const ended = Promise.allSettled([published, before?.ended]).then(() => {
+            onsent();
+            if (this.#publishes.get(subject).ended === ended) this.#publishes.delete(subject);
         });
-        const ended = published.catch(() => {}).then(() => {
-            if (this.#publishes.get(subject) === ended) this.#publishes.delete(subject);
-        });
-        this.#publishes.set(subject, ended);
+        this.#publishes.set(subject, { sent, ended });
         await published;
     }
 
@@ -430,7 +490,57 @@ class Client {
     #setState(state, error, isNews = state !== this.state) {
         if (!isNews || this.state === "closed") return;
         this.state = state;
+        if (state !== "reconnecting") this.#endReconnect?.();
         call(this.#options.onstate, state, error);
+    }
+
+    // --- publishing
+
+    // Sends a message behind <before>, the previous publish to its subject. It waits for the end of that one, unless
+    // both use the WebSocket with the same login: otherwise it could overtake a POST, or a retry after 403.
+    async #publishInOrder({ subject, data, headers }, before, onsent) {
+        await this.#prepare(data);
+        const isEncodable = typeof (data ?? "") === "string" || data instanceof Uint8Array; // fetch() takes more types
+        const earlierLogin = await before?.sent;
+        let [isRetry, deniedLogin] = [false, undefined];
+        for (;;) {
+            const [connection, login, hold] = [this.#connection, this.#sentNumber, this.#holds.get(subject)];
+            const prefersSocket = isEncodable && !hold && this.#subs.size > 0;
+            const usesSocket = prefersSocket && this.state === "live" && connection?.canPublish;
+            if (prefersSocket && this.#reconnect) {
+                await this.#reconnect;
+            } else if (before && (!usesSocket || isRetry || login !== earlierLogin)) {
+                await before.ended;
+                before = undefined;
+            } else if (hold) {
+                return this.#changeHold(hold, data, writeHeaders(headers));
+            } else if (!usesSocket) {
+                return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
+            } else if (login === deniedLogin) {
+                await (this.#renewal ??= this.#renew());
+                deniedLogin = undefined;
+            } else if (connection.unconfirmed.size >= UNCONFIRMED_MAX) {
+                await connection.unconfirmed.values().next().value.result;
+            } else {
+                onsent(login);
+                const error = await connection.publish(subject, bytesOf(data), writeHeaders(headers));
+                if (!error) return;
+                if (error.status !== 403 || isRetry || typeof this.#options.token !== "function") throw error;
+                [isRetry, deniedLogin] = [true, login];
+            }
+        }
+    }
+
+    // A POST might go to a node that hangs or stops, so publishes wait a while for the next connection.
+    #awaitReconnect() {
+        this.#reconnect ??= new Promise((resolve) => {
+            const timer = setTimeout(() => this.#endReconnect(), RECONNECT_WAIT_MS);
+            this.#endReconnect = () => {
+                clearTimeout(timer);
+                this.#reconnect = undefined;
+                resolve();
+            };
+        });
     }
 
     // --- HTTP
@@ -438,7 +548,7 @@ class Client {
     // A page must see its own message, and the answers to it.
     async #prepare(data) {
         if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
-        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()");
+        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", () => this.#inputAt);
     }
 
     #fetch(path, init, waitMs = 0) {
@@ -567,7 +677,7 @@ class Client {
         Object.assign(hold, { value: heldValue(data), isSent: false });
         const result = new Promise((resolve) => (hold.change = { headers, resolve }));
         this.#wake();
-        const error = await inTime(result, "publish()").finally(() => (hold.change = undefined));
+        const error = await inTime(result, "publish()", () => this.#inputAt).finally(() => (hold.change = undefined));
         if (!error) return;
         hold.value = before;
         throw error;
@@ -601,6 +711,7 @@ class Client {
         const connection = this.#connection;
         const field = login.token?.startsWith(NATS_JWT_START) ? "jwt" : "auth_token";
         const options = { lang: "natter.js", verbose: false, pedantic: false, headers: true, protocol: 1, heartbeats: true };
+        options.publish_acks = true;
         connection.send(`CONNECT ${JSON.stringify({ ...options, [field]: login.token?.trim() || undefined })}\r\n`);
         const accepted = connection.flush();
         this.#sentNumber = login.number;
@@ -616,17 +727,16 @@ class Client {
 
     #renewWhenDue() {
         clearTimeout(this.#renewalTimer);
-        if (!this.#canRenew || this.#isRenewing) return;
+        if (!this.#canRenew || this.#renewal) return;
         const isAwaited = [...this.#subs, ...this.#holds.values()].some((item) => item.awaitsLogin);
         const ms = this.#login.renewAt - performance.now();
-        if (ms <= 0 || (isAwaited && this.#login.failedRenewals === 0)) this.#renew();
+        if (ms <= 0 || (isAwaited && this.#login.failedRenewals === 0)) this.#renewal = this.#renew();
         else this.#renewalTimer = setTimeout(() => this.#wake(), Math.min(ms + 1, TIMER_MS_MAX));
     }
 
     // A browser sends cookies only when a WebSocket opens. If anything fails, the old token serves as long as it can.
     async #renew() {
         const [connection, old] = [this.#connection, this.#login];
-        this.#isRenewing = true;
         try {
             const login = await this.#fetchToken();
             if (connection.error) return;
@@ -634,13 +744,13 @@ class Client {
                 await this.#logIn(login);
             } else {
                 this.#login = login;
-                connection.close(plannedEnd("the login needs new cookies"));
+                await connection.leave(plannedEnd("the login needs new cookies"));
             }
         } catch {
             old.renewAt = performance.now() + retryMs(QUICK_RETRIES + ++old.failedRenewals);
             for (const sub of this.#subs) if (sub.awaitsLogin) sub.begin();
         } finally {
-            this.#isRenewing = false;
+            this.#renewal = undefined;
             this.#wake();
         }
     }
@@ -661,6 +771,7 @@ class Client {
 
     #oninput() {
         if (this.state !== "live") return;
+        this.#inputAt = performance.now();
         if (this.#canRenew && performance.now() >= this.#login.renewAt) this.#wake();
         if (performance.now() - this.#heldAt < HOLD_MS) return;
         this.#heldAt = performance.now();
@@ -674,6 +785,7 @@ class Client {
             onmessage: (sub, message) => this.#take(sub, message),
             onrevoked: (sub, reason) => sub?.sid && this.#refuse(sub, reason, this.#sentNumber),
             oninput: () => this.#oninput(),
+            onleave: () => this.state === "live" && this.#awaitReconnect(),
             onclose: () => this.#wake(),
         });
     }

@@ -166,6 +166,48 @@ Test(pages, refused_hold_gets_its_reason_and_ends_an_earlier_one)
     cr_expect_str_eq(status_after(2), "");
 }
 
+/* --- publish_acks ----------------------------------------------------------------------------- */
+
+static bool is_always_abandoned(const struct peer *p)
+{
+    (void)p;
+    return true;
+}
+
+Test(pages, publish_acks_name_the_message_that_was_not_stored)
+{
+    say(page, "CONNECT {\"publish_acks\":true}\r\nPUB $SYS.HOLD.SET.on.a 1\r\nx\r\n");
+    cr_expect_str_empty(heard(page));
+    publish(page, "on.b", "x");
+    cr_expect_eq(count_of(heard(page), "-NAK 2 507 "), 1);
+    fixture.shards[1]->is_abandoned = is_always_abandoned;
+    publish(page, "on.a", "y");
+    publish(page, "plain", "y");
+    cr_expect_str_eq(heard(page), "-NAK 3 503 abandoned\r\n+ACK 4\r\n");
+}
+
+static void publish_twice_with_limit(const char *over_limit)
+{
+    configure(text_of("accounts { B { users: [ {user: b, password: x} ]\n"
+                      "limits { max_messages_per_second: 1, over_limit: %s } } }",
+                      over_limit));
+    page = join_as(0, "b");
+    say(page, "CONNECT {\"publish_acks\":true}\r\nPUB a 0\r\n\r\nPUB a 0\r\n\r\n");
+}
+
+Test(pages, publish_acks_report_a_dropped_message)
+{
+    publish_twice_with_limit("drop");
+    cr_expect_str_eq(heard(page), "-NAK 2 429 a rate limit has dropped a message\r\n+ACK 2\r\n");
+}
+
+Test(pages, publish_acks_count_a_delayed_message_once)
+{
+    publish_twice_with_limit("throttle");
+    pass(1.5);
+    cr_expect_str_eq(heard(page), "+ACK 1\r\n+ACK 2\r\n");
+}
+
 /* --- heartbeats ------------------------------------------------------------------------------- */
 
 static bool takes_everything(struct peer *p)

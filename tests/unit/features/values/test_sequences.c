@@ -377,6 +377,28 @@ Test(sequences, publishers_that_wait_during_a_check_share_the_next)
     cr_expect(is_confirmed(second) && is_confirmed(third));
 }
 
+Test(sequences, publish_acks_of_one_read_wait_for_one_check)
+{
+    struct client *c;
+
+    begin_with_b(CHAT(""));
+    c = join(1);
+    say(c, "CONNECT {\"publish_acks\":true}\r\nPUB plain 0\r\n\r\n");
+    settle();
+    cr_expect_str_eq(heard(c), "+ACK 1\r\n");
+    cr_expect_eq(count_of(fake_route_heard(b), "CHECK "), 0);
+    say(c, "PUB c.a 1\r\nx\r\nPUB c.* 1\r\nx\r\nPUB c.b 1\r\nx\r\n");
+    settle();
+    cr_expect_str_eq(heard(c), "-NAK 3 400 invalid subject\r\n");
+    answer_only_check(b);
+    settle();
+    cr_expect_str_eq(heard(c), "+ACK 4\r\n");
+    say(c, "PUB c.a 1\r\nx\r\n");
+    leave(c);
+    settle();
+    answer_only_check(b);
+}
+
 Test(sequences, late_node_is_skipped_until_it_has_answered)
 {
     struct client *c;

@@ -63,6 +63,23 @@ Test(receipts, post_waits_through_a_stall_until_the_owner_has_the_job)
     expect_part(answer(), " 204 ");
 }
 
+Test(receipts, publish_acks_report_jobs_one_at_a_time)
+{
+    backend = join(1);
+    say(backend,
+        "CONNECT {\"publish_acks\":true}\r\nSUB x 1\r\n" JOB("a", "1") JOB("a", "2") JOB("a", "3"));
+    cr_expect_str_empty(answer());
+    cr_expect_eq(count_of(fake_route_heard(owner), "MMSG "), 1);
+    cr_expect_not(client_closes_later(backend));
+    fake_route_say(owner, TAKEN "1 0\r\n");
+    cr_expect_str_eq(answer(), "+ACK 1\r\n");
+    fake_route_say(owner, TAKEN "2 0 shutdown\r\n");
+    expect_part(answer(), "-NAK 2 503 a job is lost (shutdown)");
+    stall(10);
+    expect_part(answer(), "-NAK 3 504 ");
+    cr_expect_not(peer_is_ending(&backend->peer));
+}
+
 Test(receipts, traced_post_waits_too)
 {
     say(backend, POST("Nats-Header-Nats-Trace-Dest: in\r\n"));

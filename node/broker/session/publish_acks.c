@@ -1,0 +1,146 @@
+#include "node/broker/session/publish_acks.h"
+
+#include "lib/base/clock.h"
+#include "lib/nats/subject.h"
+#include "node/broker/api/history.h"
+#include "node/broker/client/waiting.h"
+#include "node/broker/session/client_session.h"
+#include "node/broker/shard/shard.h"
+
+#include <stdio.h>
+
+/* A work queue reports a missing receipt by itself. Waiting a little longer for that saves the connection. */
+#define JOB_TIMEOUT_NS (INTAKE_CONFIRM_NS + CLOCK_NS_A_SECOND)
+
+/* --- statuses, shared with HTTP --------------------------------------------------------------- */
+
+struct publish_error publish_error_of_refusal(enum loss loss)
+{
+    if (loss == LOSS_PUBLISH_DENIED)
+        return (struct publish_error){403, "Permissions Violation"};
+    if (loss == LOSS_TOO_LARGE)
+        return (struct publish_error){413, "the message is too large"};
+    if (loss == LOSS_RATE_LIMIT)
+        return (struct publish_error){429, "a rate limit has dropped a message"};
+    if (loss == LOSS_OUT_OF_MEMORY)
+        return (struct publish_error){503, "out of memory"};
+    return (struct publish_error){0};
+}
+
+struct publish_error publish_error_of_lost_job(enum loss loss)
+{
+    struct publish_error error = {0};
+
+    if (loss != LOSS_NONE) {
+        error.status = 503;
+        snprintf(error.text, sizeof error.text, "a job is lost (%s): %s", loss_name(loss),
+                 loss_text(loss));
+    }
+    return error;
+}
+
+struct publish_error client_take_publish_error(struct client *c, enum loss job_loss)
+{
+    const char *limit = client_take_refusal(c);
+    struct publish_error error = {.status = 507};
+
+    if (job_loss == LOSS_UNCONFIRMED) {
+        return (struct publish_error){
+            504, "a job is perhaps lost: the owner of its queue has not confirmed it"};
+    }
+    if (job_loss != LOSS_NONE || limit == NULL)
+        return publish_error_of_lost_job(job_loss);
+    snprintf(error.text, sizeof error.text, "a message was delivered, but not stored: %s", limit);
+    return error;
+}
+
+/* --- acknowledgements ------------------------------------------------------------------------- */
+
+/* Reports the error, if any, of the client's latest message. */
+static void send_nak(struct client *c, struct publish_error error)
+{
+    char line[sizeof error.text + 64];
+
+    if (error.status == 0)
+        return;
+    snprintf(line, sizeof line, "-NAK %llu %d %s\r\n", (unsigned long long)c->peer.in_msgs,
+             error.status, error.text);
+    peer_send(&c->peer, bytes_of_str(line));
+}
+
+/* Reports whether a work queue or the store has refused the latest message, or lets the client wait for that. */
+static void await_result(struct client *c)
+{
+    enum loss loss;
+
+    if (!client_await_intakes(c, c->waiting->job_due_ns, &loss))
+        return;
+    send_nak(c, client_take_publish_error(c, loss));
+    if (c->has_open_results) /* a late result would count for the next job */
+        peer_close_in_order(&c->peer, STATUS_STALE);
+}
+
+/* The checks that HTTP makes before it publishes. */
+static struct publish_error check_message(struct client *c, struct bytes subject)
+{
+    if (subject_check_publish(subject) != STATUS_OK)
+        return (struct publish_error){400, "invalid subject"};
+    if (!client_is_abandoned(c) || !client_subject_is_stored(c, subject))
+        return (struct publish_error){0};
+    client_lose(c, LOSS_ABANDONED);
+    return (struct publish_error){503, "abandoned"};
+}
+
+bool publish_acks_publish(struct client *c, struct event *e, struct block *input_block)
+{
+    struct publish_error error;
+    struct published result;
+
+    if (!c->connect.publish_acks || e->reply.len > 0 ||
+        bytes_start_with(e->subject, bytes_of_str(HOLD_PREFIX)))
+        return client_session_publish(c, e, input_block, 0).status != STATUS_MORE;
+    client_begin_operation(c);
+    error = waiting_begin(c) ? check_message(c, e->subject)
+                             : publish_error_of_refusal(LOSS_OUT_OF_MEMORY);
+    if (error.status != 0) {
+        c->peer.in_msgs++;
+        send_nak(c, error);
+        return true;
+    }
+    (void)client_take_refusal(c); /* of an earlier message */
+    c->is_in_acked_publish = true;
+    result = client_session_publish(c, e, input_block, 0);
+    client_confirm_messages(c);
+    c->is_in_acked_publish = false;
+    if (result.status == STATUS_MORE)
+        return false;
+    c->awaits_ack = true;
+    c->waiting->job_due_ns = c->peer.shard->now_ns + JOB_TIMEOUT_NS;
+    send_nak(c, publish_error_of_refusal(result.loss));
+    await_result(c);
+    return true;
+}
+
+void publish_acks_send(struct client *c)
+{
+    char line[32];
+
+    /* The store could not wake a client that also has another timed wait, so let that one end first. */
+    if (c->peer.is_closing || (c->peer.waits & WAIT_TIMED) != 0 ||
+        client_await_stored(c, NULL) == CONFIRMATION_PENDING)
+        return;
+    c->awaits_ack = false;
+    snprintf(line, sizeof line, "+ACK %llu\r\n", (unsigned long long)c->peer.in_msgs);
+    peer_send(&c->peer, bytes_of_str(line));
+}
+
+void publish_acks_resumed(struct peer *p)
+{
+    struct client *c = client_of(p);
+
+    client_resumed(p);
+    if (c->awaits_intakes)
+        await_result(c);
+    if (c->awaits_ack)
+        publish_acks_send(c);
+}
