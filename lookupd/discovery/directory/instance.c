@@ -73,6 +73,19 @@ bool instance_has_tags(const struct instance *instance, struct bytes tags, bool 
     return true;
 }
 
+enum instance_status instance_find_status(const struct instance *instance)
+{
+    enum instance_status health = instance->health;
+
+    if (health == INSTANCE_FAILING)
+        return INSTANCE_FAILING;
+    if (instance->is_expired)
+        return INSTANCE_SILENT;
+    if (instance->member == NULL || instance->has_mute_node)
+        return INSTANCE_MOVING;
+    return health;
+}
+
 /* --- addresses -------------------------------------------------------------------------------- */
 
 static bool is_host_name(struct bytes text)

@@ -176,6 +176,9 @@ static inline struct bytes instance_copy_text(char **room, struct bytes text)
     return bytes_of(*room - text.len, text.len);
 }
 
+/* Derives the status from the last answer of the instance, and from the state of its node. */
+enum instance_status instance_find_status(const struct instance *instance);
+
 /* Both read an answer, and return false if it is none. They take a few passes over the text, and no memory in
  * proportion to it. The caller frees out->memory, or out->details. A profile can be read from both kinds of answer,
  * but only $SRV.INFO has the description. */

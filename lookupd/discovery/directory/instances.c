@@ -86,26 +86,13 @@ static void on_service_timer(struct registry *registry, struct service *service)
         directory_remove_service(directory_of(registry), service);
 }
 
-static enum instance_status find_status(const struct instance *instance)
-{
-    enum instance_status health = instance->health;
-
-    if (health == INSTANCE_FAILING)
-        return INSTANCE_FAILING;
-    if (instance->is_expired)
-        return INSTANCE_SILENT;
-    if (instance->member == NULL || instance->has_mute_node)
-        return INSTANCE_MOVING;
-    return health;
-}
-
 /* Call this after each change of an instance. */
 static void review_instance(struct registry *registry, struct instance *instance)
 {
     enum instance_status before = instance->status;
     bool was_broken = has_status(instance, DIRECTORY_BROKEN);
 
-    instance->status = find_status(instance);
+    instance->status = instance_find_status(instance);
     if ((DIRECTORY_STATUS(before) & DIRECTORY_HEALTHY) != 0 &&
         has_status(instance, DIRECTORY_BROKEN)) {
         instance->service->is_out_of_sight = instance->is_expired;
@@ -452,7 +439,7 @@ static void instances_goodbye(struct registry *registry, const struct member *me
         return;
     /* A client also closes its connection when it gives up a node that stalls or is partitioned. */
     if (may_be_elsewhere(registry, instance) ||
-        (instance->node->lagged_ns != 0 &&
+        (instance->node == member->watcher_state && instance->node->lagged_ns != 0 &&
          registry->now_ns < instance->node->lagged_ns + REQUESTS_WAIT_NS))
         seconds = max_of(seconds, RECONNECT_SECONDS);
     instance->end_ns = instance->goodbye_ns = registry->now_ns + seconds * CLOCK_NS_A_SECOND;
@@ -816,12 +803,29 @@ static void ping_node(struct instance *instance, uint64_t now_ns)
 
 /* --- time ------------------------------------------------------------------------------------- */
 
+/* Whether a sidecar has closed all its connections but one, and does not answer there. The node of that connection may
+ * be hung or isolated, and then cannot report that the sidecar has exited. */
+static bool has_sidecar_exited(const struct registry *registry, const struct instance *instance)
+{
+    const struct subject *subject;
+
+    if (instance->stats.first_node == 0 || instance->goodbye_ns == 0 ||
+        registry->now_ns < instance->goodbye_ns + SWEEP_NS)
+        return false;
+    subject = find_subject(registry, instance);
+    return subject != NULL && subject->holdings != NULL && subject->holdings->next == NULL;
+}
+
 static void review_age(struct registry *registry, struct instance *instance,
                        struct unseen_nodes nodes)
 {
     uint64_t now_ns = registry->now_ns;
     bool is_moving = instance->status == INSTANCE_MOVING;
 
+    if (has_status(instance, DIRECTORY_HEALTHY) && has_sidecar_exited(registry, instance)) {
+        instance->health = INSTANCE_SILENT;
+        review_instance(registry, instance);
+    }
     ping_node(instance, now_ns);
     unseen_review(registry, instance, nodes);
     directory_of(registry)->is_in_doubt |= instance->doubt_end_ns != 0;
@@ -978,7 +982,7 @@ void instances_check(const struct registry *registry)
         for (uint32_t i = 0; i < service->instances.count; i++) {
             const struct instance *instance = service->instances.items[i];
 
-            assert(instance->status == find_status(instance));
+            assert(instance->status == instance_find_status(instance));
             assert(instance->member != NULL || timer_is_set(&instance->timer));
         }
     }

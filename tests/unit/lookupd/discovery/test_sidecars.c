@@ -191,3 +191,38 @@ Test(sidecars, hung_sidecar_is_silent_before_its_check_expires)
     run_for(5); /* the subscription has made the daemon ask */
     cr_expect_str_eq(served(), "");
 }
+
+Test(sidecars, silent_standby_node_does_not_keep_a_killed_sidecar_listed)
+{
+    struct program *one = sidecar_starts();
+
+    b->is_silent = true;
+    one->server = a;
+    one->hangs = true;
+    ends(1);
+    run_for(1.1);
+    cr_expect_str_eq(list_of(PASSING), "");
+}
+
+Test(sidecars, silent_first_node_does_not_keep_a_killed_sidecar_listed)
+{
+    struct program *one = sidecar_starts();
+
+    a->is_silent = true;
+    run_for(1.1);
+    one->hangs = true;
+    ends(1);
+    run_for(1.1);
+    cr_expect_str_eq(list_of(PASSING), "");
+}
+
+Test(sidecars, sidecar_that_replaces_a_standby_with_its_first_connection_stays_listed)
+{
+    sidecar_starts();
+    a->is_silent = true;
+    says_goodbye(1, 0);
+    for (int i = 0; i < 100; i++) {
+        run_for(0.1);
+        cr_assert_str_eq(list_of(PASSING), "1:ok");
+    }
+}
