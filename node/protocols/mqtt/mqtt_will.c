@@ -2,7 +2,8 @@
  *
  * A will is published when its connection ends, except that it waits
  *   - for the delay that its device has asked for,
- *   - for RETURN_NS at a node that drains, since the device will come back at another node,
+ *   - for RETURN_NS at a node that drains, since the device will come back at another node. This applies only to a
+ *     retained will: any other could follow the new "online" of a device that returns with another id,
  *   - until RETURN_NS after the node has hung, since the device may have done so already.
  * Meanwhile the closed client lingers (client_linger()), and keeps its client id. If the same user claims that id again
  * at any node (client_ids.h), the device is back, and the will is dropped.
@@ -185,11 +186,12 @@ static bool keep_waiting(struct mqtt_client *m)
     struct shard_view view = shard_view(shard);
     struct mqtt_will *will = m->will;
     bool is_about_to_exit = view.is_lame_duck && !view.has_clients;
-    uint64_t wait_ns = is_about_to_exit ? 0 : will->delay_s * CLOCK_NS_A_SECOND;
+    uint64_t delay_ns = will->delay_s * CLOCK_NS_A_SECOND;
+    uint64_t wait_ns = is_about_to_exit ? 0 : delay_ns;
     uint64_t due_ns;
 
     if (view.is_leaving && view.has_routes)
-        wait_ns = max_of(wait_ns, RETURN_NS);
+        wait_ns = max_of(wait_ns, will->is_retained ? RETURN_NS : min_of(delay_ns, RETURN_NS));
     due_ns = max_of(will->ended_ns + wait_ns, unsure_until_ns(node_of(shard), view.now_ns));
     if (view.release_by_ns != 0)
         due_ns = min_of(due_ns, view.release_by_ns);

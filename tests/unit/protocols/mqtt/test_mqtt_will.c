@@ -181,8 +181,8 @@ Test(mqtt_will_of_person, counts_with_the_permissions_from_the_token, .init = be
 Test(mqtt_will, draining_node_waits_five_seconds_but_not_beyond_its_exit)
 {
     struct fake_route *b = add_node();
-    struct peer *devices[] = {open_device(1, DEVICE(.id = "car")),
-                              open_device(1, DEVICE(.id = "dead")),
+    struct peer *devices[] = {open_device(1, DEVICE(.id = "car", .retains_will = true)),
+                              open_device(1, DEVICE(.id = "dead", .retains_will = true)),
                               open_device(1, DEVICE(.id = "last", .will_delay_s = 60))};
 
     fixture.broker.is_lame_duck = true;
@@ -194,6 +194,16 @@ Test(mqtt_will, draining_node_waits_five_seconds_but_not_beyond_its_exit)
     cut(devices[2]);
     cr_assert_eq(wills_within(2), 1);
     cr_assert_eq(wills_within(0.2), 1);
+}
+
+Test(mqtt_will, draining_node_does_not_delay_a_will_without_the_retain_flag)
+{
+    struct peer *device = open_device(1, DEVICE(.id = "random"));
+
+    add_node();
+    fixture.broker.is_lame_duck = true;
+    cut(device);
+    cr_assert_eq(wills_within(0), 1);
 }
 
 Test(mqtt_will, delay_ends_when_the_token_expires)
