@@ -69,6 +69,7 @@ struct protocol {
     /* A client must call client_login() in time, even without credentials. A node that is full or still joins its
      * cluster refuses the client only there, so that the answer fits its first operation. */
     bool logs_in_first;
+    bool has_interactive_login;  /* users may type their login, so they get more time for it */
     bool name_is_id;             /* monitoring also shows a client's name as its client id */
     bool confirms_subscriptions; /* whatever the option of that name says: see client_subscribe() */
     bool has_subscription_flags; /* see struct subscribing */

@@ -1,5 +1,7 @@
 #include "node/broker/client/client_auth.h"
 
+#include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -10,6 +12,8 @@
 #include "node/config/auth.h"
 
 #include <stdlib.h>
+
+#define INTERACTIVE_LOGIN_NS (30 * CLOCK_NS_A_SECOND)
 
 /* --- setting the user ------------------------------------------------------------------------ */
 
@@ -133,6 +137,11 @@ static int64_t timeout_of_clients(const struct peer *p)
                          ? client_protocol_settings(kind, options)->auth_timeout_ns
                          : 0;
 
+    /* Unauthenticated clients must not fill the node by means of the longer timeout. The cast turns -1, which means no
+     * limit, into the largest number. */
+    if (client_protocols[kind].has_interactive_login &&
+        broker_count_logins(p->shard->broker) <= (uint64_t)options->max_connections / 2)
+        return (int64_t)max_of((uint64_t)options->auth->timeout_ns, INTERACTIVE_LOGIN_NS);
     return own_ns != 0 ? own_ns : options->auth->timeout_ns;
 }
 

@@ -104,6 +104,7 @@ static const struct protocol protocols[] = {
      .connection_type = CONNECTION_REDIS,
      .urls_name = "urls",
      .urls_offset = offsetof(struct server_info, redis.urls),
+     .has_interactive_login = true,
      .follows_verify_and_map = true,
      .confirms_subscriptions = true,
      .format = &redis_message_format,

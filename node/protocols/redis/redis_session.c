@@ -72,11 +72,11 @@ void redis_set_charge(struct redis_client *r, uint64_t *charge, uint64_t bytes)
 
 /* --- PUBLISH ---------------------------------------------------------------------------------- */
 
+/* Many frameworks crash on an error from PUBLISH. An overlong channel, whose name may come from an end user, is
+ * therefore answered with 0 receivers. */
 static void put_refusal(const struct input *in, struct published result, struct buffer *out)
 {
-    if (result.status == STATUS_LINE_TOO_LONG)
-        resp_put_error(out, "ERR channel name is too long");
-    else if (result.status == STATUS_PAYLOAD_TOO_LARGE) {
+    if (result.status == STATUS_PAYLOAD_TOO_LARGE) {
         resp_put_error(out, "ERR message is larger than max_payload (%u bytes)",
                        in->session.payload_max);
     } else if (result.loss == LOSS_PUBLISH_DENIED) {
@@ -322,7 +322,7 @@ static void refuse_large(struct redis_client *r, struct input *in, const struct 
         client_lose(r->client, LOSS_TOO_LARGE);
         put_refusal(in, refusal, &in->out);
     } else if (command->count == 0 && row != NULL && strstr(row->name, "subscribe") != NULL) {
-        put_refusal(in, refusal, &in->out);
+        resp_put_error(&in->out, "ERR channel name is too long");
     } else {
         resp_put_error(&in->out, "ERR command is too large");
     }

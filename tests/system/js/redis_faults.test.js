@@ -4,7 +4,7 @@
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const resp = require('../resp.js');
-const { freePort, startServer, until } = require('../../harness');
+const { freePort, startMember, startServer, until } = require('../../harness');
 
 const WRONGPASS = '-WRONGPASS invalid username-password pair or user is disabled.';
 const NOPERM = '-NOPERM No permissions to access a channel';
@@ -85,9 +85,19 @@ test('a message to a channel with too long a name is counted', async (t) => {
     const node = await redisNode(t, 'max_control_line: 1000, max_payload: 2000');
     const client = await node.connect();
     for (const channel of ['a'.repeat(1001), ' '.repeat(400), 'a'.repeat(2001)]) {
-        assert.equal(await client.call('PUBLISH', channel, 'x'), '-ERR channel name is too long');
+        assert.equal(await client.call('PUBLISH', channel, 'x'), 0);
     }
     await until(async () => await node.lost('too_large') === 3);
+});
+
+test('a message of 8 MiB reaches the subscribers of a node that still has the default max_payload', async (t) => {
+    const old = await startMember(t, '');
+    const upgraded = await startMember(t, 'max_payload: 8mb', [old.routePort]);
+    const [subscriber, publisher] = await Promise.all([old, upgraded].map((node) => resp.connect(node.redisPort)));
+    t.after(() => [subscriber, publisher].forEach((client) => client.close()));
+    await subscriber.call('SUBSCRIBE', 'large');
+    await until(async () => await publisher.call('PUBLISH', 'large', 'x'.repeat(8 << 20)) === 1);
+    assert.equal((await subscriber.next())[2].length, 8 << 20);
 });
 
 test('SET fails, also in a transaction, and the log names it once', async (t) => {

@@ -91,7 +91,7 @@ static bool login_timeout(void)
     set_up((struct setup){0});
     silent = open_silent();
     p = open_peer();
-    pass(3);
+    pass(column->port_kind == PORT_REDIS ? 31 : 3);
     return is_refused(silent, "Authentication Timeout") && answers_ping(p);
 }
 

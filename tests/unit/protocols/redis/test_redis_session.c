@@ -240,3 +240,21 @@ Test(redis_session, busy_subscriber_outlasts_write_deadline_and_then_pauses_no_p
         leave(from);
     }
 }
+
+Test(redis_session, client_has_30_seconds_for_auth_while_half_of_the_connections_are_free)
+{
+    struct client *typing, *silent, *excess;
+
+    configure(USERS(""));
+    fixture.options.max_connections = 4;
+    typing = join_redis();
+    silent = join_redis();
+    excess = join_redis();
+    pass(3);
+    cr_assert_eq(excess->peer.status, STATUS_AUTH_TIMEOUT);
+    pass(26);
+    cr_assert_not(peer_is_closing(&typing->peer));
+    cr_assert_str_eq(ask(typing, "AUTH u x\r\n"), "+OK\r\n");
+    pass(2);
+    cr_assert_eq(silent->peer.status, STATUS_AUTH_TIMEOUT);
+}
