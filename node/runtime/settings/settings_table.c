@@ -311,7 +311,7 @@ static const struct option options_table[] = {
      .default_number = 4 * KIB, .min = 1, .max = CONTROL_LINE_BYTES_MAX, .is_capped = true,
      .zero_is_default = true, .is_reloadable = true,
      .help = "Maximum length of a protocol line, without the payload"},
-    {"max_payload", NULL, NULL, NULL, SECTION_LIMITS, OPTION_SIZE, FIELD(max_payload),
+    {"max_payload", NULL, "max_payload", "<size>", SECTION_LIMITS, OPTION_SIZE, FIELD(max_payload),
      .default_number = MIB, .min = 1, .max = GIB, .is_capped = true, .zero_is_default = true,
      .is_reloadable = true,
      .help = "Maximum size of a message, including its headers. Cannot be larger than max_pending"},

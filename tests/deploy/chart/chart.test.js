@@ -619,6 +619,17 @@ describe("configuration", () => {
     }
   });
 
+  it("allows messages of 8 MiB with Redis or MQTT, unless the user's own limits say otherwise", () => {
+    const limits = (objects) => find(objects, "ConfigMap", "shop-natter-node").data["node.conf"].match(/^(max_payload.*|include "own")/gm) ?? [];
+    const withConfig = (config) => limits(render("redis", ...withValues(stringify({ config }))));
+    assert.deepEqual([rendered.default, rendered.redis, rendered.mqtt].map(limits), [[], ["max_payload: 8mb"], ["max_payload: 8mb"]]);
+    assert.deepEqual(withConfig({ max_payload: "2mb" }), ["max_payload: 2mb"]);
+    assert.deepEqual(withConfig({ include: "own" }), ["max_payload: 8mb", 'include "own"']);
+    assert.deepEqual(withConfig({ max_pending: "1GB", cluster: { max_pending: 8 << 20 } }), ["max_payload: 8mb"]);
+    assert.deepEqual(withConfig({ max_pending: "4mb" }), []);
+    assert.deepEqual(withConfig({ cluster: { max_pending: 8e6 } }), []);
+  });
+
   it("with an error fails the check before an upgrade", () => {
     const refused = (...args) => runChecks(render("default", ...args).filter(({ kind }) => kind !== "Deployment"))
       .filter(({ status }) => status !== 0).map(({ pod, stderr }) => `${pod}: ${stderr}`).join();

@@ -147,6 +147,20 @@ mqtt:
 {{- end }}
 {{- end }}
 
+{{/* Whether nodes get max_payload: 8mb, because Redis and MQTT clients expect no limit of 1 MiB. Not if `config` has
+     its own max_payload, or a max_pending that is too small for it. The line comes first, so that an included file can
+     replace it. */}}
+{{- define "natter.raisesMaxPayload" -}}
+{{- $raises := and (or .Values.redis.enabled .Values.mqtt.enabled) (kindIs "invalid" .Values.config.max_payload) -}}
+{{- range list .Values.config.max_pending (.Values.config.cluster).max_pending -}}
+{{- $size := toJson . | trimAll `"` | lower -}}
+{{- $unit := get (dict "" 1 "k" 1024 "m" 1048576) (regexFind "[a-z]" $size) -}}
+{{- $bytes := mul (regexFind "^[0-9]+" $size) $unit -}}
+{{- if and (gt $bytes 0) (lt $bytes 8388608) }}{{ $raises = false }}{{ end -}}
+{{- end -}}
+{{- if $raises }}true{{ end -}}
+{{- end }}
+
 {{/* The options of a lookup daemon that the chart sets, as YAML. */}}
 {{- define "natter.lookupd.options" -}}
 server_name: << $POD_NAME >>

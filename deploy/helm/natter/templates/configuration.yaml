@@ -12,6 +12,9 @@ metadata:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
   {{ $component }}.conf: |
+    {{- if and (eq $component "node") (include "natter.raisesMaxPayload" $) }}
+    max_payload: 8mb
+    {{- end }}
     {{- include "natter.options" $args | fromYaml | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
     {{- if eq $component "node" }}
     {{- if $.Values.serviceAccounts.enabled }}
