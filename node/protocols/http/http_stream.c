@@ -215,7 +215,8 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
 
 /* Holds one presence, and publishes it if necessary. If a page reconnects, the value of its previous stream is still
  * there, and subscribers are not told again. */
-static bool hold_presence(struct http_client *h, const char *subject, const char *value)
+static bool hold_presence(struct http_client *h, enum hold_request request, const char *subject,
+                          const char *value)
 {
     struct http_exchange *x = h->exchange;
     struct publish_error error;
@@ -223,7 +224,7 @@ static bool hold_presence(struct http_client *h, const char *subject, const char
     http_forget_message(x);
     buffer_put_str(&x->message, value);
     buffer_put_str(&x->subject, subject);
-    if (!client_hold_value(h->client, HOLD_SET, bytes_of_str(subject), bytes_of_str(value)) &&
+    if (!client_hold_value(h->client, request, bytes_of_str(subject), bytes_of_str(value)) &&
         !http_publish(h))
         return false;
     client_begin_operation(h->client);
@@ -239,16 +240,19 @@ static bool hold_presences(struct http_client *h, struct bytes query)
 {
     struct http_stream_options *o = &h->exchange->stream;
     char value[HTTP_WORD_SIZE] = "online";
+    enum hold_request request = HOLD_RENEW; /* the default must not replace another tab's status */
     char subject[HTTP_WORD_SIZE];
     char next[HTTP_WORD_SIZE];
     struct bytes values = query;
 
     for (unsigned i = 0; take_parameter(&query, "presence", subject); i++) {
-        if (take_parameter(&values, "presence_value", next))
+        if (take_parameter(&values, "presence_value", next)) {
             snprintf(value, sizeof value, "%s", next);
+            request = HOLD_SET;
+        }
         if (i < o->held_count)
             continue;
-        if (!client_goes_on(h->client) || !hold_presence(h, subject, value))
+        if (!client_goes_on(h->client) || !hold_presence(h, request, subject, value))
             return false;
         o->held_count++;
     }

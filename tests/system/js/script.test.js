@@ -46,7 +46,7 @@ class Site {
         t.after(() => Promise.all(site.cleanups.map((cleanup) => cleanup())));
         while (site.nodes.length < count) {
             const routes = site.nodes.map(({ routePort }) => routePort);
-            const config = (node) => `${CONFIG}\n${count > 1 ? clusterBlock(node, routes) : ''}`;
+            const config = (node, text = CONFIG) => `${text}\n${count > 1 ? clusterBlock(node, routes) : ''}`;
             site.nodes.push(await startNode(config, 'no_tls: true, http: true, token_cookie: token', { killAfter: t }));
         }
         for (const node of site.nodes)
@@ -388,6 +388,49 @@ describe('natter.js', { concurrency: 3 }, () => {
         await natter.publish('brief.ann', 'still');
         second.close();
         await receives(brief, ['online', 'still', 'client_gone']);
+    });
+
+    it('keeps a published status when another tab opens or reconnects, unless that tab has a value', async (t) => {
+        const site = await Site.start(t);
+        const [first, second] = [await site.connect(), await site.connect()];
+        const status = await subscribe(first, 'online.ann');
+        watchPeople(first);
+        await first.publish('online.ann', 'busy');
+        await receives(watchPeople(second), ['online.ann']);
+        [...site.streams].at(-1).to.destroy();
+        await until(() => second.states.length === 3);
+        watchPeople(second, { value: 'away' });
+        await receives(status, ['online', 'busy', 'away']);
+    });
+
+    it('reports a gap at the first reconnect after a reload has added or removed keep', async (t) => {
+        const site = await Site.start(t);
+        const natter = await site.connect();
+        let lives = 0;
+        const [all, latest] = [undefined, 0].map((last) => {
+            const got = [];
+            natter.subscribe('plain.a', { last, onlive: () => lives++, ongap: () => got.push('gap') }, ({ data }) => got.push(data));
+            return got;
+        });
+        // Publishes one message before an interruption and one during it. Returns what both subscriptions have got.
+        const interrupt = async (before, during) => {
+            await site.publish('plain.a', before);
+            await until(() => all.includes(before) && latest.includes(before));
+            lives = 0;
+            site.answerWith502();
+            site.cutStreams();
+            await site.publish('plain.a', during);
+            site.intercept = undefined;
+            await until(() => lives === 2);
+            return [all, latest].map((got) => got.splice(0).join(' '));
+        };
+        await until(() => lives === 2);
+        await site.nodes[0].reloadAndWait(CONFIG.replace('"burst", keep', '"plain.a", keep'));
+        assert.deepEqual(await interrupt('1', '2'), ['1 gap 1 2', '1 gap']);
+        assert.deepEqual(await interrupt('3', '4'), ['3 4', '3 4']);
+        await site.nodes[0].reloadAndWait(CONFIG);
+        assert.deepEqual(await interrupt('5', '6'), ['5 gap', '5 gap']);
+        assert.deepEqual(await interrupt('7', '8'), ['7', '7']);
     });
 
     it('delivers once to each of overlapping and equal patterns, and refuses invalid ones', async (t) => {

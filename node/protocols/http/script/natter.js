@@ -94,6 +94,9 @@ function sidOf(pattern) {
     return (hash >>> 12).toString(36);
 }
 
+// The value of presence() without the option <value>. It does not replace a status that another tab has set.
+const DEFAULT_VALUE = bytesOf("online");
+
 function heldValue(data) {
     const bytes = bytesOf(data);
     if (bytes.length > VALUE_BYTES_MAX) throw errorWith(`a held value may have at most ${VALUE_BYTES_MAX} bytes`, 413);
@@ -339,7 +342,7 @@ class Subscription {
     }
 
     takeNotice({ data: word, id }) {
-        if (word === "live" || word === "id") this.#id = id;
+        if (word === "live" || word === "id") this.#setId(id);
         if (word === "gap") this.notify("ongap");
         if (word === "live") this.#goLive();
         if (word === "reset") {
@@ -351,12 +354,22 @@ class Subscription {
     takeMessage(message) {
         const { subject, id, headers } = message;
         const reason = message.data === "" ? headers[DELETED_HEADER] : undefined;
-        this.#id = id ?? this.#id;
+        if (id) {
+            this.#setId(id);
+            this.#values?.delete(subject); // it may have had a last value before its rule got keep
+        }
         if (reason && (!id || headers["Nats-Rollup"])) { // other empty kept messages may be parts of a text
             if (id || this.#values?.delete(subject)) this.notify("ondeleted", { subject, reason });
         } else if (id || message.reply || !this.#values || this.#noteValue(message)) {
             this.notify("onmessage", message);
         }
+    }
+
+    // If the first id comes after an interruption, the subjects have got keep meanwhile. The subscription had no id to
+    // resume from, so the node cannot know what it has missed.
+    #setId(id) {
+        if (id && !this.#id && this.wasLive) this.notify("ongap");
+        this.#id = id;
     }
 
     // False if a stored value only repeats the last message. A live message does not show whether it is a value.
@@ -590,7 +603,7 @@ class Client {
         if (!this.#options.WebSocket && !globalThis.WebSocket) throw new TypeError("connect() needs the option WebSocket");
         const { as, value } = sub.options;
         if (as && (value || !this.#holds.has(as))) {
-            this.#holds.set(as, { value: heldValue(value || "online"), tokenNumber: this.#tokenNumber });
+            this.#holds.set(as, { value: heldValue(value || DEFAULT_VALUE), tokenNumber: this.#tokenNumber });
         }
         sub.tokenNumber = this.#tokenNumber;
         this.#subs.add(sub);
@@ -659,6 +672,7 @@ class Client {
         hold.isSent = true;
         hold.awaitsLogin = false;
         if (hold.value.length === 0 && !change) return; // publish() has deleted it
+        if (hold.value === DEFAULT_VALUE) verb = "RENEW";
         const error = await connection.hold(verb, subject, hold.value, change?.headers);
         if (connection.error) return;
         if (error?.status === 403 && this.#awaitLogin(hold, sentNumber)) {

@@ -220,3 +220,14 @@ Test(http_stream, drained_node_ends_a_stream_with_its_reason)
     fixture_carry();
     expect_in(heard(c), "Lame Duck Mode");
 }
+
+Test(http_stream, default_presence_value_does_not_replace_a_status)
+{
+    struct client *first = stream("subject=on.*&presence=on.a&presence_value=busy");
+
+    expect_in(heard(first), "busy");
+    expect_in(heard(stream("subject=on.*&presence=on.a")), "busy");
+    cr_expect_str_eq(heard(first), "");
+    stream("subject=on.*&presence=on.a&presence_value=online");
+    expect_in(heard(first), "online");
+}
