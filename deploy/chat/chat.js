@@ -1,4 +1,4 @@
-import { connect } from '/natter.js';
+import { connect, watchAnswer } from '/natter.js';
 
 const $ = (selector) => document.querySelector(selector);
 const clock = new Intl.DateTimeFormat([], { timeStyle: 'short' });
@@ -68,25 +68,7 @@ function showMessage({ subject, data, ageMs }) {
     item.querySelector('p').textContent = text;
   };
   show('', 'writing');
-  answers.set(data, watchAnswer(data, show));
-}
-
-function watchAnswer(subject, show) { // calls show(text, state), and returns a function that stops
-  const parts = [];
-  let text = '', next = 0, timer;
-  const expectMore = () => { clearTimeout(timer); timer = setTimeout(() => show(text, 'incomplete'), 15_000); };
-  const stop = () => { clearTimeout(timer); subscription.close(); };
-  const subscription = natter.subscribe(subject, ({ data }) => {
-    const { number, part, whole } = JSON.parse(data);
-    if (whole !== undefined) { stop(); return show(whole, 'done'); }
-    parts[number] = part;
-    if (number !== next) return; // it is early, or a repeat
-    while (next in parts) text += parts[next++];
-    show(text, 'writing');
-    expectMore();
-  });
-  expectMore();
-  return stop;
+  answers.set(data, watchAnswer(natter, data, show));
 }
 
 addEventListener('hashchange', enterRoom);

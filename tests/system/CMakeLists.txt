@@ -312,7 +312,7 @@ if(NOT NATTER_SANITIZE)
     endforeach()
     set_property(TEST system/page/clients system/page/incidents APPEND PROPERTY LABELS lookupd)
     set_property(TEST system/page/compression APPEND PROPERTY LABELS clients)
-    set_property(TEST system/page/chat system/page/guide system/page/prices system/page/production
+    set_property(TEST system/page/chat system/page/guide system/page/package system/page/prices system/page/production
         APPEND PROPERTY LABELS docs)
 endif()
 

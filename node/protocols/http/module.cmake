@@ -1,7 +1,10 @@
 # Compiles script/natter.js into the node. CMake runs again when that file changes.
 set(script ${CMAKE_CURRENT_LIST_DIR}/script/natter.js)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
-file(READ ${script} bytes HEX)
+file(READ ${script} source)
+# Only the served copy may use import.meta: React Native rejects it, and bundlers give it the URL of their output.
+string(REPLACE [[DEFAULT_URL = "/"]] [[DEFAULT_URL = import.meta.url.replace(/[^/]*$/, "")]] source "${source}")
+string(HEX "${source}" bytes)
 string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
 file(CONFIGURE OUTPUT http_script.c CONTENT
     "#include \"node/protocols/http/http_client.h\"\n\nconst unsigned char http_script[] = {${bytes}0};\n")

@@ -8,10 +8,12 @@ const GUIDE = fs.readFileSync(`${__dirname}/../../../docs/guides/browsers.md`, '
 const SECRET = 'a secret of at least thirty-two bytes';
 const blocks = (language) => [...GUIDE.matchAll(/^```(\w+)\n(.*?)^```/gms)].filter((block) => block[1] === language).map((block) => block[2]);
 
+const withoutImports = (code) => code.replace(/^import .*/gm, '');
+
 function sign(seconds, sub = 'ann') {
     const claims = { sub, rooms: [7, 8], exp: Math.ceil(Date.now() / 1000) + seconds };
     const text = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
     return `${text}.${createHmac('sha256', SECRET).update(text).digest('base64url')}`;
 }
 
-module.exports = { SECRET, blocks, sign };
+module.exports = { SECRET, blocks, sign, withoutImports };

@@ -30,17 +30,20 @@ async function startSite(t, html) {
     await startProcess(t, programs.node, ['-c', 'node.conf', '--addr', '127.0.0.1', '--port', -1], { cwd: folder, ports: [port] }).isUp();
 
     let isDown = false, refusals = 0;
-    const site = { tokens: 0 };
+    const site = { tokens: 0, loads: 0 };
     const server = http.createServer((request, response) => {
         const { url: path, method, headers } = request;
         if (path === '/') {
+            site.loads++;
             response.writeHead(200, { 'Content-Type': 'text/html', 'Set-Cookie': `token=${sign(3600)}` }).end(withLocalPackages(html));
         } else if (path === '/token') {
             site.tokens++;
             response.end(sign(6));
         } else if (path.startsWith('/node_modules/')) {
             response.writeHead(200, { 'Content-Type': 'text/javascript' }).end(fs.readFileSync(__dirname + path));
-        } else if (path === '/favicon.ico') {
+        } else if (path === '/rooms/7/messages') {
+            response.end(JSON.stringify([{ subject: 'room.7.bob', data: 'from the database' }]));
+        } else if (path === '/favicon.ico' || path === '/logout') {
             response.end();
         } else if (isDown) {
             refusals++;
@@ -66,15 +69,18 @@ async function startSite(t, html) {
     t.after(() => { server.close(); cut(); });
 
     return Object.assign(site, {
+        url: `http://127.0.0.1:${server.address().port}/`,
         async open() {
-            const tab = await browser.open(`http://127.0.0.1:${server.address().port}/`);
+            const tab = await browser.open(site.url);
             // htmx logs the event of each error.
             tab.expectErrors(/net::ERR_|WebSocket connection to|status of (400|401|502)|^(JSHandle@object|\[object Event\])/);
             return tab;
         },
         async publish(subject, body) {
             const headers = { Authorization: `Basic ${btoa('backend:example')}` };
-            assert.equal((await fetch(`http://127.0.0.1:${port}/publish/${subject}`, { method: 'POST', headers, body })).status, 204);
+            const response = await fetch(`http://127.0.0.1:${port}/publish/${subject}`, { method: 'POST', headers, body });
+            assert.equal(response.status, 204);
+            return response.headers.get('Nats-Event-Id');
         },
         async duringOutage(act) {
             isDown = true;
@@ -106,6 +112,30 @@ test('the script gets each notification once, through new tokens and an outage',
     await notify(50);
     await tab.sees(sent.at(-1));
     assert.deepEqual((await tab.text('p')).match(/^user.*/gm), sent);
+});
+
+test('a page with an old `after` refetches its room instead of reloading', async (t) => {
+    const oldId = await (await startSite(t, '')).publish('room.7.bob', 'in an earlier cluster');
+    const site = await startSite(t, `<body><script type="module">${blocks('js').join('').replace('last: 50', `after: '${oldId}'`)}</script>`);
+    const tab = await site.open();
+    await tab.sees('from the database');
+    await site.publish('room.7.bob', 'live');
+    await tab.sees('room.7.bob: live');
+    assert.equal(site.loads, 1);
+});
+
+test('a logout closes the clients of all tabs', async (t) => {
+    const site = await startSite(t, `<body><script type="module">${blocks('js').join('')} Object.assign(window, { natter, logOut });</script>`);
+    const newTab = await browser.newProfile(), tabs = [await newTab(), await newTab()];
+    for (const tab of tabs) {
+        await tab.page.goto(site.url);
+        await until(() => tab.evaluate(() => window.natter?.state === 'live'));
+    }
+    await tabs[1].evaluate(() => window.logOut());
+    for (const tab of tabs) {
+        await tab.sees('You are logged out.');
+        await assert.rejects(tab.evaluate(() => window.natter.publish('room.7.ann', 'late')), /closed/);
+    }
 });
 
 test('the htmx page shows stored and live HTML, also after an outage', async (t) => {
@@ -151,7 +181,9 @@ test('the types of the script pass strict TypeScript, also with the package ws',
     const folder = newFolder();
     fs.symlinkSync(`${__dirname}/node_modules`, `${folder}/node_modules`);
     fs.writeFileSync(`${folder}/page.mts`, `import WebSocket from 'ws';
-        import { connect } from '${__dirname}/../../../node/protocols/http/script/natter.js';
+        import { connect, streamAnswer, watchAnswer } from '${__dirname}/../../../node/protocols/http/script/natter.js';
+        const whole: string = await streamAnswer(connect({ user: 'a', pass: 'b' }), 'a', ['b']);
+        watchAnswer(connect(), 'a', (text, state) => state === 'done' && text.trim())();
         connect({ WebSocket }).subscribe('a', { after: new Headers().get('Nats-Event-Id') }, (message) => JSON.parse(message.data));`);
     const args = ['--strict', '--noEmit', '--skipLibCheck', '--module', 'nodenext', '--types', 'node', 'page.mts'];
     const { status, stdout } = spawnSync('node_modules/.bin/tsc', args, { cwd: folder, encoding: 'utf8' });

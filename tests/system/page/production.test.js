@@ -5,25 +5,25 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const { after, before, describe, it } = require('node:test');
 const WebSocket = require('ws');
-const { TIMEOUT_MS, clusterBlock, freePort, newFolder, pause, startNode, startProcess, until } = require('../../harness');
+const { TIMEOUT_MS, clusterBlock, freePort, newFolder, pause, startProcess, startServer, until } = require('../../harness');
 const { openBrowser } = require('./browser');
 const { ROOT, startLink } = require('./chat_example');
-const { SECRET, blocks, sign } = require('./guide');
+const { SECRET, blocks, sign, withoutImports } = require('./guide');
 
 const PAGES = Number(process.env.NATTER_PAGES ?? 50);
-const WATCH_ANSWER = blocks('js').at(-1);
+const AsyncFunction = (async () => {}).constructor;
+const importClient = () => import(`${ROOT}/node/protocols/http/script/natter.js`);
 
 // It logs in with the cookie, and shows the answer whose subject is in the fragment of its URL.
 const PAGE = `<link rel="icon" href="data:,"><output></output><main></main><a>next</a>
     <script src="react.js"></script><script src="react-dom.js"></script>
     <script type="module">
-        import { connect } from '/natter.js';
+        import { connect, watchAnswer } from '/natter.js';
         const { StrictMode, createElement, useEffect, useState } = React;
         window.natter = connect({ onstate: (state) => { document.querySelector('output').value = state; } });
-        ${WATCH_ANSWER}
-        ${blocks('jsx')[0]}
+        ${withoutImports(blocks('jsx')[0])}
         function Answer({ subject }) {
-            const { text, state } = window.answer = useAnswer(subject);
+            const { text, state } = window.answer = useAnswer(natter, subject);
             return state + ': ' + text.slice(-20);
         }
         const root = ReactDOM.createRoot(document.querySelector('main'));
@@ -71,16 +71,28 @@ async function startSite(t, proxy = 'nginx') {
     const rules = blocks('conf')[0].replace(/^websocket.*/, 'drain_timeout: 25s')
         .replace('token.secret', `"${folder}/token.secret"`).replace('authorization {', '$& timeout: 45');
     const routes = [await freePort(), await freePort()];
-    for (const routePort of routes)
-        nodes.push(await startNode(rules + clusterBlock({ routePort }, routes), 'no_tls: true, http: true, token_cookie: token', { killAfter: t }));
+    const httpPort = await freePort(); // Caddy and Traefik check one port, so the nodes need different addresses
+    for (const [i, routePort] of routes.entries()) {
+        const host = `127.0.0.${i + 1}`;
+        const config = (node) => `http: "${host}:${httpPort}"\n${rules}${clusterBlock({ routePort }, routes)}
+            websocket { listen: "${host}:${node.websocketPort}", handshake_timeout: 45s, no_tls: true, http: true, token_cookie: token }`;
+        nodes.push(Object.assign(await startServer({ config, killAfter: t }), { fetch: (name) => fetch(`http://${host}:${httpPort}/${name}`) }));
+    }
     for (const node of nodes) await isReady(node);
 
     const { language, file, args } = PROXIES[proxy], port = await freePort(), url = `http://127.0.0.1:${port}`;
-    const lines = blocks(language)[0].replace(/10\.0\.0\.(\d):8080/g, (_, n) => `127.0.0.1:${nodes[n - 1].websocketPort}`);
+    const lines = blocks(language)[0].replaceAll('8222', httpPort).replace(/10\.0\.0\.(\d):8080/g, (_, n) => `127.0.0.${n}:${nodes[n - 1].websocketPort}`);
     fs.writeFileSync(`${folder}/proxy.${language}`, file(lines, port));
     startProcess(t, proxy, args(`proxy.${language}`, port), { cwd: folder, env: { ...process.env, XDG_CONFIG_HOME: folder, XDG_DATA_HOME: folder } });
     await until(async () => (await (await fetch(`${url}/natter.js`)).text()).includes('connect'), `${proxy} serves the script`);
-    return { url, port, nodes, ...new Function('NATTER_URL', `${blocks('mjs')[0]} return { publish, streamAnswer };`)(url) };
+    const { connect, streamAnswer } = await importClient();
+    const backend = new AsyncFunction('connect', 'streamAnswer', 'NATTER_URL', 'parts', withoutImports(blocks('mjs')[0]).replace('7.42', '7.1'));
+    const headers = { Authorization: `Basic ${btoa('backend:example')}` };
+    return {
+        url, port, nodes,
+        publish: (message) => until(async () => (await fetch(`${url}/publish`, { method: 'POST', headers, body: JSON.stringify(message) })).ok),
+        streamAnswer: (parts) => backend(connect, streamAnswer, url, parts),
+    };
 }
 
 async function restart(node, signal) {
@@ -96,7 +108,7 @@ async function countPages(nodes) {
 }
 
 async function updateWithIdlePages(t, proxy) {
-    const { connect } = await import(`${ROOT}/node/protocols/http/script/natter.js`);
+    const { connect } = await importClient();
     const { url, nodes, publish } = await startSite(t, proxy);
     const refusals = [], got = [];
     const pages = Array.from({ length: PAGES }, (_, i) => connect({ url, WebSocket: class extends WebSocket {
@@ -121,6 +133,56 @@ async function updateWithIdlePages(t, proxy) {
     await publish({ subject: 'room.7.bob', data: 'hello' });
     await until(() => got.length === PAGES);
     assert.equal(refusals.length, 0, `${refusals.length} times: ${refusals[0]}`);
+}
+
+// Opens a WebSocket that never reconnects. <heard> is all its input.
+async function openSocket(t, url) {
+    const socket = Object.assign(new WebSocket(`${url}/subscribe`), { heard: '' });
+    t.after(() => socket.terminate());
+    socket.on('error', () => {}).on('message', (data) => { socket.heard += data; });
+    socket.on('open', () => socket.send('CONNECT {"user":"backend","pass":"example","protocol":1}\r\nPING\r\n'));
+    await until(() => socket.heard.includes('PONG'), 'a node accepts the WebSocket');
+    return socket;
+}
+
+async function steerNewConnections(t, proxy) {
+    const { url, nodes: [node] } = await startSite(t, proxy);
+    const { server_id: id } = await node.page('varz');
+    const openSocketAtNode = () => until(() => openSocket(t, url).then((socket) => socket.heard.includes(id) && socket));
+    const socket = await openSocketAtNode();
+
+    node.signal('SIGSTOP');
+    const getClient = async () => (await fetch(`${url}/natter.js`)).text();
+    await until(async () => { // fetch() in Node.js 18 sometimes misses an abort signal, hence the race
+        for (let i = 0; i < 30; i++) assert.match(await Promise.race([getClient(), pause(1000)]), /export/);
+        return true;
+    }, `${proxy} avoids the hung node`);
+    await Promise.all(Array.from({ length: 20 }, () => openSocket(t, url)));
+    node.signal('SIGCONT');
+    await openSocketAtNode();
+
+    node.signal('SIGTERM'); // /readyz fails for five seconds before the node asks its clients to move
+    await until(() => socket.heard.includes('"ldm":true') || socket.readyState === WebSocket.CLOSED);
+    assert.match(socket.heard, /"ldm":true/, 'the proxy has cut the connection');
+}
+
+async function failAnswers(t) {
+    const { connect, streamAnswer, watchAnswer } = await importClient();
+    const { url } = await startSite(t);
+    const backend = connect({ url, user: 'backend', pass: 'example', WebSocket });
+    t.after(() => backend.close());
+    await assert.rejects(streamAnswer(connect({ url, token: sign(3600) }), 'answer.7.1', []), { status: 403 });
+    await assert.rejects(streamAnswer(backend, 'answer.7.1', [{}]), TypeError);
+
+    const states = [];
+    t.after(watchAnswer(backend, 'answer.7.1', (text, state) => states.push(`${state}: ${text}`)));
+    async function* failingModel() {
+        yield 'a';
+        await until(() => states.length > 0);
+        throw new Error('the model failed');
+    }
+    await assert.rejects(streamAnswer(backend, 'answer.7.1', failingModel()), /the model failed/);
+    assert.deepEqual(states, ['writing: a']);
 }
 
 let browser;
@@ -169,7 +231,7 @@ async function streamLongAnswer(t) {
         await addTab();
         await allShowTheAnswer('writing|incomplete'); // from its parts alone
     }
-    await site.streamAnswer('answer.7.1', write());
+    await site.streamAnswer(write());
     await addTab();
     await allShowTheAnswer('done');
     const kept = await fetch(`${site.url}/subscribe?subject=answer.7.1&until=now`, { headers: { cookie: `token=${sign(3600)}` } });
@@ -177,7 +239,6 @@ async function streamLongAnswer(t) {
 }
 
 async function missParts(t) {
-    assert.ok(fs.readFileSync(`${ROOT}/deploy/chat/chat.js`, 'utf8').includes(WATCH_ANSWER), 'the chat has the same code');
     const site = await startSite(t);
     for (const number of [1, 0, 0, 3]) await publishPart(site, number, 'abcd'[number]);
     const tab = await openPage(t, site.url), expired = await openPage(t, site.url, 'answer.7.0');
@@ -265,6 +326,9 @@ describe('the guide in production', { concurrency: 4 }, () => {
     for (const proxy of Object.keys(PROXIES))
         it(`${proxy} refuses no idle page during a quick update`, (t) => updateWithIdlePages(t, proxy));
     it('15 publishes per second keep up, and none fails in a hang or a rolling upgrade', publishThroughFaults);
+    for (const proxy of ['haproxy', 'caddy', 'traefik'])
+        it(`${proxy} avoids a hung node, and keeps the connections of a draining one`, (t) => steerNewConnections(t, proxy));
+    it('streamAnswer() reports refusals and errors of its source', failAnswers);
     it('a page places parts by number, and says if an answer is incomplete', missParts);
     it('a page in the back/forward cache has no connection, and catches up when it returns', followLinks);
     it('a page reconnects as soon as its browser is online', comeOnline);

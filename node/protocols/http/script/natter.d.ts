@@ -13,10 +13,13 @@ export interface Refusal extends Error {
 }
 
 export interface ConnectOptions {
-    /** The node's WebSocket port, or a proxy. By default, the folder of the script's own URL. */
+    /** The node's WebSocket port, or a proxy. The default is "/", or the directory from which a node served the client. */
     url?: string | URL;
     /** A function is called before the token expires, and after a refusal. It may refresh a cookie and return nothing. */
     token?: string | (() => string | void | Promise<string | void>);
+    /** For backends that log in with a password instead of a token. */
+    user?: string;
+    pass?: string;
     /** "include" sends cookies to another origin. */
     credentials?: "omit" | "same-origin" | "include";
     /** Node.js before 22 needs the class of the package "ws". */
@@ -86,3 +89,12 @@ export interface Client {
 }
 
 export function connect(options?: ConnectOptions): Client;
+
+/** "incomplete": the text has not grown for 15 seconds. It may still continue. */
+export type AnswerState = "writing" | "incomplete" | "done";
+
+/** Publishes a text while it is being generated, and resolves with all of it. Use a new subject for each answer. */
+export function streamAnswer(client: Client, subject: string, parts: AsyncIterable<string> | Iterable<string>): Promise<string>;
+
+/** Reports the text so far after each change. Returns a function that stops watching. */
+export function watchAnswer(client: Client, subject: string, onchange: (text: string, state: AnswerState) => void): () => void;

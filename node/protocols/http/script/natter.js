@@ -31,6 +31,9 @@ const AGE_HEADER = "Nats-Last-Value-Age";
 const DELETED_HEADER = "Nats-Last-Value-Deleted";
 const NATS_JWT_START = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"; // of a user in operator mode
 
+const DEFAULT_URL = "/"; // the build sets it to the directory of this file in the copy that nodes serve
+const POST_MESSAGE = Symbol(); // names a method of Client that is private to this module
+
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -48,13 +51,13 @@ async function call(callback, ...values) {
 }
 
 // The time starts again at <progressAt>(), on the clock of performance.now().
-function inTime(promise, what, progressAt = () => -Infinity) {
+function inTime(promise, what, { ms = RESPONSE_TIMEOUT_MS, progressAt = () => -Infinity } = {}) {
     return new Promise((resolve, reject) => {
         let timer = setTimeout(function check() {
-            const leftMs = progressAt() + RESPONSE_TIMEOUT_MS - performance.now();
+            const leftMs = progressAt() + ms - performance.now();
             if (leftMs > 0) timer = setTimeout(check, leftMs);
             else reject(new Error(`${what} has timed out`));
-        }, RESPONSE_TIMEOUT_MS);
+        }, ms);
         Promise.resolve(promise).then(resolve, reject).finally(() => clearTimeout(timer));
     });
 }
@@ -70,6 +73,18 @@ const plannedEnd = (reason) => Object.assign(new Error(reason), { isPlanned: tru
 async function errorOf(response) {
     return errorWith((await response.text()).trim() || `status ${response.status}`, response.status);
 }
+
+// Returns undefined for a relative URL outside a browser, because server-side rendering also runs connect().
+function resolveBaseUrl(address) {
+    const base = globalThis.location?.href;
+    if (!base && !/^[^/]*:/.test(address)) return undefined;
+    const url = new URL(address, base);
+    if (!url.protocol.startsWith("http")) throw new TypeError("connect() needs the HTTP url of natter");
+    if (!url.pathname.endsWith("/")) url.pathname += "/";
+    return url;
+}
+
+const basicAuthorization = ({ user, pass = "" }) => `Basic ${btoa(String.fromCharCode(...bytesOf(`${user}:${pass}`)))}`;
 
 // --- the protocol
 
@@ -428,9 +443,7 @@ class Client {
 
     constructor(options) {
         this.#options = options;
-        this.#url = new URL(options.url ?? import.meta.url.replace(/[^/]*$/, ""), globalThis.location?.href);
-        if (!this.#url.protocol.startsWith("http")) throw new TypeError("connect() needs the HTTP url of natter");
-        if (!this.#url.pathname.endsWith("/")) this.#url.pathname += "/";
+        this.#url = resolveBaseUrl(options.url ?? DEFAULT_URL);
         for (const name of ["pagehide", "pageshow", "online"]) {
             globalThis.addEventListener?.(name, () => this.#follow(name), { signal: this.#listeners.signal });
         }
@@ -500,6 +513,11 @@ class Client {
         this.#wake();
     }
 
+    #checkUsable() {
+        if (this.state === "closed") throw new Error("the client is closed");
+        if (!this.#url) throw errorWith("connect() needs an absolute url outside a browser", 400);
+    }
+
     #setState(state, error, isNews = state !== this.state) {
         if (!isNews || this.state === "closed") return;
         this.state = state;
@@ -561,14 +579,16 @@ class Client {
     // A page must see its own message, and the answers to it.
     async #prepare(data) {
         if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
-        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", () => this.#inputAt);
+        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", { progressAt: () => this.#inputAt });
     }
 
     #fetch(path, init, waitMs = 0) {
-        if (this.state === "closed") throw new Error("the client is closed");
+        this.#checkUsable();
         const { credentials } = this.#options;
-        const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS + waitMs);
-        return fetch(new URL(path, this.#url), { ...init, credentials, signal, cache: "no-store" });
+        const ms = RESPONSE_TIMEOUT_MS + waitMs;
+        const signal = AbortSignal.timeout(ms);
+        const response = fetch(new URL(path, this.#url), { ...init, credentials, signal, cache: "no-store" });
+        return inTime(response, "the request", { ms }); // fetch() in Node.js 18 sometimes misses its abort signal
     }
 
     // Repeats only after 401 or 403, which a new token may solve. After other errors, the message may be published.
@@ -577,11 +597,17 @@ class Client {
             const { token } = isRepeat || !this.#latest ? await this.#fetchToken() : this.#latest;
             const headers = Object.entries(fields ?? {}).map(([name, value]) => [`Nats-Header-${name}`, value]);
             if (token) headers.push(["Authorization", `Bearer ${token}`]);
+            else if (this.#options.user) headers.push(["Authorization", basicAuthorization(this.#options)]);
             const response = await this.#fetch(path, { method: "POST", headers, body }, waitMs);
             if (response.ok) return response.text();
             const error = await errorOf(response);
             if (![401, 403].includes(error.status) || isRepeat || typeof this.#options.token !== "function") throw error;
         }
+    }
+
+    // Unlike publish(), this has its own timeout, and no proxy can change the case of the message's header names.
+    [POST_MESSAGE](message, timeoutMs) {
+        return this.#post("publish", JSON.stringify(message), {}, timeoutMs - RESPONSE_TIMEOUT_MS);
     }
 
     // Browsers do not say why a WebSocket has failed. A node answers this request with 400.
@@ -598,7 +624,7 @@ class Client {
     // --- subscriptions
 
     #add(sub) {
-        if (this.state === "closed") throw new Error("the client is closed");
+        this.#checkUsable();
         if (typeof sub.pattern !== "string") throw new TypeError("the pattern must be a string");
         if (!this.#options.WebSocket && !globalThis.WebSocket) throw new TypeError("connect() needs the option WebSocket");
         const { as, value } = sub.options;
@@ -691,7 +717,8 @@ class Client {
         Object.assign(hold, { value: heldValue(data), isSent: false });
         const result = new Promise((resolve) => (hold.change = { headers, resolve }));
         this.#wake();
-        const error = await inTime(result, "publish()", () => this.#inputAt).finally(() => (hold.change = undefined));
+        const error = await inTime(result, "publish()", { progressAt: () => this.#inputAt })
+            .finally(() => (hold.change = undefined));
         if (!error) return;
         hold.value = before;
         throw error;
@@ -726,6 +753,7 @@ class Client {
         const field = login.token?.startsWith(NATS_JWT_START) ? "jwt" : "auth_token";
         const options = { lang: "natter.js", verbose: false, pedantic: false, headers: true, protocol: 1, heartbeats: true };
         options.publish_acks = true;
+        if (!login.token) Object.assign(options, { user: this.#options.user, pass: this.#options.pass });
         connection.send(`CONNECT ${JSON.stringify({ ...options, [field]: login.token?.trim() || undefined })}\r\n`);
         const accepted = connection.flush();
         this.#sentNumber = login.number;
@@ -858,4 +886,72 @@ class Client {
         while (this.state !== "closed" && !await this.#nextChange());
         clearTimeout(timer);
     }
+}
+
+// --- streamed answers
+//
+// The messages are { number, part }, numbered from 0 because a retry can repeat or reorder them, and finally { whole }.
+
+const ANSWER_ATTEMPT_MS = 3000; // the next attempt may reach a node that does not hang
+const ANSWER_RETRY_MS = 100;
+const ANSWER_DEADLINE_MS = 30_000; // for all attempts to publish one message
+const ANSWER_IDLE_MS = 15_000;
+
+async function publishWithRetries(client, subject, content, headers) {
+    const deadline = performance.now() + ANSWER_DEADLINE_MS;
+    for (;;) {
+        try {
+            return await client[POST_MESSAGE]({ subject, data: JSON.stringify(content), headers }, ANSWER_ATTEMPT_MS);
+        } catch (error) {
+            const isPermanent = error.status === 507 || (error.status < 500 && ![408, 429].includes(error.status));
+            if (isPermanent || client.state === "closed" || performance.now() > deadline) throw error;
+        }
+        await new Promise((resolve) => setTimeout(resolve, ANSWER_RETRY_MS));
+    }
+}
+
+export async function streamAnswer(client, subject, parts) {
+    let [whole, unsent, number, sending] = ["", "", 0, Promise.resolve()];
+    async function sendUnsent() { // parts are merged while a node is slow, so the answer keeps its speed
+        const part = unsent;
+        unsent = "";
+        if (part) await publishWithRetries(client, subject, { number: number++, part });
+    }
+    for await (const part of parts) {
+        if (typeof part !== "string") throw new TypeError("the parts of an answer must be strings");
+        whole += part;
+        unsent += part;
+        sending = sending.then(sendUnsent); // a failure skips the later parts, which no reader could show
+        sending.catch(() => {}); // handled below
+    }
+    await sending.catch(console.error); // the whole text makes up for lost parts
+    await publishWithRetries(client, subject, { whole }, { "Nats-Rollup": "sub" });
+    return whole;
+}
+
+export function watchAnswer(client, subject, onchange) {
+    const parts = [];
+    let [text, next, timer] = ["", 0, undefined];
+    const subscription = client.subscribe(subject, ({ data }) => {
+        const { number, part, whole } = JSON.parse(data);
+        if (whole !== undefined) {
+            stop();
+            return onchange(whole, "done");
+        }
+        parts[number] = part;
+        if (number !== next) return; // it is early, or a duplicate
+        while (next in parts) text += parts[next++];
+        expectMore();
+        return onchange(text, "writing");
+    });
+    function expectMore() {
+        clearTimeout(timer);
+        timer = setTimeout(() => client.state !== "closed" && call(onchange, text, "incomplete"), ANSWER_IDLE_MS);
+    }
+    function stop() {
+        clearTimeout(timer);
+        subscription.close();
+    }
+    expectMore();
+    return stop;
 }
