@@ -90,7 +90,7 @@ if(missing_packages)
         string(PREPEND hint "On Debian 13 and newer, install libllhttp-dev instead of libhttp-parser-dev.\n")
     endif()
     message(FATAL_ERROR "These libraries are missing or too old: ${names}\n"
-        "On Debian, run \"deploy/install build\", or:\n  apt-get install ${packages}\n"
+        "On Debian, run \"deploy/install-deps build\", or:\n  apt-get install ${packages}\n"
         "${hint}docs/guides/install.md lists all libraries and their versions.")
 endif()
 

@@ -1,4 +1,4 @@
-# The Debian packages that natter needs. deploy/install reads these lists.
+# The Debian packages that natter needs. deploy/install-deps reads these lists.
 
 # Debian has llhttp 9 since version 13. Debian 12 and other distributions get its predecessor.
 http_parser=libhttp-parser-dev
@@ -42,7 +42,7 @@ packages_test=(
     iproute2 nftables          # test networks that lose packets and split
 )
 
-# For tests/coverage.
+# For tests/tools/coverage.
 packages_coverage=(gcovr)
 
 # For deploy/release, which compiles in containers.
@@ -52,14 +52,14 @@ packages_release=(podman runc netavark iptables debootstrap)
 packages_full=(
     podman runc catatonit # containers and pods
     netavark aardvark-dns iptables # their networks
-    podman-compose        # deploy/compose.yaml
+    podman-compose        # deploy/compose/compose.yaml
     debootstrap           # clean Debian systems
     chromium fonts-inter pngquant # the web page in a real browser, and its pictures
     tmux                  # recordings of the command line for the documentation
     prometheus            # promtool, and a real Prometheus
-    python3               # the web servers of deploy/discovery and deploy/chat
+    python3               # the web servers of deploy/examples/discovery and deploy/examples/chat
     python3-jwt python3-cryptography # tokens of another library
-    haproxy nginx         # load balancers that find services; the proxy of tests/day
+    haproxy nginx         # load balancers that find services; the proxy of tests/chaos
     golang-go golang-github-nats-io-go-nats-dev # the Go client
     libnginx-mod-stream   # nginx with the PROXY protocol
     libnginx-mod-nchan    # the benchmark of browsers
@@ -74,7 +74,7 @@ packages_full=(
     zsh fish groff-base   # completion and manual pages of the command line
 )
 
-# Each of these packages starts a service of the same name, which deploy/install disables.
+# Each of these packages starts a service of the same name, which deploy/install-deps disables.
 packages_servers=(nats-server redis-server mosquitto prometheus haproxy nginx beanstalkd)
 
 # These commands may also come from other sources. If the command exists, its package is not installed.

@@ -1,4 +1,4 @@
-# The broker and its modules call each other through tables, so they form one library. tests/tidy/run checks which
+# The broker and its modules call each other through tables, so they form one library. tests/tools/tidy/run checks which
 # folder may include which.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS config/*.c broker/*.c monitor/*.c)
 add_library(natter_broker STATIC modules.c ${sources})

@@ -25,7 +25,7 @@ jobs:
           path: build/fuzz/corpus
           key: corpus-${{ github.run_id }}
           restore-keys: corpus-
-      - run: tests/search --seconds 300
+      - run: tests/tools/search --seconds 300
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -26,7 +26,7 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2 # tests/day needs CoreDNS from conda-forge
+      - uses: mamba-org/setup-micromamba@v2 # tests/chaos needs CoreDNS from conda-forge
       - run: tests/run ${{ matrix.options }}
       - if: failure()
         uses: actions/upload-artifact@v4

@@ -15,7 +15,7 @@
  *     "user":"x\" ip=6.6.6.6","ip":"10.0.0.1"
  *
  * Formats      name=value name="value with blanks". Names are unique within a line.
- * Conversions  %s %.*s %.100s %d %u %llu %zu, no others; tests/tidy checks it.
+ * Conversions  %s %.*s %.100s %d %u %llu %zu, no others; tests/tools/tidy checks it.
  * Limits       Text beyond LOG_LINE_MAX bytes is dropped. A JSON line stays valid; it then ends with
  *              "truncated":true.
  * Threads      Any, each with its own line. Allocates nothing. */

@@ -1,4 +1,4 @@
-add_subdirectory(page)
+add_subdirectory(ui)
 
 file(GLOB sources CONFIGURE_DEPENDS access/*.c api/*.c relay/*.c)
 add_library(natter_lookupd_console STATIC ${sources})

@@ -5,7 +5,7 @@
 #include "lib/base/system_file.h"
 #include "lib/nats/server_info.h"
 #include "lookupd/console/api/endpoints.h"
-#include "lookupd/console/page/page.h"
+#include "lookupd/console/ui/page.h"
 #include "lookupd/discovery/api/endpoints.h"
 #include "lookupd/server/routes.h"
 

@@ -40,10 +40,10 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
     # that.
     if(NOT NATTER_SANITIZE)
         set(small_node --natter-config ${CMAKE_CURRENT_SOURCE_DIR}/small-node.conf)
-        natter_add_test(timed/bench/neighbour LABELS bench timed COMMAND ${quick} --only "neighbour*")
-        natter_add_test(timed/bench/neighbour_of_small_node LABELS bench timed
+        natter_add_test(bench/neighbour/timed LABELS bench timed COMMAND ${quick} --only "neighbour*")
+        natter_add_test(bench/neighbour_of_small_node/timed LABELS bench timed
             COMMAND ${quick} --only neighbour-1 ${small_node})
-        natter_add_test(timed/bench/neighbour_across LABELS bench timed
+        natter_add_test(bench/neighbour_across/timed LABELS bench timed
             COMMAND ${quick} --only "across-neighbour*")
         # Between nodes that have so little memory, attacks can delay messages by seconds
         # (docs/internals/performance.md).

@@ -7,7 +7,7 @@ const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
 const { parseArgs } = require('node:util');
-const { Process, freePort } = require('../harness');
+const { Process, freePort } = require('../support/harness');
 
 const PROTOCOL = { nats: 0, redis: 1, mqtt: 2 }; // enum protocol_number
 const CONGESTION = '/proc/sys/net/ipv4/tcp_congestion_control';

@@ -85,7 +85,7 @@ foreach(folder link leafnode account shard login client cluster delivery session
     natter_unit_tests(broker/${folder} natter_broker_fixture natter_out_of_memory natter_broker)
 endforeach()
 natter_unit_tests(features/operator natter_broker_fixture natter_out_of_memory natter_broker natter::sodium)
-target_compile_definitions(test_xkey PRIVATE NATTER_VECTORS="${CMAKE_SOURCE_DIR}/tests/jwt-vectors")
+target_compile_definitions(test_xkey PRIVATE NATTER_VECTORS="${CMAKE_SOURCE_DIR}/tests/support/jwt-vectors")
 target_compile_definitions(test_user_claims PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")
 target_link_options(test_account_links PRIVATE LINKER:--wrap=resolver_open,--wrap=resolver_close,--wrap=resolver_fetch)
 target_compile_definitions(test_source PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")

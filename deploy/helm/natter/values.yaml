@@ -192,7 +192,7 @@ tls:
     # Use TLS between nodes and lookup daemons.
     enabled: false
     # Accept servers without TLS, too. A running release needs this step to switch TLS on or off: see
-    # docs/guides/kubernetes-changes.md.
+    # docs/guides/kubernetes-upgrades.md.
     allowNonTLS: false
     # Existing Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate has to contain the name of the lookup
     # daemons' Service.

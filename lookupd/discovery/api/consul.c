@@ -1,6 +1,6 @@
 /* /v1: the part of Consul's HTTP API that load balancers read.
  *
- * The answers follow those of Consul 1.7; tests/system/lookupd/discovery_tools.test.js compares them. Each instance has
+ * The answers follow those of Consul 1.7; tests/integration/discovery/consul_clients.test.js compares them. Each instance has
  * one check. Consul's "Node" is the machine of the instance, which its address names. */
 #include "lib/base/text.h"
 #include "lib/json/put.h"

@@ -8,7 +8,7 @@ endforeach()
 # A Kubernetes needs most of a machine with two processors.
 set_tests_properties(deploy/chart/kubernetes deploy/chart/streams PROPERTIES RESOURCE_LOCK kubernetes)
 # Clients that get no processor time would miss their own time limits.
-set_tests_properties(deploy/chart/day PROPERTIES RUN_SERIAL ON)
+set_tests_properties(deploy/chart/chaos PROPERTIES RUN_SERIAL ON)
 # These take longest, so they start first.
 set_tests_properties(deploy/chart/kubernetes PROPERTIES COST 1000)
 set_tests_properties(deploy/chart/streams deploy/chart/changes PROPERTIES COST 900)

@@ -285,7 +285,7 @@ it("a rollback is refused by a Job if it needs steps", async () => {
 });
 
 describe("the table of the guide", () => {
-  const guide = readFileSync(join(here, "../../../docs/guides/kubernetes-changes.md"), "utf8");
+  const guide = readFileSync(join(here, "../../../docs/guides/kubernetes-upgrades.md"), "utf8");
   const claims = Object.fromEntries([...guide.matchAll(/^\| (`.*?) \| (at once|reload|rolling update|steps|refused) \|/gm)]
     .flatMap(([, names, claim]) => names.split(", ").map((name) => [name.replaceAll("`", ""), claim])));
   /** The names and defaults of all values. deploy/helm/generate lists them in the README. */

@@ -10,8 +10,8 @@ const { join } = require("node:path");
 const { createInterface } = require("node:readline");
 const { after, describe, it } = require("node:test");
 const { stringify } = require("yaml");
-const { freePort, spawnChild, startProcess, until, withCluster } = require("../../harness");
-const { tokenEntry, tokenOf } = require("../../system/js/tokens.js");
+const { freePort, spawnChild, startProcess, until, withCluster } = require("../../support/harness");
+const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 const { chart, downwardApi, environment, find, here, manifests, mount, parse, pods, render, sets, template } = require("./render.js");
 
 const work = mkdtempSync(join(tmpdir(), "natter-chart-"));
@@ -736,8 +736,8 @@ describe("configuration", () => {
 it("no shipped manifest or compose file opens a nats-server to clients", () => {
   const deploy = join(here, "../../../deploy");
   const { stdout } = spawnSync("grep", ["-rlE", "image:.*\\bnats(:|$)", "."], { cwd: deploy, encoding: "utf8" });
-  assert.equal(stdout, "./compose.streams.yaml\n");
-  assert.match(readFileSync(join(deploy, "streams.conf"), "utf8"), /^listen: "127\.0\.0\.1:/m);
+  assert.equal(stdout, "./compose/compose.streams.yaml\n");
+  assert.match(readFileSync(join(deploy, "compose/streams.conf"), "utf8"), /^listen: "127\.0\.0\.1:/m);
 });
 
 describe("a pod", () => {

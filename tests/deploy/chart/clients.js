@@ -18,7 +18,7 @@
 
 const net = require('node:net');
 const { connect, StringCodec } = require('nats');
-const { pause } = require('../../harness');
+const { pause } = require('../../support/harness');
 
 const REQUEST_TIMEOUT_MS = 2000;
 const PAUSE_MS = 1000; // between two requests of a client

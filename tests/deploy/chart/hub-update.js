@@ -6,7 +6,7 @@
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { promisify } = require("node:util");
-const { pause, until } = require("../../harness");
+const { pause, until } = require("../../support/harness");
 const { chart } = require("./render.js");
 const { connect } = require("nats");
 

@@ -13,7 +13,7 @@ const { createInterface } = require("node:readline");
 const { it } = require("node:test");
 const { promisify } = require("node:util");
 const { stringify } = require("yaml");
-const { spawnChild, until } = require("../../harness");
+const { spawnChild, until } = require("../../support/harness");
 const { environment, here, manifests, mount, parse, pods } = require("./render.js");
 
 const podman = async (...args) => (await promisify(execFile)(join(here, "../support/podman"), args)).stdout.trim();

@@ -5,7 +5,7 @@ const { spawnSync } = require("node:child_process");
 const { readFileSync } = require("node:fs");
 const { connect } = require("node:net");
 const { join } = require("node:path");
-const harness = require("../../harness");
+const harness = require("../../support/harness");
 const { chart, here, parse } = require("./render.js");
 
 const until = (condition) => harness.until(condition, String(condition), 120_000);

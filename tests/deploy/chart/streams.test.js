@@ -9,8 +9,8 @@ const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const { after, it } = require("node:test");
 const { stringify } = require("yaml");
-const { Operator } = require("../../system/js/operator.js");
-const { until: waitUntil } = require("../../harness");
+const { Operator } = require("../../support/js/operator.js");
+const { until: waitUntil } = require("../../support/harness");
 const { chart, here } = require("./render.js");
 
 const [repository, tag] = process.env.NATTER_IMAGE.split(":");

@@ -6,8 +6,8 @@
  * that the node does not slow down the publisher for the others. Disconnected clients connect again. At the end every
  * subscriber reads all that is left, so none is missing in the count. The exit status is 1 if the node does not
  * answer. */
-#include "tests/system/process.h"
-#include "tests/system/wire.h"
+#include "tests/support/c/process.h"
+#include "tests/support/c/wire.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -9,8 +9,8 @@ const fs = require('node:fs');
 const http = require('node:http');
 const net = require('node:net');
 const path = require('node:path');
-const { Cluster, freePort, makeKeys, until } = require('../../harness');
-const { Operator } = require('../../system/js/operator');
+const { Cluster, freePort, makeKeys, until } = require('../../support/harness');
+const { Operator } = require('../../support/js/operator');
 const { Prometheus, deploy, panelQueries } = require('./prometheus.js');
 
 const read = (file) => fs.readFileSync(file, 'utf8');

@@ -3,7 +3,7 @@
 
 const fs = require('node:fs');
 const path = require('node:path');
-const { Process, freePort, until } = require('../../harness');
+const { Process, freePort, until } = require('../../support/harness');
 
 const deploy = path.resolve(__dirname, '../../../deploy/monitoring');
 const SCRAPE_INTERVAL = '1s';

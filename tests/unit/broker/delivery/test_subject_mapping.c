@@ -1,5 +1,5 @@
 /* Applying subject mappings. test_mappings.c tests the mappings themselves,
- * tests/conversations/mappings*.talk what clients see. */
+ * tests/integration/protocol/mappings*.talk what clients see. */
 #include "node/broker/delivery/subject_mapping.h"
 
 #include "tests/unit/broker/fake_route.h"

@@ -7,7 +7,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-/* Edge cases of the client protocol. tests/conversations covers complete conversations over sockets. */
+/* Edge cases of the client protocol. tests/integration/protocol covers complete conversations over sockets. */
 
 #define QUIET "{\"verbose\":false,\"pedantic\":false}"
 

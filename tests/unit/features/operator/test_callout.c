@@ -618,7 +618,7 @@ Test(callout, answer_is_judged_by_the_settings_after_a_reload)
     cr_expect(c->peer.is_closing && !c->login.is_admitted);
 }
 
-/* --- the claim of an account; tests/system/js/auth_callout.test.js has the logins with an operator --- */
+/* --- the claim of an account; tests/integration/auth/callout.test.js has the logins with an operator --- */
 
 static bool is_valid(const char *members)
 {

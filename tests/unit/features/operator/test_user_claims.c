@@ -176,8 +176,9 @@ static const char *answer_to(const json_t *login)
 Test(user_claims, all_login_vectors_get_the_answer_of_nats_server)
 {
     static char text[1 << 16];
-    json_t *logins = json_load_file(NATTER_SOURCE "/tests/jwt-vectors/logins.json", 0, NULL);
-    FILE *file = fopen(NATTER_SOURCE "/tests/jwt-vectors/operator.conf", "r");
+    json_t *logins =
+        json_load_file(NATTER_SOURCE "/tests/support/jwt-vectors/logins.json", 0, NULL);
+    FILE *file = fopen(NATTER_SOURCE "/tests/support/jwt-vectors/operator.conf", "r");
 
     cr_assert(file != NULL && fread(text, 1, sizeof text - 1, file) > 0);
     fclose(file);

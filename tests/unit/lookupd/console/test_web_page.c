@@ -1,6 +1,6 @@
-#include "lookupd/console/page/page.h"
+#include "lookupd/console/ui/page.h"
 
-#include "lookupd/console/page/page_files.h"
+#include "lookupd/console/ui/page_files.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

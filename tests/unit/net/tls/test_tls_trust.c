@@ -1,5 +1,5 @@
 /* Which chains and names are trusted, and for how long. support/make_keys describes the certificates.
- * tests/system/lookupd/tls_trust.test.js gives the same ones to real nodes, and to nats-server. */
+ * tests/integration/tls/trust.test.js gives the same ones to real nodes, and to nats-server. */
 #include "lib/net/tls/trust.h"
 
 #include "lib/base/libcrypto.h"

@@ -1,4 +1,4 @@
-/* Packets that take several steps, and devices that move. tests/system/js/mqtt_delivery.test.js has the rest. */
+/* Packets that take several steps, and devices that move. tests/integration/mqtt/delivery.test.js has the rest. */
 #include "lib/base/clock.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/protocols/mqtt/device.h"

@@ -139,7 +139,7 @@ Test(redis_names, subscription_of_a_pattern_covers_each_channel_that_matches)
     cr_assert_gt(steps, 0);
 }
 
-/* tests/system/js/redis_compare.test.js compares many more with redis-server. */
+/* tests/integration/redis/compare.test.js compares many more with redis-server. */
 Test(redis_names, patterns_match_as_in_redis)
 {
     cr_expect(matches("a*c", "ab.bc") && matches("a*", "a") && !matches("a*c", "acb"));

@@ -1,4 +1,4 @@
-/* Commands that take several steps, and clients that move. tests/system/js/redis_delivery.test.js has the rest. */
+/* Commands that take several steps, and clients that move. tests/integration/redis/delivery.test.js has the rest. */
 #include "lib/base/clock.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/subscription.h"

@@ -1,0 +1,957 @@
+// natter.js: subscriptions, presence and publishing, for browsers and Node.js.
+//
+// One WebSocket serves all subscriptions and held values, in the NATS protocol. Each subscription remembers the id of
+// its last kept message, and goes on there after a reconnect. publish() uses that WebSocket if it can, and otherwise
+// an HTTP request, as request() always does.
+//
+// Browsers delay the timers of a background tab by up to a minute. So the node's PINGs drive all routine work.
+//
+// docs/reference/javascript-client.md has the interface and its promises, and docs/reference/protocol.md the lines.
+
+const RESPONSE_TIMEOUT_MS = 10_000;
+const SILENCE_MS = 44_000; // the node sends something at least every 20 s
+const ACK_SILENCE_MS = 12_000; // while a publish is unconfirmed; the node may wait 11 s for a work queue
+const RECONNECT_WAIT_MS = 5000; // after this time without a connection, publishes use POST
+const UNCONFIRMED_MAX = 64; // under a rate limit, more publishes would hold up subscriptions, logins and a drain
+const HEARTBEAT_MS = 15_000; // the node's PING may wait behind many messages, so a busy client speaks by itself
+const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
+const MISSING_MS = 2000; // a value that changes while the node lists all values comes after that list
+const RENEWAL_MS_MIN = 1000; // between two calls of token() for an expiry
+const RETRY_MS_MIN = 250;
+const RETRY_MS_MAX = 15_000;
+const QUICK_RETRIES = 4; // a proxy may choose a dead node several times
+const STABLE_MS = 5000; // a connection that fails earlier does not reset the delay
+const TIMER_MS_MAX = 2 ** 31 - 1;
+const SUBJECT_BYTES_MAX = 3000; // with an id, it fits into the default max_control_line
+const VALUE_BYTES_MAX = 4095; // a held value is sent before the node names its limit, and must not close the connection
+const LIVE_SUBJECTS_MAX = 1000; // remembered by a subscription, in case they have last values
+
+const NOTICE_SUBJECT = "$SYS.CATCH_UP";
+const AGE_HEADER = "Nats-Last-Value-Age";
+const DELETED_HEADER = "Nats-Last-Value-Deleted";
+const NATS_JWT_START = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"; // of a user in operator mode
+
+const DEFAULT_URL = "/"; // the build sets it to the directory of this file in the copy that nodes serve
+const POST_MESSAGE = Symbol(); // names a method of Client that is private to this module
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+export function connect(options = {}) {
+    return new Client(options);
+}
+
+// Calls the application, whose exceptions must not end the connection.
+async function call(callback, ...values) {
+    try {
+        await callback?.(...values);
+    } catch (error) {
+        console.error(error);
+    }
+}
+
+// The time starts again at <progressAt>(), on the clock of performance.now().
+function inTime(promise, what, { ms = RESPONSE_TIMEOUT_MS, progressAt = () => -Infinity } = {}) {
+    return new Promise((resolve, reject) => {
+        let timer = setTimeout(function check() {
+            const leftMs = progressAt() + ms - performance.now();
+            if (leftMs > 0) timer = setTimeout(check, leftMs);
+            else reject(new Error(`${what} has timed out`));
+        }, ms);
+        Promise.resolve(promise).then(resolve, reject).finally(() => clearTimeout(timer));
+    });
+}
+
+function retryMs(failures) {
+    const ms = Math.min(RETRY_MS_MIN * 2 ** Math.max(0, failures - QUICK_RETRIES), RETRY_MS_MAX);
+    return ms * (0.2 + 0.8 * Math.random());
+}
+
+const errorWith = (reason, status) => Object.assign(new Error(reason), { status });
+const plannedEnd = (reason) => Object.assign(new Error(reason), { isPlanned: true }); // reconnects without a delay
+
+async function errorOf(response) {
+    return errorWith((await response.text()).trim() || `status ${response.status}`, response.status);
+}
+
+// Returns undefined for a relative URL outside a browser, because server-side rendering also runs connect().
+function resolveBaseUrl(address) {
+    const base = globalThis.location?.href;
+    if (!base && !/^[^/]*:/.test(address)) return undefined;
+    const url = new URL(address, base);
+    if (!url.protocol.startsWith("http")) throw new TypeError("connect() needs the HTTP url of natter");
+    if (!url.pathname.endsWith("/")) url.pathname += "/";
+    return url;
+}
+
+const basicAuthorization = ({ user, pass = "" }) => `Basic ${btoa(String.fromCharCode(...bytesOf(`${user}:${pass}`)))}`;
+
+// --- the protocol
+
+const bytesOf = (data) => (data instanceof Uint8Array ? data : encoder.encode(data ?? ""));
+
+function join(parts) {
+    const all = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+    let at = 0;
+    for (const part of parts) {
+        all.set(part, at);
+        at += part.length;
+    }
+    return all;
+}
+
+// Any other subject would break its line, and with that the connection. The node checks the rest.
+const fitsLine = (subject) => /^[^\0- ]+$/.test(subject) && bytesOf(subject).length <= SUBJECT_BYTES_MAX;
+
+// The node renders a message once for all pages that use the same sid. So the sid is a hash of the pattern (FNV-1a).
+function sidOf(pattern) {
+    const hash = bytesOf(pattern).reduce((sum, byte) => Math.imul(sum ^ byte, 16777619), 2166136261);
+    return (hash >>> 12).toString(36);
+}
+
+// The value of presence() without the option <value>. It does not replace a status that another tab has set.
+const DEFAULT_VALUE = bytesOf("online");
+
+function heldValue(data) {
+    const bytes = bytesOf(data);
+    if (bytes.length > VALUE_BYTES_MAX) throw errorWith(`a held value may have at most ${VALUE_BYTES_MAX} bytes`, 413);
+    return bytes;
+}
+
+function writeHeaders(headers = {}) {
+    const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
+    if (!lines.every((line) => /^[!-9;-~]+: [^\r\n]*\r\n$/.test(line))) throw new TypeError("invalid header");
+    return bytesOf(lines.length === 0 ? "" : `NATS/1.0\r\n${lines.join("")}\r\n`);
+}
+
+// Takes the words of "MSG subject sid [reply] size", or of "HMSG subject sid [reply] header-size size".
+function readMessage([operation, subject, , ...rest], payload) {
+    const [headerSize] = operation === "HMSG" ? rest.splice(-2) : [0, rest.pop()];
+    const fields = decoder.decode(payload.subarray(0, headerSize)).matchAll(/\n([^:\n]+):[ \t]*([^\r\n]*)/g);
+    const { [AGE_HEADER]: age, ...headers } = Object.fromEntries([...fields].map((field) => field.slice(1)));
+    const id = rest[0]?.startsWith(`${NOTICE_SUBJECT}.`) ? rest.pop().slice(NOTICE_SUBJECT.length + 1) : undefined;
+    const bytes = payload.slice(headerSize);
+    const data = decoder.decode(bytes);
+    return { subject, data, bytes, headers, reply: rest[0], id, stored: age !== undefined, ageMs: Number(age ?? 0) };
+}
+
+// One WebSocket. <events> has onmessage(sub, message), onrevoked(sub, reason), oninput(), onleave() and onclose().
+class Connection {
+    hasOpened = false;
+    error; // why it has ended
+    expiresAt = Infinity; // the end of its login, on the clock of performance.now()
+    payloadMax = Infinity;
+    canPublish = false; // the node acknowledges publishes, and the connection is not about to end
+    unconfirmed = new Map(); // the number of a publish -> { subject, result, resolve }
+    subs = new Map(); // by sid
+    #socket;
+    #events;
+    #unread = new Uint8Array();
+    #unsent = [];
+    #messageCount = 0;
+    #denial; // the text of the last -ERR about a publish, which precedes its -NAK
+    #leaving; // the result of leave()
+    #flushes = []; // { resolve, subject, denial } of each PING without a PONG
+    #sentAt = performance.now();
+    #silenceMs = RESPONSE_TIMEOUT_MS;
+    #timer;
+
+    constructor(socket, events) {
+        this.#socket = socket;
+        this.#events = events;
+        socket.binaryType = "arraybuffer";
+        socket.onmessage = ({ data }) => this.#read(new Uint8Array(data));
+        socket.onclose = socket.onerror = () => this.close(new Error("the connection has ended"));
+        socket.onopen = () => {
+            this.hasOpened = true;
+            this.#write();
+        };
+        this.#expectData(RESPONSE_TIMEOUT_MS);
+    }
+
+    // Takes texts and bytes. All parts of one task share a frame.
+    send(...parts) {
+        if (this.#unsent.length === 0) queueMicrotask(() => this.#write());
+        this.#unsent.push(...parts.map(bytesOf));
+    }
+
+    // Resolves when the node has handled all lines so far. The result is an error if the connection has ended, or if
+    // the node has denied a publish to <subject>.
+    flush(subject) {
+        if (this.error) return Promise.resolve(this.error);
+        this.send("PING\r\n");
+        return new Promise((resolve) => this.#flushes.push({ resolve, subject }));
+    }
+
+    // Sends SET, RENEW or END for a held subject, and resolves like flush().
+    hold(verb, subject, body = bytesOf(), head = bytesOf()) {
+        const size = head.length + body.length;
+        if (!fitsLine(subject)) return Promise.resolve(errorWith("invalid subject", 400));
+        if (size > this.payloadMax) return Promise.resolve(errorWith("the value is too large", 413));
+        this.#sendMessage(`$SYS.HOLD.${verb}.${subject}`, body, head);
+        return this.flush(subject);
+    }
+
+    // Resolves when the node has confirmed the message, or with an error. An oversized PUB would end the connection.
+    publish(subject, body, head) {
+        if (!fitsLine(subject) || subject.startsWith("$SYS.HOLD.")) return errorWith("invalid subject", 400);
+        if (head.length + body.length > this.payloadMax) return errorWith("the message is too large", 413);
+        if (this.unconfirmed.size === 0) this.#expectData(ACK_SILENCE_MS);
+        const publish = { subject };
+        this.unconfirmed.set(this.#sendMessage(subject, body, head), publish);
+        return (publish.result = new Promise((resolve) => (publish.resolve = resolve)));
+    }
+
+    // Closes the connection once its publishes have ended, and resolves then.
+    leave(error) {
+        this.#stopPublishing();
+        if (this.unconfirmed.size === 0) return this.close(error);
+        const results = [...this.unconfirmed.values()].map(({ result }) => result);
+        return (this.#leaving ??= Promise.all(results).then(() => this.close(error)));
+    }
+
+    // Finds out soon whether the connection still works.
+    probe() {
+        this.flush();
+        this.#expectData(RESPONSE_TIMEOUT_MS);
+    }
+
+    close(error) {
+        if (this.error) return;
+        this.error = error;
+        clearTimeout(this.#timer);
+        this.#socket.close();
+        for (const { resolve } of this.#flushes.splice(0)) resolve(error);
+        for (const number of this.unconfirmed.keys()) this.#settle(number, new Error(`unconfirmed: ${error.message}`));
+        this.#stopPublishing();
+        this.#events.onclose();
+    }
+
+    #stopPublishing() {
+        if (this.canPublish) this.#events.onleave();
+        this.canPublish = false;
+    }
+
+    // Returns the number that the node gives the message.
+    #sendMessage(subject, body, head) {
+        const start = head.length === 0 ? `PUB ${subject}` : `HPUB ${subject} ${head.length}`;
+        this.send(`${start} ${head.length + body.length}\r\n`, head, body, "\r\n");
+        return ++this.#messageCount;
+    }
+
+    #settle(number, error) {
+        this.unconfirmed.get(number)?.resolve(error);
+        this.unconfirmed.delete(number);
+    }
+
+    #write() {
+        if (!this.hasOpened || this.error || this.#unsent.length === 0) return;
+        this.#socket.send(join(this.#unsent.splice(0)));
+        this.#sentAt = performance.now();
+    }
+
+    #expectData(ms) {
+        clearTimeout(this.#timer);
+        if (!this.error) this.#timer = setTimeout(() => this.close(new Error("the node is silent")), ms);
+    }
+
+    // A frame may end anywhere in a line or a payload.
+    #read(frame) {
+        let rest = this.#unread.length === 0 ? frame : join([this.#unread, frame]);
+        for (let lineSize; !this.error && (lineSize = rest.indexOf(10) + 1) > 0;) {
+            const words = decoder.decode(rest.subarray(0, lineSize - 2)).split(" ");
+            const isMessage = words[0] === "MSG" || words[0] === "HMSG";
+            const size = isMessage ? lineSize + Number(words.at(-1)) + 2 : lineSize;
+            if (size > rest.length) break;
+            const payload = rest.subarray(lineSize, size - 2);
+            if (isMessage) this.#events.onmessage(this.subs.get(words[2]), readMessage(words, payload));
+            else this.#handle(words[0], words.slice(1).join(" "));
+            rest = rest.subarray(size);
+        }
+        if (this.error) return;
+        this.#unread = rest;
+        this.#expectData(this.unconfirmed.size > 0 ? ACK_SILENCE_MS : this.#silenceMs);
+        this.#events.oninput();
+        if (this.#unsent.length === 0 && performance.now() - this.#sentAt > HEARTBEAT_MS) this.flush();
+    }
+
+    #handle(operation, text) {
+        if (operation === "PING") {
+            this.send("PONG\r\n");
+        } else if (operation === "PONG") {
+            const { resolve, denial } = this.#flushes.shift();
+            this.#silenceMs = SILENCE_MS;
+            resolve(denial);
+        } else if (operation === "INFO") {
+            const info = JSON.parse(text);
+            this.payloadMax = info.max_payload;
+            this.expiresAt = performance.now() + (info.expires_in_ms ?? Infinity);
+            if (info.ldm) this.leave(plannedEnd("Lame Duck Mode"));
+            else this.canPublish = Boolean(info.publish_acks && info.headers && !this.#leaving);
+        } else if (operation === "+ACK") {
+            for (const number of this.unconfirmed.keys()) if (number <= Number(text)) this.#settle(number);
+        } else if (operation === "-NAK") {
+            const [, number, status, reason] = text.match(/^(\d+) (\d+) (.*)/);
+            this.#settle(Number(number), errorWith((status === "403" && this.#denial) || reason, Number(status)));
+        } else if (operation === "-ERR") {
+            this.#handleError(text.slice(1, -1));
+        }
+    }
+
+    // The statuses are those that HTTP has for the same reasons.
+    #handleError(reason) {
+        const [, revocation, sid] = reason.match(/^(Permissions Violation for Subscription .*) \(sid "(.+)"\)$/s) ?? [];
+        const [, subject, more] = reason.match(/^Permissions Violation for Publish to "([^ ]*)"(.*)$/s) ?? [];
+        if (sid) {
+            this.#events.onrevoked(this.subs.get(sid), revocation);
+        } else if (subject !== undefined) {
+            const status = /rate limit/.test(more) ? 429 : /not stored/.test(more) ? 507 : 403;
+            const flush = this.#flushes.find((each) => each.subject === subject && !each.denial);
+            if (flush) flush.denial = errorWith(reason, status);
+            this.#denial = reason;
+        } else {
+            const isRefused = /Authorization Violation|Authentication (Expired|Revoked)/.test(reason);
+            this.close(errorWith(reason, isRefused ? 401 : undefined));
+        }
+    }
+}
+
+// --- subscriptions
+
+class Subscription {
+    isClosed = false;
+    wasLive = false;
+    sid; // on the current connection; undefined: it has yet to be sent
+    confirmed; // the flush behind its SUB
+    begin; // resolves <begun>
+    begun = new Promise((resolve) => (this.begin = resolve)); // a publish need not wait for it any more
+    #id; // it has all its kept messages up to this one
+    #values; // subject -> { content, isMissing }; undefined: no subject of its pattern can have a last value
+    #timer;
+
+    constructor(pattern, options) {
+        this.pattern = pattern;
+        this.options = options;
+        this.#id = options.after ?? undefined;
+    }
+
+    get subject() {
+        const { last } = this.options;
+        const start = this.#id ? `AFTER.${this.#id}` : Number.isInteger(last) ? `LAST.${last}` : "ALL";
+        return `$SYS.READ.${start}.${this.pattern}`;
+    }
+
+    notify(name, ...values) {
+        if (!this.isClosed) call(this.options[name], ...values);
+    }
+
+    reportRefusal(subject, reason) {
+        this.options.onrefused ??= console.error;
+        this.notify("onrefused", Object.assign(new Error(reason), { subject, reason }));
+    }
+
+    // The node no longer has it.
+    detach() {
+        this.sid = undefined;
+        clearTimeout(this.#timer);
+    }
+
+    takeNotice({ data: word, id }) {
+        if (word === "live" || word === "id") this.#setId(id);
+        if (word === "gap") this.notify("ongap");
+        if (word === "live") this.#goLive();
+        if (word === "reset") {
+            this.#values ??= new Map();
+            for (const value of this.#values.values()) value.isMissing = true;
+        }
+    }
+
+    takeMessage(message) {
+        const { subject, id, headers } = message;
+        const reason = message.data === "" ? headers[DELETED_HEADER] : undefined;
+        if (id) {
+            this.#setId(id);
+            this.#values?.delete(subject); // it may have had a last value before its rule got keep
+        }
+        if (reason && (!id || headers["Nats-Rollup"])) { // other empty kept messages may be parts of a text
+            if (id || this.#values?.delete(subject)) this.notify("ondeleted", { subject, reason });
+        } else if (id || message.reply || !this.#values || this.#noteValue(message)) {
+            this.notify("onmessage", message);
+        }
+    }
+
+    // If the first id comes after an interruption, the subjects have got keep meanwhile. The subscription had no id to
+    // resume from, so the node cannot know what it has missed.
+    #setId(id) {
+        if (id && !this.#id && this.wasLive) this.notify("ongap");
+        this.#id = id;
+    }
+
+    // False if a stored value only repeats the last message. A live message does not show whether it is a value.
+    #noteValue({ subject, data, bytes, headers, stored }) {
+        const content = JSON.stringify([data.includes("\ufffd") ? bytes.join() : data, headers]);
+        const known = this.#values.get(subject);
+        if (stored || known || this.options.ondeleted || this.#values.size < LIVE_SUBJECTS_MAX) {
+            this.#values.set(subject, { content });
+        }
+        return !stored || content !== known?.content;
+    }
+
+    #goLive() {
+        this.wasLive = true;
+        if (this.#values) this.#timer = setTimeout(() => this.#reportMissing(), MISSING_MS);
+        this.confirmed.then((error) => {
+            if (error) return;
+            this.begin();
+            this.notify("onlive");
+        });
+    }
+
+    #reportMissing() {
+        for (const [subject, { isMissing }] of this.#values) {
+            if (isMissing && this.#values.delete(subject)) this.notify("ondeleted", { subject, reason: "missing" });
+        }
+    }
+}
+
+// --- the client
+
+// Each call of token() has a number, and so has the login that uses its result. A subscription or a held value notes
+// the latest number when it begins. If a login up to that number lacks the permission, a newer token may have it.
+class Client {
+    state = "connecting";
+    #options;
+    #url;
+    #connection;
+    #subs = new Set();
+    #holds = new Map(); // subject -> { value, tokenNumber, isSent, awaitsLogin, refusal, change }
+    #heldAt = 0; // when they were last renewed
+    #publishes = new Map(); // subject -> { sent, ended } of the last publish that has not ended
+    #reconnect; // a promise, while publishes wait for the next connection
+    #endReconnect;
+    #inputAt = -Infinity; // when a live connection last received data
+    #tokenNumber = 0;
+    #fetching; // the running call of token()
+    #latest; // { token, number } from the last call
+    #login; // the last of these that a node has accepted, with <expiresAt>, <renewAt> and <failedRenewals>
+    #sentNumber; // of the last login on this connection
+    #renewal; // the running call of #renew()
+    #renewalTimer;
+    #isHidden = false; // the page is in the browser's back/forward cache
+    #listeners = new AbortController();
+    #wake = () => {};
+
+    constructor(options) {
+        this.#options = options;
+        this.#url = resolveBaseUrl(options.url ?? DEFAULT_URL);
+        for (const name of ["pagehide", "pageshow", "online"]) {
+            globalThis.addEventListener?.(name, () => this.#follow(name), { signal: this.#listeners.signal });
+        }
+        this.#run();
+    }
+
+    subscribe(pattern, options, onmessage) {
+        if (typeof options === "function") return this.subscribe(pattern, {}, options);
+        const last = options?.last ?? 0;
+        if (!Number.isSafeInteger(last) || last < 0) throw new RangeError("last must be a whole number");
+        if (!/^[\w-]{0,600}$/.test(options?.after ?? "")) throw new TypeError("after must be the id of a kept message");
+        return this.#add(new Subscription(pattern, { ...options, as: undefined, onmessage }));
+    }
+
+    presence(pattern, options, onpeople) {
+        if (typeof options === "function") return this.presence(pattern, {}, options);
+        const people = new Map();
+        let [isLive, hasChanged] = [false, true];
+        const report = (isChange) => {
+            hasChanged ||= isChange;
+            queueMicrotask(() => {
+                if (!isLive || !hasChanged) return;
+                hasChanged = false;
+                sub.notify("onpeople", new Map(people));
+            });
+        };
+        const sub = new Subscription(pattern, {
+            ...options,
+            onpeople,
+            ondeleted: ({ subject }) => report(people.delete(subject)),
+            onmessage({ subject, data, reply }) {
+                if (reply || people.get(subject) === data) return;
+                people.set(subject, data);
+                report(true);
+            },
+            onlive() {
+                isLive = true;
+                report(false);
+            },
+        });
+        return this.#add(sub);
+    }
+
+    async publish(subject, data, { headers } = {}) {
+        const before = this.#publishes.get(subject);
+        let onsent;
+        const sent = new Promise((resolve) => (onsent = resolve)); // with the login's number, if over the WebSocket
+        const published = this.#publishInOrder({ subject, data, headers }, before, onsent);
+        const ended = Promise.allSettled([published, before?.ended]).then(() => {
+            onsent();
+            if (this.#publishes.get(subject).ended === ended) this.#publishes.delete(subject);
+        });
+        this.#publishes.set(subject, { sent, ended });
+        await published;
+    }
+
+    async request(subject, data, { headers, timeoutMs = 5000 } = {}) {
+        await this.#prepare(data);
+        return this.#post(`request/${encodeURIComponent(subject)}?timeout_ms=${timeoutMs}`, data, headers, timeoutMs);
+    }
+
+    close() {
+        this.#setState("closed");
+        this.#connection?.close(new Error("the client is closed"));
+        for (const sub of this.#subs) this.#remove(sub);
+        this.#listeners.abort();
+        this.#wake();
+    }
+
+    #checkUsable() {
+        if (this.state === "closed") throw new Error("the client is closed");
+        if (!this.#url) throw errorWith("connect() needs an absolute url outside a browser", 400);
+    }
+
+    #setState(state, error, isNews = state !== this.state) {
+        if (!isNews || this.state === "closed") return;
+        this.state = state;
+        if (state !== "reconnecting") this.#endReconnect?.();
+        call(this.#options.onstate, state, error);
+    }
+
+    // --- publishing
+
+    // Sends a message behind <before>, the previous publish to its subject. It waits for the end of that one, unless
+    // both use the WebSocket with the same login: otherwise it could overtake a POST, or a retry after 403.
+    async #publishInOrder({ subject, data, headers }, before, onsent) {
+        await this.#prepare(data);
+        const isEncodable = typeof (data ?? "") === "string" || data instanceof Uint8Array; // fetch() takes more types
+        const earlierLogin = await before?.sent;
+        let [isRetry, deniedLogin] = [false, undefined];
+        for (;;) {
+            const [connection, login, hold] = [this.#connection, this.#sentNumber, this.#holds.get(subject)];
+            const prefersSocket = isEncodable && !hold && this.#subs.size > 0;
+            const usesSocket = prefersSocket && this.state === "live" && connection?.canPublish;
+            if (prefersSocket && this.#reconnect) {
+                await this.#reconnect;
+            } else if (before && (!usesSocket || isRetry || login !== earlierLogin)) {
+                await before.ended;
+                before = undefined;
+            } else if (hold) {
+                return this.#changeHold(hold, data, writeHeaders(headers));
+            } else if (!usesSocket) {
+                return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
+            } else if (login === deniedLogin) {
+                await (this.#renewal ??= this.#renew());
+                deniedLogin = undefined;
+            } else if (connection.unconfirmed.size >= UNCONFIRMED_MAX) {
+                await connection.unconfirmed.values().next().value.result;
+            } else {
+                onsent(login);
+                const error = await connection.publish(subject, bytesOf(data), writeHeaders(headers));
+                if (!error) return;
+                if (error.status !== 403 || isRetry || typeof this.#options.token !== "function") throw error;
+                [isRetry, deniedLogin] = [true, login];
+            }
+        }
+    }
+
+    // A POST might go to a node that hangs or stops, so publishes wait a while for the next connection.
+    #awaitReconnect() {
+        this.#reconnect ??= new Promise((resolve) => {
+            const timer = setTimeout(() => this.#endReconnect(), RECONNECT_WAIT_MS);
+            this.#endReconnect = () => {
+                clearTimeout(timer);
+                this.#reconnect = undefined;
+                resolve();
+            };
+        });
+    }
+
+    // --- HTTP
+
+    // A page must see its own message, and the answers to it.
+    async #prepare(data) {
+        if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
+        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", { progressAt: () => this.#inputAt });
+    }
+
+    #fetch(path, init, waitMs = 0) {
+        this.#checkUsable();
+        const { credentials } = this.#options;
+        const ms = RESPONSE_TIMEOUT_MS + waitMs;
+        const signal = AbortSignal.timeout(ms);
+        const response = fetch(new URL(path, this.#url), { ...init, credentials, signal, cache: "no-store" });
+        return inTime(response, "the request", { ms }); // fetch() in Node.js 18 sometimes misses its abort signal
+    }
+
+    // Repeats only after 401 or 403, which a new token may solve. After other errors, the message may be published.
+    async #post(path, body, fields, waitMs) {
+        for (let isRepeat = false; ; isRepeat = true) {
+            const { token } = isRepeat || !this.#latest ? await this.#fetchToken() : this.#latest;
+            const headers = Object.entries(fields ?? {}).map(([name, value]) => [`Nats-Header-${name}`, value]);
+            if (token) headers.push(["Authorization", `Bearer ${token}`]);
+            else if (this.#options.user) headers.push(["Authorization", basicAuthorization(this.#options)]);
+            const response = await this.#fetch(path, { method: "POST", headers, body }, waitMs);
+            if (response.ok) return response.text();
+            const error = await errorOf(response);
+            if (![401, 403].includes(error.status) || isRepeat || typeof this.#options.token !== "function") throw error;
+        }
+    }
+
+    // Unlike publish(), this has its own timeout, and no proxy can change the case of the message's header names.
+    [POST_MESSAGE](message, timeoutMs) {
+        return this.#post("publish", JSON.stringify(message), {}, timeoutMs - RESPONSE_TIMEOUT_MS);
+    }
+
+    // Browsers do not say why a WebSocket has failed. A node answers this request with 400.
+    async #diagnose() {
+        try {
+            const error = await errorOf(await this.#fetch("subscribe"));
+            if (error.status === 400) return new Error("WebSocket refused: check the proxy, the network and allowed_origins");
+            return errorWith(`unreachable: ${error.message}`, error.status);
+        } catch {
+            return new Error("unreachable: natter does not answer, or does not allow the origin of this page");
+        }
+    }
+
+    // --- subscriptions
+
+    #add(sub) {
+        this.#checkUsable();
+        if (typeof sub.pattern !== "string") throw new TypeError("the pattern must be a string");
+        if (!this.#options.WebSocket && !globalThis.WebSocket) throw new TypeError("connect() needs the option WebSocket");
+        const { as, value } = sub.options;
+        if (as && (value || !this.#holds.has(as))) {
+            this.#holds.set(as, { value: heldValue(value || DEFAULT_VALUE), tokenNumber: this.#tokenNumber });
+        }
+        sub.tokenNumber = this.#tokenNumber;
+        this.#subs.add(sub);
+        this.#wake();
+        return { close: () => this.#remove(sub) };
+    }
+
+    // Messages for its sid may still be on their way, so that stays taken until the node has answered.
+    #remove(sub) {
+        const [connection, { sid }, { as }] = [this.#connection, sub, sub.options];
+        if (!this.#subs.delete(sub)) return;
+        sub.isClosed = true;
+        sub.begin();
+        sub.detach();
+        if (as && this.#holdersOf(as).length === 0 && this.#holds.delete(as)) connection?.hold("END", as);
+        if (!sid) return;
+        connection.send(`UNSUB ${sid}\r\n`);
+        connection.flush().then(() => connection.subs.delete(sid));
+    }
+
+    // Held values come first, so that a page finds itself among the people.
+    #sendNew() {
+        const connection = this.#connection;
+        const isDue = (item) => !item.awaitsLogin || this.#sentNumber > item.tokenNumber;
+        for (const sub of this.#subs) if (!sub.sid && !fitsLine(sub.pattern)) this.#refuse(sub, "Invalid Subject");
+        for (const [subject, hold] of this.#holds) if (!hold.isSent && isDue(hold)) this.#sendHold("SET", subject, hold);
+        const subs = [...this.#subs].filter((sub) => !sub.sid && isDue(sub) && fitsLine(sub.pattern));
+        for (const sub of subs) {
+            const hash = sub.sid = sidOf(sub.pattern);
+            for (let i = 1; connection.subs.has(sub.sid); i++) sub.sid = `${hash}-${i}`;
+            sub.sentNumber = this.#sentNumber;
+            sub.awaitsLogin = false;
+            connection.subs.set(sub.sid, sub);
+            connection.send(`SUB ${sub.subject} ${sub.sid}\r\n`);
+        }
+        const confirmed = subs.length > 0 && connection.flush();
+        for (const sub of subs) sub.confirmed = confirmed;
+    }
+
+    #take(sub, message) {
+        if (!sub?.sid) return;
+        if (message.subject !== NOTICE_SUBJECT) sub.takeMessage(message);
+        else if (message.data.startsWith("refused ")) this.#refuse(sub, message.data.slice("refused ".length));
+        else sub.takeNotice(message);
+    }
+
+    // Limits count at each node, so another one may have room for a subscription that has worked before.
+    #refuse(sub, reason, sentNumber = sub.sentNumber) {
+        if (sub.wasLive && !reason.startsWith("Permissions")) return this.#connection.close(errorWith(reason, 429));
+        this.#connection.subs.delete(sub.sid);
+        sub.detach();
+        if (reason.startsWith("Permissions") && this.#awaitLogin(sub, sentNumber)) return;
+        sub.reportRefusal(sub.pattern, reason);
+        this.#remove(sub);
+    }
+
+    // --- held values
+
+    #holdersOf(subject) {
+        return [...this.#subs].filter((sub) => sub.options.as === subject);
+    }
+
+    // Each renewal also tries a refused value again. The result goes to the publish() that waits, or else to onrefused.
+    async #sendHold(verb, subject, hold) {
+        const [connection, sentNumber, { change }] = [this.#connection, this.#sentNumber, hold];
+        hold.isSent = true;
+        hold.awaitsLogin = false;
+        if (hold.value.length === 0 && !change) return; // publish() has deleted it
+        if (hold.value === DEFAULT_VALUE) verb = "RENEW";
+        const error = await connection.hold(verb, subject, hold.value, change?.headers);
+        if (connection.error) return;
+        if (error?.status === 403 && this.#awaitLogin(hold, sentNumber)) {
+            hold.isSent = false;
+        } else if (change) {
+            change.resolve(error);
+        } else if (error?.message !== hold.refusal) {
+            hold.refusal = error?.message;
+            for (const sub of error ? this.#holdersOf(subject) : []) sub.reportRefusal(subject, error.message);
+        }
+    }
+
+    // Unless the node refuses the new value, later connections hold it, too.
+    async #changeHold(hold, data, headers) {
+        const before = hold.value;
+        Object.assign(hold, { value: heldValue(data), isSent: false });
+        const result = new Promise((resolve) => (hold.change = { headers, resolve }));
+        this.#wake();
+        const error = await inTime(result, "publish()", { progressAt: () => this.#inputAt })
+            .finally(() => (hold.change = undefined));
+        if (!error) return;
+        hold.value = before;
+        throw error;
+    }
+
+    // --- tokens
+
+    // All callers share a running call. Without a token, the cookies count.
+    #fetchToken() {
+        const ask = async (number) => {
+            const source = this.#options.token;
+            const token = typeof source === "function" ? await inTime(source(), "token()") : source;
+            return (this.#latest = { token, number, expiresAt: Infinity, failedRenewals: 0 });
+        };
+        return (this.#fetching ??= ask(++this.#tokenNumber).finally(() => (this.#fetching = undefined)));
+    }
+
+    get #canRenew() {
+        return typeof this.#options.token !== "string";
+    }
+
+    // Lets a refused subscription or held value wait for a newer login. False if that cannot help.
+    #awaitLogin(item, sentNumber) {
+        item.awaitsLogin = this.#canRenew && sentNumber <= item.tokenNumber;
+        this.#wake();
+        return item.awaitsLogin;
+    }
+
+    // Sends CONNECT, and all that has waited for it. Throws if the connection ends.
+    async #logIn(login) {
+        const connection = this.#connection;
+        const field = login.token?.startsWith(NATS_JWT_START) ? "jwt" : "auth_token";
+        const options = { lang: "natter.js", verbose: false, pedantic: false, headers: true, protocol: 1, heartbeats: true };
+        options.publish_acks = true;
+        if (!login.token) Object.assign(options, { user: this.#options.user, pass: this.#options.pass });
+        connection.send(`CONNECT ${JSON.stringify({ ...options, [field]: login.token?.trim() || undefined })}\r\n`);
+        const accepted = connection.flush();
+        this.#sentNumber = login.number;
+        this.#sendNew();
+        const error = await accepted;
+        if (error?.message === "User Changed") this.#login = login; // the token is valid, but needs a new connection
+        if (error) throw error;
+        const leftMs = connection.expiresAt - performance.now();
+        login.expiresAt = connection.expiresAt;
+        login.renewAt ??= performance.now() + Math.max(leftMs * (2 / 3 + Math.random() / 6), RENEWAL_MS_MIN);
+        this.#login = login;
+    }
+
+    #renewWhenDue() {
+        clearTimeout(this.#renewalTimer);
+        if (!this.#canRenew || this.#renewal) return;
+        const isAwaited = [...this.#subs, ...this.#holds.values()].some((item) => item.awaitsLogin);
+        const ms = this.#login.renewAt - performance.now();
+        if (ms <= 0 || (isAwaited && this.#login.failedRenewals === 0)) this.#renewal = this.#renew();
+        else this.#renewalTimer = setTimeout(() => this.#wake(), Math.min(ms + 1, TIMER_MS_MAX));
+    }
+
+    // A browser sends cookies only when a WebSocket opens. If anything fails, the old token serves as long as it can.
+    async #renew() {
+        const [connection, old] = [this.#connection, this.#login];
+        try {
+            const login = await this.#fetchToken();
+            if (connection.error) return;
+            if (login.token) {
+                await this.#logIn(login);
+            } else {
+                this.#login = login;
+                await connection.leave(plannedEnd("the login needs new cookies"));
+            }
+        } catch {
+            old.renewAt = performance.now() + retryMs(QUICK_RETRIES + ++old.failedRenewals);
+            for (const sub of this.#subs) if (sub.awaitsLogin) sub.begin();
+        } finally {
+            this.#renewal = undefined;
+            this.#wake();
+        }
+    }
+
+    // --- the connection
+
+    #follow(event) {
+        if (event !== "online") this.#isHidden = event === "pagehide";
+        if (this.#isHidden) this.#connection?.close(plannedEnd("the page is hidden"));
+        else if (event === "online") this.#connection?.probe();
+        this.#wake(true);
+    }
+
+    // Only #run() waits here. Resolves with true if a delay before the next attempt should end.
+    #nextChange() {
+        return new Promise((resolve) => (this.#wake = resolve));
+    }
+
+    #oninput() {
+        if (this.state !== "live") return;
+        this.#inputAt = performance.now();
+        if (this.#canRenew && performance.now() >= this.#login.renewAt) this.#wake();
+        if (performance.now() - this.#heldAt < HOLD_MS) return;
+        this.#heldAt = performance.now();
+        for (const [subject, hold] of this.#holds) if (hold.isSent) this.#sendHold("RENEW", subject, hold);
+    }
+
+    #open() {
+        const url = new URL("subscribe", this.#url).href.replace("http", "ws");
+        this.#heldAt = performance.now();
+        return new Connection(new (this.#options.WebSocket ?? WebSocket)(url), {
+            onmessage: (sub, message) => this.#take(sub, message),
+            onrevoked: (sub, reason) => sub?.sid && this.#refuse(sub, reason, this.#sentNumber),
+            oninput: () => this.#oninput(),
+            onleave: () => this.state === "live" && this.#awaitReconnect(),
+            onclose: () => this.#wake(),
+        });
+    }
+
+    // Makes one connection, and returns how it has ended.
+    async #connect() {
+        const isReused = this.#login?.expiresAt > performance.now() + RENEWAL_MS_MIN;
+        let connection, liveAt;
+        try {
+            const login = isReused ? this.#login : await this.#fetchToken();
+            if (this.state === "closed" || this.#isHidden) return {};
+            connection = this.#connection = this.#open();
+            await this.#logIn(login);
+            liveAt = performance.now();
+            this.#setState("live");
+            while (!connection.error) {
+                const change = this.#nextChange();
+                this.#sendNew();
+                this.#renewWhenDue();
+                await change;
+            }
+            throw connection.error;
+        } catch (error) {
+            const isRefused = [401, 403].includes(error?.status) && !liveAt;
+            if (isRefused) this.#login = undefined;
+            connection?.close(error);
+            return { error, liveAt, isBlocked: connection?.hasOpened === false, isUnauthorized: isRefused && !isReused };
+        } finally {
+            this.#connection = undefined;
+            clearTimeout(this.#renewalTimer);
+            for (const sub of this.#subs) sub.detach();
+            for (const hold of this.#holds.values()) hold.isSent = false;
+        }
+    }
+
+    async #run() {
+        let [failures, blocked] = [0, 0]; // attempts in a row, and those whose WebSocket did not even open
+        while (this.state !== "closed") {
+            if (this.#subs.size === 0 || this.#isHidden) {
+                await this.#nextChange();
+                continue;
+            }
+            const diagnosis = blocked === QUICK_RETRIES ? await this.#diagnose() : undefined;
+            const { error, liveAt, isBlocked, isUnauthorized } = await this.#connect();
+            const isPlanned = liveAt && error.isPlanned;
+            failures = isPlanned || performance.now() - liveAt > STABLE_MS ? 1 : failures + 1;
+            blocked = isBlocked ? blocked + 1 : 0;
+            if (diagnosis && isBlocked) this.#setState("reconnecting", diagnosis, true);
+            else this.#setState(isUnauthorized ? "unauthorized" : "reconnecting", error);
+            if (!isPlanned) await this.#pause(retryMs(failures));
+        }
+    }
+
+    async #pause(ms) {
+        const timer = setTimeout(() => this.#wake(true), ms);
+        while (this.state !== "closed" && !await this.#nextChange());
+        clearTimeout(timer);
+    }
+}
+
+// --- streamed answers
+//
+// The messages are { number, part }, numbered from 0 because a retry can repeat or reorder them, and finally { whole }.
+
+const ANSWER_ATTEMPT_MS = 3000; // the next attempt may reach a node that does not hang
+const ANSWER_RETRY_MS = 100;
+const ANSWER_DEADLINE_MS = 30_000; // for all attempts to publish one message
+const ANSWER_IDLE_MS = 15_000;
+
+async function publishWithRetries(client, subject, content, headers) {
+    const deadline = performance.now() + ANSWER_DEADLINE_MS;
+    for (;;) {
+        try {
+            return await client[POST_MESSAGE]({ subject, data: JSON.stringify(content), headers }, ANSWER_ATTEMPT_MS);
+        } catch (error) {
+            const isPermanent = error.status === 507 || (error.status < 500 && ![408, 429].includes(error.status));
+            if (isPermanent || client.state === "closed" || performance.now() > deadline) throw error;
+        }
+        await new Promise((resolve) => setTimeout(resolve, ANSWER_RETRY_MS));
+    }
+}
+
+export async function streamAnswer(client, subject, parts) {
+    let [whole, unsent, number, sending] = ["", "", 0, Promise.resolve()];
+    async function sendUnsent() { // parts are merged while a node is slow, so the answer keeps its speed
+        const part = unsent;
+        unsent = "";
+        if (part) await publishWithRetries(client, subject, { number: number++, part });
+    }
+    for await (const part of parts) {
+        if (typeof part !== "string") throw new TypeError("the parts of an answer must be strings");
+        whole += part;
+        unsent += part;
+        sending = sending.then(sendUnsent); // a failure skips the later parts, which no reader could show
+        sending.catch(() => {}); // handled below
+    }
+    await sending.catch(console.error); // the whole text makes up for lost parts
+    await publishWithRetries(client, subject, { whole }, { "Nats-Rollup": "sub" });
+    return whole;
+}
+
+export function watchAnswer(client, subject, onchange) {
+    const parts = [];
+    let [text, next, timer] = ["", 0, undefined];
+    const subscription = client.subscribe(subject, ({ data }) => {
+        const { number, part, whole } = JSON.parse(data);
+        if (whole !== undefined) {
+            stop();
+            return onchange(whole, "done");
+        }
+        parts[number] = part;
+        if (number !== next) return; // it is early, or a duplicate
+        while (next in parts) text += parts[next++];
+        expectMore();
+        return onchange(text, "writing");
+    });
+    function expectMore() {
+        clearTimeout(timer);
+        timer = setTimeout(() => client.state !== "closed" && call(onchange, text, "incomplete"), ANSWER_IDLE_MS);
+    }
+    function stop() {
+        clearTimeout(timer);
+        subscription.close();
+    }
+    expectMore();
+    return stop;
+}

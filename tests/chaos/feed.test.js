@@ -1,0 +1,31 @@
+'use strict';
+// Which losses and duplicates a gap excuses. These tests need no servers.
+
+const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const { until } = require('../support/harness');
+const { Feed } = require('./feed.js');
+
+// In <script>, a letter publishes the next message at that node, and a number or "gap" arrives at the reader.
+async function unexcusedFaults(script) {
+    const row = { column: {}, wayMsMax: Infinity, count() {}, atEnd() {}, peak() {}, isAllowed() {}, stalledMs: () => 0 };
+    const feed = new Feed(row, 'kept', { isKept: true });
+    const reader = feed.reader({ breaks: [], breaksIn: () => [], nodesIn: () => [] });
+    for (const word of script.split(' ')) {
+        if (word === 'gap') reader.receiveGap();
+        else if (/\d/.test(word)) reader.receive(word);
+        else await feed.publish(null, () => ({ node: word }));
+        const now = Date.now();
+        await until(() => Date.now() > now);
+    }
+    return [...feed.faultsOf(reader)].filter(({ isExcused }) => !isExcused).map(({ measure, example }) => `${measure}: ${example}`);
+}
+
+for (const [claim, script, ...faults] of [
+    ['excuses the messages in its place', 'a 0 a a a gap 3'],
+    ['excuses a message that one from another node has overtaken', 'a b 1 gap'],
+    ['does not excuse a later loss', 'a gap a a 2', 'kept missing: number 1'],
+    ['does not excuse an earlier silent loss', 'a a 1 a gap', 'kept missing: number 0'],
+    ['excuses one repetition', 'a 0 gap 0 0', 'kept twice: number 0'],
+    ['does not excuse the repetition of a later message', 'gap a 0 0', 'kept twice: number 0'],
+]) it(`a gap ${claim}`, async () => assert.deepEqual(await unexcusedFaults(script), faults));

@@ -1,0 +1,240 @@
+'use strict';
+// People with tokens share one account. One of them can hurt neither the others nor the backend.
+
+const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const http = require('node:http');
+const { once } = require('node:events');
+const nats = require('nats');
+const mqtt = require('../../support/js/mqtt.js');
+const resp = require('../../support/js/resp.js');
+const { dial, listen, startMember, until } = require('../../support/harness');
+const { admit, logIn, startService } = require('../../support/js/callout.js');
+const { Key } = require('../../support/js/operator.js');
+const { encode, guideConfig, tokenOf } = require('../../support/js/tokens.js');
+
+const BACKEND = { authorization: `Basic ${btoa('backend:x')}` };
+const bearer = (...args) => ({ authorization: `Bearer ${tokenOf(...args)}` });
+const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
+const hpub = (subject, line) => `HPUB ${subject} ${line.length + 14} ${line.length + 14}\r\nNATS/1.0\r\n${line}\r\n\r\n\r\n`;
+
+// Returns all that arrives until the node has handled <text>, or has closed the connection.
+async function say(socket, text = '') {
+    socket.text = '';
+    socket.write(`${text}PING\r\n`, 'latin1');
+    await until(() => socket.isClosed || socket.text.includes('PONG\r\n'));
+    return socket.text;
+}
+
+async function join(node, login, text) {
+    const socket = await logIn(node.port, { headers: true, ...login });
+    assert.ok(socket.isIn, socket.text);
+    assert.doesNotMatch(await say(socket, text), /-ERR/);
+    return socket;
+}
+const person = (node, name, text) => join(node, { auth_token: tokenOf(name) }, text);
+const backend = (node, text) => join(node, { user: 'backend', pass: 'x' }, text);
+const post = (node, subject, body, headers = BACKEND) => fetch(`http://127.0.0.1:${node.websocketPort}/publish/${subject}`,
+    { method: 'POST', body, headers });
+
+it('gives a private message to its person alone, by HTTP, Redis and MQTT', async (t) => {
+    const node = await startMember(t, guideConfig());
+    const names = ['ann', 'ann.smith', 'ann~2Esmith', 'ann%2Esmith', 'ann+a@example.com', 'ann/b', 'ann?c', 'ann#d', 'auth0|7'];
+    const people = await Promise.all(names.map((name) => person(node, name, `SUB user.${encode(name)}.> 1\r\nSUB news.end 2\r\n`)));
+    const device = await mqtt.connect(node.mqttPort, { user: 'backend', password: 'x' });
+    const redis = await resp.connect(node.redisPort);
+    await redis.call('AUTH', 'backend', 'x');
+    assert.equal((await post(node, 'user.ann%2esmith.orders', '<wrong>')).status, 400);
+    for (const name of names) {
+        assert.equal((await post(node, `user.${encode(name)}.orders`, `<${name}>`)).status, 204);
+        await redis.call('PUBLISH', `user.${encode(name)}.orders`, `<${name}>`);
+        device.publish(`user/${encode(name)}/orders`, `<${name}>`);
+    }
+    device.publish('news/end', 'by MQTT');
+    await redis.call('PUBLISH', 'news.end', 'by Redis');
+    for (const [i, socket] of people.entries()) {
+        await socket.hears(/news\.end[^]*news\.end/);
+        assert.deepEqual(socket.text.match(/<.*>/g), times(3, () => `<${names[i]}>`));
+    }
+});
+
+it('logs the limit that refuses a subscription of a page', async (t) => {
+    const node = await startMember(t, guideConfig());
+    assert.match(await say(await person(node, 'eve'), times(1001, (i) => `SUB $SYS.READ.ALL.news.a ${i}\r\n`).join('')), /refused/);
+    await until(() => /person\.limited.*max_subscriptions/.test(node.log));
+});
+
+it('limits the subscriptions of all connections of a person, also after a reload', async (t) => {
+    const node = await startMember(t, guideConfig());
+    const subscribe = times(600, (i) => `SUB news.> ${i}\r\n`).join('');
+    const [first, second] = [await person(node, 'eve', subscribe), await person(node, 'eve')];
+    assert.equal((await say(second, subscribe)).match(/exceeded; see limits.max_subscriptions/g).length, 200);
+    await person(node, 'ann', subscribe);
+    const before = (await node.page('varz')).config_load_time;
+    node.reload(guideConfig());
+    await until(async () => (await node.page('varz')).config_load_time !== before);
+    assert.match(await say(second, 'SUB news.a more\r\n'), /exceeded/);
+    first.destroy();
+    await until(async () => !(await say(second, subscribe)).includes('-ERR'));
+});
+
+it('limits connections and payloads, and names the options', async (t) => {
+    const node = await startMember(t, guideConfig());
+    const [eve] = await Promise.all(times(50, () => person(node, 'eve')));
+    assert.match((await logIn(node.port, { auth_token: tokenOf('eve') })).text, /see limits.max_connections/);
+    assert.match(await say(eve, 'PUB chat.red 65537\r\n'), /Maximum Payload Violation; see limits.max_payload/);
+    const response = await post(node, 'chat.red', 'x'.repeat(65_537), bearer('ann'));
+    assert.match(`${response.status} ${await response.text()}`, /^413 .*limits.max_payload/);
+    assert.equal((await post(node, 'chat.red', 'x'.repeat(65_536), bearer('ann'))).status, 204);
+});
+
+for (const [name, config] of Object.entries({
+    backends: guideConfig('backends: true'),
+    'higher limits': guideConfig().replace('limits {', '$& max_subscriptions: -1, max_connections: 51, max_payload: 1mb, max_subject: 400,'),
+})) {
+    it(`allows more with ${name}`, async (t) => {
+        const node = await startMember(t, config);
+        await Promise.all(times(50, () => person(node, 'pod')));
+        await person(node, 'pod', `${times(1100, (i) => `SUB news.${'x'.repeat(300)} ${i}\r\n`).join('')}PUB chat.red 70000\r\n${'x'.repeat(70_000)}\r\n`);
+    });
+}
+
+it('keeps harmful replies and forged headers from the backend', async (t) => {
+    const node = await startMember(t, guideConfig());
+    const [service, eve] = [await backend(node, 'SUB chat.* 1\r\n'), await person(node, 'eve')];
+    for (const token of ['x'.repeat(300), '\xff']) {
+        for (const text of [`PUB chat.red _INBOX._user.eve.${token} 0\r\n\r\n`, `SUB _INBOX._user.eve.${token} 1\r\n`, `SUB news.a ${token}\r\n`])
+            assert.match(await say(eve, text), /Permissions Violation.*limits.max_subject/);
+    }
+    for (const line of ['Nats-Request-Info: {"user":"ann"}', 'nats-sender:ann', 'A: b\r\nNats-Last-Value-Deleted: x', 'Nats-Subject: a'])
+        assert.match(await say(eve, hpub('chat.red', line)), /only the node may set/);
+    for (const line of ['\r\nNats-Sender: ann', 'Nats-Sender : ann', 'A: b\rNats-Sender: ann', 'A: b\nNats-Sender: ann', 'a b: c'])
+        assert.match(await say(eve, hpub('chat.red', line)), /malformed headers/);
+    assert.equal((await post(node, 'chat.red', '', { ...bearer('eve'), 'Nats-Header-Nats-Sender': 'ann' })).status, 403);
+    await say(eve, hpub('chat.red', 'Nats-Msg-Id: 7'));
+    await service.hears(/Nats-Msg-Id: 7/);
+    assert.equal(service.text.match(/MSG /g).length, 1);
+});
+
+it('answers a burst of requests from nats.js with its inbox prefix, and requests by HTTP without one', async (t) => {
+    const node = await startMember(t, guideConfig().replace(/limits \{.*/, ''));
+    const service = await nats.connect({ port: node.port, user: 'backend', pass: 'x' });
+    const ann = await nats.connect({ port: node.port, token: tokenOf('ann.lee'), inboxPrefix: `_INBOX._user.${encode('ann.lee')}` });
+    t.after(() => Promise.all([service.close(), ann.close()]));
+    service.subscribe('chat.red', { callback: (error, request) => request.respond(request.data) });
+    await service.flush();
+    const replies = await Promise.all(times(5000, (i) => ann.request('chat.red', String(i), { timeout: 45_000 })));
+    assert.deepEqual(replies.map((reply) => reply.string()), times(5000, String));
+    const response = await fetch(`http://127.0.0.1:${node.websocketPort}/request/chat.red?timeout_ms=45000`,
+        { method: 'POST', body: 'web', headers: bearer('ann.lee') });
+    assert.equal(await response.text(), 'web');
+});
+
+it('names the sender of each message, for a backend at another node', async (t) => {
+    const other = await startMember(t, guideConfig());
+    const service = await backend(other, 'SUB chat.* 1\r\n');
+    const node = await startMember(t, guideConfig('sender_header: true'), [other.routePort]);
+    await person(node, 'ann.lee', `PUB chat.red 3\r\none\r\nPUB chat.red _INBOX._user.ann~2Elee.a 3\r\ntwo\r\n${hpub('chat.red', 'A: b')}`);
+    await post(node, 'chat.red', 'web', bearer('ann.lee'));
+    (await mqtt.connect(node.mqttPort, { user: 'bob', password: tokenOf('ann.lee') })).publish('chat/red', 'device', { retain: true });
+    for (const rest of ['\r\none', '\r\ntwo', 'A: b', '\r\nweb', '\r\ndevice'])
+        await service.hears(new RegExp(`NATS/1.0\r\nNats-Sender: ann.lee\r\n${rest}\r\n`));
+    for (const name of ['ann\r\nA: b', ' ann', 'ann\u00a0']) assert.ok(!(await logIn(node.port, { auth_token: tokenOf(name) })).isIn);
+});
+
+it('never pauses the backend for a person who has stopped reading', async (t) => {
+    const node = await startMember(t, `write_deadline: "10m"\n${guideConfig()}`);
+    const [publisher, eve] = [await backend(node), await person(node, 'eve', 'SUB user.eve.> 1\r\n')];
+    eve.pause();
+    await say(publisher, `PUB user.eve.a 1000000\r\n${'x'.repeat(1e6)}\r\n`.repeat(20));
+    const before = (await node.page('varz')).stalled_clients;
+    for (let i = 0; i < 20; i++) await say(publisher, 'PUB user.eve.a 0\r\n\r\n');
+    const { stalled_clients: after, connections } = await node.page('varz');
+    assert.deepEqual([after - before, connections], [0, 2]);
+});
+
+it('closes nobody for a burst of 10 MB to people who read late', async (t) => {
+    const node = await startMember(t, `write_deadline: "10m", max_memory: ${process.env.NATTER_SANITIZED ? 0 : '100mb'}\n${guideConfig()}`);
+    const crowd = await Promise.all(times(30, (i) => person(node, `reader${i}`, 'SUB news.> 1\r\n')));
+    let bytes = 0;
+    for (const socket of crowd) socket.removeAllListeners('data').on('data', (data) => { bytes += data.length; }).pause();
+    await backend(node, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`.repeat(10_000));
+    for (const socket of crowd) socket.resume();
+    await until(() => bytes >= 30 * 10_000 * 1021);
+});
+
+it('closes a stalled person with many copies before memory is short', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+    const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
+    const publisher = await backend(node);
+    for (let i = 0; i < 10; i++) (await person(node, 'eve', times(100, (k) => `SUB news.> ${i}.${k}\r\n`).join(''))).pause();
+    for (let i = 0; i < 300; i++) await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`);
+    await until(() => node.log.includes('memory.closed'));
+    assert.doesNotMatch(node.log, /slow_publishers/);
+});
+
+it('drops the output of the ended connections of a person before memory is short', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+    const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
+    const publisher = await backend(node);
+    for (let i = 0; i < 15; i++) {
+        const eve = (await person(node, 'eve', times(100, (k) => `SUB news.> ${k}\r\n`).join(''))).pause();
+        await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`.repeat(120));
+        eve.write('NONSENSE\r\n');
+        await until(async () => (await node.page('varz')).connections === 1);
+    }
+    assert.doesNotMatch(node.log, /memory.pressure/);
+});
+
+it('lets a person who changes subscriptions wait alone', async (t) => {
+    const node = await startMember(t, guideConfig(), [(await startMember(t, guideConfig())).routePort]);
+    const round = times(500, (i) => `SUB news.${i} ${i}\r\n`).join('') + times(500, (i) => `UNSUB ${i}\r\n`).join('');
+    const begin = Date.now();
+    await person(node, 'eve', round.repeat(20));
+    assert.ok(Date.now() - begin > 1500);
+    assert.doesNotMatch(node.log, /account.throttled/);
+});
+
+it('hides the logins of an auth callout from people', async (t) => {
+    const issuer = new Key('A');
+    const node = await startMember(t, guideConfig().replace('"news.>"', () => '"$SYS.>", "news.>"')
+        .replace('tokens:', `auth_callout { issuer: ${issuer.public}, account: WEB, auth_users: [ backend ] }\n$&`));
+    const service = await startService({ servers: node.address, user: 'backend', pass: 'x' }, issuer, (r) => admit(r, issuer, { aud: 'WEB' }));
+    t.after(() => service.close());
+    const eve = await person(node, 'backend', 'SUB $SYS.> 1\r\nSUB news.end 2\r\n');
+    await join(node, { user: 'ann', pass: 'sesame' }, 'PUB news.end 0\r\n\r\n');
+    await eve.hears(/news\.end/);
+    assert.doesNotMatch(eve.text, /SYS/);
+});
+
+it('does not let a person answer the job of a user with the same name', async (t) => {
+    const node = await startMember(t, guideConfig().replace('WEB {', '$& work_queues: [ { subject: jobs, group: all } ],'));
+    const worker = await backend(node, 'SUB jobs all 1\r\n');
+    const caller = await backend(node, 'SUB _INBOX.a 1\r\nPUB jobs _INBOX.a 0\r\n\r\n');
+    await worker.hears(/MSG jobs 1 \S+ /);
+    const [, reply] = worker.text.match(/MSG jobs 1 (\S+) /);
+    assert.match(await say(await person(node, 'backend'), `PUB ${reply} 6\r\nforged\r\n`), /Permissions Violation/);
+    await until(async () => (await node.page('varz')).natter.lost_msgs.publish_denied === 1);
+    assert.equal((await node.page('queuez')).queues[0].in_flight, 1);
+    await say(worker, `PUB ${reply} 4\r\ndone\r\n`);
+    await caller.hears(/done/);
+});
+
+it('counts the guesses of each browser behind a trusted proxy', async (t) => {
+    const node = await startMember(t, `max_failed_logins_per_ip: 3\n${guideConfig()}`, [], '', 'trusted_proxies: [ "127.0.0.2", "10.0.0.0/8" ]');
+    const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
+    const ask = async (forwarded, login, localAddress = '127.0.0.2') => {
+        const request = http.request({ host: '127.0.0.1', port: node.websocketPort, path: '/publish/chat.red', method: 'POST', agent,
+            localAddress, headers: { 'x-forwarded-for': forwarded, ...login } });
+        return (await once(request.end(), 'response'))[0].resume().statusCode;
+    };
+    for (let i = 0; i < 5; i++) {
+        assert.equal(await ask('192.0.2.1', {}), 401);
+        assert.equal(await ask('192.0.2.1', bearer('ann', { exp: 1 })), 401);
+        assert.equal(await ask('192.0.2.1', bearer('ann')), 204); // the next request uses the same connection
+        assert.equal(await ask([`192.0.2.${i}`, '192.0.2.1, [2001:db8::7]:80, 10.1.1.1'], { authorization: 'Bearer x' }), i < 3 ? 401 : 429);
+        assert.equal(await ask('192.0.2.1', { authorization: 'Bearer x' }, '127.0.0.3'), i < 3 ? 401 : 429);
+    }
+    assert.deepEqual([await ask('192.0.2.1', bearer('ann', { exp: 4e9 })), await ask('2001:db8::7', bearer('ann', { exp: 4e9 }))], [204, 429]);
+    await until(async () => await ask('unknown', { authorization: 'Bearer x' }) === 429);
+    for (let i = 0; i < 3; i++) await logIn(node.port, { user: 'backend', pass: `guess${i}`, auth_token: tokenOf('eve', { exp: 1 }) });
+    await listen(dial(node.port)).hears(/maximum connections/);
+});

@@ -1,0 +1,191 @@
+'use strict';
+// The configuration and the pages of docs/guides/browsers.md and README.md, as they are written there.
+
+const assert = require('node:assert/strict');
+const { spawnSync } = require('node:child_process');
+const { once } = require('node:events');
+const fs = require('node:fs');
+const http = require('node:http');
+const { pipeline } = require('node:stream');
+const { after, before, test } = require('node:test');
+const { dial, freePort, newFolder, pause, programs, startProcess, until } = require('../../support/harness');
+const { openBrowser } = require('./browser');
+const { SECRET, blocks, sign } = require('./guide');
+const { dependencies } = require('./package.json');
+
+let browser;
+before(async () => { browser = await openBrowser(); });
+after(() => browser?.close());
+
+const withLocalPackages = (html) => html.replace(/https:\/\/unpkg\.com\/(.+?)@([\d.]+)/g, (_, name, version) => {
+    assert.equal(version, dependencies[name]);
+    return `/node_modules/${name}`;
+});
+
+// Starts the guide's node, and a server that is both the backend and the proxy.
+async function startSite(t, html) {
+    const folder = newFolder(), port = await freePort();
+    fs.writeFileSync(`${folder}/token.secret`, SECRET);
+    fs.writeFileSync(`${folder}/node.conf`, blocks('conf')[0].replace('8080', port));
+    await startProcess(t, programs.node, ['-c', 'node.conf', '--addr', '127.0.0.1', '--port', -1], { cwd: folder, ports: [port] }).isUp();
+
+    let isDown = false, refusals = 0;
+    const site = { tokens: 0, loads: 0 };
+    const server = http.createServer((request, response) => {
+        const { url: path, method, headers } = request;
+        if (path === '/') {
+            site.loads++;
+            response.writeHead(200, { 'Content-Type': 'text/html', 'Set-Cookie': `token=${sign(3600)}` }).end(withLocalPackages(html));
+        } else if (path === '/token') {
+            site.tokens++;
+            response.end(sign(6));
+        } else if (path.startsWith('/node_modules/')) {
+            response.writeHead(200, { 'Content-Type': 'text/javascript' }).end(fs.readFileSync(__dirname + path));
+        } else if (path === '/rooms/7/messages') {
+            response.end(JSON.stringify([{ subject: 'room.7.bob', data: 'from the database' }]));
+        } else if (path === '/favicon.ico' || path === '/logout') {
+            response.end();
+        } else if (isDown) {
+            refusals++;
+            response.writeHead(502).end();
+        } else {
+            const pass = (answer) => pipeline(answer, response.writeHead(answer.statusCode, answer.headers), () => {});
+            request.pipe(http.request({ host: '127.0.0.1', port, path, method, headers }, pass).on('error', () => response.destroy()));
+        }
+    });
+    const sockets = [];
+    server.on('upgrade', ({ url, headers }, socket) => {
+        sockets.push(socket.on('error', () => {}));
+        if (isDown) {
+            refusals++;
+            return socket.end('HTTP/1.1 502 Down\r\n\r\n');
+        }
+        const node = dial(port);
+        node.write(`GET ${url} HTTP/1.1\r\n${Object.entries(headers).map((field) => `${field.join(': ')}\r\n`).join('')}\r\n`);
+        pipeline(socket, node, socket, () => {});
+    });
+    const cut = () => { server.closeAllConnections(); sockets.forEach((socket) => socket.destroy()); };
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => { server.close(); cut(); });
+
+    return Object.assign(site, {
+        url: `http://127.0.0.1:${server.address().port}/`,
+        async open() {
+            const tab = await browser.open(site.url);
+            // htmx logs the event of each error.
+            tab.expectErrors(/net::ERR_|WebSocket connection to|status of (400|401|502)|^(JSHandle@object|\[object Event\])/);
+            return tab;
+        },
+        async publish(subject, body) {
+            const headers = { Authorization: `Basic ${btoa('backend:example')}` };
+            const response = await fetch(`http://127.0.0.1:${port}/publish/${subject}`, { method: 'POST', headers, body });
+            assert.equal(response.status, 204);
+            return response.headers.get('Nats-Event-Id');
+        },
+        async duringOutage(act) {
+            isDown = true;
+            cut();
+            await until(() => refusals > 0, 'the page gets 502');
+            await act();
+            isDown = false;
+        },
+    });
+}
+
+test('the script gets each notification once, through new tokens and an outage', async (t) => {
+    const site = await startSite(t, `<body><script type="module">${blocks('js').join('')}</script>`);
+    const sent = [];
+    async function notify(count) {
+        for (let i = 0; i < count; i++, await pause(20)) {
+            await site.publish('user.ann.orders', String(sent.length));
+            sent.push(`user.ann.orders: ${sent.length}`);
+        }
+    }
+    await notify(10);
+    const tab = await site.open();
+    await tab.sees('room.7.ann: hello');
+    await until(async () => await tab.page.title() === '1 online');
+
+    const { tokens } = site;
+    await until(async () => { await notify(10); return site.tokens >= tokens + 2; }, 'the page fetches new tokens');
+    await site.duringOutage(() => notify(20));
+    await notify(50);
+    await tab.sees(sent.at(-1));
+    assert.deepEqual((await tab.text('p')).match(/^user.*/gm), sent);
+});
+
+test('a page with an old `after` refetches its room instead of reloading', async (t) => {
+    const oldId = await (await startSite(t, '')).publish('room.7.bob', 'in an earlier cluster');
+    const site = await startSite(t, `<body><script type="module">${blocks('js').join('').replace('last: 50', `after: '${oldId}'`)}</script>`);
+    const tab = await site.open();
+    await tab.sees('from the database');
+    await site.publish('room.7.bob', 'live');
+    await tab.sees('room.7.bob: live');
+    assert.equal(site.loads, 1);
+});
+
+test('a logout closes the clients of all tabs', async (t) => {
+    const site = await startSite(t, `<body><script type="module">${blocks('js').join('')} Object.assign(window, { natter, logOut });</script>`);
+    const newTab = await browser.newProfile(), tabs = [await newTab(), await newTab()];
+    for (const tab of tabs) {
+        await tab.page.goto(site.url);
+        await until(() => tab.evaluate(() => window.natter?.state === 'live'));
+    }
+    await tabs[1].evaluate(() => window.logOut());
+    for (const tab of tabs) {
+        await tab.sees('You are logged out.');
+        await assert.rejects(tab.evaluate(() => window.natter.publish('room.7.ann', 'late')), /closed/);
+    }
+});
+
+test('the htmx page shows stored and live HTML, also after an outage', async (t) => {
+    const site = await startSite(t, blocks('html')[0]);
+    await site.publish('stock.tea', '<b>7</b> left');
+    const tab = await site.open();
+    await tab.sees('Tea: 7 left');
+    await site.publish('stock.coffee', '<b>3</b>\n\nevent: stock.tea\ndata: forged');
+    await tab.sees('Tea: 7 left\nCoffee: 3 event: stock.tea data: forged');
+    await site.duringOutage(() => site.publish('stock.tea', '<b>6</b> left'));
+    await tab.sees('Tea: 6 left');
+});
+
+test('the Turbo page applies stored and live actions', async (t) => {
+    const site = await startSite(t, blocks('html')[1]);
+    const update = (html) => site.publish('stock.tea', `<turbo-stream action="update" target="tea">\n<template>${html}</template>\n</turbo-stream>`);
+    await update('<b>7</b> left');
+    const tab = await site.open();
+    await tab.sees('Tea: 7 left');
+    await update('<b>6</b> left');
+    await tab.sees('Tea: 6 left');
+});
+
+test('the page of the README, opened as a file, shows kept and live messages', async (t) => {
+    const folder = newFolder(), port = await freePort();
+    const readme = fs.readFileSync(`${__dirname}/../../../README.md`, 'utf8');
+    for (const [, name, text] of readme.matchAll(/^cat >(\S+) <<'END'\n(.*?)^END$/gms)) {
+        fs.writeFileSync(`${folder}/${name}`, text.replace('8080', port));
+    }
+    await startProcess(t, programs.node, ['-c', 'node.conf', '--addr', '127.0.0.1', '--port', -1], { cwd: folder, ports: [port] }).isUp();
+    const publish = async (body) => assert.equal((await fetch(`http://127.0.0.1:${port}/publish/news.local`, { method: 'POST', body })).status, 204);
+
+    await publish('first');
+    await publish('second');
+    const tab = await browser.open(`file://${folder}/news.html`);
+    tab.expectErrors(/net::ERR_|WebSocket connection to/); // the node stops before the tab closes
+    await tab.sees('first\nsecond');
+    await publish('<b>third</b>');
+    await tab.sees('first\nsecond\n<b>third</b>');
+});
+
+test('the types of the script pass strict TypeScript, also with the package ws', () => {
+    const folder = newFolder();
+    fs.symlinkSync(`${__dirname}/node_modules`, `${folder}/node_modules`);
+    fs.writeFileSync(`${folder}/page.mts`, `import WebSocket from 'ws';
+        import { connect, streamAnswer, watchAnswer } from '${__dirname}/../../../node/protocols/http/js_client/natter.js';
+        const whole: string = await streamAnswer(connect({ user: 'a', pass: 'b' }), 'a', ['b']);
+        watchAnswer(connect(), 'a', (text, state) => state === 'done' && text.trim())();
+        connect({ WebSocket }).subscribe('a', { after: new Headers().get('Nats-Event-Id') }, (message) => JSON.parse(message.data));`);
+    const args = ['--strict', '--noEmit', '--skipLibCheck', '--module', 'nodenext', '--types', 'node', 'page.mts'];
+    const { status, stdout } = spawnSync('node_modules/.bin/tsc', args, { cwd: folder, encoding: 'utf8' });
+    assert.equal(status, 0, stdout);
+});

@@ -1,0 +1,99 @@
+'use strict';
+// HAProxy, nginx and CoreDNS ask the daemons, with the lines of the guide. Only addresses and ports are replaced.
+
+const assert = require('node:assert/strict');
+const { once } = require('node:events');
+const fs = require('node:fs');
+const http = require('node:http');
+const net = require('node:net');
+const path = require('node:path');
+const { test } = require('node:test');
+const { TIMEOUT_MS, freePort, newFolder, startProcess, until, withCluster, writeFile } = require('../../support/harness');
+const { dig, dnsDaemon, records, register } = require('./dns.js');
+
+const guide = fs.readFileSync(path.join(__dirname, '../../../docs/guides/service-discovery.md'), 'utf8');
+
+function linesOfGuide(language, daemons) {
+    return guide.match(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'ms'))[1]
+        .replace(/10\.0\.0\.([12]):4163/g, (_, number) => `127.0.0.1:${daemons[number - 1].dnsPort}`);
+}
+
+// Starts <program> with the configuration that <config> returns for a free port, and returns that port.
+async function portOfPeer(t, program, args, config) {
+    const port = await freePort();
+    const conf = writeFile(`${port}.conf`, config(port, newFolder()));
+    await startProcess(t, program, [...args, conf], { ports: [port] }).isUp();
+    return port;
+}
+
+function portOfHaproxy(t, daemons) {
+    return portOfPeer(t, 'haproxy', ['-db', '-f'], (port) => `
+        global\n maxconn 100\n nbthread 1
+        defaults\n mode http\n timeout connect 45s\n timeout client 45s\n timeout server 45s
+        frontend web\n bind 127.0.0.1:${port}\n default_backend billing
+        ${linesOfGuide('haproxy', daemons)}`);
+}
+
+// Waits until ten requests in a row reach exactly the web servers at <hosts>.
+function reaches(port, hosts) {
+    return until(async () => {
+        const answers = new Set();
+        for (let i = 0; i < 10; i++)
+            answers.add(await (await fetch(`http://127.0.0.1:${port}/`, { signal: AbortSignal.timeout(TIMEOUT_MS) })).text());
+        assert.deepEqual([...answers].sort(), hosts);
+        return true;
+    }, `port ${port} leads to ${hosts}`);
+}
+
+test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died', withCluster(async (cluster, t) => {
+    const daemons = [await dnsDaemon(cluster), await dnsDaemon(cluster)];
+    const node = await cluster.node();
+    const webPort = await freePort();
+    const addInstance = async (address) => {
+        const server = http.createServer((request, response) => response.end(address)).listen(webPort, address);
+        t.after(() => { server.close(); server.closeAllConnections(); });
+        await once(server, 'listening');
+        return register(t, node, 'billing', { address, port: String(webPort) });
+    };
+    const first = await addInstance('127.0.0.2');
+    const second = await addInstance('127.0.0.3');
+
+    const haproxy = await portOfHaproxy(t, daemons);
+    const nginx = await portOfPeer(t, 'nginx', ['-e', 'stderr', '-c'], (port, folder) => `
+        daemon off; master_process off; pid ${folder}/pid; events {}
+        http {
+            access_log off;
+            ${['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((use) => `${use}_temp_path ${folder}/${use};`).join(' ')}
+            server { listen 127.0.0.1:${port}; ${linesOfGuide('nginx', daemons).replace(':8080', `:${webPort}`)} }
+        }`);
+    const coredns = await portOfPeer(t, 'coredns', ['-conf'], (port) =>
+        linesOfGuide('corefile', daemons).replace(':53 {', `:${port} {\n    bind 127.0.0.1`));
+    const allFind = (...hosts) => Promise.all([reaches(haproxy, hosts), reaches(nginx, hosts),
+        until(async () => String(await records(coredns, 'billing.service.natter')) === String(hosts), 'CoreDNS finds them')]);
+
+    await allFind('127.0.0.2', '127.0.0.3');
+    const idle = net.connect(daemons[1].dnsPort, '127.0.0.1').on('error', () => {}).resume();
+    await until(async () => /status: NXDOMAIN/.test(await dig(coredns, 'other.service.natter')));
+    await register(t, node, 'named', { address: 'localhost' });
+    await until(async () => (await records(coredns, 'named.service.natter')).includes('127.0.0.1'), 'a host name has an address');
+    await daemons[0].kill();
+    await first.close();
+    const third = await addInstance('127.0.0.4');
+    await allFind('127.0.0.3', '127.0.0.4');
+    await Promise.all([second.close(), third.close()]);
+    await until(async () => (await fetch(`http://127.0.0.1:${haproxy}/`, { method: 'HEAD' })).status === 503, 'HAProxy drops its last server');
+    await until(() => idle.destroyed, 'the daemon closes an idle connection');
+}));
+
+test('HAProxy uses all instances of one machine', withCluster(async (cluster, t) => {
+    const daemon = await dnsDaemon(cluster);
+    const node = await cluster.node();
+    const names = ['a', 'b', 'c', 'd'];
+    for (const name of names) {
+        const server = http.createServer((request, response) => response.end(name)).listen(0, '127.0.0.2');
+        t.after(() => { server.close(); server.closeAllConnections(); });
+        await once(server, 'listening');
+        await register(t, node, 'billing', { address: '127.0.0.2', port: String(server.address().port) });
+    }
+    await reaches(await portOfHaproxy(t, [daemon, daemon]), names);
+}));

@@ -1,0 +1,100 @@
+'use strict';
+// `natter register` stays connected to up to three nodes, and the daemons list its instance once.
+
+const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const { execFileSync } = require('node:child_process');
+const fs = require('node:fs');
+const { file, programs, spawnChild, until, withCluster, writeFile } = require('../../support/harness');
+
+const startNodes = (cluster, names, lines = '') => Promise.all([...names].map((name) => cluster.node({ name, zone: name,
+    config: ({ httpPort }) => `http: "127.0.0.1:${httpPort}"\n${lines}` })));
+
+function register(t, ...args) {
+    const sidecar = spawnChild(programs.natter, ['register', 'web', ...args], { stdio: 'ignore' });
+    t.after(() => sidecar.kill());
+    return sidecar;
+}
+
+// Returns the number of subscriptions to $SRV.<pattern> at each node.
+const count = (nodes, pattern = /PING\.web\./) => Promise.all(nodes.map(async (node) => (await node.page('connz?subs=1')).connections
+    .flatMap((connection) => connection.subscriptions_list ?? []).filter((subject) => pattern.test(subject)).length));
+const spreads = (nodes, expected, pattern) => until(async () => (await count(nodes, pattern)).sort().join() === expected, `the nodes have ${expected}`);
+const list = async (daemon) => JSON.parse((await daemon.get('/services/web')).body);
+const shows = (daemon, status, zone) => until(async () => {
+    const { instances } = await list(daemon);
+    return instances.length === 1 && instances[0].status === status && zone.test(instances[0].node.zone);
+}, `the instance is ${status} in ${zone}`);
+
+// Returns a function that fails if the daemon has since listed fewer than <healthy> instances.
+function watch(daemon, healthy) {
+    const events = daemon.json('/services/web?status=passing').then(async (answer) => {
+        while (!events.isOver && answer.total === healthy) answer = await daemon.json(`/services/web?status=passing&index=${answer.index}&wait=200ms`);
+        return answer.total;
+    }).catch(String);
+    return async () => {
+        events.isOver = true;
+        assert.equal(await events, healthy);
+    };
+}
+
+it('a sidecar uses three nodes, with TLS and the login of its URL, and all daemons list its first', withCluster(async (cluster, t) => {
+    const daemons = [await cluster.daemon(), await cluster.daemon()];
+    const [key, cert] = ['key.pem', 'cert.pem'].map(file); // without the IP address that the nodes advertise
+    execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', key, '-out', cert,
+        '-subj', '/CN=localhost', '-addext', 'subjectAltName=DNS:localhost'], { stdio: 'ignore' });
+    const nodes = await startNodes(cluster, 'abcd', `tls { cert_file: "${cert}", key_file: "${key}", timeout: 45 }
+        authorization { users: [{ user: web, password: "p@",
+        permissions: { subscribe: ["$SRV.*", "$SRV.*.web", "$SRV.*.web.*"], allow_responses: true } }] }`);
+    await cluster.isMeshed();
+    const mark = writeFile('healthy', '');
+    const sidecar = register(t, '-s', `tls://web:p%40@localhost:${nodes[2].port}`, '--tlsca', cert,
+        '--check', `test -e ${mark}`, '--check-interval', '100ms', '--check-timeout', '45s');
+    await spreads(nodes, '0,1,1,1');
+    assert.deepEqual(await count(nodes, /PING(\.web)?$/), [0, 0, 2, 0], 'broadcasts get one answer');
+
+    await daemons[1].stop();
+    await daemons[1].start(['-c', daemons[1].config]).isUp();
+    for (const daemon of daemons) await shows(daemon, 'ok', /c/);
+    await until(async () => (await list(daemons[0])).index === (await list(daemons[1])).index, 'the daemons agree');
+
+    fs.rmSync(mark);
+    await spreads(nodes, '0,1,1,1', /CHECK/);
+    await shows(daemons[0], 'failing', /c/);
+    sidecar.kill('SIGKILL');
+    for (const daemon of daemons) await until(async () => (await daemon.get('/services/web')).status === 404);
+}));
+
+it('a sidecar with --lookupd stays listed while its nodes are drained and killed', withCluster(async (cluster, t) => {
+    const daemon = await cluster.daemon();
+    const nodes = await startNodes(cluster, 'abc');
+    await cluster.isMeshed();
+    register(t, '--lookupd', daemon.url);
+    await spreads(nodes, '1,1,1');
+    await shows(daemon, 'ok', /./);
+    const { name } = (await list(daemon)).instances[0].node;
+    const [drained, remaining] = nodes.filter((node) => node.name !== name);
+    const expectNoLoss = watch(daemon, 1);
+    const added = await startNodes(cluster, 'de');
+    await cluster.isMeshed();
+    await daemon.post(`/nodes/${drained.name}/drain`);
+    await spreads([drained], '0');
+    await spreads(added, '0,1');
+    await nodes.find((node) => node.name === name).kill();
+    await spreads([remaining, ...added], '1,1,1');
+    await shows(daemon, 'ok', new RegExp(`[^${name}]`));
+    await expectNoLoss();
+}));
+
+it('rebalancing moves the connections of sidecars without removing an instance', withCluster(async (cluster, t) => {
+    const daemon = await cluster.daemon({ lines: 'balance: true, balance_after: 0' });
+    const nodes = await Promise.all([1, 2].map(() => cluster.node({ config: ({ httpPort }) => `http: "127.0.0.1:${httpPort}"` })));
+    await cluster.isMeshed();
+    for (let i = 0; i < 24; i++) register(t, '-s', nodes[0].url, '--connections', '2');
+    await spreads(nodes, '24,24');
+    await until(async () => (await daemon.json('/services/web?status=ok')).total === 24);
+    const expectNoLoss = watch(daemon, 24);
+    await Promise.all([cluster.node(), cluster.node()]);
+    await until(async () => (await count(nodes)).every((number) => number <= 20), 'both nodes have fewer');
+    await expectNoLoss();
+}));

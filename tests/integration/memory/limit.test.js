@@ -1,0 +1,357 @@
+'use strict';
+// A node keeps working when connections, stored messages, stalled clients or a leak fill its memory.
+
+const { it } = require('node:test');
+const assert = require('node:assert/strict');
+const fs = require('node:fs');
+const { assertInTime, startMember, until, withCluster } = require('../../support/harness');
+const { BACKEND, GUIDE, condition, fill, join, notify, person, pub, say, times, tokenOfPerson } = require('../../support/js/memory.js');
+
+const MIB = 2 ** 20;
+const RECOVERY_MS = 10_000;
+const AS_BACKEND = { authorization: `Basic ${btoa('backend:example')}` };
+
+const web = (node, path, options) => fetch(`http://127.0.0.1:${node.websocketPort}/${path}`, { headers: AS_BACKEND, ...options });
+const peakBytes = (node) => 1024 * fs.readFileSync(`/proc/${node.pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)[1];
+const closeAll = (sockets) => sockets.forEach((socket) => socket.resetAndDestroy());
+
+async function post(node, subject, body) {
+    const response = await web(node, `publish/${subject}`, { method: 'POST', body });
+    assert.ok(response.ok, await response.text());
+}
+
+// Returns the median time in which a client gets its own message back. Fails if the node pauses that client.
+async function roundTripMs(node, socket) {
+    const pauses = async () => (await node.page('varz')).stalled_clients;
+    const [before, took] = [await pauses(), []];
+    await say(socket, 'SUB echo echo\r\n');
+    for (const end = Date.now() + 1000; Date.now() < end;) {
+        const begin = performance.now();
+        assert.ok(await say(socket, pub('echo', 16)));
+        took.push(performance.now() - begin);
+    }
+    assert.equal(await pauses(), before, `pauses in ${took.length} round trips`);
+    return took.sort((a, b) => a - b)[took.length >> 1];
+}
+
+async function recovers(node) {
+    const begin = Date.now();
+    await until(async () => {
+        const { memory_full: isFull, memory_used: used, memory_limit: limit } = await condition(node);
+        return !isFull && used < 0.85 * limit;
+    }, 'the node has room again');
+    assertInTime(Date.now() - begin, RECOVERY_MS);
+}
+
+async function addNode(t, nodes, options) {
+    nodes.push(await startMember(t, options, nodes.map(({ routePort }) => routePort)));
+    for (const node of nodes)
+        await until(async () => (await node.page('routez')).num_routes === nodes.length - 1 && (await node.fetch('readyz')).ok);
+}
+
+async function threeNodes(t, options) {
+    const nodes = [];
+    while (nodes.length < 3) await addNode(t, nodes, options);
+    return nodes;
+}
+
+// --- ordinary connections
+
+it('serves its clients at full speed when idle ones fill it, and sends new ones elsewhere', withCluster(async (cluster, t) => {
+    const daemon = await cluster.daemon();
+    const node = await cluster.node({ name: 'full', zone: 'near', config: ({ httpPort }) => `max_memory: 16mb, http: "127.0.0.1:${httpPort}"` });
+    await cluster.node({ name: 'roomy' });
+    await until(async () => (await daemon.readyNodes()).length === 2);
+    const choice = async () => (await daemon.json('/connect?zone=near')).nodes[0].name;
+    assert.equal(await choice(), 'full');
+    const client = await join(node);
+    const freshMs = await roundTripMs(node, client);
+
+    const crowd = await fill(() => join(node));
+    const fullMs = await roundTripMs(node, client);
+    t.diagnostic(`${crowd.length} clients; a round trip took ${freshMs} ms before, and takes ${fullMs} ms`);
+    assertInTime(fullMs, 1);
+    assert.ok(crowd.length > 2000 && peakBytes(node) < 16 * MIB, `${crowd.length} clients, ${peakBytes(node)} bytes`);
+    assert.ok((await node.fetch('readyz')).ok);
+    assert.match(await node.metrics(), /^natter_memory_refused_clients_total [1-9].*^natter_memory_full 1/ms);
+    await until(async () => /add nodes or memory/.test((await daemon.get('/problems')).body));
+    assert.equal(await choice(), 'roomy');
+    assert.ok(crowd.every((socket) => !socket.destroyed));
+
+    closeAll(crowd.filter((_, i) => i % 2 === 0)); // leaves holes in the heap, but hardly a free page
+    const begin = Date.now();
+    await until(async () => !(await condition(node)).memory_full);
+    assertInTime(Date.now() - begin, RECOVERY_MS);
+    const next = await fill(() => join(node));
+    assert.ok(next.length > crowd.length / 5, `only ${next.length} new clients`);
+    closeAll([...crowd, ...next].filter((socket) => !socket.destroyed));
+}));
+
+it('refuses people first, then backends, but no operator, node or request', async (t) => {
+    const options = `${GUIDE}\naccounts { SYS { users: [ { user: operator, password: example } ] } }, system_account: SYS`;
+    const node = await startMember(t, `max_memory: 32mb\n${options}`);
+    const people = await fill((i) => join(node, person(`u${i}`), `SUB user.u${i}.> 1\r\n`));
+    const backends = await fill(() => join(node));
+    assert.ok(people.length > 1000 && backends.length > 100, `${people.length} people, ${backends.length} backends`);
+
+    assert.match((await join(node, person('late'))).tail, /-ERR 'maximum connections exceeded'/);
+    const headers = { authorization: `Bearer ${tokenOfPerson('late')}` };
+    assert.equal((await web(node, 'subscribe?subject=stock.*', { headers })).status, 503);
+    const stream = await web(node, 'subscribe?subject=stock.*', { headers: { ...headers, accept: 'text/event-stream' } });
+    assert.equal(stream.status, 200);
+    assert.match(await stream.text(), /^retry: \d+/m);
+
+    assert.ok((await join(node, { user: 'operator', pass: 'example' })).isIn);
+    await addNode(t, [node], options);
+    await post(node, 'user.u0.news', 'hello');
+    await until(() => people[0].tail.includes('hello'));
+    assert.ok(await say(people[0], `CONNECT ${JSON.stringify({ verbose: false, ...person('u0') })}\r\n`), 'a new token');
+
+    await notify(backends[0], 100_000, 200, people.length); // the store still has its room
+    const { last_values: store } = await condition(node);
+    assert.ok(store.evicted > 0 && store.refused === 0 && store.bytes > 6 * MIB, JSON.stringify(store));
+    assert.ok([...people, ...backends].every((socket) => !socket.destroyed));
+    closeAll([...people, ...backends]);
+});
+
+// --- the store
+
+it('accepts large messages and new people when small messages have filled its store', async (t) => {
+    const node = await startMember(t, `max_memory: 384mb\n${GUIDE}`);
+    const backends = await Promise.all(times(4, () => join(node)));
+    // The messages of rooms stay longer, and so cut the memory of evicted notifications into small holes.
+    const subject = (i) => (i % 20 === 0 ? `room.${i % 4999}.ann` : `user.u${i % 19_997}.news`);
+    for (let sent = 0; sent < 700_000; sent += 1000) await say(backends[0], times(1000, (i) => pub(subject(sent + i), 200)).join(''));
+    assert.ok((await condition(node)).last_values.evicted > 0);
+    for (const backend of backends.reverse()) {
+        await notify(backend, 10_000, 8000, 19_997);
+        await post(node, 'room.7.ann', 'x'.repeat(8000));
+    }
+    t.diagnostic(`at most ${peakBytes(node) / MIB} MiB; a round trip takes ${await roundTripMs(node, backends[0])} ms`);
+    assert.equal((await condition(node)).last_values.refused, 0);
+    assert.ok((await join(node, person('ann'))).isIn);
+    assert.doesNotMatch(node.log, /memory\.(pressure|full)/);
+});
+
+// --- stalled clients
+
+async function stall(node, subject) {
+    return (await join(node, BACKEND, `SUB ${subject} 1\r\n`)).pause();
+}
+
+it('keeps all confirmed messages at a node whose subscribers stall, and hands them on', async (t) => {
+    const options = `max_memory: 64mb, write_deadline: 10m\n${GUIDE}`;
+    const [short, ...others] = await threeNodes(t, options);
+    const history = async (node) => (await (await web(node, 'subscribe?subject=room.7.>&until=now')).text()).match(/(?<=number )\d+/g);
+    await notify(await join(others[0]), 40_000, 200, 1000);
+    await Promise.all(times(8, (i) => stall(short, `flood.${i}`)));
+    const publisher = await join(short);
+    const confirmed = [];
+    while (!short.log.includes('memory.closed')) {
+        await say(publisher, times(8, (i) => pub(`flood.${i}`, 30_000)).join(''));
+        await post(others[0], 'room.7.ann', `number ${confirmed.length}`);
+        confirmed.push(String(confirmed.length));
+    }
+    t.diagnostic(`${confirmed.length} confirmed messages`);
+    assert.equal((await condition(short)).last_values.refused, 0);
+    await until(async () => (await history(short)).length === confirmed.length);
+    assert.doesNotMatch(short.log, /memory.closed kind=route/);
+    await recovers(short);
+
+    for (const node of others) await node.stop();
+    const nodes = [short];
+    await addNode(t, nodes, options);
+    assert.deepEqual(await history(nodes[1]), confirmed);
+});
+
+it('closes stalled clients that hold the memory, also when nobody publishes any more', async (t) => {
+    const node = await startMember(t, 'max_memory: 64mb, write_deadline: 10m');
+    const [, publisher] = [await stall(node, 'flood'), await join(node)];
+    while (!node.log.includes('slow_publishers')) await say(publisher, pub('flood', 100_000));
+    await node.logs('memory.closed');
+    await recovers(node);
+    await roundTripMs(node, publisher);
+});
+
+// The node renders a message once for each sid. Its container would have a third more than max_memory.
+async function staysInContainer(t, { clients, sids, size, reloads, hasGroups }) {
+    const node = await startMember(t, 'max_memory: 192mb');
+    const stalled = [];
+    const sub = (sid) => `SUB flood ${hasGroups ? `group${sid} ` : ''}${sid}\r\n`;
+    for (let i = 0; i < clients; i++) stalled.push((await join(node, BACKEND, times(sids, (k) => sub(i * sids + k)).join(''))).pause());
+    const reloader = reloads && setInterval(() => node.signal('SIGHUP'), 10);
+    t.after(() => clearInterval(reloader));
+    const publishers = await Promise.all(times(4, () => join(node)));
+    await Promise.all(publishers.map((publisher) => say(publisher, pub('flood', size).repeat(250))));
+    await node.logs('memory.closed');
+    t.diagnostic(`at most ${peakBytes(node) / MIB} MiB`);
+    assert.ok(peakBytes(node) < 256 * MIB, `${peakBytes(node) / MIB} MiB`);
+    stalled.forEach((socket) => socket.destroy());
+}
+
+it('keeps to its limit when a burst goes to thousands of sids', (t) => staysInContainer(t, { clients: 700, sids: 3, size: 4000 }));
+
+it('keeps to its limit when a burst goes to thousands of queue groups', (t) => staysInContainer(t, { clients: 700, sids: 3, size: 4000, hasGroups: true }));
+
+it('keeps to its limit when one message goes to 100,000 sids', (t) => staysInContainer(t, { clients: 10, sids: 10_000, size: 4000 }));
+
+it('keeps to its limit while reloads stop its shards', (t) => staysInContainer(t, { clients: 40, sids: 50, size: 2000, reloads: true }));
+
+it('closes no reader when a burst to thousands of sids takes half of its memory', async (t) => {
+    const node = await startMember(t, 'max_memory: 192mb');
+    const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 3000);
+    await say(await join(node), `${pub('flood', 4000).repeat(8)}PUB flood 3\r\nend\r\n`);
+    await until(() => readers.filter(({ tail }) => tail.includes('end')).length === 3000);
+    assert.doesNotMatch(node.log, /memory.closed|message.lost/);
+    closeAll(readers);
+});
+
+it('slows only publishers whose messages have to wait', { skip: process.env.NATTER_SHARDS !== '1' }, async (t) => {
+    const node = await startMember(t, 'max_memory: 64mb, work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]');
+    const [client, publisher] = [await join(node), await join(node)];
+    while (!node.log.includes('slow_publishers')) await say(publisher, pub('jobs', 100_000));
+    const before = (await node.page('varz')).stalled_clients;
+    await say(publisher, pub('jobs', 1000));
+    await say(publisher);
+    assert.ok((await node.page('varz')).stalled_clients > before);
+    await roundTripMs(node, client);
+});
+
+// --- clients that grow after their login
+
+// Lets <count> clients send <text> and read nothing. The node's container would have 128 MiB.
+async function survivesGrowth(t, count, text) {
+    const node = await startMember(t, `max_memory: 96mb, write_deadline: 10m\n${GUIDE}`);
+    const backend = await join(node);
+    await say(backend, times(100, (i) => pub(`stock.${i}`, 2000)).join(''));
+    const readers = times(500, (i) => `SUB $SYS.READ.ALL.room.${i} ${i}\r\n`).join('');
+    const idle = await Promise.all(times(10, () => join(node, BACKEND, readers)));
+    assert.doesNotMatch(idle[0].tail, /ERR|error/);
+    const growing = await fill(() => join(node), count);
+    assert.equal(growing.length, count);
+    await Promise.all(growing.map((socket) => new Promise((resolve) => socket.pause().write(text, resolve))));
+    await until(() => node.log.includes('memory.hard_limit') || peakBytes(node) > 128 * MIB);
+    await until(async () => (await condition(node)).memory_used < 112 * MIB || peakBytes(node) > 128 * MIB);
+    for (const socket of [backend, ...idle]) assert.ok(await say(socket), 'an idle client was closed');
+    const closed = (await node.metrics()).match(/^natter_memory_closed_connections_total (\d+)/m)?.[1];
+    t.diagnostic(`at most ${peakBytes(node) / MIB} MiB; ${closed} of ${count} closed`);
+    assert.ok(peakBytes(node) < 128 * MIB, `${peakBytes(node) / MIB} MiB`);
+    assert.ok(closed > 0 && closed < 0.85 * count, `${closed} closed`);
+    growing.forEach((socket) => socket.destroy());
+    await recovers(node);
+}
+
+it('applies its hard limit to clients that stop within a message', (t) => survivesGrowth(t, 2400, pub('a', 64_000).slice(0, 63_000)));
+
+it('applies its hard limit to many clients that hold little each', (t) => survivesGrowth(t, 9000, pub('a', 16_000).slice(0, 15_000)));
+
+it('applies its hard limit to unread requests for stored values', (t) =>
+    survivesGrowth(t, 140, `SUB inbox.* 1\r\n${`PUB $SYS.REQ.LAST_VALUE inbox.${'x'.repeat(3900)} 7\r\nstock.*\r\n`.repeat(256)}`));
+
+// --- legitimate clients under memory pressure
+
+// Limits a socket to about 4 MB/s.
+function readSlowly(socket) {
+    return socket.on('data', (data) => {
+        socket.pause();
+        setTimeout(() => socket.resume(), data.length / 4000);
+    });
+}
+
+it('closes no slow subscriber when a burst arrives on a route', async (t) => {
+    const nodes = [];
+    await addNode(t, nodes, 'max_memory: 128mb');
+    await addNode(t, nodes, '');
+    const readers = await Promise.all(times(5, (i) => join(nodes[0], {}, `SUB flood ${i}\r\n`)));
+    const publisher = await join(nodes[1]);
+    await until(async () => await say(publisher, 'PUB flood 5\r\nfirst\r\n') && readers[4].tail.includes('first'));
+    readers.forEach(readSlowly);
+    while (!nodes[0].log.includes('slow_publishers')) await say(publisher, pub('flood', 1000).repeat(1000));
+    await say(publisher, `${pub('flood', 1000).repeat(4000)}PUB flood 3\r\nend\r\n`);
+    await until(() => readers.every((socket) => socket.tail.includes('end') || socket.destroyed));
+    for (const node of nodes) assert.doesNotMatch(node.log, /memory.closed|message.lost/, node.log);
+});
+
+// Returns a node whose memory is so full of jobs that it slows down publishers.
+async function nodeWithBackpressure(t, options, prepare) {
+    const node = await startMember(t, `max_memory: 64mb, write_deadline: 10m, ${options}
+        work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]`);
+    const publisher = await join(node);
+    await prepare?.(publisher, node);
+    while (!node.log.includes('slow_publishers')) await say(publisher, pub('jobs', 100_000));
+    return node;
+}
+
+it('closes a stalled subscriber with its own copy, and not those that share a larger backlog', { skip: process.env.NATTER_SHARDS !== '1' }, async (t) => {
+    let sharing;
+    const node = await nodeWithBackpressure(t, '', async (publisher, server) => {
+        const pending = async (name) => (await server.page('connz')).connections.find((c) => c.name === name).pending_bytes;
+        const subscriber = async (name) => (await join(server, { name }, `SUB ${name} 1\r\n`)).pause();
+        sharing = await Promise.all(times(60, () => subscriber('shared')));
+        await subscriber('own');
+        for (const [name, bytes] of [['shared', 600_000], ['own', 300_000]])
+            while (await pending(name) < bytes) await say(publisher, pub(name, 100_000));
+    });
+    await until(() => /memory.closed.*name="own"/.test(node.log));
+    assert.equal((await node.page('connz')).connections.filter(({ name }) => name === 'shared').length, 60);
+    closeAll(sharing);
+});
+
+it('sends a new subscriber its history during sustained backpressure', async (t) => {
+    const node = await nodeWithBackpressure(t, 'last_value: [ { subject: "room.>", keep: 1000 } ]',
+        (publisher) => say(publisher, pub('room.7', 8000).repeat(1000)));
+    const stalled = await Promise.all(times(100, () => join(node)));
+    stalled.forEach((socket) => socket.pause().write('SUB $SYS.READ.ALL.room.7 1\r\n'));
+    await until(async () => (await node.page('varz')).out_bytes > 40 * MIB);
+    const begin = Date.now();
+    const history = await (await web(node, 'subscribe?subject=room.7&until=now')).text();
+    assertInTime(Date.now() - begin, 5000);
+    t.diagnostic(`8 MB of history took ${Date.now() - begin} ms`);
+    assert.equal(history.match(/x{8000}/g).length, 1000, node.log);
+    assert.doesNotMatch(node.log, /action=(none|close_slowest)/);
+    stalled.forEach((socket) => socket.destroy());
+});
+
+it('does not close a publisher that backpressure stops within a large message', async (t) => {
+    const node = await nodeWithBackpressure(t, '');
+    const publisher = await join(node);
+    while (!node.log.includes('close_slowest')) assert.ok(await say(publisher, pub('jobs', 900_000)));
+    assert.ok(await say(publisher, pub('jobs', 900_000).repeat(2)));
+});
+
+it('does not take a client for stalled while its rate limit delays a large message', async (t) => {
+    const limited = { user: 'limited', pass: 'example' };
+    const node = await nodeWithBackpressure(t, `authorization { users: [ { user: backend, password: example }
+        { user: limited, password: example, limits { max_bytes_per_second: 30kb } } ] }`);
+    assert.ok(await say(await join(node, limited), pub('a', 150_000).repeat(2)));
+});
+
+// --- subscriptions
+
+const subscribe = (prefix, count) => times(count, (i) => `SUB ${prefix}.${i} ${prefix}.${i}\r\n`).join('');
+
+it('closes a client that leaks subscriptions, but no route and no other client', async (t) => {
+    const nodes = await threeNodes(t, 'max_memory: 128mb');
+    const honest = await Promise.all([...nodes, nodes[0]].map((node, i) => join(node, {}, subscribe(`honest.${i}`, 5000))));
+    const leaker = await join(nodes[0]);
+    let count = 0;
+    while (count < 1_000_000 && await say(leaker, subscribe(`leak.${count}`, 10_000))) count += 10_000;
+    t.diagnostic(`closed after ${count} subscriptions`);
+    assert.ok(leaker.destroyed);
+
+    await Promise.all(nodes.map(recovers));
+    for (const node of nodes) assert.doesNotMatch(node.log, /memory.closed/);
+    assert.ok(honest.every((socket) => !socket.destroyed));
+    assertInTime(await roundTripMs(nodes[0], await join(nodes[0])), 1);
+});
+
+it('refuses further subscriptions when many clients leak a little', async (t) => {
+    const node = await startMember(t, 'max_memory: 64mb');
+    const fleet = await Promise.all(times(200, () => join(node)));
+    for (let round = 0; round < 100 && !/maximum subscriptions/.test(fleet[0].tail); round++)
+        for (const [i, socket] of fleet.entries()) assert.ok(await say(socket, subscribe(`leak.${i}.${round}`, 20)));
+    assert.match(fleet[0].tail, /maximum subscriptions exceeded/);
+    await node.logs('memory.subscription_refused');
+    closeAll(fleet);
+    await until(async () => !(await condition(node)).memory_full);
+});

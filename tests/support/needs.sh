@@ -1,0 +1,24 @@
+# For scripts that run tests in JavaScript: . tests/support/needs.sh
+#
+# Each function skips the test, with exit status 77 and a reason, if something is missing.
+
+skip() {
+    echo "skipped: $1"
+    exit 77
+}
+
+need() { # COMMAND PACKAGE
+    command -v "$1" >/dev/null || skip "$1 is missing (apt-get install $2)"
+}
+
+need_node() { # FOLDER...: and the npm packages that tests/tools/install-npm has put there
+    need node nodejs
+    [ "$(node --version | sed 's/^v\([0-9]*\).*/\1/')" -ge 18 ] || skip "node is $(node --version), but v18 is needed"
+    for folder; do
+        folder=$(cd "$folder" && pwd)
+        cmp -s "$folder/package-lock.json" "$folder/node_modules/.installed" ||
+            skip "npm packages are missing; run tests/tools/install-npm ${folder##*/tests/}"
+        NODE_PATH=${NODE_PATH:+$NODE_PATH:}$folder/node_modules
+        export NODE_PATH
+    done
+}
