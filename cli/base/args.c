@@ -88,7 +88,7 @@ static bool read_duration(const char *text, int64_t *out_ms)
     if (bytes_to_u64(bytes, ARGS_DURATION_MS_MAX / 1000, &seconds))
         ms = (int64_t)seconds * 1000;
     else if (conf_parse_duration(bytes, &ns))
-        ms = ns / (int64_t)CLOCK_NS_A_MS;
+        ms = ns / (int64_t)CLOCK_NS_PER_MS;
     else
         return false;
     if (ms < 1 || ms > ARGS_DURATION_MS_MAX)

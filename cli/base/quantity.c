@@ -3,16 +3,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define MS_A_SECOND 1000
-#define MS_A_MINUTE (60 * MS_A_SECOND)
-#define MS_AN_HOUR (60 * MS_A_MINUTE)
-#define MS_A_DAY (24 * MS_AN_HOUR)
+#define MS_PER_SEC 1000
+#define MS_PER_MINUTE (60 * MS_PER_SEC)
+#define MS_PER_HOUR (60 * MS_PER_MINUTE)
+#define MS_PER_DAY (24 * MS_PER_HOUR)
 
 static const struct unit {
     const char *name;
     int64_t ms;
 } units[] = {
-    {"d", MS_A_DAY}, {"h", MS_AN_HOUR}, {"m", MS_A_MINUTE}, {"s", MS_A_SECOND}, {"ms", 1},
+    {"d", MS_PER_DAY}, {"h", MS_PER_HOUR}, {"m", MS_PER_MINUTE}, {"s", MS_PER_SEC}, {"ms", 1},
 };
 #define UNIT_SECOND 3
 

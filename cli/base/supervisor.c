@@ -86,7 +86,7 @@ static void start_assistant(struct supervisor *s)
 
 static void set_due(struct supervisor *s, int64_t after_ms)
 {
-    s->due_ns = clock_now_ns() + (uint64_t)after_ms * CLOCK_NS_A_MS;
+    s->due_ns = clock_now_ns() + (uint64_t)after_ms * CLOCK_NS_PER_MS;
 }
 
 /* Returns a signal, 0 if s->due_ns has come, or -1. */

@@ -28,7 +28,7 @@ void answers_ask(struct answers *a, const char *subject, const char *payload)
 
 static double elapsed_ms(const struct answers *a)
 {
-    return (double)(clock_now_ns() - a->sent_ns) / (double)CLOCK_NS_A_MS;
+    return (double)(clock_now_ns() - a->sent_ns) / (double)CLOCK_NS_PER_MS;
 }
 
 bool answers_next(struct answers *a, int64_t wait_ms)

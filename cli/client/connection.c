@@ -312,7 +312,7 @@ static void explain_names(const struct attempt *attempt, char *out, size_t size)
     static char hosts[CONNECTION_SERVERS_MAX][HOST_SIZE];
     static struct gaicb requests[CONNECTION_SERVERS_MAX];
     struct gaicb *list[CONNECTION_SERVERS_MAX];
-    uint64_t deadline_ns = clock_now_ns() + NAMES_WAIT_MS * CLOCK_NS_A_MS;
+    uint64_t deadline_ns = clock_now_ns() + NAMES_WAIT_MS * CLOCK_NS_PER_MS;
 
     *out = '\0';
     for (int i = 0; i < attempt->count; i++) {

@@ -117,10 +117,10 @@ natsStatus inbox_subscribe_briefly(struct connection *c, const char *subject,
 
 static struct timespec wall_time_after(int64_t ms)
 {
-    uint64_t ns = clock_wall_ns() + (uint64_t)ms * CLOCK_NS_A_MS;
+    uint64_t ns = clock_wall_ns() + (uint64_t)ms * CLOCK_NS_PER_MS;
 
-    return (struct timespec){.tv_sec = (time_t)(ns / CLOCK_NS_A_SECOND),
-                             .tv_nsec = (long)(ns % CLOCK_NS_A_SECOND)};
+    return (struct timespec){.tv_sec = (time_t)(ns / CLOCK_NS_PER_SEC),
+                             .tv_nsec = (long)(ns % CLOCK_NS_PER_SEC)};
 }
 
 struct inbox_message inbox_take(int64_t wait_ms)

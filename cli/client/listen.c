@@ -56,7 +56,7 @@ static enum command_status subscribe_and_confirm(struct listener *l)
 static enum listen_end start_draining(struct listener *l, enum listen_end why)
 {
     l->drain_for = why;
-    l->deadline_ns = clock_now_ns() + LISTEN_DRAIN_MS * CLOCK_NS_A_MS;
+    l->deadline_ns = clock_now_ns() + LISTEN_DRAIN_MS * CLOCK_NS_PER_MS;
     return connection_is_lost() || inbox_drain(l->connection) ? NOT_YET : why;
 }
 
@@ -68,7 +68,7 @@ static bool is_late(const struct listener *l)
 /* The time <ms> from now; 0 if <ms> is 0. */
 static uint64_t time_after(int64_t ms)
 {
-    return ms > 0 ? clock_now_ns() + (uint64_t)ms * CLOCK_NS_A_MS : 0;
+    return ms > 0 ? clock_now_ns() + (uint64_t)ms * CLOCK_NS_PER_MS : 0;
 }
 
 /* Checks the time limits and signals. */
@@ -126,7 +126,7 @@ static int64_t next_wait_ms(const struct listener *l)
         return INTERRUPT_POLL_MS;
     if (now_ns >= l->deadline_ns)
         return 1;
-    left_ms = (l->deadline_ns - now_ns) / CLOCK_NS_A_MS + 1;
+    left_ms = (l->deadline_ns - now_ns) / CLOCK_NS_PER_MS + 1;
     return left_ms < INTERRUPT_POLL_MS ? (int64_t)left_ms : INTERRUPT_POLL_MS;
 }
 

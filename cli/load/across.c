@@ -61,7 +61,7 @@ void across_settle(struct peer *publisher, const char *subject, struct peer *con
                    unsigned count)
 {
     struct subscriber *all = must_alloc(count, sizeof *all);
-    uint64_t give_up_ns = clock_now_ns() + ACROSS_TIMEOUT_S * CLOCK_NS_A_SECOND;
+    uint64_t give_up_ns = clock_now_ns() + ACROSS_TIMEOUT_S * CLOCK_NS_PER_SEC;
     uint64_t sent = 0;
 
     for (unsigned i = 0; i < count; i++) {

@@ -15,5 +15,5 @@ uint64_t broker_cpu_ns(const struct load_broker *broker)
         return 0;
     if (clock_getcpuclockid(broker->pid, &clock) != 0 || clock_gettime(clock, &used) != 0)
         fail("no broker with pid %d", (int)broker->pid);
-    return (uint64_t)used.tv_sec * CLOCK_NS_A_SECOND + (uint64_t)used.tv_nsec;
+    return (uint64_t)used.tv_sec * CLOCK_NS_PER_SEC + (uint64_t)used.tv_nsec;
 }

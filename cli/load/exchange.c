@@ -18,7 +18,7 @@
 #define TOKEN_LEN 8   /* after a dot: the number of the request */
 #define REPLY_MAX (INBOX_MAX + 1 + TOKEN_LEN)
 #define HEAD_MAX (FRAME_SUBJECT_MAX + REPLY_MAX + 64)
-#define EVENTS_A_TURN 256
+#define EVENTS_PER_TURN 256
 #define TURN_MS 50
 #define RATE_TURN_MS 1
 #define TIMEOUT_S 10 /* without any reply for so long, one is lost */
@@ -89,7 +89,7 @@ static uint64_t due_requests(const struct end *end, uint64_t now_ns)
 
     if (x->options.rate == 0)
         return UINT64_MAX;
-    return (uint64_t)((double)(now_ns - x->begun_ns) / (double)CLOCK_NS_A_SECOND * share) + 1;
+    return (uint64_t)((double)(now_ns - x->begun_ns) / (double)CLOCK_NS_PER_SEC * share) + 1;
 }
 
 /* Sends requests while there is room for open ones. */
@@ -254,7 +254,7 @@ static void begin(struct exchange *x, uint64_t duration_ms, uint64_t count)
     memset(&x->latency, 0, sizeof x->latency);
     x->has_no_responders = false;
     x->begun_ns = x->last_ns = clock_now_ns();
-    x->deadline_ns = count > 0 ? UINT64_MAX : x->begun_ns + duration_ms * CLOCK_NS_A_MS;
+    x->deadline_ns = count > 0 ? UINT64_MAX : x->begun_ns + duration_ms * CLOCK_NS_PER_MS;
     for (unsigned i = 0; i < x->options.requesters; i++) {
         struct end *end = &x->ends[i];
 
@@ -272,7 +272,7 @@ static void check_progress(struct exchange *x)
 
     if (x->options.on_progress == NULL || now_ns < x->progress_ns)
         return;
-    x->progress_ns = now_ns + EXCHANGE_PROGRESS_MS * CLOCK_NS_A_MS;
+    x->progress_ns = now_ns + EXCHANGE_PROGRESS_MS * CLOCK_NS_PER_MS;
     if (!x->options.on_progress(x, x->options.progress_arg))
         x->deadline_ns = 0;
 }
@@ -293,8 +293,8 @@ struct exchange_result exchange_run(struct exchange *x, uint64_t duration_ms, ui
 {
     begin(x, duration_ms, count);
     while (!x->has_no_responders && (x->open_requests > 0 || is_sending(x))) {
-        struct epoll_event events[EVENTS_A_TURN];
-        int n = epoll_wait(x->epoll_fd, events, EVENTS_A_TURN,
+        struct epoll_event events[EVENTS_PER_TURN];
+        int n = epoll_wait(x->epoll_fd, events, EVENTS_PER_TURN,
                            x->options.rate > 0 ? RATE_TURN_MS : TURN_MS);
 
         for (int i = 0; i < n; i++)
@@ -302,7 +302,7 @@ struct exchange_result exchange_run(struct exchange *x, uint64_t duration_ms, ui
         for (unsigned i = 0; x->options.rate > 0 && i < x->options.requesters; i++)
             send_requests(&x->ends[i]);
         check_progress(x);
-        if (x->open_requests > 0 && clock_now_ns() > x->last_ns + TIMEOUT_S * CLOCK_NS_A_SECOND)
+        if (x->open_requests > 0 && clock_now_ns() > x->last_ns + TIMEOUT_S * CLOCK_NS_PER_SEC)
             fail("%" PRIu64 " requests got no reply within %d seconds", x->open_requests,
                  TIMEOUT_S);
     }

@@ -18,7 +18,7 @@
 #include "cli/load/stamp.h"
 #include "lib/base/clock.h"
 
-#define EVENTS_A_TURN 256
+#define EVENTS_PER_TURN 256
 #define TURN_MS 50 /* the longest wait for events */
 #define RATE_TURN_MS 1
 /* Publishers wait while this much is on its way to subscribers. It keeps any broker busy, is half of the usual
@@ -266,7 +266,7 @@ static size_t room_in_flight(const struct flow *flow)
 static size_t room_of_rate(const struct flow *flow, const struct member *member)
 {
     double share = (double)flow->options.rate / flow->publisher_count;
-    double elapsed_s = (double)(clock_now_ns() - flow->begun_ns) / (double)CLOCK_NS_A_SECOND;
+    double elapsed_s = (double)(clock_now_ns() - flow->begun_ns) / (double)CLOCK_NS_PER_SEC;
     uint64_t due;
 
     if (flow->options.rate == 0)
@@ -399,7 +399,7 @@ static bool report_progress(struct flow *flow, uint64_t now_ns)
 {
     if (flow->options.on_progress == NULL || now_ns < flow->progress_ns)
         return true;
-    flow->progress_ns = now_ns + FLOW_PROGRESS_MS * CLOCK_NS_A_MS;
+    flow->progress_ns = now_ns + FLOW_PROGRESS_MS * CLOCK_NS_PER_MS;
     return flow->options.on_progress(flow, flow->options.progress_arg);
 }
 
@@ -422,9 +422,9 @@ static void publish_and_count(struct flow *flow)
     int turn_ms = flow->options.rate > 0 ? RATE_TURN_MS : TURN_MS;
 
     while (!has_finished(flow)) {
-        struct epoll_event events[EVENTS_A_TURN];
+        struct epoll_event events[EVENTS_PER_TURN];
         uint64_t before = flow->delivered;
-        int n = epoll_wait(flow->epoll_fd, events, EVENTS_A_TURN, turn_ms);
+        int n = epoll_wait(flow->epoll_fd, events, EVENTS_PER_TURN, turn_ms);
         uint64_t now_ns;
 
         for (int i = 0; i < n; i++)
@@ -439,9 +439,9 @@ static void publish_and_count(struct flow *flow)
         if (flow->delivered > before)
             flow->last_ns = now_ns;
         if (flow->is_flood && flow->publishing == 0 &&
-            now_ns - alive_ns > FLOW_QUIET_MS * CLOCK_NS_A_MS)
+            now_ns - alive_ns > FLOW_QUIET_MS * CLOCK_NS_PER_MS)
             return;
-        if (now_ns - alive_ns > TIMEOUT_S * CLOCK_NS_A_SECOND)
+        if (now_ns - alive_ns > TIMEOUT_S * CLOCK_NS_PER_SEC)
             fail("no progress: %" PRIu64 " of %" PRIu64 " deliveries arrived", flow->delivered,
                  flow->expected);
     }
@@ -477,7 +477,7 @@ static void reset_counts(struct flow *flow, uint64_t duration_ms, uint64_t count
     flow->delivered = 0;
     flow->last_ns = 0;
     flow->begun_ns = clock_now_ns();
-    flow->deadline_ns = count > 0 ? UINT64_MAX : flow->begun_ns + duration_ms * CLOCK_NS_A_MS;
+    flow->deadline_ns = count > 0 ? UINT64_MAX : flow->begun_ns + duration_ms * CLOCK_NS_PER_MS;
     for (unsigned i = 0; i < flow->subscriber_count; i++)
         flow->subscribers[i].peer.frames = 0;
     for (unsigned i = 0; i < flow->publisher_count; i++) {
@@ -538,7 +538,7 @@ static uint64_t own_cpu_ns(void)
     struct timespec used;
 
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * CLOCK_NS_A_SECOND + (uint64_t)used.tv_nsec;
+    return (uint64_t)used.tv_sec * CLOCK_NS_PER_SEC + (uint64_t)used.tv_nsec;
 }
 
 /* Of both nodes. */

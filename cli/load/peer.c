@@ -46,7 +46,7 @@ static int try_connect(const struct load_broker *broker)
 
 static int connect_with_retries(const struct load_broker *broker)
 {
-    uint64_t give_up_ns = clock_now_ns() + PEER_WAIT_S * CLOCK_NS_A_SECOND;
+    uint64_t give_up_ns = clock_now_ns() + PEER_WAIT_S * CLOCK_NS_PER_SEC;
     int fd;
 
     while ((fd = try_connect(broker)) < 0) {

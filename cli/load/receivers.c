@@ -10,7 +10,7 @@
 #include "cli/load/stamp.h"
 #include "lib/base/clock.h"
 
-#define EVENTS_A_TURN 256
+#define EVENTS_PER_TURN 256
 #define TURN_MS 50
 
 struct receivers {
@@ -76,7 +76,7 @@ static bool report_progress(struct receivers *r)
 
     if (r->options.on_progress == NULL || now_ns < r->progress_ns)
         return true;
-    r->progress_ns = now_ns + RECEIVERS_PROGRESS_MS * CLOCK_NS_A_MS;
+    r->progress_ns = now_ns + RECEIVERS_PROGRESS_MS * CLOCK_NS_PER_MS;
     return r->options.on_progress(r, r->options.progress_arg);
 }
 
@@ -108,8 +108,8 @@ struct receivers_result receivers_run(struct receivers *r, uint64_t count)
     r->incomplete = r->options.count;
     subscribe(r);
     while (!is_complete(r) && report_progress(r)) {
-        struct epoll_event events[EVENTS_A_TURN];
-        int n = epoll_wait(r->epoll_fd, events, EVENTS_A_TURN, TURN_MS);
+        struct epoll_event events[EVENTS_PER_TURN];
+        int n = epoll_wait(r->epoll_fd, events, EVENTS_PER_TURN, TURN_MS);
         uint64_t before = r->messages;
 
         for (int i = 0; i < n; i++) {

@@ -110,14 +110,14 @@ static void put_string(struct buffer *cell, enum table_kind kind, const json_t *
     int64_t ns;
 
     if (kind == TABLE_AGE || kind == TABLE_LEFT) {
-        int64_t then_ms = (int64_t)(json_parse_time_ns(text) / CLOCK_NS_A_MS);
-        int64_t age_ms = (int64_t)(clock_wall_ns() / CLOCK_NS_A_MS) - then_ms;
+        int64_t then_ms = (int64_t)(json_parse_time_ns(text) / CLOCK_NS_PER_MS);
+        int64_t age_ms = (int64_t)(clock_wall_ns() / CLOCK_NS_PER_MS) - then_ms;
 
         if (then_ms > 0)
             buffer_put_str(cell, quantity_duration(kind == TABLE_AGE ? age_ms : -age_ms).text);
     } else if (kind == TABLE_RTT && conf_parse_duration(bytes_of_str(text), &ns)) {
         if (ns > 0) /* 0: not measured yet */
-            buffer_printf(cell, "%.2f ms", (double)ns / (double)CLOCK_NS_A_MS);
+            buffer_printf(cell, "%.2f ms", (double)ns / (double)CLOCK_NS_PER_MS);
     } else if (kind == TABLE_ID && rows_is_id(text)) {
         buffer_put(cell, bytes_of(text, TABLE_ID_SHOWN));
     } else if (kind <= TABLE_ID || kind == TABLE_RTT) {

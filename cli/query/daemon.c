@@ -364,7 +364,7 @@ static enum command_status request_from_current(struct daemon *d, const struct d
 
 enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *q, json_t **out)
 {
-    uint64_t deadline_ns = clock_now_ns() + (uint64_t)d->timeout_ms * CLOCK_NS_A_MS;
+    uint64_t deadline_ns = clock_now_ns() + (uint64_t)d->timeout_ms * CLOCK_NS_PER_MS;
     /* Report each failure once, and none while finding nodes, which `natter register` repeats without limit. */
     bool is_quiet = d->is_finding_nodes;
     bool is_one_not_ready = false;

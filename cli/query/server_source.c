@@ -327,7 +327,7 @@ static void ask_over_http(struct server_source *s, const struct server_question 
         if (data != NULL) {
             json_array_append_new(
                 list, json_pack("{s:O, s:o, s:f}", "server", server, "data", data, "rtt_ms",
-                                (double)(clock_now_ns() - sent_ns) / (double)CLOCK_NS_A_MS));
+                                (double)(clock_now_ns() - sent_ns) / (double)CLOCK_NS_PER_MS));
         }
     }
 }

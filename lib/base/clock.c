@@ -9,7 +9,7 @@ uint64_t clock_read_ns(clockid_t id)
     struct timespec t = {0};
 
     clock_gettime(id, &t);
-    return (uint64_t)t.tv_sec * CLOCK_NS_A_SECOND + (uint64_t)t.tv_nsec;
+    return (uint64_t)t.tv_sec * CLOCK_NS_PER_SEC + (uint64_t)t.tv_nsec;
 }
 
 uint64_t clock_now_ns(void)
@@ -29,8 +29,8 @@ uint64_t clock_wall_ns(void)
 
 void clock_write(uint64_t wall_ns, char out[CLOCK_TEXT_SIZE])
 {
-    time_t second = (time_t)(wall_ns / CLOCK_NS_A_SECOND);
-    unsigned ms = (unsigned)(wall_ns % CLOCK_NS_A_SECOND / CLOCK_NS_A_MS);
+    time_t second = (time_t)(wall_ns / CLOCK_NS_PER_SEC);
+    unsigned ms = (unsigned)(wall_ns % CLOCK_NS_PER_SEC / CLOCK_NS_PER_MS);
     struct tm tm;
     size_t len;
 

@@ -10,9 +10,9 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define CLOCK_NS_A_US UINT64_C(1000)
-#define CLOCK_NS_A_MS UINT64_C(1000000)
-#define CLOCK_NS_A_SECOND UINT64_C(1000000000)
+#define CLOCK_NS_PER_US UINT64_C(1000)
+#define CLOCK_NS_PER_MS UINT64_C(1000000)
+#define CLOCK_NS_PER_SEC UINT64_C(1000000000)
 
 uint64_t clock_now_ns(void);  /* monotonic, from an arbitrary start */
 uint64_t clock_wall_ns(void); /* since 1970-01-01 UTC */

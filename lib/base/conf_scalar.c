@@ -75,13 +75,13 @@ static uint64_t take_unit(struct bytes *text)
         uint64_t ns;
     } units[] = {
         {"ns", 1},
-        {"us", CLOCK_NS_A_US},
-        {"\xc2\xb5s", CLOCK_NS_A_US}, /* the micro sign */
-        {"\xce\xbcs", CLOCK_NS_A_US}, /* the Greek letter mu */
-        {"ms", CLOCK_NS_A_MS},
-        {"s", CLOCK_NS_A_SECOND},
-        {"m", 60 * CLOCK_NS_A_SECOND},
-        {"h", 3600 * CLOCK_NS_A_SECOND},
+        {"us", CLOCK_NS_PER_US},
+        {"\xc2\xb5s", CLOCK_NS_PER_US}, /* the micro sign */
+        {"\xce\xbcs", CLOCK_NS_PER_US}, /* the Greek letter mu */
+        {"ms", CLOCK_NS_PER_MS},
+        {"s", CLOCK_NS_PER_SEC},
+        {"m", 60 * CLOCK_NS_PER_SEC},
+        {"h", 3600 * CLOCK_NS_PER_SEC},
     };
 
     for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {

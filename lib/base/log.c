@@ -86,7 +86,7 @@ bool log_is_on(enum log_level level)
 static void add_time(struct log_line *line)
 {
     uint64_t now_ns = clock_wall_ns();
-    time_t seconds = (time_t)(now_ns / CLOCK_NS_A_SECOND);
+    time_t seconds = (time_t)(now_ns / CLOCK_NS_PER_SEC);
     char date[32];
     char clock[64];
     char zone[64] = "Z";
@@ -98,7 +98,7 @@ static void add_time(struct log_line *line)
         localtime_r(&seconds, &tm);
     strftime(date, sizeof date, line->is_json ? "%Y-%m-%d" : "%Y/%m/%d", &tm);
     snprintf(clock, sizeof clock, "%02d:%02d:%02d.%06u", tm.tm_hour, tm.tm_min, tm.tm_sec,
-             (unsigned)(now_ns % CLOCK_NS_A_SECOND / CLOCK_NS_A_US));
+             (unsigned)(now_ns % CLOCK_NS_PER_SEC / CLOCK_NS_PER_US));
     if (tm.tm_gmtoff != 0)
         snprintf(zone, sizeof zone, "%c%02ld:%02ld", tm.tm_gmtoff < 0 ? '-' : '+',
                  labs(tm.tm_gmtoff) / 3600, labs(tm.tm_gmtoff) / 60 % 60);
@@ -424,7 +424,7 @@ static bool try_open_window(struct log_window *window)
 
     return now_ns >= closes_ns &&
            atomic_compare_exchange_strong(&window->closes_ns, &closes_ns,
-                                          now_ns + LOG_WINDOW_SECONDS * CLOCK_NS_A_SECOND);
+                                          now_ns + LOG_WINDOW_SECONDS * CLOCK_NS_PER_SEC);
 }
 
 void log_window_event(struct log_window *window, enum log_level level, const char *event,

@@ -3,7 +3,7 @@
  *     service_notify_ready("");                       `systemctl start` returns, and services that need this one start
  *     service_notify_reloading();                     `systemctl reload` waits ...
  *     service_notify_ready("reload refused");         ... until here; `systemctl status` shows the text
- *     service_notify_stopping(30 * CLOCK_NS_A_SECOND);
+ *     service_notify_stopping(30 * CLOCK_NS_PER_SEC);
  *
  * These functions do nothing if the unit is not of Type=notify, or if the process was started by something else: the
  * environment variable NOTIFY_SOCKET is then missing.

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <stdbool.h>
 
-#define COST_NS_MAX (TOKEN_BURST_SECONDS_MAX * CLOCK_NS_A_SECOND)
+#define COST_NS_MAX (TOKEN_BURST_SECONDS_MAX * CLOCK_NS_PER_SEC)
 
 /* The time in which <count> tokens flow in, rounded up. */
 static uint64_t cost_ns(uint64_t rate, uint64_t count)
@@ -13,10 +13,10 @@ static uint64_t cost_ns(uint64_t rate, uint64_t count)
     uint64_t seconds = count / rate;
     uint64_t rest = count % rate;
 
-    static_assert(TOKEN_RATE_MAX <= UINT64_MAX / CLOCK_NS_A_SECOND - 1, "the product must fit");
+    static_assert(TOKEN_RATE_MAX <= UINT64_MAX / CLOCK_NS_PER_SEC - 1, "the product must fit");
     if (seconds >= TOKEN_BURST_SECONDS_MAX)
         return COST_NS_MAX;
-    return seconds * CLOCK_NS_A_SECOND + (rest * CLOCK_NS_A_SECOND + rate - 1) / rate;
+    return seconds * CLOCK_NS_PER_SEC + (rest * CLOCK_NS_PER_SEC + rate - 1) / rate;
 }
 
 void token_bucket_init(struct token_bucket *bucket, uint64_t rate, uint64_t burst)
@@ -24,7 +24,7 @@ void token_bucket_init(struct token_bucket *bucket, uint64_t rate, uint64_t burs
     assert(rate <= TOKEN_RATE_MAX);
     atomic_init(&bucket->full_at_ns, 0);
     bucket->rate = rate;
-    bucket->burst_ns = CLOCK_NS_A_SECOND;
+    bucket->burst_ns = CLOCK_NS_PER_SEC;
     if (rate > 0 && burst > 0)
         bucket->burst_ns = cost_ns(rate, burst);
 }

@@ -7,10 +7,10 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#define SECONDS_A_MINUTE UINT64_C(60)
-#define SECONDS_AN_HOUR (60 * SECONDS_A_MINUTE)
-#define SECONDS_A_DAY (24 * SECONDS_AN_HOUR)
-#define SECONDS_A_YEAR (365 * SECONDS_A_DAY)
+#define SECONDS_PER_MINUTE UINT64_C(60)
+#define SECONDS_PER_HOUR (60 * SECONDS_PER_MINUTE)
+#define SECONDS_PER_DAY (24 * SECONDS_PER_HOUR)
+#define SECONDS_PER_YEAR (365 * SECONDS_PER_DAY)
 
 /* --- structure --------------------------------------------------------------------------------- */
 
@@ -120,12 +120,12 @@ void page_uptime(struct page *page, const char *name, uint64_t ns)
     static const struct {
         uint64_t seconds;
         char letter;
-    } units[] = {{SECONDS_A_YEAR, 'y'},
-                 {SECONDS_A_DAY, 'd'},
-                 {SECONDS_AN_HOUR, 'h'},
-                 {SECONDS_A_MINUTE, 'm'},
+    } units[] = {{SECONDS_PER_YEAR, 'y'},
+                 {SECONDS_PER_DAY, 'd'},
+                 {SECONDS_PER_HOUR, 'h'},
+                 {SECONDS_PER_MINUTE, 'm'},
                  {1, 's'}};
-    uint64_t left = ns / CLOCK_NS_A_SECOND;
+    uint64_t left = ns / CLOCK_NS_PER_SEC;
     char text[64];
     size_t len = 0;
 
@@ -143,12 +143,12 @@ void page_duration(struct page *page, const char *name, uint64_t ns)
 {
     char text[64] = "0s";
 
-    if (ns >= CLOCK_NS_A_SECOND)
-        snprintf(text, sizeof text, "%.9gs", (double)ns / (double)CLOCK_NS_A_SECOND);
-    else if (ns >= CLOCK_NS_A_MS)
-        snprintf(text, sizeof text, "%.9gms", (double)ns / (double)CLOCK_NS_A_MS);
+    if (ns >= CLOCK_NS_PER_SEC)
+        snprintf(text, sizeof text, "%.9gs", (double)ns / (double)CLOCK_NS_PER_SEC);
+    else if (ns >= CLOCK_NS_PER_MS)
+        snprintf(text, sizeof text, "%.9gms", (double)ns / (double)CLOCK_NS_PER_MS);
     else if (ns > 0)
-        snprintf(text, sizeof text, "%.6g\xc2\xb5s", (double)ns / (double)CLOCK_NS_A_US);
+        snprintf(text, sizeof text, "%.6g\xc2\xb5s", (double)ns / (double)CLOCK_NS_PER_US);
     page_str(page, name, text);
 }
 
@@ -194,7 +194,7 @@ void page_chars_at(struct page *page, const char *name, const void *value)
 
 void page_seconds_at(struct page *page, const char *name, const void *value)
 {
-    page_real(page, name, (double)*(const int64_t *)value / (double)CLOCK_NS_A_SECOND);
+    page_real(page, name, (double)*(const int64_t *)value / (double)CLOCK_NS_PER_SEC);
 }
 
 void page_time_at(struct page *page, const char *name, const void *value)

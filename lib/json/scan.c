@@ -4,8 +4,8 @@
 
 #include <stdlib.h>
 
-#define ESCAPE_MAX 12  /* bytes of one character: \ud83d\ude00 */
-#define BYTES_A_BYTE 6 /* of a string for one of its text, at most: \u0041 */
+#define ESCAPE_MAX 12            /* bytes of one character: \ud83d\ude00 */
+#define ESCAPED_BYTES_PER_BYTE 6 /* of a string for one of its text, at most: \u0041 */
 
 static bool is_separator(char c)
 {
@@ -95,8 +95,9 @@ static json_t *read_beginning(struct bytes value, size_t len)
 
 struct bytes json_scan_text(struct bytes value, char *out, size_t max)
 {
-    json_t *string =
-        is_string(value) ? read_beginning(value, max * BYTES_A_BYTE + ESCAPE_MAX + 2) : NULL;
+    json_t *string = is_string(value)
+                         ? read_beginning(value, max * ESCAPED_BYTES_PER_BYTE + ESCAPE_MAX + 2)
+                         : NULL;
     size_t len = json_is_string(string) ? strnlen(json_string_value(string), max) : 0;
 
     if (len > 0)

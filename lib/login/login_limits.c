@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#define FAILURE_NS (LOGIN_FAILURE_SECONDS * CLOCK_NS_A_SECOND)
+#define FAILURE_NS (LOGIN_FAILURE_SECONDS * CLOCK_NS_PER_SEC)
 
 struct pair {
     uint64_t network;
@@ -62,7 +62,7 @@ static struct entry *take_entry(struct login_limits *limits, const struct pair *
     if (entry != NULL)
         return entry;
     if (table_count(&limits->pairs) >= LOGIN_LIMITS_PAIRS &&
-        now_ns - limits->swept_ns >= CLOCK_NS_A_SECOND) {
+        now_ns - limits->swept_ns >= CLOCK_NS_PER_SEC) {
         limits->swept_ns = now_ns;
         sweep(limits, now_ns);
     }

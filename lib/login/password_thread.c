@@ -50,8 +50,8 @@ static struct password_check *wait_for_check(struct password_thread *thread)
 static void rest(struct password_thread *thread, uint64_t ns)
 {
     uint64_t until_ns = clock_now_ns() + ns;
-    struct timespec until = {.tv_sec = (time_t)(until_ns / CLOCK_NS_A_SECOND),
-                             .tv_nsec = (long)(until_ns % CLOCK_NS_A_SECOND)};
+    struct timespec until = {.tv_sec = (time_t)(until_ns / CLOCK_NS_PER_SEC),
+                             .tv_nsec = (long)(until_ns % CLOCK_NS_PER_SEC)};
 
     pthread_mutex_lock(&thread->lock);
     while (!thread->is_stopping && clock_now_ns() < until_ns)

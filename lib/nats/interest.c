@@ -467,7 +467,7 @@ static bool take_label(struct search *search, struct bytes label, struct bytes *
     for (uint32_t count = 1; label.data != NULL; count++) {
         struct bytes token = take_token(&label);
 
-        search->visited += count % INTEREST_TOKENS_A_VISIT == 0;
+        search->visited += count % INTEREST_TOKENS_PER_VISIT == 0;
         if (rest->data == NULL)
             return false;
         if (!bytes_equal(take_token(rest), token) && !subject_is_star(token))

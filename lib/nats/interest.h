@@ -44,11 +44,11 @@ struct interest_entry {
 #define INTEREST_TOKENS_MAX 4096
 
 /* A match gives up after this many tree nodes, which take several milliseconds. A node counts once more for each
- * INTEREST_TOKENS_A_VISIT tokens of the subject that are compared with it. So a subject of up to 13 tokens never
+ * INTEREST_TOKENS_PER_VISIT tokens of the subject that are compared with it. So a subject of up to 13 tokens never
  * reaches the limit, whatever the patterns. A match follows literal tokens first, so it always finds the patterns
  * without a '*'. */
 #define INTEREST_VISITS_MAX 16384
-#define INTEREST_TOKENS_A_VISIT 16
+#define INTEREST_TOKENS_PER_VISIT 16
 
 /* The counters of changes: one for all subjects, by the hash of a whole subject, and by that of its first token. */
 #define INTEREST_COUNTER_ALL 0

@@ -47,7 +47,7 @@ static void put_entry(struct buffer *out, const struct trace_entry *e)
         time[CLOCK_TEXT_SIZE - 2] = '\0'; /* microseconds follow instead of the Z */
         json_put_str(out, "type", types[e->step]);
         json_put_name(out, "ts");
-        buffer_printf(out, "\"%s%03uZ\"", time, (unsigned)(e->wall_ns / CLOCK_NS_A_US % 1000));
+        buffer_printf(out, "\"%s%03uZ\"", time, (unsigned)(e->wall_ns / CLOCK_NS_PER_US % 1000));
     }
     if (e->step == TRACE_INGRESS || e->step == TRACE_EGRESS || e->step == TRACE_MEMBER) {
         json_put_signed(out, "kind", (int)e->kind);

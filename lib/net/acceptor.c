@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 /* After either of them, other events have their turn. */
-#define ACCEPTS_A_TURN 64
-#define ACCEPT_TURN_NS (CLOCK_NS_A_MS / 4)
+#define ACCEPTS_PER_TURN 64
+#define ACCEPT_TURN_NS (CLOCK_NS_PER_MS / 4)
 
 #define PAUSE_SECONDS 0.1 /* when no file descriptor is free */
 
@@ -34,7 +34,7 @@ static void on_acceptable(struct ev_loop *loop, ev_io *watcher, int events)
     uint64_t end_ns = clock_now_ns() + ACCEPT_TURN_NS;
 
     (void)events;
-    for (int i = 0; i < ACCEPTS_A_TURN && clock_now_ns() < end_ns; i++) {
+    for (int i = 0; i < ACCEPTS_PER_TURN && clock_now_ns() < end_ns; i++) {
         enum listener_result result = listener_accept(acceptor->listener, which, &accepted);
 
         if (result == LISTENER_ACCEPTED && acceptor->fd_end != 0 &&

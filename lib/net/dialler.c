@@ -62,7 +62,7 @@ static void report_result(struct dialler *dialler)
 static void set_deadline(struct dialler *dialler, uint64_t wait_ns)
 {
     ev_now_update(dialler->request.loop); /* the loop's time may be old */
-    ev_timer_set(&dialler->deadline, (double)wait_ns / (double)CLOCK_NS_A_SECOND, 0);
+    ev_timer_set(&dialler->deadline, (double)wait_ns / (double)CLOCK_NS_PER_SEC, 0);
     ev_timer_start(dialler->request.loop, &dialler->deadline);
 }
 

@@ -38,7 +38,7 @@ bool interfaces_list_with_loopback(int family, struct interfaces *out, struct ne
 #define INTERFACES_SETTLE_SECONDS 0.1
 
 /* How often to call <changed> in production without a report from the kernel: some sandboxes do not pass them on. */
-#define INTERFACES_LOOK_SECONDS 30.
+#define INTERFACES_CHECK_SECONDS 30.
 
 struct interfaces_watch {
     struct ev_loop *loop; /* NULL: not watching */

@@ -42,7 +42,7 @@ bool health_check_run(const struct health_check *check, struct net_error *reason
     struct tls_settings settings = {.insecure = true,
                                     .cert_file = (char *)check->cert_file,
                                     .key_file = (char *)check->key_file,
-                                    .timeout_ns = HEALTH_CHECK_MS * CLOCK_NS_A_MS};
+                                    .timeout_ns = HEALTH_CHECK_MS * CLOCK_NS_PER_MS};
     struct tls_context *tls = NULL;
     bool is_ready;
 

@@ -103,7 +103,7 @@ static void warn_of_certificate(struct reading *reading, struct conf_place place
                                 const struct tls_settings *settings,
                                 const struct tls_context *context, bool dials)
 {
-    uint64_t end_ns = tls_context_expires(context) * CLOCK_NS_A_SECOND;
+    uint64_t end_ns = tls_context_expires(context) * CLOCK_NS_PER_SEC;
     char end[CLOCK_TEXT_SIZE];
 
     if (end_ns <= clock_wall_ns()) {

@@ -23,9 +23,9 @@ void show_duration(int64_t ns, char *out, size_t size)
     static const struct {
         const char *name;
         uint64_t ns;
-    } units[] = {{"h", 3600 * CLOCK_NS_A_SECOND}, {"m", 60 * CLOCK_NS_A_SECOND},
-                 {"s", CLOCK_NS_A_SECOND},        {"ms", CLOCK_NS_A_MS},
-                 {"us", CLOCK_NS_A_US},           {"ns", 1}};
+    } units[] = {{"h", 3600 * CLOCK_NS_PER_SEC}, {"m", 60 * CLOCK_NS_PER_SEC},
+                 {"s", CLOCK_NS_PER_SEC},        {"ms", CLOCK_NS_PER_MS},
+                 {"us", CLOCK_NS_PER_US},        {"ns", 1}};
     uint64_t left = ns < 0 ? 0 - (uint64_t)ns : (uint64_t)ns;
     size_t len = ns < 0 ? 1 : 0;
 

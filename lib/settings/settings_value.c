@@ -292,7 +292,7 @@ static bool set_seconds(const struct option *option, struct options *options,
                         const struct conf_value *value, struct value_problem *problem)
 {
     double seconds = value->kind == CONF_FLOAT ? value->number : (double)value->integer;
-    double ns = seconds * (double)CLOCK_NS_A_SECOND;
+    double ns = seconds * (double)CLOCK_NS_PER_SEC;
     int64_t limit = ns < 0 ? INT64_MIN : INT64_MAX;
     bool is_beyond = ns <= (double)INT64_MIN || ns >= (double)INT64_MAX;
 

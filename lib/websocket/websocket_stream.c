@@ -15,7 +15,7 @@
 #define FRAME_BYTES_MAX ((uint64_t)64 << 10)
 
 /* Compressing this much takes about half a millisecond. A write then ends as if the socket were full. */
-#define DEFLATED_BYTES_A_WRITE ((uint64_t)32 << 10)
+#define DEFLATED_BYTES_PER_WRITE ((uint64_t)32 << 10)
 
 #define CONTROL_FRAME_MAX (WEBSOCKET_CONTROL_MAX + WEBSOCKET_MASK_BYTES)
 
@@ -428,7 +428,7 @@ static ssize_t write_frames(struct stream *stream, const struct iovec *pieces, s
         written += n;
         if (state->frame_left > 0 ||
             (state->compression != NULL &&
-             websocket_deflated_bytes() - deflated_before >= DEFLATED_BYTES_A_WRITE))
+             websocket_deflated_bytes() - deflated_before >= DEFLATED_BYTES_PER_WRITE))
             break;
         count = skip_bytes(rest, count, (size_t)n, rest);
     }

@@ -12,7 +12,7 @@
 #define INPUT_MAX (SERVER_SESSION_ANSWER_MAX + SERVER_SESSION_LINE_MAX)
 
 #define PIECE_BYTES ((size_t)128) /* of input, between two looks at the clock */
-#define NS_AN_INSTANCE UINT64_C(1000)
+#define NS_PER_INSTANCE UINT64_C(1000)
 
 /* --- trace ------------------------------------------------------------------------------------ */
 
@@ -64,8 +64,8 @@ static void send_output(struct server_session *session)
  * Blocking queries may walk all instances after each turn, so the turn grows with their number. */
 static size_t pass_input(struct server_session *session, struct channel *channel, struct bytes in)
 {
-    uint64_t end_ns = clock_now_ns() + ROUTES_NS_A_TURN +
-                      NS_AN_INSTANCE * directory_of(session->registry)->instance_count;
+    uint64_t end_ns = clock_now_ns() + ROUTES_NS_PER_TURN +
+                      NS_PER_INSTANCE * directory_of(session->registry)->instance_count;
     size_t piece = PIECE_BYTES;
     size_t taken = 0;
 

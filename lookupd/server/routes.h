@@ -7,7 +7,7 @@
  * Threads    The loop's thread, which is also the registry's.
  * Limits     The session limits incomplete input and unsent output. A server that reads nothing
  *            for ROUTES_WRITE_SECONDS while output is waiting is disconnected. Input of one server is
- *            processed for ROUTES_NS_A_TURN in each turn of the loop, then others have their turn. */
+ *            processed for ROUTES_NS_PER_TURN in each turn of the loop, then others have their turn. */
 #ifndef NATTER_LOOKUPD_SERVER_ROUTES_H
 #define NATTER_LOOKUPD_SERVER_ROUTES_H
 
@@ -19,7 +19,7 @@
  * is closed. */
 #define ROUTES_UNAUTHENTICATED_MAX 1024
 #define ROUTES_WRITE_SECONDS 10.0
-#define ROUTES_NS_A_TURN (UINT64_C(1) * 1000 * 1000)
+#define ROUTES_NS_PER_TURN (UINT64_C(1) * 1000 * 1000)
 
 struct routes {
     struct registry *registry;

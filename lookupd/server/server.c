@@ -107,7 +107,7 @@ static struct dns_options dns_options_of(const struct options *options)
     return (struct dns_options){.domain = options->dns_domain,
                                 .accounts = options->dns_accounts,
                                 .ttl_s =
-                                    (uint32_t)((uint64_t)options->dns_ttl_ns / CLOCK_NS_A_SECOND)};
+                                    (uint32_t)((uint64_t)options->dns_ttl_ns / CLOCK_NS_PER_SEC)};
 }
 
 /* Whether the web UI's relay must use TLS at the nodes' client ports. A ca_file without verify implies that, because

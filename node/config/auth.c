@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define TIMEOUT_DEFAULT_NS ((int64_t)(2 * CLOCK_NS_A_SECOND))
+#define TIMEOUT_DEFAULT_NS ((int64_t)(2 * CLOCK_NS_PER_SEC))
 
 /* --- errors and warnings --------------------------------------------------------------------- */
 

@@ -93,7 +93,7 @@ int64_t auth_duration_ns(const struct conf_value *value)
     int64_t ns;
 
     if (bytes_to_u64(text, UINT32_MAX, &seconds))
-        return (int64_t)(seconds * CLOCK_NS_A_SECOND);
+        return (int64_t)(seconds * CLOCK_NS_PER_SEC);
     return conf_parse_duration(text, &ns) ? ns : -1;
 }
 
@@ -368,7 +368,7 @@ static void read_timeout(struct auth_reading *r, const struct conf_value *value)
         value->kind == CONF_STRING && conf_parse_duration(bytes_of_str(value->text), &ns);
 
     if (is_text)
-        seconds = (double)ns / (double)CLOCK_NS_A_SECOND;
+        seconds = (double)ns / (double)CLOCK_NS_PER_SEC;
     if ((!is_number && !is_text) || seconds < 0 || seconds > TIMEOUT_MAX_SECONDS) {
         auth_report(r, value->place, "timeout: expected seconds, up to %.0f of them",
                     TIMEOUT_MAX_SECONDS);
@@ -380,7 +380,7 @@ static void read_timeout(struct auth_reading *r, const struct conf_value *value)
                   seconds);
     }
     if (seconds > 0) {
-        r->auth->timeout_ns = (int64_t)(seconds * (double)CLOCK_NS_A_SECOND);
+        r->auth->timeout_ns = (int64_t)(seconds * (double)CLOCK_NS_PER_SEC);
     }
 }
 

@@ -131,11 +131,11 @@ size_t import_walk_count(struct import_walk *walk, const struct imports *imports
 
     if (count == 0 || walk->hops == 0 || !imports->is_unchecked)
         return count;
-    if (count > walk->looks_left) {
-        count = walk->looks_left;
+    if (count > walk->visits_left) {
+        count = walk->visits_left;
         walk->is_cut = true;
     }
-    walk->looks_left -= (unsigned)count;
+    walk->visits_left -= (unsigned)count;
     return count;
 }
 
@@ -157,8 +157,8 @@ bool import_walk_enter(struct import_walk *walk, const struct imports *imports,
     if (walk->hops == 0 && imports->is_unchecked) {
         if (walk->chains_left < IMPORT_CHAINS_MIN)
             walk->chains_left = IMPORT_CHAINS_MIN;
-        if (walk->looks_left < IMPORT_LOOKS_MIN)
-            walk->looks_left = IMPORT_LOOKS_MIN;
+        if (walk->visits_left < IMPORT_VISITS_MIN)
+            walk->visits_left = IMPORT_VISITS_MIN;
     }
     if (walk->hops < IMPORT_HOPS_MAX && walk->chains_left > 0) {
         walk->chains_left--;

@@ -35,13 +35,13 @@
 #define IMPORT_CHAINS_MAX 1024
 
 /* Imports of other accounts that these chains may pass, whether they match or not. Only for imports from tokens. */
-#define IMPORT_LOOKS_MAX 65536
+#define IMPORT_VISITS_MAX 65536
 
 /* Each import of the first account may follow at least this many chains and imports, even if earlier ones have used
  * up both limits. Otherwise an exporter with thousands of imports of its own could exhaust the walk, and cut its
  * importer off from all other accounts. */
 #define IMPORT_CHAINS_MIN 4
-#define IMPORT_LOOKS_MIN 64
+#define IMPORT_VISITS_MIN 64
 
 struct conf_value;
 struct auth_reading;
@@ -146,14 +146,14 @@ struct import_walk {
     const struct import *path[IMPORT_HOPS_MAX]; /* leads from each of them to the next */
     unsigned hops;
     unsigned chains_left;
-    unsigned looks_left;
+    unsigned visits_left;
     bool is_cut; /* a limit or a cycle has ended a chain */
 };
 
 static inline struct import_walk import_walk_from(const char *account)
 {
     return (struct import_walk){
-        .accounts = {account}, .chains_left = IMPORT_CHAINS_MAX, .looks_left = IMPORT_LOOKS_MAX};
+        .accounts = {account}, .chains_left = IMPORT_CHAINS_MAX, .visits_left = IMPORT_VISITS_MAX};
 }
 
 /* Returns how many of the current account's <imports> the caller may look at. They may be NULL. */
@@ -171,7 +171,7 @@ static inline void import_walk_leave(struct import_walk *walk)
 }
 
 /* How long to wait for a response if the export does not say it. */
-#define IMPORT_THRESHOLD_NS ((int64_t)(120 * CLOCK_NS_A_SECOND))
+#define IMPORT_THRESHOLD_NS ((int64_t)(120 * CLOCK_NS_PER_SEC))
 
 /* Reads the "exports" and "imports" of all accounts into r->auth, and reports imports without a
  * matching export. Internal to node/config. */

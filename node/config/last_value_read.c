@@ -17,7 +17,7 @@ void last_value_read_age(struct auth_reading *r, const struct conf_value *value,
 
     if (ns == 0 || (conf_is_text(value) && strcmp(value->text, "-1") == 0)) {
         *out_ns = -1;
-    } else if (ns > 0 && ns <= AGE_SECONDS_MAX * (int64_t)CLOCK_NS_A_SECOND) {
+    } else if (ns > 0 && ns <= AGE_SECONDS_MAX * (int64_t)CLOCK_NS_PER_SEC) {
         *out_ns = ns;
     } else {
         auth_report(r, value->place,

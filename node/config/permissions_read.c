@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-#define EXPIRES_DEFAULT_NS ((int64_t)(120 * CLOCK_NS_A_SECOND))
+#define EXPIRES_DEFAULT_NS ((int64_t)(120 * CLOCK_NS_PER_SEC))
 
 /* --- subject lists --------------------------------------------------------------------------- */
 

@@ -40,7 +40,7 @@ void rate_limit_give_back(struct rate_limit *rate_limit, uint64_t messages, uint
 uint64_t rate_limit_note_excess(struct rate_limit *rate_limit, uint64_t now_ns)
 {
     uint64_t next = atomic_load_explicit(&rate_limit->next_told_ns, memory_order_relaxed);
-    uint64_t then = now_ns + RATE_LIMIT_LOG_SECONDS * CLOCK_NS_A_SECOND;
+    uint64_t then = now_ns + RATE_LIMIT_LOG_SECONDS * CLOCK_NS_PER_SEC;
 
     atomic_fetch_add_explicit(&rate_limit->exceeded, 1, memory_order_relaxed);
     if (now_ns < next || !atomic_compare_exchange_strong(&rate_limit->next_told_ns, &next, then))

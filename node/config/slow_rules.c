@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <strings.h>
 
-#define EVERY_NS_MIN ((int64_t)CLOCK_NS_A_MS)
-#define EVERY_NS_MAX ((int64_t)(3600 * CLOCK_NS_A_SECOND))
+#define EVERY_NS_MIN ((int64_t)CLOCK_NS_PER_MS)
+#define EVERY_NS_MAX ((int64_t)(3600 * CLOCK_NS_PER_SEC))
 #define PENDING_BYTES_MIN 1024
 
 /* --- finding rules ---------------------------------------------------------------------------- */

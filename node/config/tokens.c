@@ -461,7 +461,7 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
 
     if (result == JWT_OK) {
         result = jwt_check_claims(&jwt, issuer->issuer, issuer->audience,
-                                  (int64_t)(login->wall_ns / CLOCK_NS_A_SECOND));
+                                  (int64_t)(login->wall_ns / CLOCK_NS_PER_SEC));
     }
     if (result == JWT_OK || result == JWT_EXPIRED) {
         enum jwt_result signature = token_keys_verify(issuer->keys, &jwt);
@@ -477,7 +477,7 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
     else
         t = issue_user(login, jwt.claims, name, reason);
     if (t != NULL)
-        set_token_expiry(t, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_A_SECOND);
+        set_token_expiry(t, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_PER_SEC);
     if (t != NULL && pod[0] != '\0')
         t->pod = json_sprintf("%.63s/%.253s", json_read_text(kubernetes, "namespace"), pod);
     jwt_fini(&jwt);

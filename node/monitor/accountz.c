@@ -192,7 +192,7 @@ void put_outages(struct page *page, const struct broker *broker)
         page_open(page, NULL, '{');
         page_str(page, "node", outage->name);
         page_time_at(page, "start", &outage->since_ns);
-        page_number(page, "duration_ms", page_age(until_ns, outage->since_ns) / CLOCK_NS_A_MS);
+        page_number(page, "duration_ms", page_age(until_ns, outage->since_ns) / CLOCK_NS_PER_MS);
         page_flag(page, "is_back", outage->until_ns != 0);
         page_str(page, "cause", status_reason(outage->why));
         page_close(page, '}');
@@ -222,7 +222,8 @@ static void put_account(struct request *request, struct account *account,
                 sum->leaf_in_bytes);
     page_number(page, "slow_consumers", sum->slow_consumers);
     /* only in natter: what slows down or endangers other accounts */
-    page_number(page, "heavy_work_ms", atomic_load(&account->work_budget.heavy_ns) / CLOCK_NS_A_MS);
+    page_number(page, "heavy_work_ms",
+                atomic_load(&account->work_budget.heavy_ns) / CLOCK_NS_PER_MS);
     page_number(page, "subscription_bytes", atomic_load(&account->subscription_bytes));
     put_last_values(page, account->all, account);
     put_losses(page, &account->losses);
@@ -289,7 +290,7 @@ static bool put_accounts(struct request *request)
              atomic_load(&a->connections) + atomic_load(&a->leafnodes) > 0) &&
             is_named(accstatz->names, a) && takes_next(accstatz, request->page.out)) {
             put_account(request, a, &traffic->sums[index]);
-            request_count(request, STEP_VISITS_AN_OPERATION);
+            request_count(request, STEP_VISITS_PER_OPERATION);
         }
         request_count(request, 1 + (uint32_t)strlen(accstatz->names) / 64);
     }

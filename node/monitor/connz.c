@@ -116,8 +116,8 @@ static bool read_cut_off(struct request *request, struct choice_filter *filter)
     if (!request_number(request, "cut_off", &seconds))
         return false;
     if (seconds > 0) {
-        filter->cut_off_since_ns = (uint64_t)seconds < now_ns / CLOCK_NS_A_SECOND
-                                       ? now_ns - (uint64_t)seconds * CLOCK_NS_A_SECOND
+        filter->cut_off_since_ns = (uint64_t)seconds < now_ns / CLOCK_NS_PER_SEC
+                                       ? now_ns - (uint64_t)seconds * CLOCK_NS_PER_SEC
                                        : 1;
     }
     return true;
@@ -324,7 +324,7 @@ static bool begin_row(struct connz_query *query, const struct shard *shard,
     query->row.is_apart = true;
     query->list = (struct subscription_list){0};
     begin_connection(query, &query->row, facts);
-    request_count(query->request, STEP_VISITS_AN_OPERATION);
+    request_count(query->request, STEP_VISITS_PER_OPERATION);
     return true;
 }
 

@@ -113,7 +113,7 @@ bool put_links(struct request *request)
             list->mark = page_mark(page);
             list->subscriptions = (struct subscription_list){0};
             list->begin(page, p);
-            request_count(request, STEP_VISITS_AN_OPERATION);
+            request_count(request, STEP_VISITS_PER_OPERATION);
         }
         if (!put_subscriptions(request, page, &list->subscriptions, p->cid, link_of(p)->interest,
                                link_of(p)->interest_cap, list->detail))

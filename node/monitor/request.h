@@ -117,7 +117,7 @@ void request_visit(struct request *request, enum request_shards shards, request_
                    page_fn *next);
 
 /* Counts work for the running step, so that the shard knows when to read its clock (step.h). Count 1 for a small
- * item, such as a subscription, and STEP_VISITS_AN_OPERATION for writing a whole connection or account. */
+ * item, such as a subscription, and STEP_VISITS_PER_OPERATION for writing a whole connection or account. */
 static inline void request_count(struct request *request, uint64_t visits)
 {
     step_count(request->visited, visits);

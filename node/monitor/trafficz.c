@@ -191,7 +191,7 @@ static bool put_list(struct request *request)
         if (request_must_pause(request))
             return false;
         put_row(page, z->query.list, &rows->items[z->written], z->seconds);
-        request_count(request, STEP_VISITS_AN_OPERATION);
+        request_count(request, STEP_VISITS_PER_OPERATION);
     }
     page_close(page, ']');
     z->written = 0;
@@ -220,7 +220,7 @@ static double window_seconds(const struct monitor_facts *facts, enum traffic_win
 {
     uint64_t ns = min_of(traffic_window_ns(window, facts->now_ns), facts->usage.uptime_ns);
 
-    return (double)max_of(ns / CLOCK_NS_A_MS, 1000) / 1000;
+    return (double)max_of(ns / CLOCK_NS_PER_MS, 1000) / 1000;
 }
 
 void trafficz_write(struct request *request)

@@ -89,7 +89,7 @@ static void put_expiry(struct request *request, const char *port)
     for (size_t i = 0; i < report->count; i++) {
         if (strcmp(report->certificates[i].port, port) == 0)
             page_wall_time(&request->page, "tls_cert_not_after",
-                           report->certificates[i].expires_s * CLOCK_NS_A_SECOND);
+                           report->certificates[i].expires_s * CLOCK_NS_PER_SEC);
     }
 }
 

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define TICK_SECONDS LANES_TICK_SECONDS
-#define TICKS_A_LOOK 8 /* ticks between two calls of follow_processors() */
+#define TICKS_PER_CPU_CHECK 8 /* ticks between two calls of follow_processors() */
 /* The most passes that form_groups() makes. Each pass spreads a group by at least one more connection. */
 #define GROUP_ROUNDS 8
 
@@ -192,7 +192,7 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
-    if (++balance->ticks % TICKS_A_LOOK == 0)
+    if (++balance->ticks % TICKS_PER_CPU_CHECK == 0)
         follow_processors(balance);
     lanes_tick(&balance->node->cluster_io.cluster);
     sample_loads(balance, loads);

@@ -19,7 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define DIAL_NS (2 * CLOCK_NS_A_SECOND) /* for each address */
+#define DIAL_NS (2 * CLOCK_NS_PER_SEC) /* for each address */
 
 /* A seed that is being resolved, or a dial target or a lane that is being dialled. */
 struct attempt {

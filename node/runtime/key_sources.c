@@ -11,13 +11,13 @@
 #include <stdlib.h>
 
 #define FETCH_SECONDS 5
-#define LOOK_SECONDS 0.1 /* interval of the checks whether a fetch is due */
+#define CHECK_SECONDS 0.1 /* interval of the checks whether a fetch is due */
 
 /* The time from the beginning of one fetch to the next: if a token has named an unknown key, if the last fetch has
  * failed, and otherwise. Anybody can send a token with an unknown key, so even that case has a pause. */
-#define WANTED_NS (2 * CLOCK_NS_A_SECOND)
-#define RETRY_NS (10 * CLOCK_NS_A_SECOND)
-#define REFRESH_NS (300 * CLOCK_NS_A_SECOND)
+#define WANTED_NS (2 * CLOCK_NS_PER_SEC)
+#define RETRY_NS (10 * CLOCK_NS_PER_SEC)
+#define REFRESH_NS (300 * CLOCK_NS_PER_SEC)
 
 struct key_source {
     struct key_source *next;
@@ -107,13 +107,13 @@ static void start_fetching(struct key_source *source)
 {
     struct token_keys *keys = source->keys;
     struct tls_settings settings = {.ca_file = (char *)keys->ca_file,
-                                    .timeout_ns = FETCH_SECONDS * CLOCK_NS_A_SECOND};
+                                    .timeout_ns = FETCH_SECONDS * CLOCK_NS_PER_SEC};
 
     if (strncmp(keys->url, "https:", 6) == 0)
         source->tls = tls_context_new(TLS_CLIENT, &settings, &source->tls_error);
     if (source->tls != NULL)
         source->tls_error.text[0] = '\0';
-    ev_timer_init(&source->look, fetch_if_due, 0, LOOK_SECONDS);
+    ev_timer_init(&source->look, fetch_if_due, 0, CHECK_SECONDS);
     source->look.data = source;
     ev_timer_start(source->sources->loop, &source->look);
 }

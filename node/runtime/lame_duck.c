@@ -343,8 +343,8 @@ enum move_rank {
 };
 
 /* A JavaScript client that is closed during its handshake waits for its connect timeout. */
-#define HANDSHAKE_NS (300 * CLOCK_NS_A_MS)
-#define PASSING_NS (30 * CLOCK_NS_A_SECOND)
+#define HANDSHAKE_NS (300 * CLOCK_NS_PER_MS)
+#define PASSING_NS (30 * CLOCK_NS_PER_SEC)
 /* One request in this many ignores MOVE_PASSING, because clients that reach no other node would block the rest. */
 #define SETTLED_FIRST_ONE_IN 8
 

@@ -23,11 +23,11 @@
 
 #define FAILURES_KEPT 8
 #define LEARNED_MAX 64
-#define ACCOUNT_WAIT_NS (10 * CLOCK_NS_A_MS)
+#define ACCOUNT_WAIT_NS (10 * CLOCK_NS_PER_MS)
 
 /* After a hub has asked this node to move, a load balancer may still choose that node of the hub. */
-#define MOVE_RETRY_NS (100 * CLOCK_NS_A_MS)
-#define MOVES_APART_NS CLOCK_NS_A_SECOND /* so that a hub cannot keep this node busy */
+#define MOVE_RETRY_NS (100 * CLOCK_NS_PER_MS)
+#define MOVES_APART_NS CLOCK_NS_PER_SEC /* so that a hub cannot keep this node busy */
 
 /* A hub, and the attempt to connect to it. */
 struct leaf_dial {
@@ -148,7 +148,7 @@ static void connect_after(struct leaf_dial *dial, uint64_t pause_ns)
     struct ev_loop *loop = dial->leaf_io->home->loop;
 
     ev_timer_stop(loop, &dial->timer);
-    ev_timer_set(&dial->timer, (double)pause_ns / (double)CLOCK_NS_A_SECOND, 0);
+    ev_timer_set(&dial->timer, (double)pause_ns / (double)CLOCK_NS_PER_SEC, 0);
     ev_timer_start(loop, &dial->timer);
 }
 

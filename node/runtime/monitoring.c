@@ -42,7 +42,7 @@ static const char *find_unreadiness(struct node *node)
 
 /* A login is *unjudged* if the node could not check it, for example because too many checks were queued. The node
  * reports that as a problem for this long, so that lookup daemons, which ask once a minute, cannot miss it. */
-#define UNJUDGED_NS (90 * CLOCK_NS_A_SECOND)
+#define UNJUDGED_NS (90 * CLOCK_NS_PER_SEC)
 
 static const char *find_login_problem(struct node *node)
 {
@@ -57,7 +57,7 @@ static const char *find_login_problem(struct node *node)
 
 /* How long the node reports that it has refused a subscription or a response. Clients do not retry these, so the event
  * may not repeat although the problem persists. */
-#define REFUSAL_NS (600 * CLOCK_NS_A_SECOND)
+#define REFUSAL_NS (600 * CLOCK_NS_PER_SEC)
 
 static bool is_recent_refusal(uint64_t refused_ns)
 {
@@ -84,7 +84,7 @@ static const char *find_inbox_problem(const struct broker *broker)
 
 /* A node counts as full for this long after it has refused a client for lack of memory. Otherwise the state would
  * flap, because a full node accepts a client whenever another one has left. */
-#define FULL_NS (5 * CLOCK_NS_A_SECOND)
+#define FULL_NS (5 * CLOCK_NS_PER_SEC)
 
 static bool is_full(const struct broker *broker)
 {

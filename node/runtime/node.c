@@ -94,7 +94,7 @@ static void free_idle_accounts(struct node *node, void *arg)
 static void look_for_idle_accounts(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct node *node = timer->data;
-    bool is_complete = idle_accounts_look(&node->idle_accounts, &node->workers[SHARD_HOME].shard);
+    bool is_complete = idle_accounts_scan(&node->idle_accounts, &node->workers[SHARD_HOME].shard);
 
     (void)events;
     if (node->idle_accounts.count > 0)
@@ -285,7 +285,7 @@ bool node_start(struct node *node)
     node_make_accounts(node);
     file_watch_begin(&node->tls_watch, node->workers[0].loop, FILE_WATCH_SECONDS,
                      on_certificates_changed, node);
-    interfaces_watch_begin(&node->addresses, node->workers[0].loop, INTERFACES_LOOK_SECONDS,
+    interfaces_watch_begin(&node->addresses, node->workers[0].loop, INTERFACES_CHECK_SECONDS,
                            on_addresses_changed, node);
     if (!process_files_check(&node_options(node)->process.files) || !monitoring_open(node) ||
         !node_load_tls(node))
@@ -318,8 +318,8 @@ bool node_start(struct node *node)
 
 /* After LEAVE_NS_MAX the node stops even if output is left, because "docker stop" kills it after ten seconds. Step 2
  * gives up CLOSE_ROUTES_NS earlier, even if other nodes still send messages, so that there is time for step 4. */
-#define LEAVE_NS_MAX (9 * CLOCK_NS_A_SECOND)
-#define CLOSE_ROUTES_NS (2 * CLOCK_NS_A_SECOND)
+#define LEAVE_NS_MAX (9 * CLOCK_NS_PER_SEC)
+#define CLOSE_ROUTES_NS (2 * CLOCK_NS_PER_SEC)
 
 /* Runs while all workers are stopped and no messages are on their way between them. */
 static void close_clients(struct node *node, void *arg)

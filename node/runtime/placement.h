@@ -44,9 +44,9 @@
 #define PLACEMENT_HOT_SAMPLES 4 /* a shard must be hot for one second before it gives work away */
 #define PLACEMENT_LIGHT_SAMPLES 40 /* and light for ten seconds before it is merged */
 
-#define PLACEMENT_MOVE_INTERVAL_NS (2 * CLOCK_NS_A_SECOND) /* between two moves of a shard */
-#define PLACEMENT_STAY_NS (10 * CLOCK_NS_A_SECOND) /* pause for a connection after it moved */
-#define PLACEMENT_GROUP_SPLIT_MIN 4                /* smaller groups of connections stay together */
+#define PLACEMENT_MOVE_INTERVAL_NS (2 * CLOCK_NS_PER_SEC) /* between two moves of a shard */
+#define PLACEMENT_STAY_NS (10 * CLOCK_NS_PER_SEC) /* pause for a connection after it moved */
+#define PLACEMENT_GROUP_SPLIT_MIN 4               /* smaller groups of connections stay together */
 #define PLACEMENT_MOVE_MAX 1024 /* connections in one move: some milliseconds of work */
 
 enum placement_policy {

@@ -98,8 +98,8 @@ struct api_client {
 
 static void wait_until(uint64_t ns)
 {
-    const struct timespec time = {.tv_sec = (time_t)(ns / CLOCK_NS_A_SECOND),
-                                  .tv_nsec = (long)(ns % CLOCK_NS_A_SECOND)};
+    const struct timespec time = {.tv_sec = (time_t)(ns / CLOCK_NS_PER_SEC),
+                                  .tv_nsec = (long)(ns % CLOCK_NS_PER_SEC)};
 
     clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &time, NULL);
 }
@@ -109,7 +109,7 @@ static void *send_requests(void *arg)
     struct api_client *client = arg;
     uint64_t due_ns = clock_now_ns();
 
-    for (; !atomic_load(&client->is_over); due_ns += CLOCK_NS_A_SECOND / API_RATE) {
+    for (; !atomic_load(&client->is_over); due_ns += CLOCK_NS_PER_SEC / API_RATE) {
         CURLcode code;
 
         wait_until(due_ns);

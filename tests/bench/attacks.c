@@ -442,7 +442,7 @@ static void replay_long_headers(const struct load_options *options)
     report_ready();
     for (;;) {
         peer_sendf(&client, "UNSUB 1\r\nSUB stored.> 1\r\n");
-        nanosleep(&(struct timespec){.tv_nsec = 100 * (long)CLOCK_NS_A_MS}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = 100 * (long)CLOCK_NS_PER_MS}, NULL);
     }
 }
 
@@ -499,7 +499,7 @@ static void log_in_to_large_account(const struct load_options *options)
     for (;;) {
         open_leaf(options, &leaf, 0);
         sync_leaf(&leaf);
-        nanosleep(&(struct timespec){.tv_nsec = 20 * (long)CLOCK_NS_A_MS}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = 20 * (long)CLOCK_NS_PER_MS}, NULL);
     }
 }
 
@@ -610,7 +610,7 @@ static void guess_passwords_of_api(const struct load_options *options)
 #define COLLIDING_LEN 840
 #define GUESSES_MAX 400
 #define GUESS_SUBJECTS 1024 /* enough to see whether they are slow */
-#define GUESSES_END_NS (8 * CLOCK_NS_A_SECOND)
+#define GUESSES_END_NS (8 * CLOCK_NS_PER_SEC)
 
 /* Subjects that all have the same hash in a server that uses XXH3 with a seed, if <guess> is right. XXH3 multiplies two
  * halves of each eight bytes, after an XOR with numbers that depend on the seed. The bytes at 0 and 768 go to the same

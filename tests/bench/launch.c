@@ -59,13 +59,13 @@ bool launch_has_ended(struct launch *launch)
 
 void launch_stop(struct launch *launch)
 {
-    uint64_t give_up_ns = clock_now_ns() + STOP_TIMEOUT_S * CLOCK_NS_A_SECOND;
+    uint64_t give_up_ns = clock_now_ns() + STOP_TIMEOUT_S * CLOCK_NS_PER_SEC;
 
     if (!launch_has_ended(launch))
         kill(launch->pid, SIGTERM);
     while (!launch_has_ended(launch)) {
         if (clock_now_ns() > give_up_ns)
             kill(launch->pid, SIGKILL);
-        nanosleep(&(struct timespec){.tv_nsec = (long)CLOCK_NS_A_MS}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = (long)CLOCK_NS_PER_MS}, NULL);
     }
 }

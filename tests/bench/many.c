@@ -8,12 +8,12 @@
 
 #define CHUNK_BYTES (1 << 18)
 #define LINE_MAX_BYTES 96
-#define ORDERS_A_SHOP 100
+#define ORDERS_PER_SHOP 100
 
 void many_subject(char subject[FRAME_SUBJECT_MAX], uint64_t index)
 {
     snprintf(subject, FRAME_SUBJECT_MAX, "shop.%04" PRIu64 ".order.%07" PRIu64,
-             index / ORDERS_A_SHOP, index);
+             index / ORDERS_PER_SHOP, index);
 }
 
 static void subscribe_range(struct peer *peer, uint64_t first, uint64_t end, uint64_t first_sid)

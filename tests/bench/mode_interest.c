@@ -84,7 +84,7 @@ static uint64_t subscribe_once(struct trial *trial)
     begun_ns = clock_now_ns();
     peer_sendf(&trial->subscriber, "SUB " SUBJECT_FORMAT " " FRAME_SID "\r\n", trial->number);
     while (!trial->has_arrived) {
-        if (clock_now_ns() - begun_ns > TIMEOUT_MS * CLOCK_NS_A_MS)
+        if (clock_now_ns() - begun_ns > TIMEOUT_MS * CLOCK_NS_PER_MS)
             fail("a subscription never got a message");
         publish_and_ping(trial);
         wait_for_pong(trial);
@@ -95,7 +95,7 @@ static uint64_t subscribe_once(struct trial *trial)
 
 static void run_trials(struct trial *trial, uint64_t duration_ms)
 {
-    uint64_t end_ns = clock_now_ns() + duration_ms * CLOCK_NS_A_MS;
+    uint64_t end_ns = clock_now_ns() + duration_ms * CLOCK_NS_PER_MS;
 
     while (clock_now_ns() < end_ns)
         histogram_add(trial->latency, subscribe_once(trial));

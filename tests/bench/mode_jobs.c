@@ -189,7 +189,7 @@ static void read_peers(struct jobs *jobs)
 /* Publishes for <duration_ms>, and returns the number of jobs when all have arrived. */
 static uint64_t run_jobs(struct jobs *jobs, uint64_t duration_ms)
 {
-    uint64_t end_ns = clock_now_ns() + duration_ms * (CLOCK_NS_A_SECOND / 1000);
+    uint64_t end_ns = clock_now_ns() + duration_ms * (CLOCK_NS_PER_SEC / 1000);
     uint64_t before = jobs->received;
     uint64_t total = before + WINDOW_JOBS;
 

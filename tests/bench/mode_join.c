@@ -67,7 +67,7 @@ static bool read_messages(struct joining *joining, uint64_t until_ns)
     uint64_t now_ns = clock_now_ns();
     uint64_t left_ns = until_ns > now_ns ? until_ns - now_ns : 0;
 
-    if (poll(&readable, 1, (int)((left_ns + CLOCK_NS_A_MS - 1) / CLOCK_NS_A_MS)) <= 0)
+    if (poll(&readable, 1, (int)((left_ns + CLOCK_NS_PER_MS - 1) / CLOCK_NS_PER_MS)) <= 0)
         return false;
     return peer_read_frames(&joining->subscriber, joining->buffer, record_message, joining);
 }
@@ -105,7 +105,7 @@ static uint64_t sample_at(const struct joining *joining, uint64_t i)
  * were known. */
 static bool try_sample(struct joining *joining)
 {
-    uint64_t until_ns = clock_now_ns() + TRY_EVERY_MS * CLOCK_NS_A_MS;
+    uint64_t until_ns = clock_now_ns() + TRY_EVERY_MS * CLOCK_NS_PER_MS;
     bool is_known = true;
 
     for (uint64_t i = 0; i < SAMPLE; i++) {
@@ -125,7 +125,7 @@ static bool try_sample(struct joining *joining)
 /* Publishes once to each unknown subject, and returns when the messages have arrived. */
 static void sweep(struct joining *joining)
 {
-    uint64_t give_up_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_A_SECOND;
+    uint64_t give_up_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_PER_SEC;
 
     joining->is_swept = false;
     for (uint64_t i = 0; i < joining->count; i++) {
@@ -143,7 +143,7 @@ static void sweep(struct joining *joining)
 /* Returns the time since which every message published at the new node arrives. */
 static uint64_t wait_until_known(struct joining *joining, unsigned *sweeps)
 {
-    uint64_t give_up_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_A_SECOND;
+    uint64_t give_up_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_PER_SEC;
     uint64_t begun_ns;
 
     while (!try_sample(joining)) {

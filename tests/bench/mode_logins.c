@@ -228,7 +228,7 @@ void mode_logins(const struct load_options *options)
     measure_logins(&logins, "again");
     close_users(&logins);
     nanosleep(&(struct timespec){.tv_sec = (time_t)(idle_ms / 1000),
-                                 .tv_nsec = (long)(idle_ms % 1000 * CLOCK_NS_A_MS)},
+                                 .tv_nsec = (long)(idle_ms % 1000 * CLOCK_NS_PER_MS)},
               NULL);
     measure_memory(&logins, "idle");
     printf("\n");

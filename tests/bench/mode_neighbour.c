@@ -53,7 +53,7 @@ struct victim {
 
 static uint64_t due_ns(const struct victim *v)
 {
-    return v->begun_ns + v->sent * CLOCK_NS_A_SECOND / v->rate;
+    return v->begun_ns + v->sent * CLOCK_NS_PER_SEC / v->rate;
 }
 
 static void send_due_messages(struct victim *v)
@@ -124,7 +124,7 @@ static unsigned count_disconnected(const struct victim *v)
 static void check_outcome(const struct victim *v, const struct attack_process *process,
                           const char *name)
 {
-    uint64_t seconds = (clock_now_ns() - v->begun_ns) / CLOCK_NS_A_SECOND;
+    uint64_t seconds = (clock_now_ns() - v->begun_ns) / CLOCK_NS_PER_SEC;
     /* The daemon has a limit for the configured user, and one for all others. */
     uint64_t guesses_max = 2 * (LOGIN_FAILURES_MAX + seconds / LOGIN_FAILURE_SECONDS + 1);
     uint64_t guesses = atomic_load(process->checked_guesses);
@@ -154,7 +154,7 @@ static void run_beside(struct victim *v, const struct attack *attack,
         attack->setup == ATTACK_LOOKUPD
             ? api_client_start((unsigned)options->numbers[LOAD_LOOKUP_PORT])
             : NULL;
-    uint64_t limit_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_A_SECOND;
+    uint64_t limit_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_PER_SEC;
     bool is_prepared = false;
     uint64_t end_ns = limit_ns;
 
@@ -164,10 +164,10 @@ static void run_beside(struct victim *v, const struct attack *attack,
         read_messages(v);
         if (!is_prepared && attack_is_prepared(&process, 0)) {
             is_prepared = true;
-            end_ns = clock_now_ns() + options->numbers[LOAD_DURATION_MS] * CLOCK_NS_A_MS;
+            end_ns = clock_now_ns() + options->numbers[LOAD_DURATION_MS] * CLOCK_NS_PER_MS;
         }
     }
-    limit_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_A_SECOND;
+    limit_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_PER_SEC;
     while (v->received < v->sent && clock_now_ns() < limit_ns)
         read_messages(v);
     if (!is_prepared)
@@ -258,7 +258,7 @@ static bool is_chosen(const struct load_options *options, unsigned i)
 
 void mode_neighbour(const struct load_options *options)
 {
-    uint64_t limit_ns = options->numbers[LOAD_LIMIT_MS] * CLOCK_NS_A_MS;
+    uint64_t limit_ns = options->numbers[LOAD_LIMIT_MS] * CLOCK_NS_PER_MS;
     struct worst latency = {0};
     struct worst node_time = {0};
     struct worst api_latency = {0};
@@ -287,7 +287,7 @@ void mode_neighbour(const struct load_options *options)
     if (limit_ns > 0 && node_time.ns > limit_ns)
         fail("during the attack \"%s\", nodes spend %.1f ms while a message of another account is "
              "under way",
-             node_time.attack, (double)node_time.ns / CLOCK_NS_A_MS);
+             node_time.attack, (double)node_time.ns / CLOCK_NS_PER_MS);
     printf("worst=%s p99_ns=%" PRIu64 " node_worst=%s node_p99_ns=%" PRIu64, latency.attack,
            latency.ns, node_time.attack, node_time.ns);
     if (options->numbers[LOAD_LOOKUP_PORT] != 0)

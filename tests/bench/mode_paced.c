@@ -38,7 +38,7 @@ struct pace {
 
 static uint64_t due_ns(const struct pace *pace)
 {
-    return pace->begun_ns + pace->sent * CLOCK_NS_A_SECOND / pace->rate;
+    return pace->begun_ns + pace->sent * CLOCK_NS_PER_SEC / pace->rate;
 }
 
 static void send_one(struct pace *pace)
@@ -70,8 +70,8 @@ static void read_messages(struct pace *pace, uint64_t until_ns)
     struct pollfd readable = {.fd = pace->subscriber.fd, .events = POLLIN};
     uint64_t now_ns = clock_now_ns();
     uint64_t left_ns = until_ns > now_ns ? until_ns - now_ns : 0;
-    struct timespec left = {.tv_sec = (time_t)(left_ns / CLOCK_NS_A_SECOND),
-                            .tv_nsec = (long)(left_ns % CLOCK_NS_A_SECOND)};
+    struct timespec left = {.tv_sec = (time_t)(left_ns / CLOCK_NS_PER_SEC),
+                            .tv_nsec = (long)(left_ns % CLOCK_NS_PER_SEC)};
 
     if (ppoll(&readable, 1, &left, NULL) > 0)
         peer_read_frames(&pace->subscriber, pace->buffer, record_latency, pace);
@@ -89,7 +89,7 @@ static void publish_at_rate(struct pace *pace, uint64_t messages)
             read_messages(pace, due_ns(pace));
     }
     messages = pace->sent;
-    give_up_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_A_SECOND;
+    give_up_ns = clock_now_ns() + TIMEOUT_S * CLOCK_NS_PER_SEC;
     while (pace->subscriber.frames < messages) {
         read_messages(pace, give_up_ns);
         if (clock_now_ns() >= give_up_ns)

@@ -259,7 +259,7 @@ static void serve(struct crowd *crowd, int wait_ms, uint64_t begun_ns)
         else
             read_reader(crowd, reader);
     }
-    if (clock_now_ns() - begun_ns > TIMEOUT_S * CLOCK_NS_A_SECOND) {
+    if (clock_now_ns() - begun_ns > TIMEOUT_S * CLOCK_NS_PER_SEC) {
         fail("after %d s, %u of %u readers are subscribed, and %" PRIu64 " of %" PRIu64
              " messages have arrived",
              TIMEOUT_S, crowd->live, crowd->count, crowd->deliveries,
@@ -282,7 +282,7 @@ static void connect_readers(struct crowd *crowd, unsigned count)
             if (i % OPENING_MAX == 0)
                 serve(crowd, 0, begun_ns);
         }
-        retry_ns = clock_now_ns() + RETRY_MS * CLOCK_NS_A_MS;
+        retry_ns = clock_now_ns() + RETRY_MS * CLOCK_NS_PER_MS;
         while (crowd->live < count && clock_now_ns() < retry_ns)
             serve(crowd, RETRY_MS, begun_ns);
     }
@@ -377,7 +377,7 @@ struct rates {
 
 static struct rates publish_for(struct crowd *crowd, enum load_number duration, unsigned burst)
 {
-    uint64_t duration_ns = crowd->options->numbers[duration] * CLOCK_NS_A_MS;
+    uint64_t duration_ns = crowd->options->numbers[duration] * CLOCK_NS_PER_MS;
     uint64_t before = crowd->deliveries;
     uint64_t cpu_ns = probe_cpu_ns(crowd->options);
     uint64_t begun_ns = clock_now_ns();
@@ -386,7 +386,7 @@ static struct rates publish_for(struct crowd *crowd, enum load_number duration, 
     do
         publish(crowd, burst);
     while (clock_now_ns() - begun_ns < duration_ns);
-    deliveries = (double)(crowd->deliveries - before) * CLOCK_NS_A_SECOND;
+    deliveries = (double)(crowd->deliveries - before) * CLOCK_NS_PER_SEC;
     for (unsigned i = 0; i < crowd->count; i++) {
         if (crowd->readers[i].messages != crowd->published)
             fail("a reader has %" PRIu64 " of %" PRIu64 " messages", crowd->readers[i].messages,
@@ -474,7 +474,7 @@ static void await_interest(struct crowd *crowd)
     ssize_t len;
 
     do {
-        if (clock_now_ns() - begun_ns > TIMEOUT_S * CLOCK_NS_A_SECOND)
+        if (clock_now_ns() - begun_ns > TIMEOUT_S * CLOCK_NS_PER_SEC)
             fail("no message has reached the first reader");
         peer_sendf(&crowd->publisher, "PUB " SUBJECT ".probe 0\r\n\r\n");
         (void)poll(&(struct pollfd){.fd = crowd->readers[0].fd, .events = POLLIN}, 1, PROBE_MS);
@@ -494,6 +494,6 @@ void mode_fanout(const struct load_options *options)
     connect_gradually(crowd);
     publish_for(crowd, LOAD_WARMUP_MS, burst);
     rates = publish_for(crowd, LOAD_DURATION_MS, burst);
-    printf("rate=%.0f cpu_ns=%.2f\n", rates.per_s, CLOCK_NS_A_SECOND / rates.per_cpu_s);
+    printf("rate=%.0f cpu_ns=%.2f\n", rates.per_s, CLOCK_NS_PER_SEC / rates.per_cpu_s);
     close_crowd(crowd);
 }

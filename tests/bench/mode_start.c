@@ -34,7 +34,7 @@ static bool is_listening(const struct sockaddr_in *broker)
 
 static void wait_for_listening(const struct load_options *options, struct launch *launch)
 {
-    uint64_t give_up_ns = clock_now_ns() + START_TIMEOUT_S * CLOCK_NS_A_SECOND;
+    uint64_t give_up_ns = clock_now_ns() + START_TIMEOUT_S * CLOCK_NS_PER_SEC;
 
     while (!is_listening(&options->broker.at.v4)) {
         if (launch_has_ended(launch))

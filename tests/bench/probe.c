@@ -38,12 +38,12 @@ struct probe_memory probe_memory(pid_t pid)
 
 struct probe_memory probe_memory_at_rest(pid_t pid)
 {
-    uint64_t give_up_ns = clock_now_ns() + PROBE_TIMEOUT_MS * CLOCK_NS_A_MS;
+    uint64_t give_up_ns = clock_now_ns() + PROBE_TIMEOUT_MS * CLOCK_NS_PER_MS;
     struct probe_memory last = probe_memory(pid);
     struct probe_memory now;
 
     for (;;) {
-        nanosleep(&(struct timespec){.tv_nsec = PROBE_REST_MS * (long)CLOCK_NS_A_MS}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = PROBE_REST_MS * (long)CLOCK_NS_PER_MS}, NULL);
         now = probe_memory(pid);
         if (now.private_bytes == last.private_bytes || clock_now_ns() > give_up_ns)
             return now;

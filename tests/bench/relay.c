@@ -20,7 +20,7 @@
 
 #define BUFFER_BYTES (1 << 18)
 #define CONNECTIONS_MAX 20000 /* indexed by file descriptor */
-#define EVENTS_A_TURN 256
+#define EVENTS_PER_TURN 256
 #define INFO_TEXT                                                                                  \
     "INFO {\"server_id\":\"RELAY\",\"version\":\"2.9.0\",\"proto\":1,\"headers\":true,"            \
     "\"max_payload\":1048576} \r\n"
@@ -172,8 +172,8 @@ int main(int argc, char **argv)
     }
     listen_on(port_of(argc, argv));
     for (;;) {
-        struct epoll_event events[EVENTS_A_TURN];
-        int n = epoll_wait(relay.epoll_fd, events, EVENTS_A_TURN, -1);
+        struct epoll_event events[EVENTS_PER_TURN];
+        int n = epoll_wait(relay.epoll_fd, events, EVENTS_PER_TURN, -1);
 
         for (int i = 0; i < n; i++) {
             if (events[i].data.fd == relay.listen_fd)

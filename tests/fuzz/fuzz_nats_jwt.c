@@ -70,7 +70,7 @@ static void try_account(const struct auth *auth, struct account_claims *account,
                                 .account = account,
                                 .type = CONNECTION_STANDARD,
                                 .ip = "10.0.0.1",
-                                .wall_ns = NOW_S * CLOCK_NS_A_SECOND};
+                                .wall_ns = NOW_S * CLOCK_NS_PER_SEC};
     struct linked_account linked = {0};
     struct user_claims claims;
     const char *reason = user_claims_read(&claims, token, NULL, NULL);

@@ -9,7 +9,7 @@
 
 #define JOBS_MAX 10000 /* a payload ends with '#' and four digits */
 #define REPLY_MAX 128
-#define LOOK_NS (20 * SIM_MS_NS)
+#define CHECK_INTERVAL_NS (20 * SIM_MS_NS)
 #define SLACK_NS (50 * SIM_MS_NS) /* for late timers and records between shards */
 
 struct job {
@@ -318,7 +318,7 @@ static void watch_worker(struct job_worker *worker)
 void job_oracle_run(uint64_t ns)
 {
     do {
-        uint64_t step_ns = ns < LOOK_NS ? ns : LOOK_NS;
+        uint64_t step_ns = ns < CHECK_INTERVAL_NS ? ns : CHECK_INTERVAL_NS;
 
         sim_run(o.sim, step_ns);
         ns -= step_ns;

@@ -8,7 +8,7 @@
 #define PUBLISHES 30
 #define SIZE_MAX_BYTES 20000 /* all of them pass a slow line well within write_deadline */
 #define SMALL_WINDOW_BYTES 8192
-#define SLOW_BYTES_A_SECOND 200000
+#define SLOW_BYTES_PER_SEC 200000
 
 /* Until routes and clients that accept nothing are closed, and the rest of their output is given up. */
 #define GIVE_UP_SECONDS 25.0
@@ -58,7 +58,7 @@ static void break_something(struct sim *sim, struct sim_node *from,
     case 0:
         faults_limit_routes(sim, FAULTS_FEW_BYTES);
         sim->network.window = SMALL_WINDOW_BYTES;
-        sim->network.bytes_a_second[from->host.index][to->host.index] = SLOW_BYTES_A_SECOND;
+        sim->network.bytes_a_second[from->host.index][to->host.index] = SLOW_BYTES_PER_SEC;
         break;
     case 1:
     case 2:

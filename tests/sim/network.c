@@ -8,12 +8,12 @@
 
 #define DEFAULT_WINDOW ((size_t)256 << 10)
 #define DEFAULT_LATENCY_NS (200 * SIM_US_NS)
-#define DEFAULT_BYTES_A_SECOND UINT64_C(125000000)
+#define DEFAULT_BYTES_PER_SEC UINT64_C(125000000)
 
 /* After a cut, bytes in flight are retransmitted within this time. */
 #define RETRANSMIT_NS_MAX (500 * SIM_MS_NS)
 
-#define SEGMENTS_A_SECOND 10
+#define SEGMENTS_PER_SEC 10
 #define SEGMENT_BYTES_MIN 1460
 
 enum segment_kind { SEGMENT_BYTES, SEGMENT_FIN, SEGMENT_RESET };
@@ -32,7 +32,7 @@ void sim_network_init(struct sim_network *network)
 {
     network->window = DEFAULT_WINDOW;
     network->latency_ns = DEFAULT_LATENCY_NS;
-    network->default_bytes_a_second = DEFAULT_BYTES_A_SECOND;
+    network->default_bytes_a_second = DEFAULT_BYTES_PER_SEC;
 }
 
 static struct sim_wire **pair_of(struct sim_network *network, unsigned a, unsigned b)
@@ -150,7 +150,7 @@ bool sim_end_awaits_data(const struct sim_end *end)
 /* Splits the bytes so that a slow line delivers them gradually. */
 static void send_bytes(struct sim_end *to, struct bytes text)
 {
-    size_t max = bandwidth(to) / SEGMENTS_A_SECOND;
+    size_t max = bandwidth(to) / SEGMENTS_PER_SEC;
 
     max = max < SEGMENT_BYTES_MIN ? SEGMENT_BYTES_MIN : max;
     for (; text.len > max; text = bytes_after(text, max))

@@ -13,8 +13,8 @@
 
 /* Smaller differences are not coloured: measurements are never the same. */
 #define CHANGE_MIN 0.05
-#define STEADY_NS (CLOCK_NS_A_SECOND / 2) /* shorter measurements differ more */
-#define CHANGE_TIMES 10                   /* from here on "12 times", not "+1100 %" */
+#define STEADY_NS (CLOCK_NS_PER_SEC / 2) /* shorter measurements differ more */
+#define CHANGE_TIMES 10                  /* from here on "12 times", not "+1100 %" */
 
 enum unit { COUNT, BYTES, MICROSECONDS };
 
@@ -32,7 +32,7 @@ static const struct quantile {
 
 static double rate_of(uint64_t count, uint64_t ns)
 {
-    return ns > 0 ? (double)count * (double)CLOCK_NS_A_SECOND / (double)ns : 0;
+    return ns > 0 ? (double)count * (double)CLOCK_NS_PER_SEC / (double)ns : 0;
 }
 
 static json_t *make_document(const struct bench_result *r, const struct load_target *target)
@@ -51,7 +51,7 @@ static json_t *make_document(const struct bench_result *r, const struct load_tar
         json_object_set_new(document, "payload_bytes", json_integer(r->payload_bytes));
     json_object_set_new(document, "messages", json_integer((json_int_t)r->messages));
     json_object_set_new(document, "bytes", json_integer((json_int_t)r->bytes));
-    json_object_set_new(document, "seconds", json_real((double)r->ns / (double)CLOCK_NS_A_SECOND));
+    json_object_set_new(document, "seconds", json_real((double)r->ns / (double)CLOCK_NS_PER_SEC));
     json_object_set_new(document, "messages_per_second", json_real(rate_of(r->messages, r->ns)));
     json_object_set_new(document, "bytes_per_second", json_real(rate_of(r->bytes, r->ns)));
     if (r->latency == NULL || r->latency->count == 0)
@@ -131,7 +131,7 @@ static void print_text(const struct bench_result *r, const json_t *document, con
     snprintf(rate, sizeof rate, "%ss a second", r->noun);
     printf("%s %s %s%s, %s, in %.2f seconds\n\n", r->verb, quantity_count(r->messages).text,
            r->noun, REPORT_PLURAL(r->messages), quantity_bytes(r->bytes).text,
-           (double)r->ns / (double)CLOCK_NS_A_SECOND);
+           (double)r->ns / (double)CLOCK_NS_PER_SEC);
     if (earlier != NULL)
         printf("%-18s %14s %14s %10s\n", "", "NOW", "EARLIER", "CHANGE");
     print_row(rate, COUNT, "messages_per_second", document, earlier);

@@ -19,7 +19,7 @@ void progress_init(struct progress *p, unsigned count, uint64_t goal, int64_t li
         .count = count,
         .goal = goal,
         .begun_ns = clock_now_ns(),
-        .limit_ns = (uint64_t)limit_ms * CLOCK_NS_A_MS,
+        .limit_ns = (uint64_t)limit_ms * CLOCK_NS_PER_MS,
         .is_on = !is_quiet && isatty(STDERR_FILENO),
     };
 }

@@ -106,7 +106,7 @@ static enum command_status search_node(const struct daemon_options *options,
  * replaces *node. A node that is shutting down keeps draining. */
 static enum command_status wait_for_undrain(struct daemon *d, json_t **node)
 {
-    uint64_t deadline_ns = clock_now_ns() + UNDRAIN_WAIT_MS * CLOCK_NS_A_MS;
+    uint64_t deadline_ns = clock_now_ns() + UNDRAIN_WAIT_MS * CLOCK_NS_PER_MS;
     enum command_status status = COMMAND_DONE;
 
     while (text_equal(json_read_text(*node, "state"), "draining") && clock_now_ns() < deadline_ns) {

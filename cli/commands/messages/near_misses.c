@@ -171,8 +171,8 @@ static void compare(struct search *s, const char *pattern, const char *client)
 /* Notes a client that a server has disconnected. The latest come first. */
 static void add_closed(struct search *s, const json_t *client, const char *text)
 {
-    int64_t now_ms = (int64_t)(clock_wall_ns() / CLOCK_NS_A_MS);
-    int64_t stop_ms = (int64_t)(json_read_time_ns(client, "stop") / CLOCK_NS_A_MS);
+    int64_t now_ms = (int64_t)(clock_wall_ns() / CLOCK_NS_PER_MS);
+    int64_t stop_ms = (int64_t)(json_read_time_ns(client, "stop") / CLOCK_NS_PER_MS);
     int64_t age_ms = stop_ms > 0 && now_ms > stop_ms ? now_ms - stop_ms : 0;
     struct candidate *place = make_room(s->closed, age_ms < INT_MAX ? INT_MAX - (int)age_ms : 1);
 

@@ -116,7 +116,7 @@ static void check_command(const struct register_options *o, char failure[OUTPUT_
 static void check(struct registration *r, uint64_t patience_ms)
 {
     const struct register_options *o = r->options;
-    uint64_t deadline_ns = clock_now_ns() + patience_ms * CLOCK_NS_A_MS;
+    uint64_t deadline_ns = clock_now_ns() + patience_ms * CLOCK_NS_PER_MS;
     char failure[OUTPUT_SIZE];
 
     if (count_checks(o) == 0 || clock_now_ns() < r->check_ns)
@@ -127,7 +127,7 @@ static void check(struct registration *r, uint64_t patience_ms)
         if (*failure == '\0' || clock_now_ns() >= deadline_ns)
             break;
     }
-    r->check_ns = clock_now_ns() + (uint64_t)o->check_interval_ms * CLOCK_NS_A_MS;
+    r->check_ns = clock_now_ns() + (uint64_t)o->check_interval_ms * CLOCK_NS_PER_MS;
     if (*failure == '\0') {
         r->failures_left = o->check_failures - 1;
     } else if (r->failures_left > 0) {

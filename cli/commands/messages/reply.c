@@ -226,7 +226,7 @@ static enum command_status answer_requests(struct responder *r)
     if (status != COMMAND_DONE)
         return status;
     if (o->timeout_ms > 0)
-        r->deadline_ns = clock_now_ns() + (uint64_t)o->timeout_ms * CLOCK_NS_A_MS;
+        r->deadline_ns = clock_now_ns() + (uint64_t)o->timeout_ms * CLOCK_NS_PER_MS;
     status = start_service(r);
     if (status == COMMAND_DONE) {
         status = listen_run(&r->connection,

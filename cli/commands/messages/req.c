@@ -66,7 +66,7 @@ static natsStatus send_request(struct request *r)
 
 static bool print_reply(struct request *r, natsMsg *msg, uint64_t *printed)
 {
-    double rtt_ms = (double)(clock_now_ns() - r->sent_ns) / (double)CLOCK_NS_A_MS;
+    double rtt_ms = (double)(clock_now_ns() - r->sent_ns) / (double)CLOCK_NS_PER_MS;
     char heading[64];
 
     snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
@@ -147,11 +147,11 @@ static bool ends_values(const struct request *r, natsMsg *msg, enum command_stat
 static enum command_status collect_replies(struct request *r, uint64_t *printed)
 {
     const struct req_options *o = r->options;
-    uint64_t deadline_ns = r->sent_ns + (uint64_t)o->timeout_ms * CLOCK_NS_A_MS;
+    uint64_t deadline_ns = r->sent_ns + (uint64_t)o->timeout_ms * CLOCK_NS_PER_MS;
 
     while (o->replies == 0 || r->wants_all_values || r->reply_count < o->replies) {
         uint64_t now_ns = clock_now_ns();
-        uint64_t left_ms = now_ns < deadline_ns ? (deadline_ns - now_ns) / CLOCK_NS_A_MS + 1 : 0;
+        uint64_t left_ms = now_ns < deadline_ns ? (deadline_ns - now_ns) / CLOCK_NS_PER_MS + 1 : 0;
         bool has_ended = natsConnection_IsClosed(r->connection->nats);
         enum command_status result;
         natsMsg *msg;

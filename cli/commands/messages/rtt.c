@@ -39,7 +39,7 @@ static const struct table columns = {{
 
 static double to_ms(int64_t ns)
 {
-    return (double)ns / (double)CLOCK_NS_A_MS;
+    return (double)ns / (double)CLOCK_NS_PER_MS;
 }
 
 /* Adds the times to <row>. */

@@ -88,7 +88,7 @@ static void print_stats(const json_t *answers)
 
             json_array_append_new(rows,
                                   json_pack("{s:O, s:O, s:f}", "instance", instance, "endpoint",
-                                            endpoint, "average_ms", ns / (double)CLOCK_NS_A_MS));
+                                            endpoint, "average_ms", ns / (double)CLOCK_NS_PER_MS));
         }
     }
     table_print(&columns, rows);

@@ -208,8 +208,8 @@ static int wait_for_end(const struct child *child)
 bool shell_command_run(const struct shell_command *c, struct buffer *out,
                        char error[SHELL_COMMAND_ERROR_SIZE])
 {
-    struct child child = {.command = c,
-                          .deadline_ns = clock_now_ns() + (uint64_t)c->timeout_ms * CLOCK_NS_A_MS};
+    struct child child = {
+        .command = c, .deadline_ns = clock_now_ns() + (uint64_t)c->timeout_ms * CLOCK_NS_PER_MS};
     bool is_complete;
     pid_t guard;
     int status;

@@ -103,7 +103,7 @@ static bool check_filters(const struct sub_options *o)
 /* "21:04:05.123" for people, in local time; RFC 3339 for scripts. */
 static void write_time(const struct sub_options *o, uint64_t wall_ns, char out[CLOCK_TEXT_SIZE])
 {
-    time_t seconds = (time_t)(wall_ns / CLOCK_NS_A_SECOND);
+    time_t seconds = (time_t)(wall_ns / CLOCK_NS_PER_SEC);
     struct tm local;
     size_t len;
 
@@ -114,7 +114,7 @@ static void write_time(const struct sub_options *o, uint64_t wall_ns, char out[C
     localtime_r(&seconds, &local);
     len = strftime(out, CLOCK_TEXT_SIZE, "%H:%M:%S", &local);
     snprintf(out + len, CLOCK_TEXT_SIZE - len, ".%03u",
-             (unsigned)(wall_ns % CLOCK_NS_A_SECOND / CLOCK_NS_A_MS));
+             (unsigned)(wall_ns % CLOCK_NS_PER_SEC / CLOCK_NS_PER_MS));
 }
 
 static bool print_message(const struct inbox_message *message, uint64_t number, void *arg)
@@ -134,7 +134,7 @@ static bool print_message(const struct inbox_message *message, uint64_t number, 
     len = strlen(time);
     if (s->options->has_delays && !s->options->common.is_json)
         snprintf(time + len, sizeof time - len, "%s+%.3fs", len > 0 ? " " : "",
-                 (double)since_ns / (double)CLOCK_NS_A_SECOND);
+                 (double)since_ns / (double)CLOCK_NS_PER_SEC);
     if (*time != '\0')
         shown.time = time;
     s->last_ns = message->arrived_ns;

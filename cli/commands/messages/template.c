@@ -70,7 +70,7 @@ static void put_uuid(struct buffer *out)
 
 static struct tm local_time(uint64_t wall_ns)
 {
-    time_t seconds = (time_t)(wall_ns / CLOCK_NS_A_SECOND);
+    time_t seconds = (time_t)(wall_ns / CLOCK_NS_PER_SEC);
     struct tm local = {0};
 
     localtime_r(&seconds, &local);
@@ -152,7 +152,7 @@ static bool put_value(struct buffer *out, struct bytes inside, const struct temp
     else if (bytes_equal_str(name, "Time"))
         put_time(out, local_time(v->wall_ns));
     else if (bytes_equal_str(name, "Unix"))
-        buffer_put_u64(out, v->wall_ns / CLOCK_NS_A_SECOND);
+        buffer_put_u64(out, v->wall_ns / CLOCK_NS_PER_SEC);
     else if (bytes_equal_str(name, "UnixNano"))
         buffer_put_u64(out, v->wall_ns);
     else if (bytes_equal_str(name, "ID"))

@@ -17,13 +17,13 @@
 #include <string.h>
 
 #define TEXT_SIZE 1024
-#define SERVERS_IN_A_ROW_MAX 16
-#define DEPTH_MAX (SERVERS_IN_A_ROW_MAX + 3)
+#define CONSECUTIVE_SERVERS_MAX 16
+#define DEPTH_MAX (CONSECUTIVE_SERVERS_MAX + 3)
 #define ADVICE_MAX 10
 #define GROUPS_MAX 20 /* queue groups of one server whose other members are shown */
 #define BEHIND_BYTES (128 << 10)
-#define DELAYED_NS (500 * CLOCK_NS_A_MS)
-#define SLOW_HOP_NS (250 * CLOCK_NS_A_MS)
+#define DELAYED_NS (500 * CLOCK_NS_PER_MS)
+#define SLOW_HOP_NS (250 * CLOCK_NS_PER_MS)
 #define TIME_WIDTH 10
 
 /* "kind" in events. */
@@ -125,7 +125,7 @@ static bool measure(const char *start, const char *ts, int64_t *ns)
 
     if (start_ns == 0 || ts_ns == 0)
         return false;
-    *ns = ts_ns - start_ns < 100 * CLOCK_NS_A_SECOND ? (int64_t)(ts_ns - start_ns) : -1;
+    *ns = ts_ns - start_ns < 100 * CLOCK_NS_PER_SEC ? (int64_t)(ts_ns - start_ns) : -1;
     return true;
 }
 
@@ -277,7 +277,7 @@ static void add_hop(struct tree *t, const struct visit *v, const json_t *entry,
 
     if (json_read_signed(entry, "dropped") > 0)
         append_dropped(t, text, v, entry);
-    if (event == NULL || v->depth > SERVERS_IN_A_ROW_MAX) {
+    if (event == NULL || v->depth > CONSECUTIVE_SERVERS_MAX) {
         add_line(t, v->depth, MARK_UNKNOWN, entry, "%s: no trace from there", text);
         t->silent_count++;
         advise(t, "A server did not report in time. It may be stopped or overloaded, or the "
@@ -647,7 +647,7 @@ static void print_text(struct tree *t, const struct tracer *tracer, const json_t
         output_line(2,
                     "- The server answered after %s. Unless it is far away or overloaded, a rate "
                     "limit delays the messages of this user or its account.",
-                    quantity_duration((int64_t)(t->trace->waited_ns / CLOCK_NS_A_MS)).text);
+                    quantity_duration((int64_t)(t->trace->waited_ns / CLOCK_NS_PER_MS)).text);
     }
     if (t->unmatched != NULL && output_flush())
         near_misses_print(tracer, t->trace, json_read_text(in, "acc"), t->unmatched);

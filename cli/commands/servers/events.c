@@ -132,7 +132,7 @@ static void print_event(struct watcher *w, const struct event *event, json_t *da
 
 static json_int_t now_ms(void)
 {
-    return (json_int_t)(clock_now_ns() / CLOCK_NS_A_MS);
+    return (json_int_t)(clock_now_ns() / CLOCK_NS_PER_MS);
 }
 
 /* A server reports about itself. */

@@ -30,7 +30,7 @@ static_assert(offsetof(struct connection_options, common) == 0, "common comes fi
 
 static double seconds_since(uint64_t begin_ns)
 {
-    return (double)(clock_now_ns() - begin_ns) / (double)CLOCK_NS_A_SECOND;
+    return (double)(clock_now_ns() - begin_ns) / (double)CLOCK_NS_PER_SEC;
 }
 
 /* Publishes a message to ourselves and waits for it. */
@@ -151,8 +151,8 @@ static void check_number(struct check *check, const char *label, const json_t *v
 static void check_moment(struct check *check, const char *label, uint64_t moment_ns, int sign,
                          const struct time_limits *limits, const char *what)
 {
-    int64_t moment_ms = (int64_t)(moment_ns / CLOCK_NS_A_MS);
-    int64_t time_ms = sign * ((int64_t)(clock_wall_ns() / CLOCK_NS_A_MS) - moment_ms);
+    int64_t moment_ms = (int64_t)(moment_ns / CLOCK_NS_PER_MS);
+    int64_t time_ms = sign * ((int64_t)(clock_wall_ns() / CLOCK_NS_PER_MS) - moment_ms);
     int64_t time_s = time_ms / 1000;
 
     if (moment_ns == 0)

@@ -377,7 +377,7 @@ static enum command_status begin(struct top *t, const struct top_options *o)
 
 static uint64_t next_ask_ns(const struct top *t)
 {
-    return t->asked_ns + (uint64_t)t->options->delay_ms * CLOCK_NS_A_MS;
+    return t->asked_ns + (uint64_t)t->options->delay_ms * CLOCK_NS_PER_MS;
 }
 
 /* Runs in a process of its own; see screen.h. */
@@ -402,13 +402,13 @@ static enum command_status run_live(const void *options)
 
         if (!t.is_paused && now_ns >= next_ask_ns(&t) && now_ns >= retry_ns &&
             ask(&t) != COMMAND_DONE)
-            retry_ns = clock_now_ns() + CLOCK_NS_A_SECOND;
+            retry_ns = clock_now_ns() + CLOCK_NS_PER_SEC;
         if (!draw(&t))
             break;
         due_ns = next_ask_ns(&t) > retry_ns ? next_ask_ns(&t) : retry_ns;
         now_ns = clock_now_ns();
         key = screen_read_key(t.is_paused       ? 60000
-                              : due_ns > now_ns ? (int64_t)((due_ns - now_ns) / CLOCK_NS_A_MS) + 1
+                              : due_ns > now_ns ? (int64_t)((due_ns - now_ns) / CLOCK_NS_PER_MS) + 1
                                                 : 1);
         is_running = handle_key(&t, key);
     }

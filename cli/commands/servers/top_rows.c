@@ -136,7 +136,7 @@ void top_rows_add_rates(json_t *rows, const json_t *before, uint64_t elapsed_ns)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         const json_t *earlier = json_object_get(index, json_read_text(row, "key"));
-        double seconds = (double)elapsed_ns / (double)CLOCK_NS_A_SECOND;
+        double seconds = (double)elapsed_ns / (double)CLOCK_NS_PER_SEC;
 
         for (size_t k = 0; k < COUNTER_COUNT && earlier != NULL; k++)
             add_rate(row, earlier, counters[k], seconds);

@@ -15,7 +15,7 @@
  *            which the loop calls exactly once, never from within a function of this header. Only channels_fini()
  *            frees channels without calling closed().
  * Threads    The loop's thread.
- * Limits     struct channel_limits. TLS handshakes of a group get TLS_QUEUE_NS_A_TURN of each turn. */
+ * Limits     struct channel_limits. TLS handshakes of a group get TLS_QUEUE_NS_PER_TURN of each turn. */
 #ifndef NATTER_LIB_NET_CHANNEL_CHANNEL_H
 #define NATTER_LIB_NET_CHANNEL_CHANNEL_H
 

@@ -23,7 +23,7 @@
 #define INPUT_MAX ((size_t)16 << 10) /* read at once; the parser keeps incomplete requests */
 
 /* The program uses the loop for other work too. When a turn has spent this much time on requests, the others wait. */
-#define ANSWERING_NS_A_TURN CLOCK_NS_A_MS
+#define ANSWERING_NS_PER_TURN CLOCK_NS_PER_MS
 
 struct http_stream {
     struct http_connection *connection;
@@ -268,7 +268,7 @@ static bool may_answer_now(struct http_connection *connection)
     server->turn = turn;
     while (server->oldest != NULL && channel_is_closing(server->oldest->channel))
         leave_queue(server->oldest);
-    if (server->spent_ns >= ANSWERING_NS_A_TURN ||
+    if (server->spent_ns >= ANSWERING_NS_PER_TURN ||
         (server->oldest != NULL && server->oldest != connection)) {
         if (!connection->is_waiting)
             QUEUE_ADD(server, connection);

@@ -154,7 +154,7 @@ void http_tunnel_start(struct http_tunnel *tunnel, const struct dialler_result *
                   is_sent ? "the proxy did not answer in time" : "the proxy closed the connection");
     ev_io_init(&tunnel->readable, on_readable, proxy->fd, EV_READ);
     ev_timer_init(&tunnel->deadline, on_deadline,
-                  is_sent ? (double)request->timeout_ns / (double)CLOCK_NS_A_SECOND : 0, 0);
+                  is_sent ? (double)request->timeout_ns / (double)CLOCK_NS_PER_SEC : 0, 0);
     tunnel->readable.data = tunnel->deadline.data = tunnel;
     /* After a slow turn of the loop, both events can be due: look at the socket first. */
     ev_set_priority(&tunnel->readable, EV_MAXPRI);

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#define RECEIVES_A_STEP 16
+#define RECEIVES_PER_STEP 16
 #define ALERT_BYTES 7            /* an unencrypted record with an alert: head, level, description */
 #define CERTIFICATE_REQUIRED 116 /* an alert of TLS 1.3 */
 
@@ -405,7 +405,7 @@ ssize_t tls_handshake_step(struct tls_handshake *tls)
 
     if (tls->failure != 0)
         return end_result(tls);
-    tls->receives_left = RECEIVES_A_STEP;
+    tls->receives_left = RECEIVES_PER_STEP;
     begin_export(tls);
     do {
         code = mbedtls_ssl_handshake(&tls->ssl);

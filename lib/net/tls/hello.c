@@ -62,7 +62,7 @@ static enum tls_hello wait_for_record(int fd, int needed)
     return TLS_HELLO_WHOLE;
 }
 
-enum tls_hello tls_hello_look(int fd)
+enum tls_hello tls_hello_peek(int fd)
 {
     unsigned char head[HEAD_BYTES];
     ssize_t n = TEMP_FAILURE_RETRY(recv(fd, head, sizeof head, MSG_PEEK));

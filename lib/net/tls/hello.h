@@ -21,6 +21,6 @@ enum tls_hello {
 };
 
 /* <fd> is a non-blocking TCP socket. Call this whenever it is readable. */
-enum tls_hello tls_hello_look(int fd);
+enum tls_hello tls_hello_peek(int fd);
 
 #endif

@@ -79,7 +79,7 @@ struct tls_entry *tls_queue_take(struct tls_queue *queue, uint64_t now_ns)
 void tls_queue_turn(struct tls_queue *queue, void (*step)(struct tls_entry *entry))
 {
     uint64_t now_ns = is_empty(queue) ? 0 : clock_now_ns();
-    uint64_t end_ns = now_ns + TLS_QUEUE_NS_A_TURN;
+    uint64_t end_ns = now_ns + TLS_QUEUE_NS_PER_TURN;
     struct tls_entry *entry;
 
     while (now_ns < end_ns && (entry = tls_queue_take(queue, now_ns)) != NULL) {

@@ -10,7 +10,7 @@
  *
  * Ownership  The queue owns nothing: entries are part of the caller's structs.
  * Threads    The loop's thread.
- * Limits     TLS_QUEUE_NS_A_TURN. */
+ * Limits     TLS_QUEUE_NS_PER_TURN. */
 #ifndef NATTER_LIB_NET_TLS_QUEUE_H
 #define NATTER_LIB_NET_TLS_QUEUE_H
 
@@ -21,12 +21,12 @@
 #include <stddef.h>
 
 /* After this much time, the remaining handshakes wait for the next turn. */
-#define TLS_QUEUE_NS_A_TURN (CLOCK_NS_A_MS / 4)
+#define TLS_QUEUE_NS_PER_TURN (CLOCK_NS_PER_MS / 4)
 
-#define TLS_QUEUE_PATIENCE_NS (CLOCK_NS_A_SECOND / 2)
+#define TLS_QUEUE_PATIENCE_NS (CLOCK_NS_PER_SEC / 2)
 
 /* A client's timeout does not count while its handshake is queued, up to this time. */
-#define TLS_QUEUE_WAIT_NS_MAX (10 * CLOCK_NS_A_SECOND)
+#define TLS_QUEUE_WAIT_NS_MAX (10 * CLOCK_NS_PER_SEC)
 
 /* Entries in the order of their arrival. */
 struct tls_entries {

@@ -12,7 +12,7 @@
 #define EXTRA_BYTES_MAX_1_3 256 /* the most that a record of TLS 1.3 may be longer than its text */
 #define HEAD_1_2_BYTES 13       /* what TLS 1.2 authenticates: number, type, version, length */
 #define NEW_KEYS_MAX 100        /* in NEW_KEYS_NS */
-#define NEW_KEYS_NS (10 * CLOCK_NS_A_SECOND)
+#define NEW_KEYS_NS (10 * CLOCK_NS_PER_SEC)
 #define IDLE_RECORDS_MAX 32 /* as in OpenSSL */
 #define LABEL_BYTES_MAX 32
 

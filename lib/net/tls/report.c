@@ -26,7 +26,7 @@ void tls_report_add(struct tls_report *report, const char *port, const struct tl
     assert(report->count < TLS_REPORT_PORTS_MAX);
     report->certificates[report->count].port = port;
     report->certificates[report->count++].expires_s = expires_s;
-    if (expires_s * CLOCK_NS_A_SECOND <= clock_wall_ns()) {
+    if (expires_s * CLOCK_NS_PER_SEC <= clock_wall_ns()) {
         log_event(LOG_WARN, "tls.expired",
                   "for=%s reason=\"the certificate, or one that signed it, has expired: renew it\"",
                   port);

@@ -721,7 +721,7 @@ const char *tls_stream_suite(const struct stream *stream)
 ssize_t tls_stream_accept(struct stream *stream, struct tls_context *context, bool is_optional,
                           char reason[TLS_REASON_SIZE])
 {
-    enum tls_hello hello = stream->transport == NULL ? tls_hello_look(stream->fd) : TLS_HELLO_WHOLE;
+    enum tls_hello hello = stream->transport == NULL ? tls_hello_peek(stream->fd) : TLS_HELLO_WHOLE;
     ssize_t result;
 
     if (hello == TLS_HELLO_NOTHING || hello == TLS_HELLO_BEGUN)

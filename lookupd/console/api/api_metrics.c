@@ -145,7 +145,7 @@ static void put_lost_nodes(struct buffer *out, const struct registry *registry)
         metrics_put_label(out, ",id=", t->id);
         metrics_put_label(out, ",cluster=", t->cluster);
         metrics_put_label(out, ",reason=", t->reason);
-        buffer_printf(out, "} %llu\n", (unsigned long long)(t->since_wall_ns / CLOCK_NS_A_SECOND));
+        buffer_printf(out, "} %llu\n", (unsigned long long)(t->since_wall_ns / CLOCK_NS_PER_SEC));
     }
     metrics_put_head(out, DAEMON "crashed_node", "gauge",
                      "1 for ten minutes if a lost node was restarted or replaced.");

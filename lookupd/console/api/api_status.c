@@ -27,7 +27,7 @@ void api_info(struct api_call *call)
     json_put_str(out, "id", registry->server_id);
     json_put_str(out, "name", registry->name);
     json_put_time(out, "started", registry->started_wall_ns);
-    json_put_number(out, "uptime", age_ns(registry) / CLOCK_NS_A_SECOND);
+    json_put_number(out, "uptime", age_ns(registry) / CLOCK_NS_PER_SEC);
     json_put_number(out, "route_port", call->facts->route_port);
     json_put_number(out, "http_port", call->facts->http_port);
     json_put_close(out, '}');

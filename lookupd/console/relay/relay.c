@@ -120,13 +120,13 @@ static bool take_message(struct relay *relay, struct bytes line, struct bytes in
     relay->skipped = (size_t)len + 2; /* with CR LF */
     relay->received++;
     relay->bytes += len;
-    if (relay->shown >= RELAY_SHOWN_A_SECOND || relay->is_behind) {
+    if (relay->shown >= RELAY_SHOWN_PER_SEC || relay->is_behind) {
         relay->hidden++;
     } else {
         relay->shown++;
         show_operation(relay, line, bytes_of(in.data, kept));
     }
-    if (relay->hidden > 4 * RELAY_READ_A_SECOND) /* from a SUB in the body, which has no maximum */
+    if (relay->hidden > 4 * RELAY_READ_PER_SEC) /* from a SUB in the body, which has no maximum */
         relay_fail(relay, "too many messages");
     return true;
 }
@@ -176,7 +176,7 @@ size_t relay_input(struct relay *relay, struct bytes in)
 static void renew_quota(struct relay *relay)
 {
     uint64_t average = relay->bytes / ((uint64_t)relay->shown + relay->hidden);
-    uint64_t fitting = average == 0 ? RELAY_READ_A_SECOND : RELAY_READ_BYTES_A_SECOND / average;
+    uint64_t fitting = average == 0 ? RELAY_READ_PER_SEC : RELAY_READ_BYTES_PER_SEC / average;
     bool is_over = relay->received >= relay->received_max || relay->received == relay->former_max;
 
     if (relay->hidden > 0)
@@ -185,9 +185,9 @@ static void renew_quota(struct relay *relay)
         buffer_printf(&relay->to_node, "UNSUB %" PRIu64 "\r\n", relay->sid);
         subscribe(relay);
     }
-    allow_messages(relay, fitting == 0                    ? 1
-                          : fitting < RELAY_READ_A_SECOND ? fitting
-                                                          : RELAY_READ_A_SECOND);
+    allow_messages(relay, fitting == 0                   ? 1
+                          : fitting < RELAY_READ_PER_SEC ? fitting
+                                                         : RELAY_READ_PER_SEC);
     relay->shown = relay->hidden = 0;
     relay->bytes = 0;
 }

@@ -13,9 +13,9 @@
 
 #include "lib/base/buffer.h"
 
-#define RELAY_SHOWN_A_SECOND 100 /* messages that a listener sees */
-#define RELAY_READ_A_SECOND 500  /* messages that the node sends for one listener */
-#define RELAY_READ_BYTES_A_SECOND ((uint64_t)4 << 20) /* about; then there are fewer messages */
+#define RELAY_SHOWN_PER_SEC 100 /* messages that a listener sees */
+#define RELAY_READ_PER_SEC 500  /* messages that the node sends for one listener */
+#define RELAY_READ_BYTES_PER_SEC ((uint64_t)4 << 20) /* about; then there are fewer messages */
 #define RELAY_FIRST_SECOND 50             /* messages, before the size of messages is known */
 #define RELAY_KEPT_MAX ((size_t)16 << 10) /* bytes of headers and payload that are shown */
 #define RELAY_SUBJECT_SIZE 1024

@@ -89,7 +89,7 @@ static void start_tls(struct relay_connection *c)
 {
     struct relays *relays = c->relays;
     const struct tls_settings settings = {.ca_file = (char *)(uintptr_t)relays->ca_file,
-                                          .timeout_ns = WAIT_SECONDS * CLOCK_NS_A_SECOND};
+                                          .timeout_ns = WAIT_SECONDS * CLOCK_NS_PER_SEC};
     struct net_error error = {.text = "out of memory"};
 
     /* The daemon shows no certificate of its own: the node could take it for a user. */
@@ -159,7 +159,7 @@ static void try_next_address(struct relay_connection *c)
                                             .resolver = c->relays->resolver,
                                             .host = c->addresses[c->tried - 1].host,
                                             .port = (uint16_t)c->addresses[c->tried - 1].port,
-                                            .timeout_ns = RELAYS_DIAL_SECONDS * CLOCK_NS_A_SECOND,
+                                            .timeout_ns = RELAYS_DIAL_SECONDS * CLOCK_NS_PER_SEC,
                                             .done = on_dialled,
                                             .arg = c});
 }

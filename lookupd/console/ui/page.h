@@ -5,8 +5,8 @@
  *
  * Threads   Any.
  * Memory    Allocates nothing. */
-#ifndef NATTER_LOOKUPD_CONSOLE_PAGE_PAGE_H
-#define NATTER_LOOKUPD_CONSOLE_PAGE_PAGE_H
+#ifndef NATTER_LOOKUPD_CONSOLE_UI_PAGE_H
+#define NATTER_LOOKUPD_CONSOLE_UI_PAGE_H
 
 #include "lib/net/http/server.h"
 

@@ -1,8 +1,8 @@
 /* page_files: the files of the web page, as constant data.
  *
  * embed.cmake writes the table from the folder files/ when natter is built. */
-#ifndef NATTER_LOOKUPD_CONSOLE_PAGE_PAGE_FILES_H
-#define NATTER_LOOKUPD_CONSOLE_PAGE_PAGE_FILES_H
+#ifndef NATTER_LOOKUPD_CONSOLE_UI_PAGE_FILES_H
+#define NATTER_LOOKUPD_CONSOLE_UI_PAGE_FILES_H
 
 #include <stddef.h>
 

@@ -8,8 +8,8 @@
 
 /* A turn of the loop answers about this much, so that other work goes on, and the answers to thousands of readers are
  * not in memory at the same time. */
-#define BYTES_A_TURN ((size_t)256 << 10)
-#define BYTES_A_READER ((size_t)4 << 10) /* counted for each, besides its answer */
+#define BYTES_PER_TURN ((size_t)256 << 10)
+#define BYTES_PER_READER ((size_t)4 << 10) /* counted for each, besides its answer */
 
 struct blocked_reader {
     struct blocked_reader *next;
@@ -136,7 +136,7 @@ static void answer_reader(void *arg, const struct http_request *request,
                                   reply);
     }
     blocked->callbacks.send(reply, exchange);
-    blocked->sent_bytes += BYTES_A_READER + reply->body.len;
+    blocked->sent_bytes += BYTES_PER_READER + reply->body.len;
     drop_reply(&own);
     free_reader(reader);
 }
@@ -227,7 +227,7 @@ bool blocked_turn(struct blocked *blocked)
         }
     }
     for (blocked->sent_bytes = 0;
-         blocked->due.oldest != NULL && blocked->sent_bytes < BYTES_A_TURN;)
+         blocked->due.oldest != NULL && blocked->sent_bytes < BYTES_PER_TURN;)
         http_wait_end(blocked->due.oldest->readers->wait);
     return blocked->due.oldest != NULL;
 }

@@ -98,8 +98,8 @@ static void put_service_metrics(struct api_call *call)
 
 /* --- problems --------------------------------------------------------------------------------- */
 
-#define PARTIAL_NS (30 * CLOCK_NS_A_SECOND) /* a node that starts or ends is missed for less */
-#define SERVICES_OF_ACCOUNT_MAX 20          /* so that one tenant cannot fill the list */
+#define PARTIAL_NS (30 * CLOCK_NS_PER_SEC) /* a node that starts or ends is missed for less */
+#define SERVICES_OF_ACCOUNT_MAX 20         /* so that one tenant cannot fill the list */
 
 struct down_services {
     struct problems *problems;

@@ -114,7 +114,7 @@ bool api_watch_has_changed(struct api_watch *watch, const struct registry *regis
 
 static bool read_wait(struct api_call *call, double *seconds)
 {
-    int64_t ns = QUERY_WAIT_USUAL_SECONDS * (int64_t)CLOCK_NS_A_SECOND;
+    int64_t ns = QUERY_WAIT_USUAL_SECONDS * (int64_t)CLOCK_NS_PER_SEC;
     char text[32];
 
     if (!call_text(call, "wait", text, sizeof text))

@@ -14,8 +14,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SLOT_NS (50 * CLOCK_NS_A_MS) /* instances are asked in batches, to save system calls */
-#define SWEEP_NS (500 * CLOCK_NS_A_MS)
+#define SLOT_NS (50 * CLOCK_NS_PER_MS) /* instances are asked in batches, to save system calls */
+#define SWEEP_NS (500 * CLOCK_NS_PER_MS)
 #define RECONNECT_SECONDS 2
 /* When services take more, empty ones are not kept. */
 #define EMPTY_SERVICES_BYTES ((size_t)4 << 20)
@@ -303,7 +303,7 @@ static void place_instance(struct registry *registry, struct instance *instance,
         node->users++;
         instance_node_release(instance->listed_node);
         instance->listed_node = node;
-        instance->since_wall_ns = registry->wall_ns / CLOCK_NS_A_SECOND * CLOCK_NS_A_SECOND;
+        instance->since_wall_ns = registry->wall_ns / CLOCK_NS_PER_SEC * CLOCK_NS_PER_SEC;
     }
     if (!instances_of(registry)->is_passive)
         (void)timers_set(&instances_of(registry)->timers, &instance->timer,
@@ -442,7 +442,7 @@ static void instances_goodbye(struct registry *registry, const struct member *me
         (instance->node == member->watcher_state && instance->node->lagged_ns != 0 &&
          registry->now_ns < instance->node->lagged_ns + REQUESTS_WAIT_NS))
         seconds = max_of(seconds, RECONNECT_SECONDS);
-    instance->end_ns = instance->goodbye_ns = registry->now_ns + seconds * CLOCK_NS_A_SECOND;
+    instance->end_ns = instance->goodbye_ns = registry->now_ns + seconds * CLOCK_NS_PER_SEC;
     if (instance->member == NULL)
         (void)timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns);
 }

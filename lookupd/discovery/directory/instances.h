@@ -21,22 +21,22 @@
 
 /* So many are asked in 50 ms, so a full directory takes less than the interval. */
 #define INSTANCES_BATCH_MAX 1000
-#define INSTANCES_INTERVAL_NS (4 * CLOCK_NS_A_SECOND)
+#define INSTANCES_INTERVAL_NS (4 * CLOCK_NS_PER_SEC)
 /* A client library subscribes to several subjects for a service. All of them exist after this time. */
-#define INSTANCES_DELAY_NS (100 * CLOCK_NS_A_MS)
-#define INSTANCES_MOVING_NS (10 * CLOCK_NS_A_SECOND)
-#define INSTANCES_CHECK_NS (10 * CLOCK_NS_A_SECOND) /* the result of a check counts for so long */
+#define INSTANCES_DELAY_NS (100 * CLOCK_NS_PER_MS)
+#define INSTANCES_MOVING_NS (10 * CLOCK_NS_PER_SEC)
+#define INSTANCES_CHECK_NS (10 * CLOCK_NS_PER_SEC) /* the result of a check counts for so long */
 /* After the first node has registered, the others follow within this time: they try at least once a second. */
-#define INSTANCES_SETTLE_NS (1500 * CLOCK_NS_A_MS)
-#define INSTANCES_SETTLE_MAX_NS (4 * CLOCK_NS_A_SECOND) /* even if some instances are still new */
+#define INSTANCES_SETTLE_NS (1500 * CLOCK_NS_PER_MS)
+#define INSTANCES_SETTLE_MAX_NS (4 * CLOCK_NS_PER_SEC) /* even if some instances are still new */
 /* A node that has another daemon of the same host name finds this one only at its next DNS lookup, within ten seconds.
  * The daemon waits this long for nodes that the registered ones have routes to. */
-#define INSTANCES_LATE_NODES_NS (12 * CLOCK_NS_A_SECOND)
+#define INSTANCES_LATE_NODES_NS (12 * CLOCK_NS_PER_SEC)
 #define INSTANCES_RECOVERY_NS INSTANCES_INTERVAL_NS /* in which every instance is asked again */
 /* Trouble that lasts so long is an incident. */
-#define INSTANCES_LASTING_NS (30 * CLOCK_NS_A_SECOND)
+#define INSTANCES_LASTING_NS (30 * CLOCK_NS_PER_SEC)
 /* A service without any instance is down for this time. Then it counts as stopped on purpose, and is forgotten. */
-#define INSTANCES_MISSED_NS (600 * CLOCK_NS_A_SECOND)
+#define INSTANCES_MISSED_NS (600 * CLOCK_NS_PER_SEC)
 
 struct instances {
     struct registry_watcher watcher; /* first */

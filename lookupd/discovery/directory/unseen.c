@@ -9,14 +9,14 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define PROBE_INTERVAL_NS (2 * CLOCK_NS_A_SECOND)
-#define PROBE_TIMEOUT_NS (3500 * CLOCK_NS_A_MS) /* TCP tries three times */
+#define PROBE_INTERVAL_NS (2 * CLOCK_NS_PER_SEC)
+#define PROBE_TIMEOUT_NS (3500 * CLOCK_NS_PER_MS) /* TCP tries three times */
 /* A node that returns announces its instances within this time. */
-#define REPRIEVE_NS (2 * CLOCK_NS_A_SECOND)
+#define REPRIEVE_NS (2 * CLOCK_NS_PER_SEC)
 /* After a partition, the nodes do not return at the same moment. */
-#define DOUBT_LINGERS_NS (3 * CLOCK_NS_A_SECOND)
-#define STALL_NS CLOCK_NS_A_SECOND /* a sweep is this late */
-#define WITNESSES_MAX 16           /* nodes whose routes are searched for one name */
+#define DOUBT_LINGERS_NS (3 * CLOCK_NS_PER_SEC)
+#define STALL_NS CLOCK_NS_PER_SEC /* a sweep is this late */
+#define WITNESSES_MAX 16          /* nodes whose routes are searched for one name */
 
 struct probe {
     struct dialler dialler;

@@ -23,8 +23,8 @@
 
 #include "lookupd/discovery/directory/instances.h"
 
-#define UNSEEN_NS_MAX (600 * CLOCK_NS_A_SECOND) /* after its last answer */
-#define UNSEEN_HALF_NS (60 * CLOCK_NS_A_SECOND) /* of doubt, if exactly half remain */
+#define UNSEEN_NS_MAX (600 * CLOCK_NS_PER_SEC) /* after its last answer */
+#define UNSEEN_HALF_NS (60 * CLOCK_NS_PER_SEC) /* of doubt, if exactly half remain */
 #define UNSEEN_PROBES_MAX 500
 
 struct unseen_nodes {

@@ -11,9 +11,9 @@
 
 #include <assert.h>
 
-#define SRV_TARGET_AT 6                       /* in its data, after priority, weight and port */
-#define LOSS_TOLD_NS (10 * CLOCK_NS_A_SECOND) /* HAProxy needs four seconds to drop a server */
-#define URLS_A_NODE (DNS_INSTANCES_MAX / CHOICE_MAX)
+#define SRV_TARGET_AT 6                      /* in its data, after priority, weight and port */
+#define LOSS_TOLD_NS (10 * CLOCK_NS_PER_SEC) /* HAProxy needs four seconds to drop a server */
+#define URLS_PER_NODE (DNS_INSTANCES_MAX / CHOICE_MAX)
 
 /* An instance, or an address of a node. */
 struct target {
@@ -154,7 +154,7 @@ static void add_node(struct lookup *lookup, const struct member *member)
             count = 1;
         }
     }
-    for (size_t i = 0; i < count && i < URLS_A_NODE; i++) {
+    for (size_t i = 0; i < count && i < URLS_PER_NODE; i++) {
         struct instance_address address = instance_address_read(client_url_split(urls[i], &port));
 
         (void)add_target(lookup, &address, port, member->zone);
@@ -424,5 +424,5 @@ void dns_init(struct dns *dns, struct registry *registry, const struct dns_optio
     dns->registry = registry;
     dns_set_options(dns, options);
     for (size_t i = 0; i < DNS_SOURCES; i++)
-        token_bucket_init(&dns->large_answers[i], DNS_LARGE_A_SECOND, 0);
+        token_bucket_init(&dns->large_answers[i], DNS_LARGE_PER_SEC, 0);
 }

@@ -113,7 +113,7 @@ static bool answer_batch(struct dns_port *port, int fd)
 
 static void on_datagrams(struct ev_loop *loop, ev_io *watcher, int events)
 {
-    uint64_t end_ns = clock_now_ns() + DNS_PORT_NS_A_TURN;
+    uint64_t end_ns = clock_now_ns() + DNS_PORT_NS_PER_TURN;
 
     (void)loop;
     (void)events;
@@ -175,7 +175,7 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
         port->tcp_ns = 0;
     }
     channel_yield(channel);
-    if (port->tcp_ns >= DNS_PORT_NS_A_TURN)
+    if (port->tcp_ns >= DNS_PORT_NS_PER_TURN)
         return 0;
     len = dns_answer(&port->dns, bytes_of(in.data + NS_INT16SZ, query_len),
                      channel_peer(channel)->ip, DNS_TCP, port->tcp_answer + NS_INT16SZ);

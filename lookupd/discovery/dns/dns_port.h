@@ -6,7 +6,8 @@
  * Ownership  Owns its sockets and connections. The registry must outlive it, and so must the texts of the options
  *            until they are replaced.
  * Threads    The loop's thread, which is also the registry's.
- * Limits     Each UDP socket, and all TCP connections together, get about DNS_PORT_NS_A_TURN of each turn of the loop.
+ * Limits     Each UDP socket, and all TCP connections together, get about DNS_PORT_NS_PER_TURN of each turn of the
+ * loop.
  *            The kernel drops UDP queries that find no room meanwhile. Beyond DNS_PORT_CONNECTIONS_MAX, the connection
  *            that has been idle for longest is closed. A connection ends after DNS_PORT_IDLE_SECONDS without a whole
  *            query, and after anything that is no query of at most DNS_UDP_MAX bytes. */
@@ -17,7 +18,7 @@
 
 #include <ev.h>
 
-#define DNS_PORT_NS_A_TURN (UINT64_C(500) * 1000)
+#define DNS_PORT_NS_PER_TURN (UINT64_C(500) * 1000)
 #define DNS_PORT_CONNECTIONS_MAX 256
 #define DNS_PORT_IDLE_SECONDS 10.0
 

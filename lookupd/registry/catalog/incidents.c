@@ -68,7 +68,7 @@ static struct incident *copy_incident(const struct incident *incident)
     if (copy == NULL)
         return NULL;
     *copy = *incident;
-    copy->at_ns -= copy->at_ns % CLOCK_NS_A_MS;
+    copy->at_ns -= copy->at_ns % CLOCK_NS_PER_MS;
     to = (char *)(copy + 1);
     for (size_t i = 0; i < INCIDENT_TEXTS; i++) {
         copy->texts[i] = to;

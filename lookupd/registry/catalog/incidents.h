@@ -19,7 +19,7 @@
 
 #define INCIDENTS_MAX 5000
 #define INCIDENTS_BYTES_MAX ((size_t)1 << 20) /* of their texts */
-#define INCIDENTS_KEPT_NS (CLOCK_NS_A_SECOND * 3600 * 24 * 7)
+#define INCIDENTS_KEPT_NS (CLOCK_NS_PER_SEC * 3600 * 24 * 7)
 #define INCIDENTS_SHARES 1024 /* accounts with the same hash count as one */
 #define INCIDENT_TEXT_MAX 255 /* bytes; longer texts are cut */
 

@@ -26,8 +26,8 @@ struct registry;
 #define ACCOUNT_NAME_TAG_MAX 63      /* bytes, as in a DNS label */
 #define ACCOUNT_NAMES_ASKED_MAX 16   /* requests without an answer */
 #define ACCOUNT_NAMES_RENEWED_MAX 50 /* in one account_names_renew() */
-#define ACCOUNT_NAME_RENEW_NS (30 * CLOCK_NS_A_SECOND)
-#define ACCOUNT_NAME_KEPT_NS (3600 * CLOCK_NS_A_SECOND) /* after the account's last subscription */
+#define ACCOUNT_NAME_RENEW_NS (30 * CLOCK_NS_PER_SEC)
+#define ACCOUNT_NAME_KEPT_NS (3600 * CLOCK_NS_PER_SEC) /* after the account's last subscription */
 
 struct account_name_queue {
     struct account_name *oldest;

@@ -41,7 +41,7 @@ static void read_losses(struct condition *condition, const json_t *counts, uint6
 {
     uint64_t most = 0;
 
-    if (now_wall_ns - condition->losses_read_ns < 59 * CLOCK_NS_A_SECOND)
+    if (now_wall_ns - condition->losses_read_ns < 59 * CLOCK_NS_PER_SEC)
         return;
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
         uint64_t count = json_read_number(counts, loss_name(reason));

@@ -16,7 +16,7 @@
 
 /* The least time between two questions to one of <nodes>. They go out every five seconds, so that is ten seconds in a
  * small cluster. It grows so that each node gets its turn despite the next limit. */
-#define CONDITION_INTERVAL_NS(nodes) ((5500 + 50 * (uint64_t)(nodes)) * CLOCK_NS_A_MS)
+#define CONDITION_INTERVAL_NS(nodes) ((5500 + 50 * (uint64_t)(nodes)) * CLOCK_NS_PER_MS)
 #define CONDITION_ASKED_MAX 100 /* nodes that are asked at the same time */
 
 #define CONDITION_PROBLEMS_MAX 8 /* of one node; further ones are ignored */

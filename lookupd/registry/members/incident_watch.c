@@ -7,10 +7,10 @@
 
 #include <stdio.h>
 
-#define COMMAND_NS (10 * CLOCK_NS_A_SECOND) /* a later change has another cause */
-#define OVERLAP_SECONDS 4                   /* between two questions: an answer may be late */
+#define COMMAND_NS (10 * CLOCK_NS_PER_SEC) /* a later change has another cause */
+#define OVERLAP_SECONDS 4                  /* between two questions: an answer may be late */
 /* nats-servers send all closed clients, so they are asked less often, unless they have new slow consumers. */
-#define NATS_SERVER_PAUSE_NS (30 * CLOCK_NS_A_SECOND)
+#define NATS_SERVER_PAUSE_NS (30 * CLOCK_NS_PER_SEC)
 
 struct incident incident_watch_about(const struct member *member, enum incident_kind kind)
 {
@@ -126,7 +126,7 @@ static void ask_for_closed_clients(struct registry *registry, struct member *mem
     snprintf(payload, sizeof payload,
              "{\"state\":1,\"sort\":\"stop\",\"auth\":true,\"limit\":%d,\"cut_off\":%llu}",
              INCIDENT_WATCH_CLIENTS_MAX,
-             (unsigned long long)(ago_ns / CLOCK_NS_A_SECOND) + OVERLAP_SECONDS);
+             (unsigned long long)(ago_ns / CLOCK_NS_PER_SEC) + OVERLAP_SECONDS);
     requests_send_to_node(registry, member, &question, on_closed_clients, member, 0);
 }
 

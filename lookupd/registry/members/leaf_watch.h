@@ -15,7 +15,7 @@
 #include "lookupd/registry/members/registry.h"
 
 #define LEAF_WATCH_LOSSES_MAX 10
-#define LEAF_WATCH_LOSSES_NS (CLOCK_NS_A_SECOND * 600)
+#define LEAF_WATCH_LOSSES_NS (CLOCK_NS_PER_SEC * 600)
 
 /* <json> is the event of <hub>. Both ignore anything else. */
 void leaf_watch_lost(struct member *hub, struct bytes json);

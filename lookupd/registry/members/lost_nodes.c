@@ -171,7 +171,7 @@ static void sample_queues(const struct registry *registry, struct member *member
         if (json_array_size(samples) == QUEUE_SAMPLES)
             json_array_remove(samples, 0);
         json_array_append_new(
-            samples, json_pack("[IIIIII]", (json_int_t)(registry->wall_ns / CLOCK_NS_A_MS),
+            samples, json_pack("[IIIIII]", (json_int_t)(registry->wall_ns / CLOCK_NS_PER_MS),
                                json_read_signed(q, "depth"), json_read_signed(q, "in_flight"),
                                json_read_signed(q, "workers"), json_read_signed(q, "received"),
                                json_read_signed(q, "finished")));

@@ -16,8 +16,8 @@
 #include "lib/json/read.h"
 #include "lookupd/registry/members/registry.h"
 
-#define LOST_NODES_SHOWN_NS (CLOCK_NS_A_SECOND * 3600 * 24)
-#define LOST_NODES_CRASH_NS (CLOCK_NS_A_SECOND * 600)
+#define LOST_NODES_SHOWN_NS (CLOCK_NS_PER_SEC * 3600 * 24)
+#define LOST_NODES_CRASH_NS (CLOCK_NS_PER_SEC * 600)
 #define LOST_NODES_RECALLED_MAX 64 /* from one answer */
 #define LOST_NODES_DEPTHS_MAX 64   /* the latest nodes whose depths are kept */
 

@@ -131,7 +131,7 @@ bool member_is_heard(const struct member *member)
     const struct registry *registry = member->session->registry;
 
     return registry->now_ns < member->session->heard_ns +
-                                  (uint64_t)registry->options->ping_interval_ns + CLOCK_NS_A_SECOND;
+                                  (uint64_t)registry->options->ping_interval_ns + CLOCK_NS_PER_SEC;
 }
 
 uint64_t member_expected_connections(const struct member *member)

@@ -246,7 +246,8 @@ bool registry_join(struct registry *registry, struct member *member)
     session->ping_due_ns = registry->now_ns + (uint64_t)registry->options->ping_interval_ns;
     session->gossip_due_ns =
         registry->now_ns +
-        random_below(&registry->random, SERVER_SESSION_GOSSIP_NS / CLOCK_NS_A_MS) * CLOCK_NS_A_MS;
+        random_below(&registry->random, SERVER_SESSION_GOSSIP_NS / CLOCK_NS_PER_MS) *
+            CLOCK_NS_PER_MS;
     session->out.max = SERVER_SESSION_OUT_MAX;
     server_session_rearm(session);
     member->watch.is_draining = member->is_lame_duck;

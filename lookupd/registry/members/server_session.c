@@ -17,7 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define LATE_NS (500 * CLOCK_NS_A_MS) /* how late registry_tick() may be called */
+#define LATE_NS (500 * CLOCK_NS_PER_MS) /* how late registry_tick() may be called */
 
 /* --- output ----------------------------------------------------------------------------------- */
 

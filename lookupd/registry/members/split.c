@@ -97,7 +97,7 @@ void split_mark(struct registry *registry)
 
     if (registry->now_ns < registry->split_due_ns)
         return;
-    registry->split_due_ns = registry->now_ns + CLOCK_NS_A_SECOND;
+    registry->split_due_ns = registry->now_ns + CLOCK_NS_PER_SEC;
     is_split = split_find(registry);
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         const struct member *other = is_split && m->part != NULL ? registry->members : NULL;

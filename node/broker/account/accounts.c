@@ -15,7 +15,7 @@ static_assert(AUTH_ACCOUNTS_MAX <= ACCOUNTS_MAX / 4, "configured accounts always
  * most of it from returning to the system. */
 struct further_page {
     struct account_page page; /* first */
-    struct account accounts[ACCOUNTS_A_PAGE];
+    struct account accounts[ACCOUNTS_PER_PAGE];
 };
 
 /* The members of a vacant account that nobody may use. Cursors and caches still read its index and its sets. */
@@ -50,10 +50,10 @@ void accounts_fini(struct accounts *accounts)
         free_stores(account);
         if (account->is_owned)
             account_fini(account);
-        if (account->is_owned && i < ACCOUNTS_A_PAGE)
+        if (account->is_owned && i < ACCOUNTS_PER_PAGE)
             free(account);
     }
-    for (size_t i = 1; i < ACCOUNTS_MAX / ACCOUNTS_A_PAGE; i++)
+    for (size_t i = 1; i < ACCOUNTS_MAX / ACCOUNTS_PER_PAGE; i++)
         free(accounts->pages[i]);
     free(accounts->more_buckets);
     accounts_init(accounts, NULL);
@@ -66,8 +66,8 @@ struct account *accounts_next_in(const struct account *account, enum account_set
     const struct accounts *accounts = account->all;
 
     for (uint32_t i = account->index + 1; i < atomic_load(&accounts->count); i = (i | 63) + 1) {
-        const struct account_page *page = accounts->pages[i / ACCOUNTS_A_PAGE];
-        uint64_t bits = atomic_load(&page->sets[set][i % ACCOUNTS_A_PAGE / 64]) >> i % 64;
+        const struct account_page *page = accounts->pages[i / ACCOUNTS_PER_PAGE];
+        uint64_t bits = atomic_load(&page->sets[set][i % ACCOUNTS_PER_PAGE / 64]) >> i % 64;
 
         if (bits != 0)
             return accounts_at(accounts, i + (uint32_t)__builtin_ctzll(bits));
@@ -111,8 +111,8 @@ bool account_name_is_good(struct bytes name)
 
 static _Atomic uint64_t *word_of(const struct account *account, enum account_set set)
 {
-    return &account->all->pages[account->index / ACCOUNTS_A_PAGE]
-                ->sets[set][account->index % ACCOUNTS_A_PAGE / 64];
+    return &account->all->pages[account->index / ACCOUNTS_PER_PAGE]
+                ->sets[set][account->index % ACCOUNTS_PER_PAGE / 64];
 }
 
 static void join_set(struct account *account, enum account_set set)
@@ -139,7 +139,7 @@ static _Atomic(struct account *) *bucket_of(const struct account *account)
 {
     uint32_t hash = bytes_hash(account_name(account));
 
-    return account->index < ACCOUNTS_A_PAGE
+    return account->index < ACCOUNTS_PER_PAGE
                ? &account->all->buckets[hash % ACCOUNTS_BUCKETS]
                : &account->all->more_buckets[hash % ACCOUNTS_MORE_BUCKETS];
 }
@@ -149,7 +149,7 @@ static void add_place(struct accounts *accounts, struct account *account)
 {
     account->all = accounts;
     account->index = atomic_load(&accounts->count);
-    accounts->pages[account->index / ACCOUNTS_A_PAGE]->items[account->index % ACCOUNTS_A_PAGE] =
+    accounts->pages[account->index / ACCOUNTS_PER_PAGE]->items[account->index % ACCOUNTS_PER_PAGE] =
         account;
     atomic_fetch_add(&accounts->count, 1);
 }
@@ -201,16 +201,16 @@ static bool add_vacant(struct accounts *accounts)
 
     if (accounts->count >= accounts->count_max)
         return false;
-    page = &accounts->pages[accounts->count / ACCOUNTS_A_PAGE];
+    page = &accounts->pages[accounts->count / ACCOUNTS_PER_PAGE];
     if (*page == NULL && accounts->more_buckets == NULL)
         accounts->more_buckets = calloc(ACCOUNTS_MORE_BUCKETS, sizeof *accounts->more_buckets);
     if (*page == NULL && accounts->more_buckets != NULL)
         *page = new_page();
     if (*page == NULL)
         return false;
-    account = accounts->count < ACCOUNTS_A_PAGE
+    account = accounts->count < ACCOUNTS_PER_PAGE
                   ? malloc(sizeof *account)
-                  : &((struct further_page *)*page)->accounts[accounts->count % ACCOUNTS_A_PAGE];
+                  : &((struct further_page *)*page)->accounts[accounts->count % ACCOUNTS_PER_PAGE];
     if (account == NULL)
         return false;
     account_clear(account, accounts->lock.callbacks);

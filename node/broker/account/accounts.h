@@ -7,14 +7,14 @@
  * them, with their indexes. So a walk may pause at an account that is freed meanwhile. It must then ask
  * account_is_in(), and can go on from there. Everybody else who keeps a pointer must call account_ref().
  *
- * Each account has an index. An account is found by its index in *pages* of ACCOUNTS_A_PAGE, and by its name in two
+ * Each account has an index. An account is found by its index in *pages* of ACCOUNTS_PER_PAGE, and by its name in two
  * hash tables: a small one for the first page, and a large one that is allocated with the second page. Pages and
  * tables never move or grow, which is why readers need no lock.
  *
  * Ownership  Owns all accounts except those given to accounts_adopt().
  * Threads    Any shard may look up an account, and walk through all, without a lock. <lock> is only for creating an
  *            account, for making it local, and for accounts_lock_several(). The list of changed accounts has no lock.
- * Cost       About 1.1 kB for an account without interest, and 1 MB for a node with more than ACCOUNTS_A_PAGE.
+ * Cost       About 1.1 kB for an account without interest, and 1 MB for a node with more than ACCOUNTS_PER_PAGE.
  * Limits     <count_max>. No accounts are created for other nodes beyond three quarters of that, so that the node's own
  *            always have room. The interest of other nodes in further accounts is ignored and counted. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_ACCOUNTS_H
@@ -32,7 +32,7 @@
 /* Names are sent as one word on routes. Length in bytes. */
 #define ACCOUNT_NAME_MAX 255
 
-#define ACCOUNTS_A_PAGE 512
+#define ACCOUNTS_PER_PAGE 512
 #define ACCOUNTS_BUCKETS 256 /* for the first page */
 #define ACCOUNTS_MORE_BUCKETS (ACCOUNTS_MAX / 2)
 
@@ -46,8 +46,8 @@ enum account_set {
 };
 
 struct account_page {
-    _Atomic uint64_t sets[ACCOUNT_SETS][ACCOUNTS_A_PAGE / 64]; /* one bit for each item */
-    struct account *items[ACCOUNTS_A_PAGE];
+    _Atomic uint64_t sets[ACCOUNT_SETS][ACCOUNTS_PER_PAGE / 64]; /* one bit for each item */
+    struct account *items[ACCOUNTS_PER_PAGE];
 };
 
 struct accounts {
@@ -76,7 +76,7 @@ struct accounts {
     bool has_new_options; /* the home shard has yet to call account_configured() of the modules */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
     _Atomic(struct account *) *_Atomic more_buckets;     /* NULL until there is a second page */
-    struct account_page *pages[ACCOUNTS_MAX / ACCOUNTS_A_PAGE];
+    struct account_page *pages[ACCOUNTS_MAX / ACCOUNTS_PER_PAGE];
     struct account_page first_page;
 };
 
@@ -140,7 +140,7 @@ static inline struct account *accounts_next_local(const struct account *account)
 /* Returns the account with an index below <count>. It may be vacant. */
 static inline struct account *accounts_at(const struct accounts *accounts, uint32_t index)
 {
-    return accounts->pages[index / ACCOUNTS_A_PAGE]->items[index % ACCOUNTS_A_PAGE];
+    return accounts->pages[index / ACCOUNTS_PER_PAGE]->items[index % ACCOUNTS_PER_PAGE];
 }
 
 /* Locks several accounts for writing, for rare changes that the plans of all of them depend on. Call the first function

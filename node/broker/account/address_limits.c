@@ -84,7 +84,7 @@ static struct entry *take_entry(struct address_limits *limits, uint64_t network,
     if (entry != NULL || network == ADDRESS_UNKNOWN)
         return entry;
     if (table_count(&limits->entries) >= ADDRESS_ENTRIES_MAX &&
-        now_ns >= limits->swept_ns + CLOCK_NS_A_SECOND) {
+        now_ns >= limits->swept_ns + CLOCK_NS_PER_SEC) {
         limits->swept_ns = now_ns;
         drop_unused(limits, now_ns);
     }

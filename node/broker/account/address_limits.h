@@ -23,7 +23,7 @@
 #define ADDRESS_UNKNOWN UINT64_MAX
 
 /* Failed logins count for this long. */
-#define ADDRESS_FAILURES_NS (60 * CLOCK_NS_A_SECOND)
+#define ADDRESS_FAILURES_NS (60 * CLOCK_NS_PER_SEC)
 
 struct options;
 

@@ -2,7 +2,7 @@
 
 #include "lib/base/clock.h"
 
-#define PAUSE_MAX_NS (WORK_PAUSE_MAX_MS * CLOCK_NS_A_MS)
+#define PAUSE_MAX_NS (WORK_PAUSE_MAX_MS * CLOCK_NS_PER_MS)
 
 /* Two shards that charge at the same time may lose one charge, which does no harm. */
 bool work_budget_charge(struct work_budget *budget, uint64_t now_ns, uint64_t work_ns)
@@ -34,7 +34,7 @@ uint64_t work_budget_throttle_elsewhere(struct work_budget *budget, uint64_t now
 {
     uint64_t before_ns = work_budget_wait_ns(budget, now_ns);
     uint64_t pause_ns =
-        throttle_ms < WORK_PAUSE_MAX_MS ? throttle_ms * CLOCK_NS_A_MS : PAUSE_MAX_NS;
+        throttle_ms < WORK_PAUSE_MAX_MS ? throttle_ms * CLOCK_NS_PER_MS : PAUSE_MAX_NS;
 
     if (now_ns + pause_ns > atomic_load(&budget->throttled_elsewhere_until_ns))
         atomic_store(&budget->throttled_elsewhere_until_ns, now_ns + pause_ns);

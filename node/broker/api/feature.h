@@ -70,7 +70,7 @@ void *module_state(const struct shard *shard, unsigned slot);
 void shard_wake_home(struct shard *shard);
 
 /* Counts work, in items that were visited. True if the step is over, and other connections must have their turn. */
-#define STEP_VISITS_AN_OPERATION 16
+#define STEP_VISITS_PER_OPERATION 16
 bool shard_count_work(struct shard *shard, uint64_t visits);
 
 /* Lets <account> pay for the shard's work from now on; NULL: nobody. Returns the previous payer. */

@@ -32,7 +32,7 @@ struct outgoing {
 /* The filters for one message take about so many steps of a few nanoseconds. Beyond that, each takes only a few steps
  * for each byte, and may remain undecided. The filters of importing accounts have as many steps again. */
 #define FILTER_STEPS_MAX (UINT64_C(1) << 20)
-#define FILTER_STEPS_A_VISIT 64 /* see step.h */
+#define FILTER_STEPS_PER_VISIT 64 /* see step.h */
 
 enum filter_result { FILTER_REJECTS, FILTER_ACCEPTS, FILTER_UNDECIDED };
 

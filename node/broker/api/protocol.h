@@ -306,7 +306,7 @@ struct intake_results {
     enum loss loss;
 };
 
-#define INTAKE_CONFIRM_NS (10 * CLOCK_NS_A_SECOND)
+#define INTAKE_CONFIRM_NS (10 * CLOCK_NS_PER_SEC)
 #define LOSS_UNCONFIRMED LOSS_ROUTE_CLOSED /* the message may have arrived nevertheless */
 
 /* Waits until work queues have taken the client's messages. Call it after client_confirm_messages(), and only with

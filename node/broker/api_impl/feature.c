@@ -86,7 +86,7 @@ void shard_begin_step(struct shard *shard, struct account *payer)
 {
     step_end(shard);
     step_set_payer(shard, payer);
-    shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
+    shard->step.ordinary_ns += STEP_ORDINARY_NS_PER_OPERATION;
 }
 
 void shard_charge_search(struct shard *shard, uint64_t visits)

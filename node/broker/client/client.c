@@ -139,7 +139,7 @@ static size_t write_info_without(struct client *client, bool names_account,
     }
     if (client->connect.heartbeats && client->peer.expires_ns > client->peer.shard->now_ns)
         info.expires_in_ms =
-            (int64_t)((client->peer.expires_ns - client->peer.shard->now_ns) / CLOCK_NS_A_MS) + 1;
+            (int64_t)((client->peer.expires_ns - client->peer.shard->now_ns) / CLOCK_NS_PER_MS) + 1;
     if (names_account) { /* only after the first PONG, as in nats-server */
         info.connect_info = true;
         info.remote_account = client->account->name;
@@ -324,7 +324,7 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
     subscription_free(sub);
 }
 
-#define PERSON_NS_A_SUBSCRIPTION UINT64_C(20000)
+#define PERSON_NS_PER_SUBSCRIPTION UINT64_C(20000)
 
 enum status client_add_subscription(struct client *c, const struct subscription_request *request)
 {
@@ -355,7 +355,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     /* A person pays for each subscription. One who keeps subscribing is then throttled alone, before the announcements
      * to other nodes would throttle the whole account. */
     if (c->peer.shard->step.person != NULL)
-        step_charge(c->peer.shard, c->account, PERSON_NS_A_SUBSCRIPTION);
+        step_charge(c->peer.shard, c->account, PERSON_NS_PER_SUBSCRIPTION);
     if (atomic_load(&c->account->imports) != NULL) {
         struct importer importer = importer_of(c);
 

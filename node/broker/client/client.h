@@ -166,7 +166,7 @@ static inline bool client_closes_later(struct client *c)
 bool client_finish_work(struct client *c, bool (*close)(struct client *c));
 
 /* See expired() in struct peer_kind. A backend may finish its jobs, for at most CLIENT_EXPIRED_NS. */
-#define CLIENT_EXPIRED_NS (600 * CLOCK_NS_A_SECOND)
+#define CLIENT_EXPIRED_NS (600 * CLOCK_NS_PER_SEC)
 uint64_t client_expired(struct peer *p);
 
 /* Sends a changed INFO, but not before the client's first PONG. Clients with protocol 0 do not get it. */

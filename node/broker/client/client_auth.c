@@ -13,7 +13,7 @@
 
 #include <stdlib.h>
 
-#define INTERACTIVE_LOGIN_NS (30 * CLOCK_NS_A_SECOND)
+#define INTERACTIVE_LOGIN_NS (30 * CLOCK_NS_PER_SEC)
 
 /* --- setting the user ------------------------------------------------------------------------ */
 

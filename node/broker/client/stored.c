@@ -13,9 +13,9 @@
 
 /* An overdraft that its client does not read delays the next one, by 0.1 s for a portion of the usual size. */
 #define OVERDRAFT_NS_PER_BYTE 1500
-#define OVERDRAFT_NS_MAX (2 * CLOCK_NS_A_SECOND)
+#define OVERDRAFT_NS_MAX (2 * CLOCK_NS_PER_SEC)
 
-#define SLOW_READER_NS (250 * CLOCK_NS_A_MS) /* for which its socket was full */
+#define SLOW_READER_NS (250 * CLOCK_NS_PER_MS) /* for which its socket was full */
 
 /* --- the allowance ---------------------------------------------------------------------------- */
 
@@ -202,7 +202,7 @@ struct bytes sub_interest_subject(const struct sub_interest *interest, struct by
     if (name.len > 0 && format != NULL && format->filter != NULL &&
         format->filter(p->shard->options, interest->sub, name, &steps) != FILTER_ACCEPTS)
         name.len = 0;
-    *visits += steps / FILTER_STEPS_A_VISIT;
+    *visits += steps / FILTER_STEPS_PER_VISIT;
     return name;
 }
 
@@ -278,8 +278,8 @@ static size_t find_portion_end(const struct client *c)
     return end < half ? end : half;
 }
 
-#define JOINING_RETRY_NS (50 * CLOCK_NS_A_MS)
-#define SEARCH_NS_A_VISIT 400
+#define JOINING_RETRY_NS (50 * CLOCK_NS_PER_MS)
+#define SEARCH_NS_PER_VISIT 400
 
 /* Lets the store send a portion. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
  *
@@ -297,7 +297,7 @@ static uint64_t send_portion(struct client *c)
     wait_ns = store_callbacks->refill(c);
     if (shard->step.person != NULL && wait_ns == 0 && c->peer.outbox.pending == pending &&
         client_has_room(c))
-        step_charge(shard, c->account, (step_visits(&shard->step) - visits) * SEARCH_NS_A_VISIT);
+        step_charge(shard, c->account, (step_visits(&shard->step) - visits) * SEARCH_NS_PER_VISIT);
     shard->step.person = before;
     if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
         c->waiting->portion.mark = waiting_mark_outbox(c);

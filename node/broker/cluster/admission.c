@@ -397,7 +397,7 @@ uint64_t admission_due_ns(const struct cluster *cluster)
     if (!admission->is_ready && cluster->home->now_ns < admission->overrule_ns)
         due = min_of(due, admission->overrule_ns);
     if (admission->waits_for_keys || admission->module_reason != NULL)
-        due = min_of(due, cluster->home->now_ns + 20 * CLOCK_NS_A_MS);
+        due = min_of(due, cluster->home->now_ns + 20 * CLOCK_NS_PER_MS);
     if (admission_is_alone(admission))
         due = min_of(due, admission->log_due_ns);
     if (!admission->is_ready && !admission->greets_clients)

@@ -28,7 +28,7 @@
 #include "lib/base/clock.h"
 #include "node/broker/shard/fences.h"
 
-#define FENCE_TIMEOUT_NS CLOCK_NS_A_SECOND
+#define FENCE_TIMEOUT_NS CLOCK_NS_PER_SEC
 
 /* Calls waiter->done() once: after a fence that begins later than this call, or after FENCE_TIMEOUT_NS. A waiter that
  * waits already gets the later fence, but keeps its timeout. */

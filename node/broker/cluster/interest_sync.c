@@ -238,11 +238,11 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
 #define CHARGED_CHANGES_MAX 1000
 
 /* A token bucket: 5,000 changes at once and 20,000 per second are free. That is more than one person can cause with the
- * default limits (PERSON_NS_A_SUBSCRIPTION in client.c), so one end user cannot get the whole account throttled.
+ * default limits (PERSON_NS_PER_SUBSCRIPTION in client.c), so one end user cannot get the whole account throttled.
  *
  * The bucket is stored as the time at which it is full again. So these two are refill times, and not processor time. */
-#define CREDIT_NS (250 * CLOCK_NS_A_MS)
-#define CREDIT_NS_A_CHANGE UINT64_C(50000)
+#define CREDIT_NS (250 * CLOCK_NS_PER_MS)
+#define CREDIT_NS_PER_CHANGE UINT64_C(50000)
 
 /* Other nodes have to process the account's changes, so it is charged for them. Otherwise one that changes its
  * subscriptions all the time would delay the messages of others on the routes. It is never throttled for more than some
@@ -251,7 +251,7 @@ static void charge_changes(const struct cluster *cluster, struct account *accoun
 {
     uint64_t now_ns = cluster->home->now_ns;
     uint64_t *full_ns = &account->work_budget.change_credit_full_ns;
-    uint64_t used_ns = (*full_ns > now_ns ? *full_ns - now_ns : 0) + count * CREDIT_NS_A_CHANGE;
+    uint64_t used_ns = (*full_ns > now_ns ? *full_ns - now_ns : 0) + count * CREDIT_NS_PER_CHANGE;
 
     *full_ns = now_ns + (used_ns < CREDIT_NS ? used_ns : CREDIT_NS);
     if (used_ns > CREDIT_NS && count >= CHARGED_CHANGES_MIN &&
@@ -412,7 +412,7 @@ void interest_sync_permissions(struct cluster *cluster)
 
 /* --- all interest, for one route --------------------------------------------------------------- */
 
-#define BYTES_A_VISIT 256 /* of lines: see step.h */
+#define BYTES_PER_VISIT 256 /* of lines: see step.h */
 
 /* A new route gets this much interest at once, even if the step has no time left. So on a node with few subscriptions,
  * the route need not wait for another turn. */
@@ -448,7 +448,7 @@ static bool send_next_interest(struct cluster *cluster, struct route *route, int
     while (has_time && local_interest_next(&route->synced, &change)) {
         write_interest(&lines, cluster, account, &change);
         has_time = goes_on(cluster->home, least_visits,
-                           1 + (change.pattern.len + change.queue.len) / BYTES_A_VISIT);
+                           1 + (change.pattern.len + change.queue.len) / BYTES_PER_VISIT);
     }
     send_lines(cluster, account, &lines);
     if (route->synced.entry == NULL)

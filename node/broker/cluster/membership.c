@@ -45,7 +45,7 @@ static uint64_t tick_pause_ns(const struct cluster *cluster)
     uint32_t targets = cluster->dial_targets.count;
     uint32_t count = cluster->route_count > targets ? cluster->route_count : targets;
 
-    return count <= CLUSTER_SMALL_MAX ? 0 : count * CLUSTER_TICK_NS_A_NODE;
+    return count <= CLUSTER_SMALL_MAX ? 0 : count * CLUSTER_TICK_NS_PER_NODE;
 }
 
 /* Lets the timer fire at <due_ns>, or after the pause. */

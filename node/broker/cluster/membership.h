@@ -35,10 +35,10 @@
 #define CLUSTER_PATIENCE 10
 
 /* A tick looks at all routes and dial targets. With more than CLUSTER_SMALL_MAX of them, changes wait for the next
- * tick, and the pause between ticks is CLUSTER_TICK_NS_A_NODE for each: 40 ms with 200 nodes. Otherwise the work of
+ * tick, and the pause between ticks is CLUSTER_TICK_NS_PER_NODE for each: 40 ms with 200 nodes. Otherwise the work of
  * forming a cluster would grow with the cube of its nodes. */
 #define CLUSTER_SMALL_MAX 40
-#define CLUSTER_TICK_NS_A_NODE (UINT64_C(200) * 1000)
+#define CLUSTER_TICK_NS_PER_NODE (UINT64_C(200) * 1000)
 
 /* Interval between random gossip messages. */
 #define CLUSTER_GOSSIP_NS (UINT64_C(5) * 1000 * 1000 * 1000)

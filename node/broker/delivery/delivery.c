@@ -568,7 +568,7 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
 }
 
 /* A shorter pause is not worth a line to the other node. */
-#define ASKED_PAUSE_MIN_NS (10 * CLOCK_NS_A_MS)
+#define ASKED_PAUSE_MIN_NS (10 * CLOCK_NS_PER_MS)
 
 /* A route cannot wait for one account. So if the payer of its message is throttled, asks the other node to throttle the
  * account's clients, and again after half of that pause. */
@@ -592,7 +592,7 @@ static void ask_to_throttle(struct route *route)
     delivery_flush(shard);
     peer_send(&route->peer,
               bytes_of(line, (size_t)snprintf(line, sizeof line, "A- %s %u\r\n", payer->name,
-                                              (unsigned)(pause_ns / CLOCK_NS_A_MS))));
+                                              (unsigned)(pause_ns / CLOCK_NS_PER_MS))));
 }
 
 /* Begins a batch with a message from another node. False if there is nothing left to do for the message. Not inlined,

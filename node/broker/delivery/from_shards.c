@@ -200,7 +200,7 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     p = record.kind == SHARD_MESSAGES_MESSAGES ? NULL
                                                : shard_find(shard, record.source.client_ref.cid);
     shard->step.blocks_others = true;
-    shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
+    shard->step.ordinary_ns += STEP_ORDINARY_NS_PER_OPERATION;
     switch (record.kind) {
     case SHARD_MESSAGES_MESSAGES:
     case SHARD_MESSAGES_NOTE:

@@ -738,9 +738,9 @@ static bool collect_matches(struct builder *builder, struct account *account)
         has_memory = interest_match_literal(&account->interest, bytes_of_str(INTEREST_RETAINED),
                                             collect_retaining, builder);
     }
-    cache->visits = 1 + visited + cache->match_count +
-                    builder->listed_bytes / LEAF_RULES_BYTES_A_VISIT +
-                    (builder->filter_steps + builder->imported_filter_steps) / FILTER_STEPS_A_VISIT;
+    cache->visits =
+        1 + visited + cache->match_count + builder->listed_bytes / LEAF_RULES_BYTES_PER_VISIT +
+        (builder->filter_steps + builder->imported_filter_steps) / FILTER_STEPS_PER_VISIT;
     return has_memory;
 }
 

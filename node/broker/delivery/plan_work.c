@@ -17,7 +17,7 @@
 
 #define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
 #define COPIES_SEEN_BITS 65536
-#define CROWD_NS_A_RECEIVER UINT64_C(10)
+#define CROWD_NS_PER_RECEIVER UINT64_C(10)
 #define CROWD_BATCH_MAX 32768 /* deliveries that are paid at once */
 
 /* Detects clients that multiply each message by many matching subscriptions: on average four or more for each
@@ -78,7 +78,8 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
     /* A large fan-out is legitimate. Count only enough visits to make the shard read its clock, and not so many that
      * the work counts as heavy. */
     p->batch_visits =
-        (uint16_t)(receivers < STEP_VISITS_A_READING ? receivers : STEP_VISITS_A_READING);
+        (uint16_t)(receivers < STEP_VISITS_PER_CLOCK_CHECK ? receivers
+                                                           : STEP_VISITS_PER_CLOCK_CHECK);
     if (p->delivers_singly)
         return;
     for (uint32_t i = 0; i < p->member_count; i++)
@@ -122,7 +123,7 @@ void plan_charge_crowd(struct shard *shard, uint64_t receivers)
 {
     if (receivers > 0 && (shard->delivery->current.rule.plain & TO_NODES) != 0 &&
         shard->step.payer != NULL && !sharing_was_always_alone(&shard->broker->sharing))
-        step_charge(shard, shard->step.payer, receivers * CROWD_NS_A_RECEIVER);
+        step_charge(shard, shard->step.payer, receivers * CROWD_NS_PER_RECEIVER);
 }
 
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,
@@ -139,8 +140,8 @@ bool plan_filter(struct plan *p, const struct shard *shard, const struct subscri
 /* One change can invalidate thousands of plans, and the publisher decides when they are built again. So an importer
  * pays only for a while after its change, and only up to a certain pause. Otherwise a publisher could keep an importer
  * throttled, and nothing would slow down the publisher's heavy messages. */
-#define IMPORTER_PAYS_NS CLOCK_NS_A_SECOND
-#define IMPORTER_PAUSE_MAX_NS (WORK_PAUSE_MAX_MS * CLOCK_NS_A_MS * 3 / 4)
+#define IMPORTER_PAYS_NS CLOCK_NS_PER_SEC
+#define IMPORTER_PAUSE_MAX_NS (WORK_PAUSE_MAX_MS * CLOCK_NS_PER_MS * 3 / 4)
 
 struct account *plan_payer_of_rebuild(const struct plan *p, const struct shard *shard,
                                       struct account *account)

@@ -11,7 +11,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/config/key_rules.h"
 
-#define HASHES_A_VISIT 32   /* see step.h */
+#define HASHES_PER_VISIT 32 /* see step.h */
 #define SILENT_FACTOR 1e-30 /* puts a score below all others */
 
 /* A later rank gets messages only if no earlier one can. */
@@ -216,7 +216,7 @@ static const struct key_candidate *find_best(struct shard *shard, const struct p
         double score;
     } here[RANKS] = {0}, node[RANKS] = {0};
 
-    step_count(shard, q->candidate_count / HASHES_A_VISIT);
+    step_count(shard, q->candidate_count / HASHES_PER_VISIT);
     for (const struct key_candidate *c = all + RANKS; c < all + q->candidate_count; c++) {
         struct best *best = c->place == TO_NODES ? &node[c->rank] : &here[c->rank];
         double score = (c->place & d->current.rule.members) == 0 ? 0 : score_of(q, c, key);

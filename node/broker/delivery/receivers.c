@@ -410,8 +410,8 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     }
     release_payloads(payloads, count);
     /* A large fan-out is no heavy work. Count only enough visits to make the shard read its clock. */
-    step_count(shard,
-               p->member_count < STEP_VISITS_A_READING ? p->member_count : STEP_VISITS_A_READING);
+    step_count(shard, p->member_count < STEP_VISITS_PER_CLOCK_CHECK ? p->member_count
+                                                                    : STEP_VISITS_PER_CLOCK_CHECK);
     return reached;
 }
 

@@ -255,7 +255,7 @@ static uint32_t send_request(struct shard *shard, const struct source *from, con
 
 /* A request can wait this long in a work queue. If the exporter has had one, this time is added to the default time
  * limit for the response. */
-#define INTAKE_WAIT_NS ((int64_t)(CLOCK_NS_A_SECOND * 60 * INTAKE_WAIT_MINUTES_MAX))
+#define INTAKE_WAIT_NS ((int64_t)(CLOCK_NS_PER_SEC * 60 * INTAKE_WAIT_MINUTES_MAX))
 
 /* Sends a request to one service. Waits for a response only if somebody received the request. */
 static uint32_t request_service(struct shard *shard, const struct source *from,
@@ -364,7 +364,7 @@ static bool reject_reply(const struct source *from, struct bytes reply)
     return true;
 }
 
-#define REQUEST_ELSEWHERE_NS (650 * CLOCK_NS_A_US)
+#define REQUEST_ELSEWHERE_NS (650 * CLOCK_NS_PER_US)
 
 /* Forwards a request such as $SYS.REQ.ACCOUNT.PING.CONNZ to the system account, restricted to the requester's
  * account. All nodes may respond. The account pays for that in advance: each request is too little work to count as
@@ -373,7 +373,7 @@ static uint32_t request_about_account(struct shard *shard, const struct source *
                                       const struct event *e)
 {
     static const struct import import = {.response = RESPONSE_STREAM,
-                                         .threshold_ns = 10 * (int64_t)CLOCK_NS_A_SECOND};
+                                         .threshold_ns = 10 * (int64_t)CLOCK_NS_PER_SEC};
     char text[SYSTEM_SERVICE_SUBJECT_MAX];
     struct service_target target = {
         .account = &shard->broker->system,

@@ -25,7 +25,7 @@
 #define COPIED_HEADER_BYTES_MAX ((size_t)128 << 10)
 
 /* How long events of other servers can return from another account. */
-#define EVENTS_WAIT_NS (10 * (int64_t)CLOCK_NS_A_SECOND)
+#define EVENTS_WAIT_NS (10 * (int64_t)CLOCK_NS_PER_SEC)
 
 #define RULE_SIZE 320
 
@@ -165,7 +165,7 @@ bool tracing_begin(struct peer *from, struct account *account, struct event *e)
     const char *obstacle;
 
     delivery_flush(shard);
-    step_count(shard, STEP_VISITS_AN_OPERATION + e->header_len / 32);
+    step_count(shard, STEP_VISITS_PER_OPERATION + e->header_len / 32);
     if (headers.dest.len == 0)
         return true;
     obstacle = find_obstacle(from, e, &headers);
@@ -449,7 +449,8 @@ void tracing_note_others(struct shard *shard, const struct source *from, struct 
     account_read(from->account);
     interest_match(&from->account->interest, subject, note_other, &others, &visited);
     account_read_end(from->account);
-    step_count(shard, visited + others.looked_at + others.listed_bytes / LEAF_RULES_BYTES_A_VISIT);
+    step_count(shard,
+               visited + others.looked_at + others.listed_bytes / LEAF_RULES_BYTES_PER_VISIT);
 }
 
 /* --- other servers ---------------------------------------------------------------------------- */

@@ -92,7 +92,7 @@ bool unrouted_publish(struct client *c, const struct event *e)
                                     .dropped = (const char *const[]){OWN_HEADERS, NULL},
                                     .flags = storable_answer_flags(mapped.subject)});
     }
-    return !step_is_over(shard, STEP_VISITS_AN_OPERATION);
+    return !step_is_over(shard, STEP_VISITS_PER_OPERATION);
 }
 
 void unrouted_publish_dead_letter(struct shard *shard, const struct lost *lost,

@@ -17,13 +17,13 @@
 #include <stdio.h>
 
 #define SENT_TOGETHER_BYTES ((size_t)32 << 10)
-#define TAKEN_TOGETHER 64 /* entries of the account's interest, while others wait for the lock */
-#define BYTES_A_VISIT 256 /* of lines: see step.h */
+#define TAKEN_TOGETHER 64   /* entries of the account's interest, while others wait for the lock */
+#define BYTES_PER_VISIT 256 /* of lines: see step.h */
 
 /* Limits for the entries of interest that are sent in one turn, or ahead of one message. The connections of an
  * account share the first number, but each may send at least the second. */
-#define ENTRIES_A_ROUND 32768
-#define ENTRIES_A_TURN_MIN 256
+#define ENTRIES_PER_ROUND 32768
+#define ENTRIES_PER_TURN_MIN 256
 
 /* --- the other side's interest ---------------------------------------------------------------- */
 
@@ -248,8 +248,8 @@ static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t 
     leaf_interest_release(&account->leaf_interest, changes, count);
     account_write_end(account);
     step_count(leaf->peer.shard,
-               text.len / BYTES_A_VISIT +
-                   count * (1 + leaf->rules.listed_bytes[LEAF_INWARD] / LEAF_RULES_BYTES_A_VISIT));
+               text.len / BYTES_PER_VISIT + count * (1 + leaf->rules.listed_bytes[LEAF_INWARD] /
+                                                             LEAF_RULES_BYTES_PER_VISIT));
     if (leaf->first_count > 0)
         leaf->link.interest_bytes += text.len;
     send_text(leaf, &text);
@@ -275,17 +275,17 @@ static void send_next_changes(struct leaf *leaf)
 }
 
 /* The clients of an account take turns with all its leaf connections. So the more there are, the less each may do. */
-static uint32_t entries_a_turn(const struct leaf *leaf)
+static uint32_t entries_per_turn(const struct leaf *leaf)
 {
-    uint32_t share = ENTRIES_A_ROUND / atomic_load(&leaf->account->leafnodes);
+    uint32_t share = ENTRIES_PER_ROUND / atomic_load(&leaf->account->leafnodes);
 
-    return share > ENTRIES_A_TURN_MIN ? share : ENTRIES_A_TURN_MIN;
+    return share > ENTRIES_PER_TURN_MIN ? share : ENTRIES_PER_TURN_MIN;
 }
 
 void leaf_catch_up(struct leaf *leaf)
 {
     struct shard *shard = leaf->peer.shard;
-    uint64_t end = leaf->backlog_count + entries_a_turn(leaf);
+    uint64_t end = leaf->backlog_count + entries_per_turn(leaf);
 
     do {
         if (has_changes(leaf))
@@ -320,7 +320,7 @@ void leafnodes_sync(struct leafnodes *leafnodes)
 bool leaf_send_changes(struct leaf *leaf)
 {
     while (has_changes(leaf) && !leaf->peer.is_closing) {
-        if (leaf->backlog_count >= entries_a_turn(leaf))
+        if (leaf->backlog_count >= entries_per_turn(leaf))
             return false;
         send_next_changes(leaf);
     }

@@ -84,7 +84,7 @@ static void hand_over_next(struct deadline *deadline, uint64_t now_ns)
         leaf->move_due_ns = now_ns + LEAF_HANDOVER_MOVE_NS;
         send_lame_duck(leaf);
     }
-    timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_A_MS);
+    timers_set(&leafnodes->home->timers, &deadline->timer, now_ns + CLOCK_NS_PER_MS);
 }
 
 void leaf_handover_begin(struct leafnodes *leafnodes)

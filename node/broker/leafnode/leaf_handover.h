@@ -35,7 +35,7 @@
 #include "lib/base/clock.h"
 #include "node/broker/leafnode/leaf.h"
 
-#define LEAF_HANDOVER_MOVE_NS (4 * CLOCK_NS_A_SECOND)
+#define LEAF_HANDOVER_MOVE_NS (4 * CLOCK_NS_PER_SEC)
 
 #define LEAF_FENCE_JSON "{\"fence\":true}"
 #define LEAF_FENCE "INFO " LEAF_FENCE_JSON "\r\n"

@@ -23,7 +23,7 @@ struct subscription;
 enum leaf_direction { LEAF_INWARD, LEAF_OUTWARD };
 
 /* Zeroed: everything is allowed. */
-#define LEAF_RULES_BYTES_A_VISIT 50 /* of the lists, when a subject is checked: see step.h */
+#define LEAF_RULES_BYTES_PER_VISIT 50 /* of the lists, when a subject is checked: see step.h */
 
 struct leaf_rules {
     struct permissions permissions; /* only the four lists, without queue groups */

@@ -22,7 +22,7 @@
 
 struct peer;
 
-#define LOGIN_RATE_LIMIT_WAIT_MIN_NS (10 * CLOCK_NS_A_MS)
+#define LOGIN_RATE_LIMIT_WAIT_MIN_NS (10 * CLOCK_NS_PER_MS)
 
 /* Updates has_delaying_limit and has_dropping_limit. Call it when the peer's user or account has changed. Call it after
  * each reload, also for a closing peer: a waiting message refers to the limits of the old configuration. */

@@ -33,7 +33,7 @@
 #include <stdio.h>
 
 /* Proxies close a connection after 30 to 60 s of silence. */
-#define HEARTBEAT_NS (20 * CLOCK_NS_A_SECOND)
+#define HEARTBEAT_NS (20 * CLOCK_NS_PER_SEC)
 #define SYSTEM_QUEUE "_sys_" /* reserved for servers */
 
 /* --- SUB and UNSUB ---------------------------------------------------------------------------- */

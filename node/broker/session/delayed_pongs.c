@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-#define EXCESS_PAUSE_NS (10 * CLOCK_NS_A_MS) /* for each PING beyond DELAYED_PONGS_MAX */
+#define EXCESS_PAUSE_NS (10 * CLOCK_NS_PER_MS) /* for each PING beyond DELAYED_PONGS_MAX */
 
 /* A group of PONGs that wait for the same fence. If the client <is_output_paused>, the group stands for its output from
  * <position> on, and <count> is 1. A group with <count> 0 is unused. */

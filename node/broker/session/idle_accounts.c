@@ -53,7 +53,7 @@ static bool is_unused(struct broker *broker, struct account *a)
            a->work_budget.unlogged.count == 0;
 }
 
-bool idle_accounts_look(struct idle_accounts *idle, struct shard *home)
+bool idle_accounts_scan(struct idle_accounts *idle, struct shard *home)
 {
     struct account *a = idle->next != NULL ? idle->next : home->broker->accounts.first;
 

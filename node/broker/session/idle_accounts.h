@@ -41,7 +41,7 @@ struct idle_accounts {
 
 /* Begins or continues a look, for one step. Returns true if the look is complete. Call idle_accounts_free() if <count>
  * is above 0 afterwards. */
-bool idle_accounts_look(struct idle_accounts *idle, struct shard *home);
+bool idle_accounts_scan(struct idle_accounts *idle, struct shard *home);
 
 /* Frees those of the found accounts that are still unused. All <shards> must be stopped; the first is the home. */
 void idle_accounts_free(struct idle_accounts *idle, struct shard *const *shards, unsigned count);

@@ -12,18 +12,18 @@
 
 #include <stdlib.h>
 
-#define CHECK_NS (100 * CLOCK_NS_A_MS)
-#define SWITCH_NS_MAX (3 * CLOCK_NS_A_SECOND) /* the hub may wait PROBE_NS for a silent node */
-#define ENDING_NS CLOCK_NS_A_SECOND           /* for late copies, if the hub is a nats-server */
-#define COMPARING_NS_MAX CLOCK_NS_A_SECOND
-#define ROUND_PAUSE_NS (5 * CLOCK_NS_A_MS)
+#define CHECK_NS (100 * CLOCK_NS_PER_MS)
+#define SWITCH_NS_MAX (3 * CLOCK_NS_PER_SEC) /* the hub may wait PROBE_NS for a silent node */
+#define ENDING_NS CLOCK_NS_PER_SEC           /* for late copies, if the hub is a nats-server */
+#define COMPARING_NS_MAX CLOCK_NS_PER_SEC
+#define ROUND_PAUSE_NS (5 * CLOCK_NS_PER_MS)
 
 /* After the first round, all nodes of the hub know the interest of the new connection. The messages that they have sent
  * before arrive by the end of the second. */
 #define EARLY_ROUNDS 2
 
 #define BUCKETS 32768
-#define COPIES_A_BUCKET 8
+#define COPIES_PER_BUCKET 8
 
 enum move_stage {
     MOVE_SENDING_INTEREST,
@@ -58,7 +58,7 @@ struct leaf_move {
     uint16_t rounds_done;
     bool has_doubt;      /* a message in doubt has arrived in this round */
     bool has_last_fence; /* it was sent after the old connection had closed */
-    struct copies copies[BUCKETS][COPIES_A_BUCKET];
+    struct copies copies[BUCKETS][COPIES_PER_BUCKET];
 };
 
 /* --- messages that arrive twice --------------------------------------------------------------- */
@@ -98,7 +98,7 @@ static struct copies *find_copies(struct leaf_move *move, const struct event *m)
     struct copies *bucket = move->copies[(digest >> 32) % BUCKETS];
     struct copies *unused = NULL;
 
-    for (struct copies *c = bucket; c < bucket + COPIES_A_BUCKET; c++) {
+    for (struct copies *c = bucket; c < bucket + COPIES_PER_BUCKET; c++) {
         expire_surplus(move, c);
         if (c->digest == (uint32_t)digest)
             return c;
@@ -170,7 +170,7 @@ bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source
 static void count_missing(struct leaf_move *move)
 {
     for (size_t b = 0; b < BUCKETS; b++) {
-        for (struct copies *c = move->copies[b]; c < move->copies[b] + COPIES_A_BUCKET; c++) {
+        for (struct copies *c = move->copies[b]; c < move->copies[b] + COPIES_PER_BUCKET; c++) {
             if (c->surplus < 0)
                 clear_slot(move, c);
         }

@@ -30,8 +30,8 @@
 #include <stdlib.h>
 
 #define CONNECT_BYTES_MAX (32 << 10) /* most of it may be a JWT */
-#define LOOP_PAUSE_NS (30 * CLOCK_NS_A_SECOND)
-#define VERSION_PAUSE_NS (5 * CLOCK_NS_A_SECOND)
+#define LOOP_PAUSE_NS (30 * CLOCK_NS_PER_SEC)
+#define VERSION_PAUSE_NS (5 * CLOCK_NS_PER_SEC)
 
 /* Messages from a hub are not subject to the account's limit: the hub has its own. */
 static uint32_t payload_max_of(const struct leaf *leaf)

@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 /* A work queue reports a missing receipt by itself. Waiting a little longer for that saves the connection. */
-#define JOB_TIMEOUT_NS (INTAKE_CONFIRM_NS + CLOCK_NS_A_SECOND)
+#define JOB_TIMEOUT_NS (INTAKE_CONFIRM_NS + CLOCK_NS_PER_SEC)
 
 /* --- statuses, shared with HTTP --------------------------------------------------------------- */
 

@@ -52,11 +52,11 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
 
 /* serve_ready() returns to the event loop after this time, to find out which other sockets have become ready. If only
  * one account is active, it can go on longer: no other account waits, and fewer reads make each write larger. */
-#define SERVE_SHARED_NS (CLOCK_NS_A_MS / 2)
-#define SERVE_ALONE_NS (10 * CLOCK_NS_A_MS)
+#define SERVE_SHARED_NS (CLOCK_NS_PER_MS / 2)
+#define SERVE_ALONE_NS (10 * CLOCK_NS_PER_MS)
 
 /* Messages for other shards wait this long at most. */
-#define PUBLISH_NS (CLOCK_NS_A_MS / 10)
+#define PUBLISH_NS (CLOCK_NS_PER_MS / 10)
 
 /* Returns the peer whose turn it is, or NULL. If none is left, it first sends the changes of interest, so that the
  * routes are written in this turn, too. */
@@ -107,8 +107,8 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
  * in shard->unwritten, which is written in slices. The busier the node is, the more messages there are in each
  * write. */
 #define SLICE_SHARE 4 /* a slice takes at most a quarter of the time since the last one */
-#define SLICE_NS_MIN (CLOCK_NS_A_MS / 10) /* even right after the last slice */
-#define SLICE_NS_MAX CLOCK_NS_A_MS
+#define SLICE_NS_MIN (CLOCK_NS_PER_MS / 10) /* even right after the last slice */
+#define SLICE_NS_MAX CLOCK_NS_PER_MS
 
 static bool is_large_write(const struct peer *p)
 {

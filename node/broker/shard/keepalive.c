@@ -6,13 +6,13 @@
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
-#define FIRST_PING_DELAY_NS (2 * CLOCK_NS_A_SECOND)
-#define LATE_TIMER_NS CLOCK_NS_A_SECOND
-#define LAST_READ_DELAY_NS (80 * CLOCK_NS_A_MS)
+#define FIRST_PING_DELAY_NS (2 * CLOCK_NS_PER_SEC)
+#define LATE_TIMER_NS CLOCK_NS_PER_SEC
+#define LAST_READ_DELAY_NS (80 * CLOCK_NS_PER_MS)
 /* A client with unread input gets this many delays before its login times out: four seconds. */
-#define TURN_LOOKS_MAX 50
-#define AUTH_TIMEOUT_AFTER_STOP_NS (2 * CLOCK_NS_A_SECOND)
-#define RTT_REFRESH_NS (3600 * CLOCK_NS_A_SECOND)
+#define TURN_CHECKS_MAX 50
+#define AUTH_TIMEOUT_AFTER_STOP_NS (2 * CLOCK_NS_PER_SEC)
+#define RTT_REFRESH_NS (3600 * CLOCK_NS_PER_SEC)
 
 static uint64_t ping_interval_ns(const struct peer *p)
 {
@@ -272,7 +272,7 @@ static void restart_deadlines(struct peer *p, uint64_t now_ns)
  * and still be unread. */
 static unsigned final_reads_max(const struct peer *p, enum status why)
 {
-    return why == STATUS_AUTH_TIMEOUT && is_unread(p) ? TURN_LOOKS_MAX : 0;
+    return why == STATUS_AUTH_TIMEOUT && is_unread(p) ? TURN_CHECKS_MAX : 0;
 }
 
 static void end_wait(struct peer *p, uint64_t now_ns)
@@ -419,7 +419,7 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)
 {
     bool was_blocked = p->blocked_ns != 0;
-    uint8_t second = now_ns / CLOCK_NS_A_SECOND & 7u;
+    uint8_t second = now_ns / CLOCK_NS_PER_SEC & 7u;
 
     outbox_consume(&p->outbox, &p->shard->slices, n);
     if (p->is_output_paused && p->kind->writable != NULL)

@@ -10,7 +10,7 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
 {
     assert(index < shard_count && shard_count <= SHARDS_MAX);
     *shard = (struct shard){.index = index, .broker = broker, .refills.bytes_max = SIZE_MAX};
-    shard->step.visits_left = STEP_VISITS_A_READING;
+    shard->step.visits_left = STEP_VISITS_PER_CLOCK_CHECK;
     shard->writer.pool = &shard->blocks;
     timers_init(&shard->timers);
     random_init(&shard->random, seed + index);
@@ -43,7 +43,7 @@ void shard_fini(struct shard *shard)
 }
 
 #define DISCARDED_BYTES ((size_t)64 << 10) /* an outbox up to this size is freed at once */
-#define DISCARDED_A_TURN 2000              /* pieces; takes a tenth of a millisecond or two */
+#define DISCARDED_PER_TURN 2000            /* pieces; takes a tenth of a millisecond or two */
 
 void shard_discard(struct shard *shard, struct outbox *outbox)
 {
@@ -57,7 +57,7 @@ bool shard_free_discarded(struct shard *shard)
 {
     struct outbox *discarded = &shard->discarded;
 
-    for (int i = 0; i < DISCARDED_A_TURN && discarded->first != NULL; i++)
+    for (int i = 0; i < DISCARDED_PER_TURN && discarded->first != NULL; i++)
         outbox_consume(discarded, &shard->slices, discarded->first->len);
     return discarded->first == NULL;
 }

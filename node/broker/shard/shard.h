@@ -168,8 +168,8 @@ static inline void step_count(struct shard *shard, uint64_t visits)
 /* Counts an operation of a peer that is no message, such as SUB or RS+. */
 static inline void step_count_operation(struct shard *shard)
 {
-    shard->step.ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
-    step_count(shard, STEP_VISITS_AN_OPERATION);
+    shard->step.ordinary_ns += STEP_ORDINARY_NS_PER_OPERATION;
+    step_count(shard, STEP_VISITS_PER_OPERATION);
 }
 
 /* Counts <visits>, and returns whether the step has passed its deadline. That stays so until step_end(). */

@@ -7,9 +7,9 @@
 #include "node/broker/shard/shard.h"
 #include "node/config/user.h"
 
-#define SAMPLE_NS CLOCK_NS_A_MS
-#define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_A_SECOND)
-#define PERSON_CREDIT_NS (250 * CLOCK_NS_A_MS)
+#define SAMPLE_NS CLOCK_NS_PER_MS
+#define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_PER_SEC)
+#define PERSON_CREDIT_NS (250 * CLOCK_NS_PER_MS)
 #define PERSON_SHARE 10 /* beyond its credit, a person gets 1/PERSON_SHARE of a processor */
 #define QUICKLY_PARSED_BYTES 1024
 
@@ -33,8 +33,8 @@ static void log_pauses(struct shard *shard, struct account *account, uint64_t no
         log_event(
             LOG_INFO, "account.throttled", "account=\"%s\" work_us=%llu pause_us=%llu pauses=%llu",
             account->name,
-            (unsigned long long)(atomic_exchange(&budget->unlogged.work_ns, 0) / CLOCK_NS_A_US),
-            (unsigned long long)(atomic_exchange(&budget->unlogged.pause_ns, 0) / CLOCK_NS_A_US),
+            (unsigned long long)(atomic_exchange(&budget->unlogged.work_ns, 0) / CLOCK_NS_PER_US),
+            (unsigned long long)(atomic_exchange(&budget->unlogged.pause_ns, 0) / CLOCK_NS_PER_US),
             (unsigned long long)atomic_exchange(&budget->unlogged.count, 0));
     } else if (!timer_is_set(&later->timer)) {
         later->act = on_log_timer;
@@ -88,7 +88,7 @@ static void charge_person(struct shard_step *step, uint64_t now_ns, uint64_t wor
 {
     uint64_t before_ns = atomic_load(&step->person->throttled_until_ns);
     uint64_t until_ns = (before_ns > now_ns ? before_ns : now_ns) + PERSON_SHARE * work_ns;
-    uint64_t latest_ns = now_ns + WORK_PAUSE_MAX_MS * CLOCK_NS_A_MS;
+    uint64_t latest_ns = now_ns + WORK_PAUSE_MAX_MS * CLOCK_NS_PER_MS;
 
     atomic_store(&step->person->throttled_until_ns, until_ns < latest_ns ? until_ns : latest_ns);
     step->is_over |= step_person_wait_ns(step->person, now_ns) > 0;
@@ -122,7 +122,7 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
 
     if (step_visits(step) - step->last.visits >= STEP_ORDINARY_VISITS_MAX)
         ordinary_ns = 0;
-    ordinary_ns += STEP_ORDINARY_NS_AN_OPERATION;
+    ordinary_ns += STEP_ORDINARY_NS_PER_OPERATION;
     if (spent_ns <= ordinary_ns)
         return;
     /* An account that is alone delays nobody else, but an end user delays the rest of its account. */
@@ -147,8 +147,9 @@ void step_read_clock(struct shard *shard)
 {
     struct shard_step *step = &shard->step;
     uint64_t now_ns = step->clock.now_ns(shard);
-    uint64_t ordinary_ns = step->ordinary_ns + shard->stats.out_msgs * STEP_ORDINARY_NS_A_DELIVERY +
-                           shard->stats.out_bytes * STEP_ORDINARY_NS_A_BYTE;
+    uint64_t ordinary_ns = step->ordinary_ns +
+                           shard->stats.out_msgs * STEP_ORDINARY_NS_PER_DELIVERY +
+                           shard->stats.out_bytes * STEP_ORDINARY_NS_PER_BYTE;
 
     if (step->sender != NULL)
         ordinary_ns += step_ordinary_ns(step->sender->in_msgs, step->sender->in_bytes);
@@ -163,7 +164,7 @@ void step_read_clock(struct shard *shard)
     step->last.ns = now_ns;
     step->last.ordinary_ns = ordinary_ns;
     step->last.visits = step_visits(step);
-    step->visits_left = STEP_VISITS_A_READING;
+    step->visits_left = STEP_VISITS_PER_CLOCK_CHECK;
 }
 
 void step_count_and_renew(struct shard *shard, uint64_t visits)

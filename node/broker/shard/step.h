@@ -21,12 +21,12 @@
  * is alone.
  *
  * For example, a client publishes to ever new subjects that match thousands of wildcards. Each message takes far longer
- * than STEP_ORDINARY_NS_AN_OPERATION, so its account is charged. Once the account has used up its budget it is
+ * than STEP_ORDINARY_NS_PER_OPERATION, so its account is charged. Once the account has used up its budget it is
  * *throttled*: its clients are not read for a while, and other accounts get the time.
  *
  * Threads   The shard's.
  * Cost      A step with a payer reads the monotonic clock twice, and the thread's clock at most once a millisecond or
- *           after heavy work. A step without a payer reads no clock until it has counted STEP_VISITS_A_READING. */
+ *           after heavy work. A step without a payer reads no clock until it has counted STEP_VISITS_PER_CLOCK_CHECK. */
 #ifndef NATTER_NODE_BROKER_SHARD_STEP_H
 #define NATTER_NODE_BROKER_SHARD_STEP_H
 
@@ -42,12 +42,12 @@ struct person_usage;
 struct shard;
 
 #define STEP_NS UINT64_C(500000) /* the deadline */
-#define STEP_VISITS_A_READING 256
+#define STEP_VISITS_PER_CLOCK_CHECK 256
 
 /* Work is ordinary if it takes no longer than this. Each limit is many times the usual duration. */
-#define STEP_ORDINARY_NS_AN_OPERATION UINT64_C(20000) /* or a message */
-#define STEP_ORDINARY_NS_A_DELIVERY UINT64_C(2000)
-#define STEP_ORDINARY_NS_A_BYTE UINT64_C(2)
+#define STEP_ORDINARY_NS_PER_OPERATION UINT64_C(20000) /* or a message */
+#define STEP_ORDINARY_NS_PER_DELIVERY UINT64_C(2000)
+#define STEP_ORDINARY_NS_PER_BYTE UINT64_C(2)
 
 /* So many visits at once are never ordinary. Otherwise a client could hide them among many cheap messages. */
 #define STEP_ORDINARY_VISITS_MAX 1000
@@ -88,12 +88,12 @@ struct shard_step {
 /* Returns all visits that have been counted on the shard. */
 static inline uint64_t step_visits(const struct shard_step *step)
 {
-    return step->last.visits + (uint64_t)(STEP_VISITS_A_READING - step->visits_left);
+    return step->last.visits + (uint64_t)(STEP_VISITS_PER_CLOCK_CHECK - step->visits_left);
 }
 
 static inline uint64_t step_ordinary_ns(uint64_t operations, uint64_t bytes)
 {
-    return operations * STEP_ORDINARY_NS_AN_OPERATION + bytes * STEP_ORDINARY_NS_A_BYTE;
+    return operations * STEP_ORDINARY_NS_PER_OPERATION + bytes * STEP_ORDINARY_NS_PER_BYTE;
 }
 
 /* Reads the clock: charges the payer, and finds out whether the step is over. See also step_is_over() and the other

@@ -7,8 +7,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#define SHORT_PERIOD_NS (5 * CLOCK_NS_A_SECOND)
-#define SHORTS_A_LONG 12 /* short periods in a long one */
+#define SHORT_PERIOD_NS (5 * CLOCK_NS_PER_SEC)
+#define SHORT_PERIODS_PER_LONG 12 /* short periods in a long one */
 
 #define WAYS 16      /* cells in a bucket */
 #define FAIR_WAYS 12 /* a cell with more than 1/FAIR_WAYS of its bucket's ranks is never replaced */
@@ -20,8 +20,8 @@
 #define CLIENT_BUCKETS 24
 #define NO_SUBSCRIBER_BUCKETS 24
 
-#define SAMPLE_IDLE_NS (25 * CLOCK_NS_A_US) /* idle time that pays for a sample */
-#define DEBT_NS_MAX (100 * CLOCK_NS_A_MS)   /* a busy phase is forgotten after so much idle time */
+#define SAMPLE_IDLE_NS (25 * CLOCK_NS_PER_US) /* idle time that pays for a sample */
+#define DEBT_NS_MAX (100 * CLOCK_NS_PER_MS) /* a busy phase is forgotten after so much idle time */
 #define SHIFT_MAX 8                         /* weights are powers of two */
 /* Each sample has to be paid for with SAMPLE_IDLE_NS of idle time. The weight doubles with each shard_step() of unpaid
  * samples. That step grows with the number of recent samples. Otherwise a short busy phase in steady traffic would
@@ -116,7 +116,7 @@ static void add_tally(struct tally *sum, const struct tally *more)
 /* Moves the counts on to a later period. */
 static void advance_cell(struct cell *cell, uint32_t period)
 {
-    uint32_t long_periods = period / SHORTS_A_LONG - cell->period / SHORTS_A_LONG;
+    uint32_t long_periods = period / SHORT_PERIODS_PER_LONG - cell->period / SHORT_PERIODS_PER_LONG;
 
     add_tally(&cell->earlier, &cell->current);
     if (long_periods > 0) {
@@ -131,12 +131,12 @@ static void advance_cell(struct cell *cell, uint32_t period)
 /* Lets keys that were busy long ago make room. */
 static void age_bucket(struct bucket *bucket, uint32_t period)
 {
-    uint32_t long_period = period / SHORTS_A_LONG;
+    uint32_t long_period = period / SHORT_PERIODS_PER_LONG;
 
     if (bucket->long_period == long_period)
         return;
     for (unsigned way = 0; way < WAYS; way++) {
-        bool is_expired = bucket->cells[way].period / SHORTS_A_LONG + 1 < long_period;
+        bool is_expired = bucket->cells[way].period / SHORT_PERIODS_PER_LONG + 1 < long_period;
 
         bucket->ranks[way] = is_expired ? 0 : bucket->ranks[way] / 2;
     }
@@ -407,7 +407,7 @@ void traffic_forget_freed(struct shard *shard)
 
 uint64_t traffic_window_ns(enum traffic_window window, uint64_t now_ns)
 {
-    uint64_t period_ns = SHORT_PERIOD_NS * (window == TRAFFIC_LONG ? SHORTS_A_LONG : 1);
+    uint64_t period_ns = SHORT_PERIOD_NS * (window == TRAFFIC_LONG ? SHORT_PERIODS_PER_LONG : 1);
 
     return period_ns + now_ns % period_ns;
 }

@@ -5,8 +5,8 @@
 
 #include <stdlib.h>
 
-#define PAUSE_FIRST_NS CLOCK_NS_A_MS
-#define PAUSE_LAST_NS (60 * CLOCK_NS_A_SECOND)
+#define PAUSE_FIRST_NS CLOCK_NS_PER_MS
+#define PAUSE_LAST_NS (60 * CLOCK_NS_PER_SEC)
 
 struct account_links {
     struct deadline deadline; /* first; see on_links_due() */
@@ -154,7 +154,7 @@ static bool is_fetching_any_exporter(struct account_links *first)
 
 static int64_t now_seconds(const struct loaded_account *entry)
 {
-    return (int64_t)(shard_view(entry->all->home).wall_ns / CLOCK_NS_A_SECOND);
+    return (int64_t)(shard_view(entry->all->home).wall_ns / CLOCK_NS_PER_SEC);
 }
 
 static bool lacks_exporter(const struct account_links *links)
@@ -179,9 +179,8 @@ static void set_links_deadline(struct account_links *links)
 
     if (entry->awaited == 0 && entry->linked.due_s == INT64_MAX && !lacks_exporter(links))
         return;
-    if (left_s <= (int64_t)(wait_ns / CLOCK_NS_A_SECOND) && left_s > 0)
-        wait_ns =
-            (uint64_t)left_s * CLOCK_NS_A_SECOND - shard_view(home).wall_ns % CLOCK_NS_A_SECOND;
+    if (left_s <= (int64_t)(wait_ns / CLOCK_NS_PER_SEC) && left_s > 0)
+        wait_ns = (uint64_t)left_s * CLOCK_NS_PER_SEC - shard_view(home).wall_ns % CLOCK_NS_PER_SEC;
     if (!timers_set(shard_view(home).timers, &links->deadline.timer,
                     shard_view(home).now_ns + wait_ns))
         entry->awaited = 0;
@@ -206,10 +205,10 @@ static void on_links_due(struct deadline *deadline, uint64_t now_ns)
     if (entry->linked.due_s <= now_seconds(entry))
         loaded_accounts_change(entry);
     links->pause_ns = 2 * pause_ns < PAUSE_LAST_NS ? 2 * pause_ns : PAUSE_LAST_NS;
-    if (entry->awaited == 0 && pause_ns < CLOCK_NS_A_SECOND)
-        links->pause_ns = CLOCK_NS_A_SECOND;
+    if (entry->awaited == 0 && pause_ns < CLOCK_NS_PER_SEC)
+        links->pause_ns = CLOCK_NS_PER_SEC;
     set_links_deadline(links);
-    if (pause_ns >= CLOCK_NS_A_SECOND && lacks_exporter(links))
+    if (pause_ns >= CLOCK_NS_PER_SEC && lacks_exporter(links))
         ref_exporters(entry);
 }
 

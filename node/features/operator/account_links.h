@@ -13,7 +13,7 @@
 
 #include "node/features/operator/loaded_accounts.h"
 
-#define LINKS_WAIT_NS (500 * CLOCK_NS_A_MS)
+#define LINKS_WAIT_NS (500 * CLOCK_NS_PER_MS)
 
 /* Call it when entry->claims has replaced <before>, and the entry is changed. Either may be NULL. */
 void account_links_note_claims(struct loaded_account *entry, const struct account_claims *before);

@@ -164,9 +164,9 @@ static void write_claims(struct callout *c, struct peer *p, const struct callout
                   "{\"aud\":\"nats-authorization-request\",\"jti\":\"%s\",\"iss\":\"%s\","
                   "\"sub\":\"%s\"",
                   c->answer.user_key + 1, c->node->key.public_key, rules->issuer);
-    json_put_number(out, "iat", node.wall_ns / CLOCK_NS_A_SECOND);
+    json_put_number(out, "iat", node.wall_ns / CLOCK_NS_PER_SEC);
     json_put_number(out, "exp",
-                    (node.wall_ns + timeout_ns(login_view(p).shard)) / CLOCK_NS_A_SECOND);
+                    (node.wall_ns + timeout_ns(login_view(p).shard)) / CLOCK_NS_PER_SEC);
     json_put_open(out, "nats", '{');
     json_put_str(out, "user_nkey", c->answer.user_key);
     json_put_open(out, "server_id", '{');

@@ -9,16 +9,16 @@
 #include <stdlib.h>
 
 /* An exporter may have thousands of importers. One turn links only so many of their imports again. */
-#define IMPORTS_A_TURN 512
+#define IMPORTS_PER_TURN 512
 /* Linking any account costs about as much as so many imports. */
 #define IMPORTS_LIKE_AN_ACCOUNT 3
 
 static const char no_room[] = "the node has no room for the account";
 static const char node_stops[] = "the node stops";
 
-#define FETCH_AGAIN_NS CLOCK_NS_A_SECOND
+#define FETCH_AGAIN_NS CLOCK_NS_PER_SEC
 /* Check an expiry at least this often, since somebody may set the wall clock. */
-#define EXPIRY_LOOK_SECONDS 3600
+#define EXPIRY_CHECK_SECONDS 3600
 
 /* --- entries ---------------------------------------------------------------------------------- */
 
@@ -244,7 +244,7 @@ static void on_changes_due(struct task *task, struct shard *home)
 
     (void)task;
     all->is_task_sent = false;
-    apply_changes(all, IMPORTS_A_TURN);
+    apply_changes(all, IMPORTS_PER_TURN);
     free_removed(all);
 }
 
@@ -252,7 +252,7 @@ static void on_changes_due(struct task *task, struct shard *home)
 
 static int64_t wall_seconds(const struct loaded_account *entry)
 {
-    return (int64_t)(shard_view(entry->all->home).wall_ns / CLOCK_NS_A_SECOND);
+    return (int64_t)(shard_view(entry->all->home).wall_ns / CLOCK_NS_PER_SEC);
 }
 
 /* A node with an empty directory needs a system account to ask other servers for tokens. So until it has the real
@@ -304,10 +304,10 @@ static void set_deadline(struct loaded_account *entry)
     if (lacks_token(entry) ? !entry->is_pinned : entry->claims->expires_s <= 0)
         return;
     if (!lacks_token(entry)) {
-        int64_t left_s = entry->claims->expires_s - (int64_t)(wall_ns / CLOCK_NS_A_SECOND);
+        int64_t left_s = entry->claims->expires_s - (int64_t)(wall_ns / CLOCK_NS_PER_SEC);
 
-        left_s = left_s < 0 ? 0 : left_s < EXPIRY_LOOK_SECONDS ? left_s : EXPIRY_LOOK_SECONDS;
-        wait_ns = (uint64_t)(left_s + 1) * CLOCK_NS_A_SECOND - wall_ns % CLOCK_NS_A_SECOND;
+        left_s = left_s < 0 ? 0 : left_s < EXPIRY_CHECK_SECONDS ? left_s : EXPIRY_CHECK_SECONDS;
+        wait_ns = (uint64_t)(left_s + 1) * CLOCK_NS_PER_SEC - wall_ns % CLOCK_NS_PER_SEC;
     }
     timers_set(shard_view(home).timers, &entry->deadline.timer, shard_view(home).now_ns + wait_ns);
 }
@@ -382,7 +382,7 @@ static void on_changed(void *all, struct account_claims *claims)
     if (entry != NULL &&
         (entry->claims == NULL || strcmp(entry->claims->token, claims->token) != 0))
         set_claims(entry, claims, false);
-    apply_changes(all, IMPORTS_A_TURN);
+    apply_changes(all, IMPORTS_PER_TURN);
 }
 
 /* Takes the claims away, and also the last values and work queues. An account that has only expired keeps those. */
@@ -412,7 +412,7 @@ static void on_removed(void *all, const char *key, bool is_deleted)
 
     if (entry != NULL)
         unload(entry, !is_deleted);
-    apply_changes(all, IMPORTS_A_TURN);
+    apply_changes(all, IMPORTS_PER_TURN);
 }
 
 static bool is_in_use(void *all, const char *key)

@@ -214,7 +214,7 @@ static void on_token_read(struct task *task, struct shard *shard)
              : !operator_admits_account(auth, l->key)
                  ? "the account is not in resolver_pinned_accounts"
                  : nats_jwt_check_time(&l->claims.jwt,
-                                       (int64_t)(shard_view(shard).wall_ns / CLOCK_NS_A_SECOND));
+                                       (int64_t)(shard_view(shard).wall_ns / CLOCK_NS_PER_SEC));
     claims = current_claims_of(shard_find_account(shard, bytes_of_str(l->key)));
     if (reason != NULL)
         end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, reason);

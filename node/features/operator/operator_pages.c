@@ -9,7 +9,7 @@
 /* Writes each key with the time up to which its tokens are revoked, unless there are none. */
 static void put_revocations(struct page *page, const char *name, const json_t *revocations)
 {
-    const double max_s = (double)(INT64_MAX / CLOCK_NS_A_SECOND);
+    const double max_s = (double)(INT64_MAX / CLOCK_NS_PER_SEC);
     const char *key;
     json_t *time;
 
@@ -21,7 +21,7 @@ static void put_revocations(struct page *page, const char *name, const json_t *r
         double seconds = json_number_value(time);
 
         seconds = seconds < 0 ? 0 : seconds < max_s ? seconds : max_s;
-        page_wall_time(page, key, (uint64_t)seconds * CLOCK_NS_A_SECOND);
+        page_wall_time(page, key, (uint64_t)seconds * CLOCK_NS_PER_SEC);
     }
     page_close(page, '}');
 }

@@ -28,7 +28,7 @@ bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_
     if (time_ns <= store->wall_ns + (view.is_trusted ? AHEAD_NS_MAX : LEAF_AHEAD_NS_MAX))
         return view.account == NULL || !sequences_are_ahead(store);
     log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu", view.name,
-                    (unsigned long long)((time_ns - store->wall_ns) / CLOCK_NS_A_SECOND));
+                    (unsigned long long)((time_ns - store->wall_ns) / CLOCK_NS_PER_SEC));
     store_report(
         store, "Messages have times far ahead of this node's clock, so some clock is or was wrong. "
                "The first last_value.wrong_clock in the log names the other server. Use NTP.");
@@ -220,7 +220,7 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
     }
     store_write_end(store, shard);
     if (arrival->is_kept)
-        shard_count_work(shard, (uint64_t)arrival->count * STEP_VISITS_AN_OPERATION);
+        shard_count_work(shard, (uint64_t)arrival->count * STEP_VISITS_PER_OPERATION);
 }
 
 /* Whether a client that wants to hold <body> can leave the stored value as it is, and need not publish. An equal

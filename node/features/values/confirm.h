@@ -21,7 +21,7 @@
 
 #include "node/features/values/exchange.h"
 
-#define CONFIRM_NS CLOCK_NS_A_SECOND
+#define CONFIRM_NS CLOCK_NS_PER_SEC
 
 /* These implement client_await_stored() and client_take_refusal() of api/history.h. */
 enum confirmation confirm_await(struct client *client, struct buffer *id);

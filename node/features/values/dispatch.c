@@ -54,7 +54,7 @@ static struct queued_message *copy_as_stored(const struct event *message, uint64
 {
     char age[BYTES_U64_MAX];
     const struct headers_field added[] = {
-        {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, age_ns / CLOCK_NS_A_MS))},
+        {LAST_VALUE_AGE_HEADER, bytes_of(age, bytes_put_u64(age, age_ns / CLOCK_NS_PER_MS))},
         {why == NULL ? NULL : LAST_VALUE_DELETED_HEADER, bytes_of_str(why == NULL ? "" : why)},
         {NULL, {0}}};
 
@@ -312,7 +312,7 @@ static void release_messages(struct store *store, struct shard *home, struct seq
  * than they are emptied. */
 void dispatch_publish(struct store *store, struct shard *home, bool with_notices)
 {
-    for (uint32_t i = 0; i < BATCHES_MIN || !shard_count_work(home, STEP_VISITS_AN_OPERATION);
+    for (uint32_t i = 0; i < BATCHES_MIN || !shard_count_work(home, STEP_VISITS_PER_OPERATION);
          i++) {
         struct queued_message *n;
         struct sequence *sequence;
@@ -340,7 +340,7 @@ void dispatch_refresh_ids(struct store *store, struct shard *home)
     struct note note = {.kind = NOTE_ID};
 
     store_write(store, home);
-    if (store->refreshes_left > 0 && store->now_ns >= store->refreshed_ns + CLOCK_NS_A_SECOND) {
+    if (store->refreshes_left > 0 && store->now_ns >= store->refreshed_ns + CLOCK_NS_PER_SEC) {
         store->refreshes_left--;
         store->refreshed_ns = store->now_ns;
         event_id_write(store, NULL, &id);
@@ -348,7 +348,7 @@ void dispatch_refresh_ids(struct store *store, struct shard *home)
         note.detail = store->refresh_turn++ % DISPATCH_REFRESH_TURNS;
     }
     if (store->refreshes_left > 0)
-        store_maintain_in(store, store->refreshed_ns + CLOCK_NS_A_SECOND - store->now_ns);
+        store_maintain_in(store, store->refreshed_ns + CLOCK_NS_PER_SEC - store->now_ns);
     store_write_end(store, home);
     note.message.payload = buffer_bytes(&id);
     if (id.len > 0)

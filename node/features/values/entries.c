@@ -9,7 +9,7 @@
 
 #define TOMBSTONE_BYTES (80 + SUBJECT_BYTES)
 /* Covers the age of an idle reader's id, and the time that a page needs to leave a silent node. */
-#define RECENT_NS (120 * CLOCK_NS_A_SECOND)
+#define RECENT_NS (120 * CLOCK_NS_PER_SEC)
 
 /* The part of a rule that one person uses. */
 struct share {

@@ -17,9 +17,9 @@
 
 #include "node/features/values/exchange.h"
 
-#define QUIET_NS (600 * CLOCK_NS_A_SECOND) /* then the sequence of a node that is gone has ended */
+#define QUIET_NS (600 * CLOCK_NS_PER_SEC) /* then the sequence of a node that is gone has ended */
 /* The digest covers this time before the floor. Nodes may have forgotten earlier sequences. */
-#define DIGESTED_NS (CLOCK_NS_A_SECOND * 24 * 3600)
+#define DIGESTED_NS (CLOCK_NS_PER_SEC * 24 * 3600)
 
 /* The widths of the fields, in characters of six bits. */
 enum { ACCOUNT_LEN = 3, COUNT_LEN = 2, SEQUENCE_LEN = 5, TIME_LEN = 11, DIGEST_LEN = 6 };

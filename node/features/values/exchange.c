@@ -8,15 +8,15 @@
 #include <stdlib.h>
 
 /* A store that changes sends "HAVE more" at this interval, each time to one node. */
-#define ANNOUNCE_NS CLOCK_NS_A_SECOND
+#define ANNOUNCE_NS CLOCK_NS_PER_SEC
 /* A node that has not loaded the account gets HAVE again at this interval. */
-#define REMIND_NS (10 * CLOCK_NS_A_SECOND)
+#define REMIND_NS (10 * CLOCK_NS_PER_SEC)
 /* If a node sends nothing for this long after WANT, the next node is asked, too. */
-#define SILENT_NS CLOCK_NS_A_SECOND
-#define STALL_NS (30 * CLOCK_NS_A_SECOND) /* see exchange_delays_readiness() */
+#define SILENT_NS CLOCK_NS_PER_SEC
+#define STALL_NS (30 * CLOCK_NS_PER_SEC) /* see exchange_delays_readiness() */
 /* The delay of exchange_compare_later(), during which messages that are on their way can arrive. */
-#define COMPARE_NS (2 * CLOCK_NS_A_SECOND)
-#define PAUSE_NS CLOCK_NS_A_SECOND /* before a link makes up for a loss */
+#define COMPARE_NS (2 * CLOCK_NS_PER_SEC)
+#define PAUSE_NS CLOCK_NS_PER_SEC /* before a link makes up for a loss */
 #define DOUBLINGS_MAX 6
 /* If the patterns of a WANT exceed this size, the leaf connection asks for ">" instead of the rest. */
 #define PATTERNS_BYTES_MAX ((size_t)8 << 10)

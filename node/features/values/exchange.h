@@ -29,8 +29,8 @@
 
 #include "node/features/values/presence.h"
 
-#define IN_FLIGHT_NS CLOCK_NS_A_SECOND  /* a message may be on its way for so long */
-#define LAG_NS (10 * CLOCK_NS_A_SECOND) /* the route of a nats-server may be so far behind */
+#define IN_FLIGHT_NS CLOCK_NS_PER_SEC  /* a message may be on its way for so long */
+#define LAG_NS (10 * CLOCK_NS_PER_SEC) /* the route of a nats-server may be so far behind */
 
 /* The other side of a route or a leaf connection. */
 struct partner {

@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#define LINGER_NS (10 * CLOCK_NS_A_SECOND) /* so that slow links learn that a subject is free */
+#define LINGER_NS (10 * CLOCK_NS_PER_SEC) /* so that slow links learn that a subject is free */
 #define HOLD_BYTES 24
 #define HOLDS_MEMORY_PART 8
 /* A person may use this part of the room. Holds can outlive their values, so they need a share of their own. */

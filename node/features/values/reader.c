@@ -8,10 +8,10 @@
 
 #define VISITS_MAX 1000 /* of one refill */
 /* How long a reader waits for its node to fetch missing messages, and how often it checks. */
-#define SEEKING_NS (3 * CLOCK_NS_A_SECOND)
-#define SEEKING_PAUSE_NS (20 * CLOCK_NS_A_MS)
+#define SEEKING_NS (3 * CLOCK_NS_PER_SEC)
+#define SEEKING_PAUSE_NS (20 * CLOCK_NS_PER_MS)
 /* How long to wait for the PING that ends a client's subscriptions. A library that reconnects may send none. */
-#define PING_NS CLOCK_NS_A_SECOND
+#define PING_NS CLOCK_NS_PER_SEC
 #define NO_GAP GAP_CAUSES
 
 /* The part of one store's history that a reader wants, such as the last 50 messages. */
@@ -781,7 +781,7 @@ uint64_t readers_refill(struct store_client *sc)
         if (!replay_is_running(sc, reader->sub))
             wait_ns = min_of(wait_ns, refill_reader(reader));
         if (goes_on &&
-            (shard_count_work(shard, STEP_VISITS_AN_OPERATION) || !client_has_room(sc->client)))
+            (shard_count_work(shard, STEP_VISITS_PER_OPERATION) || !client_has_room(sc->client)))
             return 0;
     }
     return wait_ns;

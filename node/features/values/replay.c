@@ -28,8 +28,8 @@
 #define NO_VALUE STATUS_LINE("404 Message Not Found")
 #define TOO_MANY STATUS_LINE("429 Too Many Requests")
 
-#define VISITS_MAX 500    /* values that one refill looks at */
-#define VISITS_A_REPLAY 4 /* what it costs to turn to the next replay */
+#define VISITS_MAX 500      /* values that one refill looks at */
+#define VISITS_PER_REPLAY 4 /* what it costs to turn to the next replay */
 
 /* The additional state of a replay that goes in the order of subjects. */
 struct request {
@@ -389,7 +389,7 @@ void replay_refill(struct store_client *sc)
 
     for (struct replay *r;
          (r = portion.replay = sc->replay_queue.oldest) != NULL && count_visit(&portion);
-         portion.visits += VISITS_A_REPLAY) {
+         portion.visits += VISITS_PER_REPLAY) {
         /* Look the interest up each time: a reload may have removed its import, which ends the replay. */
         bool is_done = !client_find_interest(sc->client, r->sub, is_interest_of_replay, &portion);
 

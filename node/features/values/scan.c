@@ -6,7 +6,7 @@
 
 /* A search with at most so many visits is repeated in each portion, and so takes no memory between them. */
 #define SHORT_VISITS_MAX 256
-#define VISITS_A_PATTERN 4   /* in addition */
+#define VISITS_PER_PATTERN 4 /* in addition */
 #define LONG_VISITS_MAX 2048 /* of one portion */
 #define HITS_PART 4          /* of the entries; if the caller wants more, a full scan is cheaper */
 #define SEARCHES_PART 4      /* of a store's bytes */
@@ -61,7 +61,7 @@ void scan_add_pattern(struct scan *scan, struct bytes pattern)
     struct search *search = scan->search;
     uint32_t index = scan->pattern_count++;
     bool is_literal = !subject_has_wildcard(pattern);
-    uint64_t visits_max = SHORT_VISITS_MAX + (uint64_t)index * VISITS_A_PATTERN;
+    uint64_t visits_max = SHORT_VISITS_MAX + (uint64_t)index * VISITS_PER_PATTERN;
 
     scan->pattern = index == 0 ? pattern : bytes_of_str(">");
     scan->digest = bytes_digest(pattern, scan->digest + pattern.len);

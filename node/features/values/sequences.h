@@ -144,7 +144,7 @@ void sequences_adopt_horizon(struct store *store, uint64_t horizon_ns);
 void sequences_skip_holes(struct store *store, struct sequence *sequence);
 
 /* Whether the sequence has a hole, and has not moved for a while. Shorter waits are usual between shards. */
-#define SEQUENCE_STUCK_NS (200 * CLOCK_NS_A_MS)
+#define SEQUENCE_STUCK_NS (200 * CLOCK_NS_PER_MS)
 bool sequence_is_stuck(const struct sequence *sequence, uint64_t now_ns);
 
 /* Appends " id:complete:settled:forgotten". */

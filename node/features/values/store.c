@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 #define TOMBSTONE_BYTES_MAX (UINT64_C(16) << 20) /* about 80,000 tombstones */
-#define TOMBSTONE_NS (CLOCK_NS_A_SECOND * 24 * 3600)
+#define TOMBSTONE_NS (CLOCK_NS_PER_SEC * 24 * 3600)
 /* Deletions may take this part of a full rule or store. Without it, deleted values would return after a partition. With
  * more, anybody could evict all values by deleting subjects that have never had one. */
 #define DELETIONS_PART 8

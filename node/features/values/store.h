@@ -36,13 +36,13 @@
 #define ENTRY_BYTES 112
 #define SUBJECT_BYTES 104
 /* How long a deletion is stored. Meanwhile a server that has missed it cannot bring the old value back. */
-#define DELETION_NS (3600 * CLOCK_NS_A_SECOND)
-#define TICK_NS (100 * CLOCK_NS_A_MS) /* the interval of maintenance while a store changes */
+#define DELETION_NS (3600 * CLOCK_NS_PER_SEC)
+#define TICK_NS (100 * CLOCK_NS_PER_MS) /* the interval of maintenance while a store changes */
 #define NEVER UINT64_MAX
 
 /* A time that is further ahead of the wall clock shows a wrong clock. Times from a leaf node have a lower limit. */
-#define AHEAD_NS_MAX (300 * CLOCK_NS_A_SECOND)
-#define LEAF_AHEAD_NS_MAX (60 * CLOCK_NS_A_SECOND)
+#define AHEAD_NS_MAX (300 * CLOCK_NS_PER_SEC)
+#define LEAF_AHEAD_NS_MAX (60 * CLOCK_NS_PER_SEC)
 
 extern const unsigned values_slot;
 
@@ -355,7 +355,7 @@ static inline uint64_t entry_age_ns(const struct entry *e, uint64_t now_ns)
 /* The age at which it ends, whatever its rule allows. */
 static inline uint64_t entry_expiry_ns(const struct entry *e)
 {
-    return e->expiry_s == 0 ? NEVER : e->expiry_s * CLOCK_NS_A_SECOND;
+    return e->expiry_s == 0 ? NEVER : e->expiry_s * CLOCK_NS_PER_SEC;
 }
 
 static inline struct entry_key entry_key_of(const struct entry *e)

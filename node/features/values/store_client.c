@@ -98,7 +98,7 @@ void store_client_send_entry(struct subscription *sub, struct outgoing to, const
     char age[BYTES_U64_MAX];
     const struct headers_field fields[] = {
         {LAST_VALUE_AGE_HEADER,
-         bytes_of(age, bytes_put_u64(age, entry_age_ns(e, now_ns) / CLOCK_NS_A_MS))},
+         bytes_of(age, bytes_put_u64(age, entry_age_ns(e, now_ns) / CLOCK_NS_PER_MS))},
         added,
         {NULL, {0}}};
 

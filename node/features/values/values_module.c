@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define PROBLEM_NS (60 * CLOCK_NS_A_SECOND)
+#define PROBLEM_NS (60 * CLOCK_NS_PER_SEC)
 #define TRIM_BYTES_MIN (UINT64_C(8) << 20) /* less is not worth returning to the system */
 
 /* --- stores ----------------------------------------------------------------------------------- */
@@ -130,9 +130,9 @@ static void maintain_store(struct store *store, struct shard *home)
     store->due_ns = NEVER;
     store->is_in_maintenance = true;
     while (rules_review_next(store) || presence_maintain(store) || store_clean(store)) {
-        if (shard_count_work(home, STEP_VISITS_AN_OPERATION) ||
+        if (shard_count_work(home, STEP_VISITS_PER_OPERATION) ||
             (store->notices != NULL && store->queued_bytes > DISPATCH_BYTES_MAX / 2)) {
-            store_maintain_in(store, CLOCK_NS_A_MS);
+            store_maintain_in(store, CLOCK_NS_PER_MS);
             break;
         }
     }
@@ -178,7 +178,7 @@ static void limit_memory(struct values *node, struct shard *home)
     }
     store_write(largest, home);
     while (largest->figures.bytes + largest->tombstone_bytes + excess > largest->charged_bytes &&
-           store_evict_for_memory(largest) && !shard_count_work(home, STEP_VISITS_AN_OPERATION))
+           store_evict_for_memory(largest) && !shard_count_work(home, STEP_VISITS_PER_OPERATION))
         continue;
     store_write_end(largest, home);
 }
@@ -192,7 +192,7 @@ static uint64_t find_due_ns(const struct shard *shard, bool is_home)
     return is_home && node->stores != NULL ? timers_next_due(&node->timers) : NEVER;
 }
 
-#define STORES_A_TURN 32
+#define STORES_PER_TURN 32
 
 static void maintain_stores(struct shard *home)
 {
@@ -209,9 +209,9 @@ static void maintain_stores(struct shard *home)
     shard_begin_step(home, NULL);
     limit_memory(node, home);
     take_woken(node, now_ns);
-    for (int i = 0; i < STORES_A_TURN && timers_next_due(&node->timers) <= now_ns; i++) {
+    for (int i = 0; i < STORES_PER_TURN && timers_next_due(&node->timers) <= now_ns; i++) {
         maintain_store((struct store *)node->timers.heap[0], home);
-        if (shard_count_work(home, STEP_VISITS_AN_OPERATION))
+        if (shard_count_work(home, STEP_VISITS_PER_OPERATION))
             break;
     }
     shard_begin_step(home, NULL);

@@ -23,15 +23,15 @@
 #define CONFIRMED_EXCESS_BYTES (UINT64_C(32) << 20)
 
 /* The time between two reviews. It grows with the queue, so that they take a small part of the thread. */
-#define REVIEW_NS (500 * CLOCK_NS_A_MS)
-#define REVIEW_NS_A_JOB (10 * CLOCK_NS_A_US)
+#define REVIEW_NS (500 * CLOCK_NS_PER_MS)
+#define REVIEW_NS_PER_JOB (10 * CLOCK_NS_PER_US)
 
 /* A request is dropped once its inbox has had no subscriber for this long. The delay lets a requester reconnect. */
-#define UNWANTED_NS (5 * CLOCK_NS_A_SECOND)
+#define UNWANTED_NS (5 * CLOCK_NS_PER_SEC)
 
-#define BEHIND_NS (500 * CLOCK_NS_A_MS) /* a queue is behind once a job waits so long */
-#define BACKLOG_SHARE 10                /* the backlog gets at least one of so many turns */
-#define PASSING_CHOICES_MAX 128         /* a worker looks at so many jobs behind the backlog */
+#define BEHIND_NS (500 * CLOCK_NS_PER_MS) /* a queue is behind once a job waits so long */
+#define BACKLOG_SHARE 10                  /* the backlog gets at least one of so many turns */
+#define PASSING_CHOICES_MAX 128           /* a worker looks at so many jobs behind the backlog */
 
 static size_t bytes_of_job(const struct job *job)
 {
@@ -150,7 +150,7 @@ static struct job *skip_backlog(struct work_queue *q)
 static uint64_t latest_expiry_ns(const struct work_queue *q, const struct job *job)
 {
     return job->arrived_ns + min_of(BACKLOG_SHARE * (uint64_t)q->rule.max_wait_ns,
-                                    CLOCK_NS_A_SECOND * 60 * INTAKE_WAIT_MINUTES_MAX);
+                                    CLOCK_NS_PER_SEC * 60 * INTAKE_WAIT_MINUTES_MAX);
 }
 
 struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job)
@@ -408,7 +408,7 @@ void jobs_review(struct work_queue *q)
 
     if (q->reviewed == NULL && now_ns >= q->review_ns) {
         q->reviewed = q->waiting.oldest;
-        q->review_ns = now_ns + REVIEW_NS + q->stats.depth * REVIEW_NS_A_JOB;
+        q->review_ns = now_ns + REVIEW_NS + q->stats.depth * REVIEW_NS_PER_JOB;
     }
     while ((job = q->reviewed) != NULL && queue_has_time(q)) {
         enum loss loss = review_job(q, job, now_ns);
@@ -423,7 +423,7 @@ void jobs_review(struct work_queue *q)
         }
     }
     if (q->waiting.oldest != NULL)
-        queue_look_at(q, q->review_ns);
+        queue_wake_at(q, q->review_ns);
 }
 
 /* --- losses ----------------------------------------------------------------------------------- */

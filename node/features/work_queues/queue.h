@@ -293,7 +293,7 @@ void queue_mark_dirty(struct work_queue *q);
 
 /* Makes the home shard serve the queue at <due_ns> or earlier. Serving clears the deadline, so a caller that still
  * needs it must set it again each time. */
-void queue_look_at(struct work_queue *q, uint64_t due_ns);
+void queue_wake_at(struct work_queue *q, uint64_t due_ns);
 
 /* Counts one unit of work. Returns false if the step's budget is used up. The queue is then marked dirty, so the caller
  * can stop and continue later. */

@@ -40,31 +40,31 @@
 
 /* A former owner still announces the group for this long after the new owner has begun to. Other servers learn of the
  * two changes over different routes, and would drop jobs if they saw the withdrawal first. */
-#define OVERLAP_NS (250 * CLOCK_NS_A_MS)
+#define OVERLAP_NS (250 * CLOCK_NS_PER_MS)
 
 /* A new node waits at most so long for its routes before its workers take jobs. */
-#define JOINING_NS CLOCK_NS_A_SECOND
+#define JOINING_NS CLOCK_NS_PER_SEC
 
 /* Jobs stay in their queue while the route is busy, and try again after this time. */
-#define ROUTE_RETRY_NS CLOCK_NS_A_MS
+#define ROUTE_RETRY_NS CLOCK_NS_PER_MS
 
 /* A job waits for the subscription of its requester until it has this age. */
-#define INBOX_NS (500 * CLOCK_NS_A_MS)
+#define INBOX_NS (500 * CLOCK_NS_PER_MS)
 
 /* A node's interest and its NODE line arrive one after the other. In between, its queue looks like a member. */
-#define SETTLING_NS (500 * CLOCK_NS_A_MS)
+#define SETTLING_NS (500 * CLOCK_NS_PER_MS)
 
 /* A node that stops waits so long for another node to load the account. */
-#define LOADING_NS (5 * CLOCK_NS_A_SECOND)
+#define LOADING_NS (5 * CLOCK_NS_PER_SEC)
 
 /* An owner that has not learned of any worker after this time has no route to their nodes. */
-#define BYPASS_NS (5 * CLOCK_NS_A_SECOND)
+#define BYPASS_NS (5 * CLOCK_NS_PER_SEC)
 
 /* One GOT covers the jobs of so much time. */
-#define REPORT_NS (100 * CLOCK_NS_A_MS)
+#define REPORT_NS (100 * CLOCK_NS_PER_MS)
 
 /* Monitoring reports a problem for this long after jobs were perhaps lost. */
-#define DOUBT_NS (600 * CLOCK_NS_A_SECOND)
+#define DOUBT_NS (600 * CLOCK_NS_PER_SEC)
 
 /* The flags of a NODE line. NODE_FLAGS is no flag, but the bound of their sum. */
 enum {
@@ -173,7 +173,7 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
     enum status st = link == NULL ? STATUS_MORE : send_job(q, link, w, job, receipt);
 
     if (st == STATUS_MORE) {
-        queue_look_at(q, queue_now_ns(q) + ROUTE_RETRY_NS);
+        queue_wake_at(q, queue_now_ns(q) + ROUTE_RETRY_NS);
         return false;
     }
     job_unlink(q, job);
@@ -204,7 +204,7 @@ static void report_jobs(struct work_queue *q, struct queue_node *from)
     if (from->got == 0)
         return;
     if (queue_now_ns(q) < from->report_ns && !q->owned_by->node->is_stopping) {
-        queue_look_at(q, from->report_ns);
+        queue_wake_at(q, from->report_ns);
         return;
     }
     send_line(q, link_to(q, from), "GOT", (uint64_t[]){from->got, 0}, NULL);
@@ -231,7 +231,7 @@ bool queue_owner_is_joining(struct work_queue *q)
 
     if (queue_owner_rank(q->intake.home) != RANK_UNREADY || queue_now_ns(q) >= end_ns)
         return false;
-    queue_look_at(q, end_ns);
+    queue_wake_at(q, end_ns);
     return true;
 }
 
@@ -319,7 +319,7 @@ static void settle_node(struct work_queue *q, struct queue_node *node)
     if (!node->announces || (node->flags & NODE_ANNOUNCES) != 0)
         return;
     if (queue_now_ns(q) < q->settled_ns) {
-        queue_look_at(q, q->settled_ns);
+        queue_wake_at(q, q->settled_ns);
         return;
     }
     lock_plans(q);
@@ -346,7 +346,7 @@ static bool must_bypass(struct work_queue *q, struct queue_node *node)
         node->bypass_ns = queue_now_ns(q) + BYPASS_NS;
     if (queue_now_ns(q) >= node->bypass_ns)
         return true;
-    queue_look_at(q, node->bypass_ns);
+    queue_wake_at(q, node->bypass_ns);
     return false;
 }
 
@@ -400,7 +400,7 @@ static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
     if (q->withdraw_ns == 0)
         q->withdraw_ns = now_ns + OVERLAP_NS;
     if (now_ns < q->withdraw_ns)
-        queue_look_at(q, q->withdraw_ns);
+        queue_wake_at(q, q->withdraw_ns);
     return now_ns < q->withdraw_ns;
 }
 
@@ -414,7 +414,7 @@ void queue_owner_set_pressure(struct work_queue *q)
     int pressure = q->owner != NULL ? 0 : (slows ? NODE_SLOWS : 0) + (is_full ? NODE_IS_FULL : 0);
 
     if (slows)
-        queue_look_at(q, q->advancing_until_ns);
+        queue_wake_at(q, q->advancing_until_ns);
     q->slows_publishers = slows || (of_owner & NODE_SLOWS) != 0;
     if (q->owner == NULL && q->owned_by->node->is_stopping)
         q->refusal = LOSS_SHUTDOWN;
@@ -699,7 +699,7 @@ void queue_owner_hand_over(struct work_queue *q)
             (job->flags & JOB_HAS_INBOX) != 0 && may_wait &&
             !account_has_interest(q->intake.home, q->intake.account, job_event(job).reply)) {
             if (job_age_ns(job, now_ns) < INBOX_NS) {
-                queue_look_at(q, now_ns + ROUTE_RETRY_NS);
+                queue_wake_at(q, now_ns + ROUTE_RETRY_NS);
                 return;
             }
             /* The wait was in vain, and the requesters of the jobs behind this one may have given up meanwhile. If we

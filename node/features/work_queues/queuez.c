@@ -47,7 +47,7 @@ static void put_queue(const struct work_queue_stats *stats, void *arg)
     page_open(page, NULL, '{');
     page_str(page, "account", stats->account);
     page_fields(page, fields, sizeof fields / sizeof fields[0], stats);
-    page_number(page, "oldest_ms", stats->oldest_ns / CLOCK_NS_A_MS);
+    page_number(page, "oldest_ms", stats->oldest_ns / CLOCK_NS_PER_MS);
     page_number(page, "lost", count_lost(stats));
     page_open(page, "lost_by_reason", '{');
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {

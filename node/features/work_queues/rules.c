@@ -12,7 +12,7 @@
 
 #define FIELDS "subject, group, max_in_flight, max_work, max_wait, max_pending or dead_letter"
 #define WAIT_LIMIT "10m; for longer waits, store the jobs"
-#define MINUTE_NS (60 * (int64_t)CLOCK_NS_A_SECOND)
+#define MINUTE_NS (60 * (int64_t)CLOCK_NS_PER_SEC)
 
 /* Leaves *out unchanged after reporting an error. <check> may be NULL. */
 static void read_name(struct auth_reading *r, const struct conf_value *value,

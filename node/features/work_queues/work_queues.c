@@ -14,9 +14,9 @@
 
 /* Publishers are slowed down only if a job has left the queue within this time. Short pauses would not help a slower
  * queue. */
-#define ADVANCING_NS (100 * CLOCK_NS_A_MS)
-#define RETIRE_NS CLOCK_NS_A_SECOND
-#define UNSERVED_NS (30 * CLOCK_NS_A_SECOND) /* until jobs without any worker are a problem */
+#define ADVANCING_NS (100 * CLOCK_NS_PER_MS)
+#define RETIRE_NS CLOCK_NS_PER_SEC
+#define UNSERVED_NS (30 * CLOCK_NS_PER_SEC) /* until jobs without any worker are a problem */
 
 void queue_mark_dirty(struct work_queue *q)
 {
@@ -26,7 +26,7 @@ void queue_mark_dirty(struct work_queue *q)
     atomic_store(&q->owned_by->node->has_work, true);
 }
 
-void queue_look_at(struct work_queue *q, uint64_t due_ns)
+void queue_wake_at(struct work_queue *q, uint64_t due_ns)
 {
     q->due_ns = min_of(q->due_ns, due_ns);
 }
@@ -286,7 +286,7 @@ static void time_out(struct work_queue *q, struct job *job)
         LOG_WARN, "work_queue.no_response",
         "account=%s subject=\"%.*s\" group=\"%s\" cid=%llu max_work_ms=%llu reason=\"%s\"",
         q->stats.account, BYTES_ARG(e.subject), q->rule.group, (unsigned long long)job->worker->cid,
-        (unsigned long long)((uint64_t)q->rule.max_work_ns / CLOCK_NS_A_MS),
+        (unsigned long long)((uint64_t)q->rule.max_work_ns / CLOCK_NS_PER_MS),
         "a worker must respond to each job within max_work; it has room again if it answers a "
         "PING");
     q->stats.timed_out++;
@@ -395,11 +395,11 @@ static void serve_queue(struct work_queue *q)
     else if (q->unserved_since_ns == UINT64_MAX)
         q->unserved_since_ns = queue_now_ns(q);
     if (q->retire_ns != 0)
-        queue_look_at(q, q->retire_ns);
+        queue_wake_at(q, q->retire_ns);
     if (q->waiting.oldest != NULL)
-        queue_look_at(q, job_expiry_ns(q, jobs_next_to_expire(q)));
+        queue_wake_at(q, job_expiry_ns(q, jobs_next_to_expire(q)));
     if (q->flying.oldest != NULL)
-        queue_look_at(q, q->flying.oldest->sent_ns + (uint64_t)q->rule.max_work_ns);
+        queue_wake_at(q, q->flying.oldest->sent_ns + (uint64_t)q->rule.max_work_ns);
 }
 
 /* Serves the queues that are dirty or due, or all with <is_for_all>. Each gets its own budget of work (a step), which

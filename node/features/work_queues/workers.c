@@ -24,13 +24,13 @@
 #define KEPT_PAYLOAD_MAX 128
 
 /* How often a queue looks whether its account is still throttled. */
-#define REST_NS (4 * CLOCK_NS_A_MS)
+#define REST_NS (4 * CLOCK_NS_PER_MS)
 
 /* A client that must move is closed this long after its last job, since it may still send messages about that job. */
-#define QUIET_NS (250 * CLOCK_NS_A_MS)
+#define QUIET_NS (250 * CLOCK_NS_PER_MS)
 
 /* A busy client that must move still gets jobs for this long. Otherwise one long job would idle all its workers. */
-#define MOVING_NS (30 * CLOCK_NS_A_SECOND)
+#define MOVING_NS (30 * CLOCK_NS_PER_SEC)
 
 /* choose_worker() compares at most this many workers for one job. */
 #define CHOICES_MAX 128
@@ -823,7 +823,7 @@ static bool must_rest(struct work_queue *q)
 {
     if (!q->has_marks || !account_is_throttled(q->intake.account, queue_now_ns(q)))
         return false;
-    queue_look_at(q, queue_now_ns(q) + REST_NS);
+    queue_wake_at(q, queue_now_ns(q) + REST_NS);
     return true;
 }
 
@@ -873,7 +873,7 @@ void workers_dispatch(struct work_queue *q)
             w->is_ready = worker_room(w) > 0;
             if (w->is_ready)
                 QUEUE_ADD(&q->ready, w);
-            ordinary_skips += STEP_VISITS_AN_OPERATION;
+            ordinary_skips += STEP_VISITS_PER_OPERATION;
         } else if (w->is_ready) {
             QUEUE_ADD(&idle, w);
             q->skipped++;

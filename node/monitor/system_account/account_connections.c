@@ -225,7 +225,7 @@ static void on_report_due(struct deadline *deadline, uint64_t now_ns)
             account_is_in(report->next, ACCOUNTS_ALL) ? report_account(system, report->next) : 0;
         report->next = accounts_next_local(report->next);
     } while (report->next != NULL &&
-             !step_is_over(system->home, events > 0 ? STEP_VISITS_A_READING : 1));
+             !step_is_over(system->home, events > 0 ? STEP_VISITS_PER_CLOCK_CHECK : 1));
     if (report->next == NULL)
         end_report(system, now_ns);
     else

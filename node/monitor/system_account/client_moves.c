@@ -152,7 +152,7 @@ static _Atomic uint64_t *slot_of(const struct client *c)
 
 static uint64_t count_in(uint64_t slot, const struct client *c)
 {
-    return slot >> COUNT_BITS > c->peer.shard->now_ns / CLOCK_NS_A_SECOND ? slot & COUNT_MAX : 0;
+    return slot >> COUNT_BITS > c->peer.shard->now_ns / CLOCK_NS_PER_SEC ? slot & COUNT_MAX : 0;
 }
 
 bool client_moves_in_fixed_order(const struct client *client)
@@ -166,7 +166,7 @@ bool client_moves_in_fixed_order(const struct client *client)
 /* Closes the client. If it is a JavaScript client on its first move, notes that it will come back. */
 static void close_now(struct client *client)
 {
-    uint64_t end_s = client->peer.shard->now_ns / CLOCK_NS_A_SECOND + CLIENT_MOVES_RETURN_SECONDS;
+    uint64_t end_s = client->peer.shard->now_ns / CLOCK_NS_PER_SEC + CLIENT_MOVES_RETURN_SECONDS;
     _Atomic uint64_t *slot = slot_of(client);
     uint64_t value = atomic_load(slot);
 

@@ -97,7 +97,7 @@ static size_t list_routes(const struct cluster *cluster, struct event_route *out
             .rid = p->cid,
             .name = route_name(r),
             .is_silent = p->shard->now_ns >
-                         p->heard_ns + p->kind->ping_rules(p).interval_ns + CLOCK_NS_A_SECOND,
+                         p->heard_ns + p->kind->ping_rules(p).interval_ns + CLOCK_NS_PER_SEC,
             .sent = {p->out_msgs + lanes_count(r, LANE_OUT_MSGS),
                      p->out_bytes + lanes_count(r, LANE_OUT_BYTES)},
             .received = {p->in_msgs + lanes_count(r, LANE_IN_MSGS),

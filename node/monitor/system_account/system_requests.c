@@ -20,19 +20,19 @@
 #include <stdlib.h>
 
 /* An answer without a page takes about this long. */
-#define ANSWER_NS (20 * CLOCK_NS_A_US)
+#define ANSWER_NS (20 * CLOCK_NS_PER_US)
 
 /* Some answers walk through all accounts or clients. This is the estimated time for each of these. */
-#define ANSWER_NS_A_LOOK 150
+#define ANSWER_NS_PER_VISIT 150
 
 /* A leaky bucket limits answers to a tenth of the time. Each answer advances <paid_until_ns> by ten times its
  * duration, and requests wait while that is more than ANSWER_CREDIT_NS ahead. So the first 10 ms of work run without
  * a pause, and a single request does not wait. */
 #define ANSWER_PAUSES 10
-#define ANSWER_CREDIT_NS (100 * CLOCK_NS_A_MS)
+#define ANSWER_CREDIT_NS (100 * CLOCK_NS_PER_MS)
 
 /* The time for answers in one turn of the home shard. */
-#define ANSWERS_A_TURN_NS CLOCK_NS_A_MS
+#define ANSWER_NS_PER_TURN CLOCK_NS_PER_MS
 
 /* The requests of one account may fill a tenth of the ACCOUNT_QUEUE. */
 #define ACCOUNT_SHARE 10
@@ -68,7 +68,7 @@ struct waiting_request {
 static char *answer_statsz(struct system_account *system, struct waiting_request *request)
 {
     request->took_ns =
-        atomic_load(&system->home->broker->accounts.sizes[ACCOUNTS_LOCAL]) * ANSWER_NS_A_LOOK;
+        atomic_load(&system->home->broker->accounts.sizes[ACCOUNTS_LOCAL]) * ANSWER_NS_PER_VISIT;
     if (request->reply.len > 0)
         return system_account_write_statsz(system);
     system_account_say_statsz(system);
@@ -96,7 +96,7 @@ static char *answer_conns(struct system_account *system, struct waiting_request 
         return NULL;
     request->took_ns =
         (atomic_load(&broker->accounts.sizes[ACCOUNTS_LOCAL]) + atomic_load(&broker->connections)) *
-        ANSWER_NS_A_LOOK;
+        ANSWER_NS_PER_VISIT;
     return account_connections_write(system, account);
 }
 
@@ -336,7 +336,7 @@ static void on_due(struct deadline *deadline, uint64_t now_ns)
 
     if (requests->paid_until_ns < now_ns)
         requests->paid_until_ns = now_ns;
-    while (took_ns < ANSWERS_A_TURN_NS && requests->paid_until_ns <= now_ns + ANSWER_CREDIT_NS) {
+    while (took_ns < ANSWER_NS_PER_TURN && requests->paid_until_ns <= now_ns + ANSWER_CREDIT_NS) {
         struct waiting_request *request = choose_request(requests);
         uint64_t answer_ns = 0;
 

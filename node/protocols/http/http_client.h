@@ -22,7 +22,7 @@
 #define HTTP_MESSAGE_HEADER "Nats-Header-"
 
 /* For the next request, a body or a line to arrive. Proxies reuse an idle connection for 60 s. */
-#define HTTP_IDLE_NS (75 * CLOCK_NS_A_SECOND)
+#define HTTP_IDLE_NS (75 * CLOCK_NS_PER_SEC)
 
 #define HTTP_WORD_SIZE 4096 /* a subject or another parameter, and a NUL */
 #define HTTP_NO_WILDCARDS "to publish, name a subject without wildcards, blanks or empty tokens"

@@ -6,7 +6,7 @@
 #include "node/protocols/http/http_client.h"
 
 #define PROBLEM_REFUSALS 20
-#define PROBLEM_NS (60 * CLOCK_NS_A_SECOND)
+#define PROBLEM_NS (60 * CLOCK_NS_PER_SEC)
 
 /* The state of the module. Two shards may overwrite each other's count, which only delays the problem. */
 struct http_node {

@@ -16,7 +16,7 @@
 #define TIMEOUT_MS 5000
 #define TIMEOUT_MS_MAX 55000                   /* proxies give up after 60 s */
 #define UNWRITTEN_BYTES_MAX ((size_t)16 << 10) /* of responses; then the next request waits */
-#define UNWRITTEN_WAIT_NS (10 * CLOCK_NS_A_MS)
+#define UNWRITTEN_WAIT_NS (10 * CLOCK_NS_PER_MS)
 
 bool http_header_mentions(const struct http_request *request, const char *name, const char *word)
 {
@@ -318,7 +318,7 @@ static bool finish_body(struct http_client *h)
 
     x->phase = HTTP_IN_REPLY;
     x->due_ns = http_now_ns(h) +
-                (x->action == HTTP_REQUESTS ? x->timeout_ms * CLOCK_NS_A_MS : INTAKE_CONFIRM_NS);
+                (x->action == HTTP_REQUESTS ? x->timeout_ms * CLOCK_NS_PER_MS : INTAKE_CONFIRM_NS);
     client_confirm_messages(h->client);
     return true;
 }

@@ -51,7 +51,7 @@ static void begin_lifetime(struct http_client *h, uint64_t seconds)
         return;
     }
     *h->lifetime = (struct http_lifetime){.deadline.act = on_lifetime_due, .reader = h};
-    set_timer(h->lifetime, http_now_ns(h) + seconds * CLOCK_NS_A_SECOND);
+    set_timer(h->lifetime, http_now_ns(h) + seconds * CLOCK_NS_PER_SEC);
 }
 
 void http_end_stream(struct http_client *h, const char *reason)

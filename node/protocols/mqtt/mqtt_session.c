@@ -172,7 +172,7 @@ uint64_t mqtt_silence_ns(const struct client *c)
 {
     const struct mqtt_client *m = client_state(c);
 
-    return m->keep_alive_s * CLOCK_NS_A_SECOND / 2 * 3;
+    return m->keep_alive_s * CLOCK_NS_PER_SEC / 2 * 3;
 }
 
 void mqtt_end(struct client *c, enum status why)

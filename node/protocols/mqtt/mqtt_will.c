@@ -28,13 +28,13 @@
 #include <stdlib.h>
 
 /* The time that a device gets to reconnect to another node. */
-#define RETURN_NS (5 * CLOCK_NS_A_SECOND)
+#define RETURN_NS (5 * CLOCK_NS_PER_SEC)
 /* The interval of the home shard's heartbeat. The node has hung if a beat is more than one interval late. */
-#define PULSE_NS CLOCK_NS_A_SECOND
+#define PULSE_NS CLOCK_NS_PER_SEC
 /* How often a delayed will checks whether the node is shutting down. */
-#define LOOK_NS CLOCK_NS_A_SECOND
+#define CHECK_INTERVAL_NS CLOCK_NS_PER_SEC
 #define DELAYED_BYTES_MAX ((size_t)64 << 20)
-#define PROBLEM_NS (60 * CLOCK_NS_A_SECOND)
+#define PROBLEM_NS (60 * CLOCK_NS_PER_SEC)
 
 struct mqtt_will {
     struct deadline deadline; /* first */
@@ -115,7 +115,7 @@ void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic)
         m->will != NULL && bytes_equal(topic, bytes_of(m->will->text, m->will->topic_len));
     /* A device that gets no PINGRESP may give up after half of its keep-alive. The hang has begun at most one pulse
      * after <sent_ns>. */
-    bool may_have_left = age_ns > m->keep_alive_s * CLOCK_NS_A_SECOND / 2 &&
+    bool may_have_left = age_ns > m->keep_alive_s * CLOCK_NS_PER_SEC / 2 &&
                          session_view(m->client).connected_ns <= sent_ns + PULSE_NS;
 
     if (is_status)
@@ -186,7 +186,7 @@ static bool keep_waiting(struct mqtt_client *m)
     struct shard_view view = shard_view(shard);
     struct mqtt_will *will = m->will;
     bool is_about_to_exit = view.is_lame_duck && !view.has_clients;
-    uint64_t delay_ns = will->delay_s * CLOCK_NS_A_SECOND;
+    uint64_t delay_ns = will->delay_s * CLOCK_NS_PER_SEC;
     uint64_t wait_ns = is_about_to_exit ? 0 : delay_ns;
     uint64_t due_ns;
 
@@ -199,7 +199,8 @@ static bool keep_waiting(struct mqtt_client *m)
     return due_ns > view.now_ns && !node_of(shard)->is_stopping &&
            (m->claim.owner == NULL ? will->is_retained
                                    : client_ids_is_newest(m->client, &m->claim)) &&
-           timers_set(view.timers, &will->deadline.timer, min_of(due_ns, view.now_ns + LOOK_NS));
+           timers_set(view.timers, &will->deadline.timer,
+                      min_of(due_ns, view.now_ns + CHECK_INTERVAL_NS));
 }
 
 /* If the node has driven a device away, a new status shows that the device is back, whatever its id. In other cases the

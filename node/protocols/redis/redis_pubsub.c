@@ -149,7 +149,7 @@ static void note_if_matching(struct redis_pubsub *s, struct bytes subject, struc
         (pattern.count == 0 ||
          redis_pattern_matches(resp_take(&pattern), name, &steps, FILTER_STEPS_MAX)))
         note_name(s, name);
-    s->search.visits += (steps + name.len) / FILTER_STEPS_A_VISIT;
+    s->search.visits += (steps + name.len) / FILTER_STEPS_PER_VISIT;
 }
 
 /* Leaves out the subjects of the system, and inboxes: their names would let a client forge replies. */

@@ -19,9 +19,9 @@
 
 /* The steps that a pattern may always take for each byte of pattern and subject, until all patterns together have taken
  * FILTER_STEPS_OF_MANY. */
-#define FILTER_STEPS_A_BYTE 8
+#define FILTER_STEPS_PER_BYTE 8
 #define FILTER_STEPS_OF_MANY (8 * FILTER_STEPS_MAX)
-#define FILTER_STEPS_A_LATE_PATTERN 512 /* from then on, whatever the lengths */
+#define FILTER_STEPS_PER_LATE_PATTERN 512 /* from then on, whatever the lengths */
 
 /* Decides whether a subscription gets a subject. The pattern "news.s*" subscribes to "news.>", so "news.weather" must
  * be filtered out here.
@@ -33,14 +33,14 @@ static enum filter_result filter(const struct options *options, const struct sub
                                  struct bytes subject, uint64_t *steps)
 {
     struct bytes sid = subscription_view(sub).sid;
-    uint64_t steps_max = *steps + FILTER_STEPS_A_BYTE * (sid.len + subject.len);
+    uint64_t steps_max = *steps + FILTER_STEPS_PER_BYTE * (sid.len + subject.len);
     char text[CONTROL_LINE_BYTES_MAX];
     struct bytes channel;
 
     if (sid.data[0] != REDIS_SID_PATTERN)
         return FILTER_ACCEPTS; /* it has subscribed to this very subject */
     if (*steps > FILTER_STEPS_OF_MANY)
-        steps_max = *steps + FILTER_STEPS_A_LATE_PATTERN;
+        steps_max = *steps + FILTER_STEPS_PER_LATE_PATTERN;
     if (*steps + subject.len > steps_max)
         return FILTER_UNDECIDED;
     *steps += subject.len;

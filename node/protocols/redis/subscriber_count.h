@@ -23,7 +23,7 @@
 
 #include "node/broker/api/feature.h"
 
-#define SUBSCRIBER_COUNT_NS CLOCK_NS_A_SECOND
+#define SUBSCRIBER_COUNT_NS CLOCK_NS_PER_SEC
 #define SUBSCRIBER_COUNT_THROTTLED_VISITS 1000
 
 struct count_question;

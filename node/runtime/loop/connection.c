@@ -396,7 +396,7 @@ ssize_t connection_write_front(struct connection *conn, const struct outbox *out
 static bool may_have_backlog(const struct peer *p)
 {
     return p->type != PEER_CLIENT && !p->is_closing && p->in_msgs > 0 &&
-           p->shard->now_ns < p->heard_ns + CLOCK_NS_A_SECOND;
+           p->shard->now_ns < p->heard_ns + CLOCK_NS_PER_SEC;
 }
 
 /* True if an MQTT client should stay open although a write has found the connection reset.

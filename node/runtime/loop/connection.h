@@ -125,7 +125,7 @@ void connection_end_pause(struct connection *connection);
 /* --- for ending.c -------------------------------------------------------------------------- */
 
 /* How long writing to one connection may take before others have their turn. */
-#define CONNECTION_WRITE_NS (CLOCK_NS_A_MS / 4)
+#define CONNECTION_WRITE_NS (CLOCK_NS_PER_MS / 4)
 
 /* Sets the events that the loop waits for: EV_READ, EV_WRITE, both or 0. */
 void connection_watch(struct connection *connection, int events);

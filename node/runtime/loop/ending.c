@@ -18,9 +18,9 @@
 /* After the last byte was written, the other side has LINGER_SECONDS to close. During a shutdown, the node closes idle
  * connections earlier: without unread input, closing destroys nothing. */
 #define LINGER_SECONDS 1.0
-#define SHUTDOWN_WRITE_NS (4 * CLOCK_NS_A_SECOND) /* instead of write_deadline, if that is longer */
+#define SHUTDOWN_WRITE_NS (4 * CLOCK_NS_PER_SEC) /* instead of write_deadline, if that is longer */
 /* The interval of the checks whether a connection is idle, or whether TLS may send close_notify. */
-#define IDLE_LOOK_SECONDS 0.02
+#define IDLE_CHECK_SECONDS 0.02
 #define DISCARDED_BYTES_MAX (4u << 20)
 #define LINGERING_MAX 256 /* unauthenticated peers of one worker, so that descriptors remain */
 
@@ -189,11 +189,11 @@ static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
     else if (!ending->is_written || clock_now_ns() >= ending->ends_by_ns)
         connection_abort(conn);
     else if (!ending->is_output_over && !end_output(conn))
-        set_end_timer(conn, IDLE_LOOK_SECONDS);
+        set_end_timer(conn, IDLE_CHECK_SECONDS);
     else if (is_shutdown && other_side_is_idle(conn))
         connection_abort(conn);
     else
-        set_end_timer(conn, is_shutdown ? IDLE_LOOK_SECONDS : LINGER_SECONDS);
+        set_end_timer(conn, is_shutdown ? IDLE_CHECK_SECONDS : LINGER_SECONDS);
 }
 
 /* Discards what the other side still sends, without decrypting or decoding it. */

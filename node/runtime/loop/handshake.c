@@ -268,8 +268,8 @@ static bool tls_handshake_done(struct connection *conn, ssize_t result)
  * first step of TLS. */
 static bool has_given_up(const struct connection *conn)
 {
-    return conn->worker->shard.now_ns > conn->handshake->due.since_ns + CLOCK_NS_A_MS &&
-           tls_hello_look(conn->stream.fd) == TLS_HELLO_ENDED;
+    return conn->worker->shard.now_ns > conn->handshake->due.since_ns + CLOCK_NS_PER_MS &&
+           tls_hello_peek(conn->stream.fd) == TLS_HELLO_ENDED;
 }
 
 static bool continue_tls_handshake(struct connection *conn)
@@ -309,7 +309,7 @@ void handshake_turn(struct worker *worker)
 static bool check_first_bytes(struct connection *conn)
 {
     struct handshake *handshake = conn->handshake;
-    enum tls_hello hello = tls_hello_look(conn->stream.fd);
+    enum tls_hello hello = tls_hello_peek(conn->stream.fd);
 
     if (hello == TLS_HELLO_ENDED || hello == TLS_HELLO_FAILED)
         return close_peer(conn, hello == TLS_HELLO_ENDED ? STATUS_PEER_CLOSED : STATUS_READ_ERROR);

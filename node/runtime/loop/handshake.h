@@ -20,7 +20,7 @@
  *
  * Ownership  A handshake holds a reference to its TLS context.
  * Threads    The connection's worker. A connection cannot move to another worker during the handshake.
- * Limits     The TLS timeout; TLS_QUEUE_NS_A_TURN for all handshakes of a worker in one turn of its loop. */
+ * Limits     The TLS timeout; TLS_QUEUE_NS_PER_TURN for all handshakes of a worker in one turn of its loop. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_HANDSHAKE_H
 #define NATTER_NODE_RUNTIME_LOOP_HANDSHAKE_H
 

@@ -25,9 +25,9 @@
 /* How long one read may take, with the messages in it. Others have to wait meanwhile, so it is less if clients of
  * several accounts are active. Messages to very many subscribers are much cheaper together, so these may take
  * longer. */
-#define READ_ALONE_NS (10 * CLOCK_NS_A_MS)
-#define READ_SHARED_NS (CLOCK_NS_A_MS / 4)
-#define READ_FANOUT_NS CLOCK_NS_A_MS
+#define READ_ALONE_NS (10 * CLOCK_NS_PER_MS)
+#define READ_SHARED_NS (CLOCK_NS_PER_MS / 4)
+#define READ_FANOUT_NS CLOCK_NS_PER_MS
 #define FANOUT_MIN 8 /* deliveries of a message */
 
 /* --- incomplete operations --------------------------------------------------------------------- */
@@ -371,7 +371,7 @@ bool input_read(struct connection *conn)
         return false;
     pressure_update(&worker->pressure, &worker->shard);
     if (pressure_must_pause(&worker->pressure, conn->peer, message_bytes)) {
-        conn->paused_until_ns = worker->shard.now_ns + PRESSURE_PAUSE_MS * CLOCK_NS_A_MS;
+        conn->paused_until_ns = worker->shard.now_ns + PRESSURE_PAUSE_MS * CLOCK_NS_PER_MS;
         peer_pause(conn->peer);
     }
     return n >= (ssize_t)FULL_READ_BYTES_MIN;

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 
-#define KEYS_LOOK_SECONDS 0.1
+#define KEYS_CHECK_SECONDS 0.1
 
 struct verification {
     struct slow_task slow; /* first */
@@ -105,7 +105,7 @@ static bool wait_for_keys(struct verification *v)
         return false;
     }
     v->token.issuer->keys->is_wanted = true;
-    ev_timer_init(&v->keys_timer, check_again_if_fetched, KEYS_LOOK_SECONDS, KEYS_LOOK_SECONDS);
+    ev_timer_init(&v->keys_timer, check_again_if_fetched, KEYS_CHECK_SECONDS, KEYS_CHECK_SECONDS);
     v->keys_timer.data = v;
     ev_timer_start(worker_of(v->slow.shard)->loop, &v->keys_timer);
     return true;

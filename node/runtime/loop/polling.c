@@ -13,7 +13,7 @@ bool polling_is_affordable(struct polling *polling, const struct system_folders 
 {
     if (now_ns >= polling->cpu_limit_due_ns) {
         polling->cpu_limit_milli = cgroup_cpu_limit_milli(folders);
-        polling->cpu_limit_due_ns = now_ns + 10 * CLOCK_NS_A_SECOND;
+        polling->cpu_limit_due_ns = now_ns + 10 * CLOCK_NS_PER_SEC;
     }
     return polling->cpu_limit_milli == CGROUP_NO_LIMIT || polling->cpu_limit_milli >= 1000;
 }

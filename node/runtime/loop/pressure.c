@@ -22,8 +22,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SAMPLE_NS (100 * CLOCK_NS_A_MS)
-#define SAMPLE_NS_MIN (5 * CLOCK_NS_A_MS)
+#define SAMPLE_NS (100 * CLOCK_NS_PER_MS)
+#define SAMPLE_NS_MIN (5 * CLOCK_NS_PER_MS)
 #define SAMPLE_CONNECTIONS 64    /* one in this many new connections forces an early sample */
 #define SAMPLE_BYTES (16u << 20) /* and so does this much output of large deliveries */
 #define BASE_TIME_PART 50        /* measuring the base memory may take 1/50 of one thread's time */
@@ -56,7 +56,7 @@
 #define REFILL_PART_MIN 128
 
 /* A client has stalled if it has read nothing for this long, or has not sent the rest of a message. */
-#define STALLED_NS (2 * CLOCK_NS_A_SECOND)
+#define STALLED_NS (2 * CLOCK_NS_PER_SEC)
 
 /* A publisher is not paused if its input has added at most this much memory. That is enough for a message to one or
  * two subscribers that keep up. */
@@ -66,7 +66,7 @@
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
 
 #define PERSON_BYTES_MIN (UINT64_C(16) << 20) /* see close_stalled_people() */
-#define PEOPLE_NS (5 * CLOCK_NS_A_MS)
+#define PEOPLE_NS (5 * CLOCK_NS_PER_MS)
 
 /* --- the budget --------------------------------------------------------------------------------- */
 
@@ -315,7 +315,7 @@ uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *s
     if (end->budget.bytes == MEMORY_BUDGET_NONE ||
         (shard->peers == NULL && shard->index != SHARD_HOME))
         return TIMERS_NEVER;
-    return (shard->now_ns / CLOCK_NS_A_SECOND + 1) * CLOCK_NS_A_SECOND;
+    return (shard->now_ns / CLOCK_NS_PER_SEC + 1) * CLOCK_NS_PER_SEC;
 }
 
 bool pressure_wants_trim(const struct pressure_end *end)
@@ -458,7 +458,7 @@ static void sample_accounts(struct pressure_end *end, struct worker *worker)
 
     if (is_short ? end->sampled_ns != 0 &&
                        shard->now_ns - end->sampled_ns <
-                           measuring_interval_ns(shard, PRESSURE_PAUSE_MS * CLOCK_NS_A_MS)
+                           measuring_interval_ns(shard, PRESSURE_PAUSE_MS * CLOCK_NS_PER_MS)
                  : end->sampled_ns == 0)
         return;
     if (!pressure_count_accounts(end, worker, is_short))

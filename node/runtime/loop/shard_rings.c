@@ -13,8 +13,8 @@
 #define TRIM_SECONDS 1.0
 
 /* Receiving takes about this long at most, then other connections have their turn. */
-#define RECEIVE_NS CLOCK_NS_A_MS
-#define RECORDS_A_LOOK 16 /* between two looks at the clock */
+#define RECEIVE_NS CLOCK_NS_PER_MS
+#define RECORDS_PER_CLOCK_CHECK 16 /* between two looks at the clock */
 
 static_assert(2 * SHARD_MESSAGES_RECORD_MAX < RING_BYTES, "the longest record must fit");
 
@@ -137,7 +137,8 @@ static bool receive_from(struct shard_rings_end *end, unsigned from, uint64_t en
     while ((record = ring_peek(ring)).data != NULL) {
         delivery_receive(end->shard, from, record);
         ring_pop(ring);
-        if ((++count % RECORDS_A_LOOK == 0 || end->shard->step.is_over) && clock_now_ns() >= end_ns)
+        if ((++count % RECORDS_PER_CLOCK_CHECK == 0 || end->shard->step.is_over) &&
+            clock_now_ns() >= end_ns)
             break;
     }
     /* The other shard must learn that consumers are behind before it gets room for more: see shard/pace.h. */

@@ -11,7 +11,7 @@
  * that, then loads the bits and the slots. All accesses are sequentially consistent, so one sees the other. */
 
 /* Shards usually hold a lock for less than a microsecond, and a thread that sleeps needs much longer to wake up. */
-#define SPIN_NS (5 * CLOCK_NS_A_US)
+#define SPIN_NS (5 * CLOCK_NS_PER_US)
 
 enum { MUTEX_FREE, MUTEX_TAKEN, MUTEX_AWAITED };
 enum { WRITER_NONE, WRITER_PRESENT, WRITER_ASLEEP /* until a reader leaves */ };

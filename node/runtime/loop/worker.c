@@ -139,7 +139,7 @@ static bool run_tasks(struct worker *worker, uint64_t max_ns)
 }
 
 /* The time for tasks in one turn. Each new client is a task, and thousands at once must not delay messages. */
-#define TASKS_NS (CLOCK_NS_A_MS / 4)
+#define TASKS_NS (CLOCK_NS_PER_MS / 4)
 
 static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events)
 {
@@ -446,9 +446,9 @@ static void on_pause_timer(struct ev_loop *loop, ev_timer *timer, int events)
 /* --- stalls of the node ---------------------------------------------------------------------- */
 
 #define HEARTBEAT_SECONDS 0.5
-#define STALL_NS CLOCK_NS_A_SECOND /* a longer time between two heartbeats is a stall */
-#define AFTER_STALL_NS (10 * CLOCK_NS_A_SECOND) /* how long sockets are checked after a stall */
-#define TCP_CLOCK_ERROR_NS (20 * CLOCK_NS_A_MS)
+#define STALL_NS CLOCK_NS_PER_SEC              /* a longer time between two heartbeats is a stall */
+#define AFTER_STALL_NS (10 * CLOCK_NS_PER_SEC) /* how long sockets are checked after a stall */
+#define TCP_CLOCK_ERROR_NS (20 * CLOCK_NS_PER_MS)
 
 /* Returns when the last stall ended. After a stall, any worker may run before the overdue heartbeat. */
 static uint64_t last_stall_end_ns(const struct worker *home, uint64_t at_ns)
@@ -477,7 +477,7 @@ static bool is_abandoned(const struct peer *p)
     uint64_t ended_ns = last_stall_end_ns(worker_of(p->shard) - p->shard->index, at_ns);
 
     return at_ns < ended_ns + AFTER_STALL_NS &&
-           tcp_socket_is_abandoned(stream->fd, (at_ns + waited_ns - ended_ns) / CLOCK_NS_A_MS);
+           tcp_socket_is_abandoned(stream->fd, (at_ns + waited_ns - ended_ns) / CLOCK_NS_PER_MS);
 }
 
 /* --- start and stop -------------------------------------------------------------------------- */
@@ -560,7 +560,7 @@ void worker_fini(struct worker *worker)
 /* Delivers what other shards have already sent. They may still be sending. */
 static void receive_rest(struct worker *worker)
 {
-    uint64_t end_ns = clock_now_ns() + CLOCK_NS_A_SECOND;
+    uint64_t end_ns = clock_now_ns() + CLOCK_NS_PER_SEC;
 
     while (shard_rings_receive(worker->shard_rings) && clock_now_ns() < end_ns)
         shard_rings_publish(worker->shard_rings);

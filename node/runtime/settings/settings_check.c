@@ -335,7 +335,7 @@ void settings_derive(struct reading *r, struct options *o)
         .complain = report_auth_error, .warn = report_auth_warning, .arg = r};
     /* as in nats-server: one second more than the TLS handshake */
     int64_t timeout_ns =
-        tls_is_configured(&o->tls) ? o->tls.timeout_ns + (int64_t)CLOCK_NS_A_SECOND : 0;
+        tls_is_configured(&o->tls) ? o->tls.timeout_ns + (int64_t)CLOCK_NS_PER_SEC : 0;
     struct auth_sources sources = {.authorization = o->authorization,
                                    .pod_tokens = o->pod_tokens,
                                    .accounts = o->accounts,

@@ -159,7 +159,7 @@ static void await_tick(int64_t *due_ms)
 
 /* --- keep: latest --- */
 
-enum { ROUNDS_A_TICK = 100 }; /* of one price for each subject */
+enum { ROUNDS_PER_TICK = 100 }; /* of one price for each subject */
 
 struct ages {
     long count;
@@ -172,7 +172,7 @@ struct ages {
 static void note_age(struct ages *ages, const struct price *price, long published)
 {
     long age_ms = (long)now_ms() - price->sent_ms;
-    long feed_ms = (published - price->number) / ROUNDS_A_TICK * TICK_MS;
+    long feed_ms = (published - price->number) / ROUNDS_PER_TICK * TICK_MS;
 
     cr_assert_leq(MIN(age_ms, feed_ms), 1000, "a price is %ld ms old", age_ms);
     cr_assert_gt(price->number, ages->newest[price->subject]);
@@ -197,8 +197,8 @@ Test(real_time, reader_of_100_messages_a_second_gets_fresh_prices_from_a_feed_of
     receive_all(&reader);
     began_ms = due_ms = read_ms = now_ms();
     for (long tick = 0; tick < ticks; tick++) {
-        cr_assert(publish(SUBJECTS, published + 1, SUBJECTS * ROUNDS_A_TICK, 32));
-        published += ROUNDS_A_TICK;
+        cr_assert(publish(SUBJECTS, published + 1, SUBJECTS * ROUNDS_PER_TICK, 32));
+        published += ROUNDS_PER_TICK;
         receive_all(&reader);
         for (; read_ms + TICK_MS <= now_ms(); read_ms += TICK_MS) {
             if (take_price(&reader, &price))
@@ -233,7 +233,7 @@ Test(real_time, reader_of_100_messages_a_second_gets_fresh_prices_from_a_feed_of
 /* The feed sends 100 KB in each tick, and the reader takes 5 KB, for five times the write_deadline. */
 Test(real_time, slow_reader_loses_the_oldest_messages_and_stays_connected)
 {
-    enum { TICKS = 150, SENT_A_TICK = 200, READ_A_TICK = 10, ALL = TICKS * SENT_A_TICK };
+    enum { TICKS = 150, SENT_A_TICK = 200, READ_PER_TICK = 10, ALL = TICKS * SENT_A_TICK };
     long received = 0;
     long last = 0;
     int64_t due_ms;
@@ -251,7 +251,7 @@ Test(real_time, slow_reader_loses_the_oldest_messages_and_stays_connected)
         }
         if (tick == TICKS - 1)
             cr_expect_leq(monitored("/connz", "\"waiting_bytes\""), 257 << 10);
-        for (int i = 0; i < READ_A_TICK && last < ALL; i++, received++) {
+        for (int i = 0; i < READ_PER_TICK && last < ALL; i++, received++) {
             long number = await_price(&reader).number;
 
             cr_assert_gt(number, last);

@@ -11,8 +11,8 @@
  *     fake_peer_close(&peer);
  *
  * Threads  The test's thread. If something expected does not arrive in time, the test fails. */
-#ifndef NATTER_TESTS_INTEROP_FAKE_PEER_H
-#define NATTER_TESTS_INTEROP_FAKE_PEER_H
+#ifndef NATTER_TESTS_INTEGRATION_INTEROP_FAKE_PEER_H
+#define NATTER_TESTS_INTEGRATION_INTEROP_FAKE_PEER_H
 
 #include "tests/support/c/wire.h"
 

@@ -1,7 +1,7 @@
 /* operator: an operator with an account and a user, for tests with a nats-server that uses JWTs. All keys are only for
  * tests. */
-#ifndef NATTER_TESTS_INTEROP_OPERATOR_H
-#define NATTER_TESTS_INTEROP_OPERATOR_H
+#ifndef NATTER_TESTS_INTEGRATION_INTEROP_OPERATOR_H
+#define NATTER_TESTS_INTEGRATION_INTEROP_OPERATOR_H
 
 /* Lines for the configuration of the nats-server. */
 static const char operator_lines[] =

@@ -4,8 +4,8 @@
  * order and unchanged. Without a rate, it limits only the latency, not the throughput.
  *
  * Threads  One of its own from start to stop, in the network namespace where it was started. */
-#ifndef NATTER_TESTS_SYSTEM_NETWORK_DELAY_H
-#define NATTER_TESTS_SYSTEM_NETWORK_DELAY_H
+#ifndef NATTER_TESTS_INTEGRATION_NETWORK_DELAY_H
+#define NATTER_TESTS_INTEGRATION_NETWORK_DELAY_H
 
 #include <stdint.h>
 

@@ -15,8 +15,8 @@
  *
  * Threads  The test's thread, which is always in one of the namespaces. New threads and processes stay in the namespace
  *          where they start. A helper that fails also fails the test. */
-#ifndef NATTER_TESTS_SYSTEM_NETWORK_NETWORK_H
-#define NATTER_TESTS_SYSTEM_NETWORK_NETWORK_H
+#ifndef NATTER_TESTS_INTEGRATION_NETWORK_NETWORK_H
+#define NATTER_TESTS_INTEGRATION_NETWORK_NETWORK_H
 
 #include <nats/nats.h>
 #include <stddef.h>

@@ -9,8 +9,8 @@
  *
  * Ownership  A pattern owns its texts. The last {word} is global.
  * Memory     Only pattern_init() and pattern_bytes() allocate. */
-#ifndef NATTER_TESTS_SYSTEM_TALK_PATTERN_H
-#define NATTER_TESTS_SYSTEM_TALK_PATTERN_H
+#ifndef NATTER_TESTS_INTEGRATION_PROTOCOL_TALK_PATTERN_H
+#define NATTER_TESTS_INTEGRATION_PROTOCOL_TALK_PATTERN_H
 
 #include <stdbool.h>
 #include <stddef.h>

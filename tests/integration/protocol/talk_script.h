@@ -3,8 +3,8 @@
  * tests/integration/protocol/README.md describes the language. A script is a list of steps, one for each line.
  *
  * Ownership  The script owns its steps and texts. */
-#ifndef NATTER_TESTS_SYSTEM_TALK_SCRIPT_H
-#define NATTER_TESTS_SYSTEM_TALK_SCRIPT_H
+#ifndef NATTER_TESTS_INTEGRATION_PROTOCOL_TALK_SCRIPT_H
+#define NATTER_TESTS_INTEGRATION_PROTOCOL_TALK_SCRIPT_H
 
 #include "tests/integration/protocol/talk_pattern.h"
 

@@ -1,8 +1,8 @@
 /* clients: NATS clients that never block. One loop serves them all.
  *
  * Threads   The test's, except for connect_to_port(). */
-#ifndef NATTER_TESTS_THREADS_CLIENTS_H
-#define NATTER_TESTS_THREADS_CLIENTS_H
+#ifndef NATTER_TESTS_INTEGRATION_THREADS_CLIENTS_H
+#define NATTER_TESTS_INTEGRATION_THREADS_CLIENTS_H
 
 #include <stdbool.h>
 #include <stddef.h>

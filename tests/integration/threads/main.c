@@ -10,14 +10,14 @@
 #include <signal.h>
 #include <stdlib.h>
 
-#define ROUNDS_A_PHASE 16
-#define CONFIRMATIONS_A_PHASE 10 /* before its rounds, which can delay a PONG for too long */
+#define ROUNDS_PER_PHASE 16
+#define CONFIRMATIONS_PER_PHASE 10 /* before its rounds, which can delay a PONG for too long */
 #define FEW_ROUNDS 4
 #define LANES_MIN 16 /* of 42: seven shards of each node, to two other nodes */
-#define RECOVERY_NS_MAX (300 * CLOCK_NS_A_SECOND)
+#define RECOVERY_NS_MAX (300 * CLOCK_NS_PER_SEC)
 
 /* A lost message counts at most once for each subscriber, and so does its response. */
-#define LOSSES_A_MESSAGE_MAX 8
+#define LOSSES_PER_MESSAGE_MAX 8
 
 unsigned long long test_seed;
 static struct random chance;
@@ -122,10 +122,10 @@ static void wait_for_messages(void)
 
 static void run_reliable_phase(void)
 {
-    traffic_confirm(CONFIRMATIONS_A_PHASE);
+    traffic_confirm(CONFIRMATIONS_PER_PHASE);
     wait_while(traffic_lacks_pongs);
     open_lanes();
-    run_rounds(ROUNDS_A_PHASE);
+    run_rounds(ROUNDS_PER_PHASE);
     /* Here no later message repairs a value that a subscriber has missed. */
     for (unsigned i = 0; i < FEW_ROUNDS; i++) {
         traffic_send_values();
@@ -190,7 +190,7 @@ static void check_losses(void)
                 (unsigned long long)lost.by_reason[reason], loss_name(reason));
         sure += lost.by_reason[reason];
     }
-    require(sure <= LOSSES_A_MESSAGE_MAX * traffic_counts().unreliable,
+    require(sure <= LOSSES_PER_MESSAGE_MAX * traffic_counts().unreliable,
             "the nodes count %llu lost messages", (unsigned long long)sure);
 }
 

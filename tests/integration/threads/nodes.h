@@ -3,8 +3,8 @@
  * They reach each other only through the proxy. nodes.c has their accounts, users and rules.
  *
  * Threads   Call the functions from the test's thread. They return when the node has acted. */
-#ifndef NATTER_TESTS_THREADS_NODES_H
-#define NATTER_TESTS_THREADS_NODES_H
+#ifndef NATTER_TESTS_INTEGRATION_THREADS_NODES_H
+#define NATTER_TESTS_INTEGRATION_THREADS_NODES_H
 
 #include "lib/base/random.h"
 #include "lib/nats/loss.h"

@@ -11,7 +11,7 @@
 #define NOMADS (2 * HUB_NODES)
 #define NAMES 16 /* of accounts; they return */
 #define FREED_MIN 60
-#define WANDER_NS_MAX (300 * CLOCK_NS_A_SECOND)
+#define WANDER_NS_MAX (300 * CLOCK_NS_PER_SEC)
 
 static struct test_client nomads[NOMADS];
 static unsigned heard[NOMADS]; /* one bit for each sender */

@@ -112,7 +112,7 @@ static void serve_flow(struct pair *pair, unsigned side, bool is_readable, uint6
         flow->written = 0;
         classify(pair, flow);
         if (random_below(&proxy.random, DELAY_ONE_IN) == 0)
-            flow->due_ns = now_ns + random_below(&proxy.random, DELAY_MS_MAX) * CLOCK_NS_A_MS;
+            flow->due_ns = now_ns + random_below(&proxy.random, DELAY_MS_MAX) * CLOCK_NS_PER_MS;
     }
     if (flow->len == 0 || now_ns < flow->due_ns)
         return;
@@ -263,7 +263,7 @@ static void cut_pair(struct pair *pair)
         struct flow *flow = &pair->flows[side];
 
         if (proxy.breaks_one_end && flow == pair->sender) {
-            flow->due_ns = clock_now_ns() + DELAY_MS_MAX * CLOCK_NS_A_MS;
+            flow->due_ns = clock_now_ns() + DELAY_MS_MAX * CLOCK_NS_PER_MS;
         } else {
             shutdown(pair->flows[1 - side].from, SHUT_WR);
             flow->len = 0;

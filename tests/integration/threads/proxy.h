@@ -1,8 +1,8 @@
 /* proxy: carries all connections between the nodes, delays each one by chance, and cuts them on request.
  *
  * Threads   It has a thread of its own. Call the functions from the test's thread. */
-#ifndef NATTER_TESTS_THREADS_PROXY_H
-#define NATTER_TESTS_THREADS_PROXY_H
+#ifndef NATTER_TESTS_INTEGRATION_THREADS_PROXY_H
+#define NATTER_TESTS_INTEGRATION_THREADS_PROXY_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* require: ends the test with a message if a condition is false. Any thread. */
-#ifndef NATTER_TESTS_THREADS_REQUIRE_H
-#define NATTER_TESTS_THREADS_REQUIRE_H
+#ifndef NATTER_TESTS_INTEGRATION_THREADS_REQUIRE_H
+#define NATTER_TESTS_INTEGRATION_THREADS_REQUIRE_H
 
 #include <stdio.h>
 #include <unistd.h>

@@ -5,8 +5,8 @@
  * At first it is not.
  *
  * Threads   The test's. The functions only queue text: clients_serve() sends and receives it. */
-#ifndef NATTER_TESTS_THREADS_TRAFFIC_H
-#define NATTER_TESTS_THREADS_TRAFFIC_H
+#ifndef NATTER_TESTS_INTEGRATION_THREADS_TRAFFIC_H
+#define NATTER_TESTS_INTEGRATION_THREADS_TRAFFIC_H
 
 #include "lib/base/random.h"
 

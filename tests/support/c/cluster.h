@@ -16,8 +16,8 @@
  *
  * Logs     cluster_end() removes them. For failed tests call cluster_abandon() in .fini: it prints and keeps them.
  * Threads  One at a time. Any thread may read ports and URLs of a server while it is not restarted. */
-#ifndef NATTER_TESTS_SYSTEM_CLUSTER_H
-#define NATTER_TESTS_SYSTEM_CLUSTER_H
+#ifndef NATTER_TESTS_SUPPORT_C_CLUSTER_H
+#define NATTER_TESTS_SUPPORT_C_CLUSTER_H
 
 #include <stdbool.h>
 #include <stddef.h>

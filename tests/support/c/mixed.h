@@ -14,8 +14,8 @@
  *
  * Ownership  Owns the cluster, clients and subscriptions until mixed_end().
  * Threads    The test's thread. A helper that fails also fails the test. */
-#ifndef NATTER_TESTS_SYSTEM_MIXED_H
-#define NATTER_TESTS_SYSTEM_MIXED_H
+#ifndef NATTER_TESTS_SUPPORT_C_MIXED_H
+#define NATTER_TESTS_SUPPORT_C_MIXED_H
 
 #include "tests/support/c/cluster.h"
 

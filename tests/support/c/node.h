@@ -11,8 +11,8 @@
  * Each node has its own folder for configuration, log and sanitizer reports. node_stop() removes it.
  *
  * Threads  One at a time. Failures of the machine (no port, no process) end the test program. */
-#ifndef NATTER_TESTS_SYSTEM_NODE_H
-#define NATTER_TESTS_SYSTEM_NODE_H
+#ifndef NATTER_TESTS_SUPPORT_C_NODE_H
+#define NATTER_TESTS_SUPPORT_C_NODE_H
 
 #include "tests/support/c/process.h"
 

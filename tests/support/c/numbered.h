@@ -13,8 +13,8 @@
  *
  * Threads  The publisher has its own thread from start to stop, the subscriber uses that of libnats. The thread that
  *          calls numbered_start() opens both connections. */
-#ifndef NATTER_TESTS_SYSTEM_NUMBERED_H
-#define NATTER_TESTS_SYSTEM_NUMBERED_H
+#ifndef NATTER_TESTS_SUPPORT_C_NUMBERED_H
+#define NATTER_TESTS_SUPPORT_C_NUMBERED_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -4,8 +4,8 @@
  * The slowest exchange shows how long the node kept them waiting.
  *
  * Threads  The pair runs in its own thread from pair_start() to pair_stop(). */
-#ifndef NATTER_TESTS_SYSTEM_PAIR_H
-#define NATTER_TESTS_SYSTEM_PAIR_H
+#ifndef NATTER_TESTS_SUPPORT_C_PAIR_H
+#define NATTER_TESTS_SUPPORT_C_PAIR_H
 
 #include <stdbool.h>
 #include <stdint.h>

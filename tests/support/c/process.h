@@ -4,8 +4,8 @@
  * and ends it. The process dies with the test that started it. node.h builds on this.
  *
  * Threads  One at a time. */
-#ifndef NATTER_TESTS_SYSTEM_PROCESS_H
-#define NATTER_TESTS_SYSTEM_PROCESS_H
+#ifndef NATTER_TESTS_SUPPORT_C_PROCESS_H
+#define NATTER_TESTS_SUPPORT_C_PROCESS_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -83,8 +83,8 @@ int process_run(const char *program, const char *const args[], char *output, siz
 uint16_t process_free_port(void);
 uint16_t process_hold_port(int *holder);
 
-/* Use this for every upper limit on a duration. It is always true unless tests/tools/timed runs the test, alone on an idle
- * machine. There it prints the duration, and is false if that exceeds <max_ms>. */
+/* Use this for every upper limit on a duration. It is always true unless tests/tools/timed runs the test, alone on an
+ * idle machine. There it prints the duration, and is false if that exceeds <max_ms>. */
 bool is_in_time(int64_t took_ms, int64_t max_ms);
 
 int64_t now_ms(void);

@@ -5,8 +5,8 @@
  *
  * Ownership  Owns the socket and received bytes.
  * Waiting    Uses poll(), up to NODE_DEADLINE_MS. */
-#ifndef NATTER_TESTS_SYSTEM_SECURE_H
-#define NATTER_TESTS_SYSTEM_SECURE_H
+#ifndef NATTER_TESTS_SUPPORT_C_SECURE_H
+#define NATTER_TESTS_SUPPORT_C_SECURE_H
 
 #include "lib/net/tls/stream.h"
 #include "tests/support/c/wire.h"

@@ -3,8 +3,8 @@
  * Certificates are those of support/make_keys, by their names without ".pem". Suites use tls_node_stop() as .fini.
  *
  * Threads  The test's thread. A helper that fails also fails the test, unless it returns a result. */
-#ifndef NATTER_TESTS_SYSTEM_TLS_NODE_H
-#define NATTER_TESTS_SYSTEM_TLS_NODE_H
+#ifndef NATTER_TESTS_SUPPORT_C_TLS_NODE_H
+#define NATTER_TESTS_SUPPORT_C_TLS_NODE_H
 
 #include "tests/support/c/node.h"
 #include "tests/support/c/secure.h"

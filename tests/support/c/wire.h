@@ -6,8 +6,8 @@
  * Ownership  Owns the socket and received bytes.
  * Threads    One for each connection.
  * Waiting    Uses poll() with a deadline and never sleeps. */
-#ifndef NATTER_TESTS_SYSTEM_WIRE_H
-#define NATTER_TESTS_SYSTEM_WIRE_H
+#ifndef NATTER_TESTS_SUPPORT_C_WIRE_H
+#define NATTER_TESTS_SUPPORT_C_WIRE_H
 
 #include <stdbool.h>
 #include <stddef.h>

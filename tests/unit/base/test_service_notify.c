@@ -89,7 +89,7 @@ Test(service_notify, reloading_carries_the_monotonic_time)
 
 Test(service_notify, stopping_asks_for_time)
 {
-    service_notify_stopping(90 * CLOCK_NS_A_SECOND);
+    service_notify_stopping(90 * CLOCK_NS_PER_SEC);
     cr_expect_str_eq(received(), "STOPPING=1\nEXTEND_TIMEOUT_USEC=90000000");
 }
 

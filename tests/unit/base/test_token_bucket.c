@@ -5,8 +5,8 @@
 #include <criterion/criterion.h>
 #include <pthread.h>
 
-#define START (12345 * CLOCK_NS_A_SECOND)
-#define MS CLOCK_NS_A_MS
+#define START (12345 * CLOCK_NS_PER_SEC)
+#define MS CLOCK_NS_PER_MS
 
 static struct token_bucket bucket;
 

@@ -57,7 +57,7 @@ void fake_leafs_begin(void)
 
     options->leafnode_host = options->host;
     options->leafnode_account = (char *)(uintptr_t)"$G";
-    options->leafnode_auth_timeout_ns = 2 * (int64_t)CLOCK_NS_A_SECOND;
+    options->leafnode_auth_timeout_ns = 2 * (int64_t)CLOCK_NS_PER_SEC;
     leafnodes = (struct leafnodes){
         .home = fixture.shards[0],
         .port = 7422,

@@ -50,7 +50,7 @@ static void info_changed(void *arg)
 
 static uint64_t fixed_time(void)
 {
-    return UINT64_C(1796079326123) * CLOCK_NS_A_MS;
+    return UINT64_C(1796079326123) * CLOCK_NS_PER_MS;
 }
 
 /* Reports fixed resource usage, and the traffic counted by the shards. */
@@ -58,7 +58,7 @@ static void measure(struct node *arg, struct usage *out)
 {
     (void)arg;
     *out = (struct usage){.wall_ns = fixed_time(),
-                          .started_wall_ns = UINT64_C(1796079000000) * CLOCK_NS_A_MS,
+                          .started_wall_ns = UINT64_C(1796079000000) * CLOCK_NS_PER_MS,
                           .mem_bytes = 4 << 20,
                           .cpu_percent = 12.5,
                           .cores = 2};
@@ -71,10 +71,10 @@ void cluster_options(struct options *options)
     options->cluster_name = (char *)(uintptr_t)"east";
     options->cluster_host = (char *)(uintptr_t)"0.0.0.0";
     options->cluster_port = PORT;
-    options->cluster_forget_after_ns = 600 * (int64_t)CLOCK_NS_A_SECOND;
+    options->cluster_forget_after_ns = 600 * (int64_t)CLOCK_NS_PER_SEC;
     options->cluster_max_pending = 64 << 20;
-    options->cluster_auth_timeout_ns = 2 * (int64_t)CLOCK_NS_A_SECOND;
-    options->cluster_ping_interval_ns = 3 * (int64_t)CLOCK_NS_A_SECOND;
+    options->cluster_auth_timeout_ns = 2 * (int64_t)CLOCK_NS_PER_SEC;
+    options->cluster_ping_interval_ns = 3 * (int64_t)CLOCK_NS_PER_SEC;
     options->cluster_ping_max = 2;
     options->seeds.items = seeds;
     options->lookupds.items = lookupds;

@@ -22,7 +22,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define START_NS (1000 * CLOCK_NS_A_SECOND)
+#define START_NS (1000 * CLOCK_NS_PER_SEC)
 #define WRITE_PIECES 3
 #define SCRATCH_BYTES 512
 #define LINE_SIZE 1024
@@ -209,15 +209,15 @@ static const struct options stock = {
     .max_payload = 1 << 20,
     .max_pending = 64 << 20,
     .max_connections = 65536,
-    .ping_interval_ns = 120 * (int64_t)CLOCK_NS_A_SECOND,
+    .ping_interval_ns = 120 * (int64_t)CLOCK_NS_PER_SEC,
     .ping_max = 2,
-    .write_deadline_ns = 10 * (int64_t)CLOCK_NS_A_SECOND,
+    .write_deadline_ns = 10 * (int64_t)CLOCK_NS_PER_SEC,
 };
 
 static uint64_t thread_clock(const struct shard *shard)
 {
-    return step_visits(&shard->step) * FIXTURE_NS_A_VISIT +
-           table_collisions * FIXTURE_NS_A_COLLISION + fixture.worked_ns;
+    return step_visits(&shard->step) * FIXTURE_NS_PER_VISIT +
+           table_collisions * FIXTURE_NS_PER_COLLISION + fixture.worked_ns;
 }
 
 static uint64_t step_clock(const struct shard *shard)
@@ -704,7 +704,7 @@ static uint64_t next_due(void)
 
 void pass(double seconds)
 {
-    uint64_t end = fixture.now_ns + (uint64_t)(seconds * (double)CLOCK_NS_A_SECOND);
+    uint64_t end = fixture.now_ns + (uint64_t)(seconds * (double)CLOCK_NS_PER_SEC);
     uint64_t due;
 
     while ((due = next_due()) <= end) {

@@ -43,8 +43,8 @@ struct fake_ring {
 };
 
 /* The clock of steps (step.h) advances by this for each visit, and each collision in a table. */
-#define FIXTURE_NS_A_VISIT UINT64_C(200)
-#define FIXTURE_NS_A_COLLISION UINT64_C(100)
+#define FIXTURE_NS_PER_VISIT UINT64_C(200)
+#define FIXTURE_NS_PER_COLLISION UINT64_C(100)
 
 /* From now on the node behaves as if another account were active, so heavy work is charged. */
 void fixture_share(void);

@@ -1,8 +1,8 @@
 /* auth_case: builds struct auth from configuration text, and collects the errors and warnings.
  *
  * Ownership  Owns the configuration and <auth>, until end(). */
-#ifndef NATTER_TESTS_UNIT_AUTH_AUTH_CASE_H
-#define NATTER_TESTS_UNIT_AUTH_AUTH_CASE_H
+#ifndef NATTER_TESTS_UNIT_CONFIG_AUTH_CASE_H
+#define NATTER_TESTS_UNIT_CONFIG_AUTH_CASE_H
 
 #include "node/config/auth.h"
 #include "node/features/operator/operator_state.h"

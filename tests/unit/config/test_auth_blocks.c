@@ -22,11 +22,11 @@ Test(auth, empty_configuration_lets_everyone_connect)
 Test(auth, timeout_defaults_to_two_seconds)
 {
     cr_expect_eq(build_auth("authorization { token: t }")->timeout_ns,
-                 (int64_t)(2 * CLOCK_NS_A_SECOND));
+                 (int64_t)(2 * CLOCK_NS_PER_SEC));
     cr_expect_eq(build_auth("authorization { token: t, timeout: 0.5 }")->timeout_ns,
-                 (int64_t)(CLOCK_NS_A_SECOND / 2));
+                 (int64_t)(CLOCK_NS_PER_SEC / 2));
     cr_expect_eq(build_auth("authorization { token: t, timeout: \"3s\" }")->timeout_ns,
-                 (int64_t)(3 * CLOCK_NS_A_SECOND));
+                 (int64_t)(3 * CLOCK_NS_PER_SEC));
     cr_expect(is_refused("authorization { timeout: true }",
                          "1:26: timeout: expected seconds, up to 31536000 of them"));
 }

@@ -2,7 +2,7 @@
 #include "lib/base/clock.h"
 #include "tests/unit/config/auth_case.h"
 
-#define SECONDS(n) ((n) * (int64_t)CLOCK_NS_A_SECOND)
+#define SECONDS(n) ((n) * (int64_t)CLOCK_NS_PER_SEC)
 
 TestSuite(last_value_read, .fini = end);
 

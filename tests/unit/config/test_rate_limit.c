@@ -5,8 +5,8 @@
 
 #include <criterion/criterion.h>
 
-#define START (99 * CLOCK_NS_A_SECOND)
-#define MS CLOCK_NS_A_MS
+#define START (99 * CLOCK_NS_PER_SEC)
+#define MS CLOCK_NS_PER_MS
 
 static struct rate_limit rate_limit;
 

@@ -22,10 +22,10 @@ Test(slow_rules, rules_have_their_values_and_defaults)
                    "{ keep: latest, every: 1m } ]"),
         "%s", complaints);
     rules = auth->sole.slow_rules.of[SLOW_OF_NODE]->rules;
-    cr_expect_eq(rules[0].every_ns, 100 * CLOCK_NS_A_MS);
+    cr_expect_eq(rules[0].every_ns, 100 * CLOCK_NS_PER_MS);
     cr_expect_eq(rules[0].pending_max, SLOW_RULE_PENDING_DEFAULT);
     cr_expect_eq(rules[1].pending_max, 4 << 20);
-    cr_expect_eq(rules[2].every_ns, 60 * CLOCK_NS_A_SECOND);
+    cr_expect_eq(rules[2].every_ns, 60 * CLOCK_NS_PER_SEC);
     cr_expect_str_eq(rule_of(NULL, "prices.a"), "prices.>: keep latest, every 100ms");
     cr_expect_str_eq(rule_of(NULL, "logs.a"), "logs.>: drop oldest");
     cr_expect_str_eq(rule_of(NULL, "other"), ">: keep latest, every 1m");

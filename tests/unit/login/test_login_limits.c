@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 
 static struct login_limits limits;
-static uint64_t now_ns = 1000 * CLOCK_NS_A_SECOND;
+static uint64_t now_ns = 1000 * CLOCK_NS_PER_SEC;
 
 static void end(void)
 {
@@ -46,11 +46,11 @@ Test(login_limits, wrong_passwords_are_limited_for_each_address_and_user)
 Test(login_limits, one_more_login_is_allowed_after_a_while)
 {
     fail_until_refused(7, "admin");
-    now_ns += LOGIN_FAILURE_SECONDS * CLOCK_NS_A_SECOND - 1;
+    now_ns += LOGIN_FAILURE_SECONDS * CLOCK_NS_PER_SEC - 1;
     cr_expect_not(may_try(7, "admin"));
     now_ns++;
     cr_expect_eq(fail_until_refused(7, "admin"), 1);
-    now_ns += LOGIN_FAILURES_MAX * LOGIN_FAILURE_SECONDS * CLOCK_NS_A_SECOND;
+    now_ns += LOGIN_FAILURES_MAX * LOGIN_FAILURE_SECONDS * CLOCK_NS_PER_SEC;
     cr_expect_eq(fail_until_refused(7, "admin"), LOGIN_FAILURES_MAX);
 }
 
@@ -68,7 +68,7 @@ Test(login_limits, forgotten_failures_make_room)
 {
     for (uint64_t network = 0; network < LOGIN_LIMITS_PAIRS; network++)
         fail(network, "admin");
-    now_ns += LOGIN_FAILURE_SECONDS * CLOCK_NS_A_SECOND;
+    now_ns += LOGIN_FAILURE_SECONDS * CLOCK_NS_PER_SEC;
     cr_expect_eq(fail_until_refused(7, "admin"), LOGIN_FAILURES_MAX);
     fail(LOGIN_LIMITS_PAIRS, "admin");
     cr_expect_eq(table_count(&limits.pairs), 2);

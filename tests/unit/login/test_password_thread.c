@@ -216,7 +216,7 @@ Test(password_thread, rests_after_a_wrong_password)
     cr_assert(password_thread_add(&thread, &wrong, 1));
     cr_assert(password_thread_add(&thread, &next, 1));
     await(2);
-    cr_expect_gt(clock_now_ns() - begun_ns, CLOCK_NS_A_SECOND / 20);
+    cr_expect_gt(clock_now_ns() - begun_ns, CLOCK_NS_PER_SEC / 20);
     stop();
 }
 

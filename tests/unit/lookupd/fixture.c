@@ -88,7 +88,7 @@ void fixture_listen(void)
 
 bool fixture_try_open(void)
 {
-    fixture = (struct fixture){.now_ns = 1000 * CLOCK_NS_A_SECOND, .wall_ns = A_MOMENT_NS};
+    fixture = (struct fixture){.now_ns = 1000 * CLOCK_NS_PER_SEC, .wall_ns = A_MOMENT_NS};
     fixture.options = (struct registry_options){
         .system_account = "$SYS",
         .datacenter = "dc1",
@@ -98,10 +98,10 @@ bool fixture_try_open(void)
         .password = "",
         .max_nodes = 4096,
         .max_subjects = 1000000,
-        .auth_timeout_ns = 2 * (int64_t)CLOCK_NS_A_SECOND,
-        .ping_interval_ns = 3 * (int64_t)CLOCK_NS_A_SECOND,
+        .auth_timeout_ns = 2 * (int64_t)CLOCK_NS_PER_SEC,
+        .ping_interval_ns = 3 * (int64_t)CLOCK_NS_PER_SEC,
         .ping_max = 2,
-        .tombstone_for_ns = 60 * (int64_t)CLOCK_NS_A_SECOND,
+        .tombstone_for_ns = 60 * (int64_t)CLOCK_NS_PER_SEC,
     };
     if (!registry_init(&fixture.registry, &fixture.options, 42, fixture.now_ns, fixture.wall_ns))
         return false;
@@ -343,7 +343,7 @@ static void set_time(uint64_t to_ns)
 
 void pass(double seconds)
 {
-    uint64_t end_ns = fixture.now_ns + (uint64_t)(seconds * (double)CLOCK_NS_A_SECOND);
+    uint64_t end_ns = fixture.now_ns + (uint64_t)(seconds * (double)CLOCK_NS_PER_SEC);
 
     while (registry_next_due(&fixture.registry) <= end_ns) {
         set_time(registry_next_due(&fixture.registry));
@@ -354,7 +354,7 @@ void pass(double seconds)
 
 void sleep_through(double seconds)
 {
-    set_time(fixture.now_ns + (uint64_t)(seconds * (double)CLOCK_NS_A_SECOND));
+    set_time(fixture.now_ns + (uint64_t)(seconds * (double)CLOCK_NS_PER_SEC));
 }
 
 void reports_clients(struct server *server, unsigned connections)

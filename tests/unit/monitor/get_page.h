@@ -24,7 +24,8 @@
 
 /* A step ends before so many visits. It reads the clock late, both at its beginning and at its end. */
 #define STEP_VISITS_MAX                                                                            \
-    ((int)(STEP_NS / FIXTURE_NS_A_VISIT) + 2 * (STEP_VISITS_A_READING + STEP_VISITS_AN_OPERATION))
+    ((int)(STEP_NS / FIXTURE_NS_PER_VISIT) +                                                       \
+     2 * (STEP_VISITS_PER_CLOCK_CHECK + STEP_VISITS_PER_OPERATION))
 
 static struct monitor_facts facts; /* a test may set more members */
 static struct monitor_reply reply; /* the last response, without its body */

@@ -18,7 +18,7 @@
 /* A long window then has exactly 60 seconds, and a short one 5. */
 static void pass_to_next_minute(void)
 {
-    uint64_t minute_ns = 60 * CLOCK_NS_A_SECOND;
+    uint64_t minute_ns = 60 * CLOCK_NS_PER_SEC;
 
     fixture.now_ns += minute_ns - fixture.now_ns % minute_ns;
 }
@@ -26,7 +26,7 @@ static void pass_to_next_minute(void)
 static void open_node(void)
 {
     cluster_open(2);
-    facts.usage.uptime_ns = 3600 * CLOCK_NS_A_SECOND;
+    facts.usage.uptime_ns = 3600 * CLOCK_NS_PER_SEC;
     pass_to_next_minute();
 }
 
@@ -185,10 +185,10 @@ Test(trafficz, counts_leave_the_windows)
     struct client *c = join(0);
 
     say(c, "PUB a 0\r\n\r\n");
-    fixture.now_ns += 9 * CLOCK_NS_A_SECOND;
+    fixture.now_ns += 9 * CLOCK_NS_PER_SEC;
     expect_number(get_json("/trafficz?recent=1"), "seconds", 9);
     expect_number(find_subject(get_json("/trafficz?recent=1"), "a"), "msgs", 1);
-    fixture.now_ns += CLOCK_NS_A_SECOND;
+    fixture.now_ns += CLOCK_NS_PER_SEC;
     item(get_json("/trafficz?recent=1"), "subjects", 0, 0);
     pass_to_next_minute();
     say(c, "PUB a 0\r\n\r\n");
@@ -233,9 +233,9 @@ Test(trafficz, finds_each_subject_with_a_thousandth_of_the_traffic_among_a_milli
         else
             count_message(c, 'n', noise++ % 1000000, 16);
         if (i % 100000 == 89999)
-            fixture.now_ns += 100 * CLOCK_NS_A_MS;
+            fixture.now_ns += 100 * CLOCK_NS_PER_MS;
         if (i % 100 == 99 && i % 100000 < 90000)
-            fixture.now_ns += CLOCK_NS_A_MS;
+            fixture.now_ns += CLOCK_NS_PER_MS;
     }
     page = get_json("/trafficz?limit=21");
     expect_about(page, "h.99", "msgs_rate", 10000);
@@ -271,7 +271,7 @@ Test(trafficz, busy_shard_counts_few_samples_but_all_messages_of_quiet_clients)
     cr_expect_gt(number_of(find_subject(page, "a.0"), "msgs_margin"), 0);
     expect_number(find_subject(page, "q.0"), "msgs", 5);
 
-    fixture.now_ns += 2 * CLOCK_NS_A_SECOND; /* idle */
+    fixture.now_ns += 2 * CLOCK_NS_PER_SEC; /* idle */
     for (uint32_t i = 0; i < 100; i++)
         count_message(loud, 'a', 2, 0);
     expect_number(find_subject(get_json("/trafficz"), "a.2"), "msgs_margin", 0);
@@ -286,7 +286,7 @@ Test(trafficz, subject_with_few_large_messages_stays_among_many_small_ones)
         count_message(small, 'n', i, 16);
         if (i % 20000 == 10000)
             count_message(big, 'b', 0, 100000);
-        fixture.now_ns += CLOCK_NS_A_MS / 10;
+        fixture.now_ns += CLOCK_NS_PER_MS / 10;
     }
     expect_number(item(get_json("/trafficz?sort=bytes&limit=1"), "subjects", 0, 1), "msgs", 5);
 }
@@ -303,7 +303,7 @@ Test(trafficz, account_with_very_many_subjects_leaves_room_for_others)
         if (i < 25 || (i >= 50000 && i < 50025))
             count_message(bob, 'w', i, 0);
         count_message(ali, 'n', i, 0);
-        fixture.now_ns += CLOCK_NS_A_MS / 10;
+        fixture.now_ns += CLOCK_NS_PER_MS / 10;
     }
     item(get_json("/trafficz?acc=WEB&limit=100"), "subjects", 0, 50);
     item(get_json("/trafficz?limit=5000"), "subjects", 0, REQUEST_LIMIT_MAX);

@@ -92,7 +92,7 @@ Test(acceptor, accepts_a_limited_number_in_each_turn)
 
 static void open_slowly(void *arg, const struct listener_accepted *connection)
 {
-    uint64_t end_ns = clock_now_ns() + CLOCK_NS_A_MS;
+    uint64_t end_ns = clock_now_ns() + CLOCK_NS_PER_MS;
 
     record_connection(arg, connection);
     while (clock_now_ns() < end_ns)

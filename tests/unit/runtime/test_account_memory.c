@@ -65,7 +65,7 @@ static struct memory measure(void)
  * that most of it is charged. Memory can also shrink, because <before> may include output that is written meanwhile. */
 static void expect_charged_since(struct memory before, int64_t bytes_min)
 {
-    uint64_t end_ns = clock_now_ns() + TIMEOUT_MS * CLOCK_NS_A_MS;
+    uint64_t end_ns = clock_now_ns() + TIMEOUT_MS * CLOCK_NS_PER_MS;
     int64_t charged, allocated;
 
     do {

@@ -131,7 +131,7 @@ static void flood_and_end_wait(struct worker *worker, void *arg)
 
     (void)arg;
     peer_send(worker->connections->peer, bytes_of(text, sizeof text));
-    turn_tick(&worker->shard, clock_now_ns() + 2 * CLOCK_NS_A_SECOND);
+    turn_tick(&worker->shard, clock_now_ns() + 2 * CLOCK_NS_PER_SEC);
 }
 
 Test(connection, buffered_tls_input_is_processed_after_the_socket_was_full, .timeout = TIMEOUT)
@@ -162,7 +162,7 @@ static void move_to_worker_1(struct node *n, void *conn)
 static void end_wait_and_move(struct worker *worker, void *arg)
 {
     (void)arg;
-    turn_tick(&worker->shard, clock_now_ns() + 2 * CLOCK_NS_A_SECOND);
+    turn_tick(&worker->shard, clock_now_ns() + 2 * CLOCK_NS_PER_SEC);
     stop_the_world(worker->node, move_to_worker_1, worker->connections);
 }
 
@@ -386,7 +386,7 @@ static void publish_and_read_slowly(struct worker *worker, void *publisher)
     struct connection *conn = connection_at(worker, SUBSCRIBERS + 1);
     int there = 0;
 
-    worker->shard.now_ns = clock_now_ns() - 5 * CLOCK_NS_A_MS;
+    worker->shard.now_ns = clock_now_ns() - 5 * CLOCK_NS_PER_MS;
     worker->shard.ready.sharing.until_ns = worker->shard.now_ns + SHARING_NS;
     for (size_t i = 0; i < PUBLISHES; i++)
         memcpy(text + i * (sizeof PUBLISH - 1), PUBLISH, sizeof PUBLISH - 1);
@@ -544,7 +544,7 @@ static void expect_end_after_error(struct stream *client, const char *nonsense)
     say(client, nonsense);
     read_until(client, "-ERR 'Unknown Protocol Operation'\r\n");
     read_to_end(client);
-    cr_expect_geq(clock_now_ns() - began_ns, (TLS_END_DELAY_MS - 10) * CLOCK_NS_A_MS);
+    cr_expect_geq(clock_now_ns() - began_ns, (TLS_END_DELAY_MS - 10) * CLOCK_NS_PER_MS);
     stream_close(client);
 }
 

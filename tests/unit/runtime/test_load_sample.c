@@ -104,9 +104,9 @@ Test(load_sample, reports_time_a_thread_waited_for_a_processor)
     write_schedstat(own_tid(), "5000 1000000 12\n");
     cr_assert(load_thread_open(&watched, pthread_self(), own_tid(), &folders));
     write_schedstat(own_tid(), "6000 26000000 13\n");
-    load = load_thread_sample(&watched, 100 * CLOCK_NS_A_MS);
+    load = load_thread_sample(&watched, 100 * CLOCK_NS_PER_MS);
     cr_expect(is_about(load.waiting, 0.25));
-    load = load_thread_sample(&watched, 100 * CLOCK_NS_A_MS);
+    load = load_thread_sample(&watched, 100 * CLOCK_NS_PER_MS);
     cr_expect(is_about(load.waiting, 0.0));
     load_thread_close(&watched);
 }
@@ -116,7 +116,7 @@ static uint64_t thread_cpu_ns(void)
     struct timespec t;
 
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-    return (uint64_t)t.tv_sec * CLOCK_NS_A_SECOND + (uint64_t)t.tv_nsec;
+    return (uint64_t)t.tv_sec * CLOCK_NS_PER_SEC + (uint64_t)t.tv_nsec;
 }
 
 static void work_for(uint64_t cpu_ns)
@@ -133,13 +133,13 @@ Test(load_sample, reports_time_a_thread_was_running)
     struct load_of_thread load;
 
     cr_assert(load_thread_open(&watched, pthread_self(), own_tid(), &folders));
-    work_for(20 * CLOCK_NS_A_MS);
-    load = load_thread_sample(&watched, 40 * CLOCK_NS_A_MS);
+    work_for(20 * CLOCK_NS_PER_MS);
+    load = load_thread_sample(&watched, 40 * CLOCK_NS_PER_MS);
     cr_expect_geq(load.busy, 0.5);
     cr_expect_lt(load.busy, 0.9);
     cr_expect(is_about(load.waiting, 0.0), "there is no schedstat file");
-    work_for(20 * CLOCK_NS_A_MS);
-    load = load_thread_sample(&watched, 1 * CLOCK_NS_A_MS);
+    work_for(20 * CLOCK_NS_PER_MS);
+    load = load_thread_sample(&watched, 1 * CLOCK_NS_PER_MS);
     cr_expect(is_about(load.busy, 1.0), "never more than 1");
     load = load_thread_sample(&watched, 0);
     cr_expect(is_about(load.busy, 0.0), "no time has passed");
@@ -156,7 +156,7 @@ static void *run_other_thread(void *arg)
 {
     struct other_thread *thread = arg;
 
-    work_for(20 * CLOCK_NS_A_MS);
+    work_for(20 * CLOCK_NS_PER_MS);
     thread->tid = own_tid();
     sem_post(&thread->has_worked);
     sem_wait(&thread->must_end);
@@ -174,7 +174,7 @@ Test(load_sample, can_sample_another_thread)
     cr_assert_eq(pthread_create(&thread, NULL, run_other_thread, &other), 0);
     sem_wait(&other.has_worked);
     cr_assert(load_thread_open(&watched, thread, other.tid, &system_folders_usual));
-    cr_expect_geq(watched.cpu_ns, 20 * CLOCK_NS_A_MS);
+    cr_expect_geq(watched.cpu_ns, 20 * CLOCK_NS_PER_MS);
     sem_post(&other.must_end);
     pthread_join(thread, NULL);
     load_thread_close(&watched);

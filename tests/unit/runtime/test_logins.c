@@ -200,7 +200,7 @@ Test(logins, message_of_a_client_that_only_sends_is_delivered, .timeout = TIMEOU
 /* --- a crowd after a restart ------------------------------------------------------------------ */
 
 #define CROWD 200
-#define PATIENCE_NS (2 * CLOCK_NS_A_SECOND) /* the Go client gives up after this, and tries again */
+#define PATIENCE_NS (2 * CLOCK_NS_PER_SEC) /* the Go client gives up after this, and tries again */
 #define ATTEMPTS_MAX 5
 
 struct member {

@@ -5,7 +5,7 @@
 
 /* A simulated machine: its processors, other programs that use some of them, and connections that each need a share of
  * a processor. Each step is one sample, and the decisions of placement take effect at once. */
-#define STEP_NS (250 * CLOCK_NS_A_MS)
+#define STEP_NS (250 * CLOCK_NS_PER_MS)
 #define SECONDS(n) ((n) * 4) /* in steps */
 #define CONNECTIONS_MAX 4000
 
@@ -31,7 +31,7 @@ static void start_machine(double processor_count, unsigned shard_count)
 {
     processors = processor_count;
     shards = shard_count;
-    now_ns = 1000 * CLOCK_NS_A_SECOND;
+    now_ns = 1000 * CLOCK_NS_PER_SEC;
     placement_init(&placement, shard_count, PLACEMENT_FILL);
 }
 
@@ -261,7 +261,7 @@ Test(placement, no_connection_moves_to_a_busy_shard)
         struct placement_sample sample = {.loads = busy, .now_ns = now_ns, .idle_processors = 2};
 
         has_moved = placement_update(&placement, &sample, &move) || has_moved;
-        now_ns += CLOCK_NS_A_SECOND / 4;
+        now_ns += CLOCK_NS_PER_SEC / 4;
     }
     cr_expect_not(has_moved);
     busy[1].busy = 0.0;
@@ -269,7 +269,7 @@ Test(placement, no_connection_moves_to_a_busy_shard)
         struct placement_sample sample = {.loads = busy, .now_ns = now_ns, .idle_processors = 2};
 
         has_moved = placement_update(&placement, &sample, &move);
-        now_ns += CLOCK_NS_A_SECOND / 4;
+        now_ns += CLOCK_NS_PER_SEC / 4;
     }
     cr_expect(has_moved && move.share > 0 && move.share <= 1, "connections move once it is idle");
 }
@@ -504,7 +504,7 @@ Test(placement, splits_a_large_group)
 
 Test(placement, keeps_a_group_with_a_recently_moved_member)
 {
-    now_ns = 100 * CLOCK_NS_A_SECOND;
+    now_ns = 100 * CLOCK_NS_PER_SEC;
     for (uintptr_t i = 0; i < 8; i++)
         add_candidate(i, 1.0, 1 + i / 2);
     candidates[0].moved_at_ns = now_ns - 1;

@@ -78,8 +78,8 @@ Test(polling, needs_a_whole_processor_and_follows_a_changed_limit, .init = creat
     cr_expect(polling_is_affordable(&polling, &folders, 0));
     write_machine_file("proc/self/cgroup", "0::/\n");
     write_machine_file("cgroup/cpu.max", "90000 100000\n");
-    cr_expect(polling_is_affordable(&polling, &folders, CLOCK_NS_A_SECOND), "it reads no file yet");
-    cr_expect_not(polling_is_affordable(&polling, &folders, 10 * CLOCK_NS_A_SECOND));
+    cr_expect(polling_is_affordable(&polling, &folders, CLOCK_NS_PER_SEC), "it reads no file yet");
+    cr_expect_not(polling_is_affordable(&polling, &folders, 10 * CLOCK_NS_PER_SEC));
     write_machine_file("cgroup/cpu.max", "100000 100000\n");
-    cr_expect(polling_is_affordable(&polling, &folders, 20 * CLOCK_NS_A_SECOND));
+    cr_expect(polling_is_affordable(&polling, &folders, 20 * CLOCK_NS_PER_SEC));
 }

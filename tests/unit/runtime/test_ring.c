@@ -527,7 +527,7 @@ static void wake(struct sleeper *sleeper)
 /* Waits until <word> differs from <old>. False if that takes too long. */
 static bool wait_for_change(atomic_uint *word, unsigned old)
 {
-    uint64_t deadline_ns = clock_now_ns() + DEADLINE_S * CLOCK_NS_A_SECOND;
+    uint64_t deadline_ns = clock_now_ns() + DEADLINE_S * CLOCK_NS_PER_SEC;
 
     for (unsigned i = 1; atomic_load(word) == old; i++) {
         if (i % 256 != 0)

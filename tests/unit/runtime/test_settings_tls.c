@@ -220,10 +220,10 @@ Test(settings_tls, reload_cannot_remove_the_certificate_of_the_websocket_port)
 /* As in nats-server. */
 Test(settings_tls, tls_clients_have_one_more_second_to_log_in)
 {
-    cr_expect_eq(with_tls("timeout: 3")->auth->timeout_ns, 4 * CLOCK_NS_A_SECOND);
+    cr_expect_eq(with_tls("timeout: 3")->auth->timeout_ns, 4 * CLOCK_NS_PER_SEC);
     cr_expect_eq(with_tls("timeout: 3 }\nauthorization { timeout: 1")->auth->timeout_ns,
-                 CLOCK_NS_A_SECOND);
-    cr_expect_eq(config("port: 4222")->auth->timeout_ns, 2 * CLOCK_NS_A_SECOND);
+                 CLOCK_NS_PER_SEC);
+    cr_expect_eq(config("port: 4222")->auth->timeout_ns, 2 * CLOCK_NS_PER_SEC);
 }
 
 Test(settings_tls, users_need_no_password_with_verify_and_map)

@@ -144,7 +144,7 @@ static void check_pause_time(struct worker *worker, void *arg)
 
     if (worker->paused == NULL || !shard_messages_is_congested(&worker->shard.shard_messages))
         pause->since_ns = clock_now_ns();
-    pause->is_long = clock_now_ns() - pause->since_ns > 3 * WORKER_PAUSE_MS * CLOCK_NS_A_MS;
+    pause->is_long = clock_now_ns() - pause->since_ns > 3 * WORKER_PAUSE_MS * CLOCK_NS_PER_MS;
 }
 
 static void do_nothing(struct node *n, void *arg)

@@ -17,7 +17,7 @@ static sem_t all_done;
 /* Takes longer than a worker runs tasks in one turn. */
 static void run_slowly(struct task *task, struct shard *shard)
 {
-    uint64_t end_ns = clock_now_ns() + CLOCK_NS_A_MS / 2;
+    uint64_t end_ns = clock_now_ns() + CLOCK_NS_PER_MS / 2;
 
     (void)shard;
     while (clock_now_ns() < end_ns)
@@ -54,7 +54,7 @@ Test(worker, large_messages_count_as_memory_while_their_shard_is_blocked, .timeo
 {
     static char message[LARGE_BYTES + 64];
     const uint64_t all_bytes = (uint64_t)LARGE_MESSAGES * LARGE_BYTES;
-    uint64_t end_ns = clock_now_ns() + TIMEOUT_MS * CLOCK_NS_A_MS;
+    uint64_t end_ns = clock_now_ns() + TIMEOUT_MS * CLOCK_NS_PER_MS;
     size_t len = (size_t)snprintf(message, 64, "PUB large %d\r\n", LARGE_BYTES);
     struct stream subscriber, publisher;
 

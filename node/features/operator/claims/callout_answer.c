@@ -69,7 +69,7 @@ const char *callout_answer_judge(const struct callout_answer *a, const struct au
     if (claims != NULL && strcmp(account, rules->account) != 0 &&
         !callout_lists(rules->accounts, account) && !callout_lists(rules->accounts, "*"))
         return "the account of the user token is not in allowed_accounts";
-    return nats_jwt_check_time(&a->response, (int64_t)(wall_ns / CLOCK_NS_A_SECOND));
+    return nats_jwt_check_time(&a->response, (int64_t)(wall_ns / CLOCK_NS_PER_SEC));
 }
 
 void callout_answer_fini(struct callout_answer *a)

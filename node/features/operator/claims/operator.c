@@ -340,8 +340,8 @@ static bool begin_trust(struct auth_reading *r)
                                 .pinned_accounts = json_object(),
                                 .name = "",
                                 .key = "",
-                                .resolver = {.timeout_ns = (int64_t)(CLOCK_NS_A_SECOND / 10 * 19),
-                                             .interval_ns = (int64_t)(60 * CLOCK_NS_A_SECOND)}};
+                                .resolver = {.timeout_ns = (int64_t)(CLOCK_NS_PER_SEC / 10 * 19),
+                                             .interval_ns = (int64_t)(60 * CLOCK_NS_PER_SEC)}};
     if (trust->keys == NULL || trust->preload == NULL || trust->pinned_accounts == NULL)
         auth_report(r, (struct conf_place){0}, "out of memory");
     return true;

@@ -253,7 +253,7 @@ static const char *check_account(const struct nats_jwt *jwt, const struct user_a
         return "the user of a scoped key has permissions or limits of its own";
     if (*scope != NULL)
         user_rights_read(rights, nats_jwt_member(json_array_get(*scope, 0), "template"), -1);
-    if (!account_claims_are_current(account, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND)))
+    if (!account_claims_are_current(account, (int64_t)(at->wall_ns / CLOCK_NS_PER_SEC)))
         return "the account has expired, or is not yet valid";
     if (account->is_closed)
         return "the revocations, limits or authorization of the account are unusable";
@@ -277,7 +277,7 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
     if (*reason == NULL && at->account != NULL)
         *reason = check_account(jwt, at, &rights, &scope);
     if (*reason == NULL)
-        *reason = nats_jwt_check_time(jwt, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND));
+        *reason = nats_jwt_check_time(jwt, (int64_t)(at->wall_ns / CLOCK_NS_PER_SEC));
     if (*reason == NULL && !claims->has_proof && !rights.is_bearer)
         *reason = "missing or wrong signature of the nonce";
     if (*reason != NULL || (*reason = user_rights_check(&rights, at, &ends_s)) != NULL)
@@ -294,7 +294,7 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
     u->is_bearer = rights.is_bearer;
     u->uses_defaults = at->account != NULL && !rights.has_permissions;
     u->user.connection_types = rights.connection_types;
-    u->user.expires_wall_ns = (uint64_t)ends_s * CLOCK_NS_A_SECOND;
+    u->user.expires_wall_ns = (uint64_t)ends_s * CLOCK_NS_PER_SEC;
     u->user.has_limits = at->account != NULL;
     u->user.max_subscriptions = limit_of(rights.max_subscriptions);
     u->user.max_payload = limit_of(rights.max_payload);
@@ -352,7 +352,7 @@ enum status user_claims_judge(const struct user *user, const struct auth *auth,
     json_t *scope;
 
     *current = NULL;
-    if (!account_claims_are_current(account, (int64_t)(wall_ns / CLOCK_NS_A_SECOND)))
+    if (!account_claims_are_current(account, (int64_t)(wall_ns / CLOCK_NS_PER_SEC)))
         return STATUS_ACCOUNT_EXPIRED;
     if (nats_jwt_is_revoked(account->revocations, user->nkey, u->issued_s))
         return STATUS_AUTH_REVOKED;

@@ -141,7 +141,7 @@ const char *user_rights_check(const struct user_rights *r, const struct user_adm
         return "connection type is not allowed";
     if (error != NULL || json_array_size(r->times) == 0)
         return error;
-    return check_times(r, (int64_t)(at->wall_ns / CLOCK_NS_A_SECOND), ends_s);
+    return check_times(r, (int64_t)(at->wall_ns / CLOCK_NS_PER_SEC), ends_s);
 }
 
 /* --- permissions ------------------------------------------------------------------------------ */

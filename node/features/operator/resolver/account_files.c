@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 /* Long jobs work in steps of this size, so the fetch for a login need not wait until they end. */
-#define FILES_A_STEP 128
-#define PACK_BYTES_A_STEP ((size_t)64 << 10)
+#define FILES_PER_STEP 128
+#define PACK_BYTES_PER_STEP ((size_t)64 << 10)
 
 #define HASH_BYTES crypto_hash_sha256_BYTES
 #define NAME_SIZE (NKEY_TEXT_LEN + sizeof ".jwt.deleted")
@@ -45,7 +45,7 @@ struct account_files {
 
 static int64_t now_s(void)
 {
-    return (int64_t)(clock_wall_ns() / CLOCK_NS_A_SECOND);
+    return (int64_t)(clock_wall_ns() / CLOCK_NS_PER_SEC);
 }
 
 static const char *name_of(const char *key, const char *ending, char out[NAME_SIZE])
@@ -100,7 +100,7 @@ static void note_use(struct account_files *files, const struct resolver_job *job
     QUEUE_REMOVE(files, stored);
     QUEUE_ADD(files, stored);
     if (ttl_ns > 0)
-        stored->expires_s = now_s() + ttl_ns / (int64_t)CLOCK_NS_A_SECOND;
+        stored->expires_s = now_s() + ttl_ns / (int64_t)CLOCK_NS_PER_SEC;
     if (stored->expires_s < files->expires_s)
         files->expires_s = stored->expires_s;
 }
@@ -191,7 +191,7 @@ static bool read_directory(struct account_files *files, const struct operator_tr
 {
     struct resolver_job job = {.trust = trust};
 
-    for (int i = 0; i < FILES_A_STEP && files->unread != NULL; i++) {
+    for (int i = 0; i < FILES_PER_STEP && files->unread != NULL; i++) {
         const struct dirent *entry = readdir(files->unread);
 
         if (entry == NULL) {
@@ -395,7 +395,7 @@ static void pack(struct account_files *files, struct resolver_job *job)
             BUFFER_FORMAT(&job->out, "%|%", bytes_of_str(job->key), buffer_bytes(&files->text));
             buffer_put(&job->out, bytes_of("", 1));
         }
-        job->is_unfinished = job->out.len >= PACK_BYTES_A_STEP || job->out.has_failed ||
+        job->is_unfinished = job->out.len >= PACK_BYTES_PER_STEP || job->out.has_failed ||
                              job->slots != table_slots(&files->by_key);
     }
 }
@@ -403,7 +403,7 @@ static void pack(struct account_files *files, struct resolver_job *job)
 static void remove_expired(struct account_files *files, struct resolver_job *job)
 {
     int64_t now = now_s();
-    int left = FILES_A_STEP;
+    int left = FILES_PER_STEP;
 
     if (files->expires_s >= now)
         return;

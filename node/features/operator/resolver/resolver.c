@@ -15,11 +15,11 @@
 const char resolver_no_answer[] = "the resolver has got no answer";
 
 /* How often to check for new servers and expired tokens. */
-#define SYNC_LOOK_NS (500 * CLOCK_NS_A_MS)
-#define SYNC_RETRY_NS (10 * CLOCK_NS_A_SECOND) /* after the last token of an incomplete sync */
-#define SYNC_LOOKUPS_MAX 64                    /* of RESOLVER_LOOKUPS_MAX */
+#define SYNC_CHECK_NS (500 * CLOCK_NS_PER_MS)
+#define SYNC_RETRY_NS (10 * CLOCK_NS_PER_SEC) /* after the last token of an incomplete sync */
+#define SYNC_LOOKUPS_MAX 64                   /* of RESOLVER_LOOKUPS_MAX */
 
-#define PROBLEM_NS (90 * CLOCK_NS_A_SECOND) /* lookup daemons ask once a minute */
+#define PROBLEM_NS (90 * CLOCK_NS_PER_SEC) /* lookup daemons ask once a minute */
 #define SUBJECT_SIZE 320
 
 /* One member of this queue group answers a request for all tokens. */
@@ -27,8 +27,8 @@ const char resolver_no_answer[] = "the resolver has got no answer";
 #define PACK_QUEUE "responder"
 
 /* The pause between two steps of an answer to PACK. It grows with each byte that waits for the receiver. */
-#define PACK_PAUSE_NS (8 * CLOCK_NS_A_MS)
-#define PACK_PAUSE_NS_A_BYTE 100
+#define PACK_PAUSE_NS (8 * CLOCK_NS_PER_MS)
+#define PACK_PAUSE_NS_PER_BYTE 100
 
 /* Classes of jobs, which are stored in slow.network. The thread for the disk serves the classes in rotation, so a sync
  * hardly delays logins. The jobs of one class keep their order. */
@@ -404,7 +404,7 @@ static bool continue_pack(struct account_resolver *r, struct resolver_job *job)
         pending = SIZE_MAX;
     buffer_fini(&job->out);
     if (job->is_unfinished && pending != SIZE_MAX) {
-        send_job_later(job, &r->pausing, PACK_PAUSE_NS + pending * PACK_PAUSE_NS_A_BYTE);
+        send_job_later(job, &r->pausing, PACK_PAUSE_NS + pending * PACK_PAUSE_NS_PER_BYTE);
         return true;
     }
     if (pending != SIZE_MAX)
@@ -489,7 +489,7 @@ static bool continue_sync_end(struct account_resolver *r, struct resolver_job *j
     r->is_receiving &= job->has_asked;
     job->has_asked = true;
     if (r->missed.len > 0 || r->missed_asked > 0) {
-        send_job_later(job, &r->pausing, SYNC_LOOK_NS);
+        send_job_later(job, &r->pausing, SYNC_CHECK_NS);
         return true;
     }
     r->is_synced = !r->has_dropped;
@@ -498,13 +498,13 @@ static bool continue_sync_end(struct account_resolver *r, struct resolver_job *j
         log_event(
             LOG_INFO, "resolver.synced", "after_ms=%llu",
             (unsigned long long)((shard_view(r->home).now_ns + RESOLVER_READY_NS - r->ready_ns) /
-                                 CLOCK_NS_A_MS));
+                                 CLOCK_NS_PER_MS));
         r->ready_ns = 0;
     }
     return false;
 }
 
-/* Runs every SYNC_LOOK_NS, with our hash in job->out. Sends PACK after each interval, and when the set of other full
+/* Runs every SYNC_CHECK_NS, with our hash in job->out. Sends PACK after each interval, and when the set of other full
  * resolvers has changed. It first waits for the previous answer to end, because a nats-server continues that answer
  * even over a new route. */
 static bool continue_sync(struct account_resolver *r, struct resolver_job *job)
@@ -526,7 +526,7 @@ static bool continue_sync(struct account_resolver *r, struct resolver_job *job)
         r->responders = responders;
     }
     buffer_fini(&job->out);
-    send_job_later(job, &r->pausing, SYNC_LOOK_NS);
+    send_job_later(job, &r->pausing, SYNC_CHECK_NS);
     return true;
 }
 

@@ -43,7 +43,7 @@ static void open_url(struct resolver_io *io, struct ev_loop *loop, const struct 
                                   .resolver = resolver_new(loop),
                                   .url = io->url,
                                   .body_bytes_max = NATS_JWT_BYTES_MAX,
-                                  .seconds = (double)resolver->timeout_ns / CLOCK_NS_A_SECOND};
+                                  .seconds = (double)resolver->timeout_ns / CLOCK_NS_PER_SEC};
     if (strncmp(resolver->url, "https:", 6) == 0 &&
         (io->request.tls = tls_context_new(TLS_CLIENT, &own->resolver_tls, error)) == NULL)
         return;

@@ -4,7 +4,7 @@
 
 #include <criterion/criterion.h>
 
-#define SECONDS(n) ((n) * CLOCK_NS_A_SECOND)
+#define SECONDS(n) ((n) * CLOCK_NS_PER_SEC)
 
 static struct address_limits limits;
 static struct options options;

@@ -7,7 +7,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#define SECONDS(n) ((uint64_t)(n) * CLOCK_NS_A_SECOND)
+#define SECONDS(n) ((uint64_t)(n) * CLOCK_NS_PER_SEC)
 
 static struct permission_entry allowed[] = {{.subject = {"foo.*", 5}}};
 

@@ -14,8 +14,8 @@
 static void open_node(void)
 {
     cluster_open(2);
-    fixture.options.queue_member_timeout_ns = 500 * (int64_t)CLOCK_NS_A_MS;
-    fixture.options.cluster_ping_interval_ns = 3600 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.queue_member_timeout_ns = 500 * (int64_t)CLOCK_NS_PER_MS;
+    fixture.options.cluster_ping_interval_ns = 3600 * (int64_t)CLOCK_NS_PER_SEC;
 }
 
 TestSuite(silent_member, .init = open_node, .fini = fixture_close);
@@ -273,7 +273,7 @@ Test(silent_member, member_that_only_receives_gets_few_pings_and_one_that_respon
 {
     struct client *c = enlist(join(0));
 
-    fixture.options.queue_member_timeout_ns = 10 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.queue_member_timeout_ns = 10 * (int64_t)CLOCK_NS_PER_SEC;
     cr_expect_eq(count_pings(c, "PUB done 0\r\n\r\n"), 0);
     cr_expect_eq(count_pings(c, NULL), 4);
 }
@@ -362,7 +362,7 @@ Test(silent_member, single_active_leaves_it_after_ten_seconds_until_it_answers)
     struct fake_route *b = natter_dials_in("b");
     struct client *active, *standby, *from;
 
-    fixture.options.queue_member_timeout_ns = 10 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.queue_member_timeout_ns = 10 * (int64_t)CLOCK_NS_PER_SEC;
     configure(SINGLE_ACTIVE);
     active = enlist(join(0));
     standby = enlist(join(1));

@@ -63,7 +63,7 @@ void net_start(void)
 void net_open(void)
 {
     memset(&net, 0, sizeof net);
-    net.now = 1000 * CLOCK_NS_A_SECOND;
+    net.now = 1000 * CLOCK_NS_PER_SEC;
     net.options.connect_retries = -1;
     net.options.cluster_forget_after_ns = (int64_t)NET_MINUTE_NS;
 }

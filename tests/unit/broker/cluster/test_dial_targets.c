@@ -179,7 +179,7 @@ Test(dial_targets, address_of_a_seed_is_dialled_forever_with_backoff)
     uint64_t base = DIAL_TARGET_BACKOFF_FIRST_NS;
 
     net.options.connect_retries = 0;
-    net.options.cluster_forget_after_ns = (int64_t)CLOCK_NS_A_SECOND;
+    net.options.cluster_forget_after_ns = (int64_t)CLOCK_NS_PER_SEC;
     name_seeds("seed", NULL);
     net_start();
     net_tick();
@@ -292,7 +292,7 @@ Test(dial_targets, node_that_has_dialled_us_is_not_dialled)
     answers("10.0.0.1", "A");
     answers("10.0.0.2", "B");
     lost("A");
-    net.now += 10 * CLOCK_NS_A_MS;
+    net.now += 10 * CLOCK_NS_PER_MS;
     joined("A");
     cr_expect_eq(known("10.0.0.1")->last_seen_ns, net.now);
     expect_no_dial();
@@ -306,7 +306,7 @@ Test(dial_targets, failed_dial_is_not_repeated_if_there_is_a_route_by_now)
     lost("A");
     net_pass(DIAL_TARGET_JITTER_NS);
     joined("A");
-    net_pass(CLOCK_NS_A_SECOND);
+    net_pass(CLOCK_NS_PER_SEC);
     cr_expect_eq(net.dial_count, 1, "the attempt that is under way");
     refuses("10.0.0.1");
     cr_expect(is_met("10.0.0.1"));
@@ -423,7 +423,7 @@ Test(dial_targets, node_that_moves_is_connected_at_its_new_address)
     refuses("10.0.0.1");
     gossip("10.0.0.2", "A2");
     while (!is_dialled("10.0.0.2"))
-        net_pass(10 * CLOCK_NS_A_MS);
+        net_pass(10 * CLOCK_NS_PER_MS);
     answers("10.0.0.2", "A2");
     all_refuse_for(NET_MINUTE_NS);
     net_tick();
@@ -474,7 +474,7 @@ Test(dial_targets, seed_that_led_to_this_node_is_dialled_again_with_backoff)
     start_with_two_addresses();
     refuses("10.0.0.2");
     is_this_node("10.0.0.1");
-    cr_expect_leq(dialled_after("10.0.0.1"), 3 * CLOCK_NS_A_SECOND);
+    cr_expect_leq(dialled_after("10.0.0.1"), 3 * CLOCK_NS_PER_SEC);
     for (int i = 0; i < 20; i++) {
         is_this_node("10.0.0.1");
         resolves_again_to("seed", "10.0.0.1");

@@ -74,7 +74,7 @@ Test(dial_targets_gossip, gossip_does_not_shorten_the_backoff)
 
     net_start();
     gossip("10.0.0.1", "A");
-    all_refuse_for(20 * CLOCK_NS_A_SECOND);
+    all_refuse_for(20 * CLOCK_NS_PER_SEC);
     due = dial_targets_next_due(&net.dial_targets);
     gossip("10.0.0.1", "A");
     gossip("10.0.0.1", "");
@@ -497,7 +497,7 @@ Test(dial_targets_gossip, new_limits_apply_to_known_targets)
     all_refuse_for(NET_MINUTE_NS / 2);
     net.options.connect_retries = 2;
     net_reload();
-    all_refuse_for(10 * CLOCK_NS_A_SECOND);
+    all_refuse_for(10 * CLOCK_NS_PER_SEC);
     cr_expect_null(known("10.0.0.1"));
 }
 

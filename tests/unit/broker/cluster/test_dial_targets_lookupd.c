@@ -8,7 +8,7 @@
 
 TestSuite(dial_targets_lookupd, .init = net_open, .fini = net_close, .timeout = 300);
 
-#define PAUSE_NS_MAX CLOCK_NS_A_SECOND
+#define PAUSE_NS_MAX CLOCK_NS_PER_SEC
 
 static uint64_t dialled_at; /* when it was dialled last */
 static uint64_t longest_pause;

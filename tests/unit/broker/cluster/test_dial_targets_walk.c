@@ -22,7 +22,7 @@ static void run_scenario(void)
     gossip("10.0.0.3", "C");
     gossip("10.0.0.4", "D");
     gossip_of_one_met("10.0.0.5", "E");
-    dial_targets_tick(&net.dial_targets, net.now += CLOCK_NS_A_SECOND);
+    dial_targets_tick(&net.dial_targets, net.now += CLOCK_NS_PER_SEC);
     while (net.resolve_count > 0)
         tell_resolved(net.resolves[--net.resolve_count], "10.0.0.2 10.0.0.6 10.0.0.7");
     lost("E");
@@ -77,7 +77,7 @@ Test(dial_targets_walk, resolving_is_repeated_after_running_out_of_memory)
     answers("10.0.0.1", "A");
     resolves_again_to("seed", "10.0.0.1 10.0.0.2");
     while (!is_resolving("seed"))
-        net_pass(CLOCK_NS_A_SECOND);
+        net_pass(CLOCK_NS_PER_SEC);
     out_of_memory_begin(1, true);
     resolved("seed", "10.0.0.3");
     cr_expect(out_of_memory_end());
@@ -273,7 +273,7 @@ static void reload_seeds(void)
 
     name_seeds(names[first], below(3) == 0 ? NULL : names[(first + 1 + below(2)) % 3]);
     net.options.connect_retries = (int64_t)below(4) - 1;
-    net.options.cluster_forget_after_ns = (int64_t)((1 + below(20)) * CLOCK_NS_A_SECOND);
+    net.options.cluster_forget_after_ns = (int64_t)((1 + below(20)) * CLOCK_NS_PER_SEC);
     net_reload();
 }
 
@@ -303,7 +303,7 @@ static void let_time_pass(void)
         }
         break;
     default:
-        net.now += below(2000) * CLOCK_NS_A_MS;
+        net.now += below(2000) * CLOCK_NS_PER_MS;
         net_tick();
     }
 }
@@ -396,7 +396,7 @@ static void expect_old_targets_are_freed(void)
             close_route(i);
     }
     gossip_of_one_met("10.0.0.99", "new");
-    all_refuse_for((uint64_t)net.options.cluster_forget_after_ns + 10 * CLOCK_NS_A_SECOND);
+    all_refuse_for((uint64_t)net.options.cluster_forget_after_ns + 10 * CLOCK_NS_PER_SEC);
     EXPECT(net.dial_targets.count == 1 && net.dial_targets.seeds == NULL);
 }
 

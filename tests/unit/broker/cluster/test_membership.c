@@ -375,7 +375,7 @@ Test(membership, suspended_node_does_not_close_its_routes)
     fake_route_say(first, "PONG\r\n");
     pass(0.2);
     fake_route_introduces_itself(fake_route_connects("b"));
-    fixture.now_ns += 20 * CLOCK_NS_A_SECOND;
+    fixture.now_ns += 20 * CLOCK_NS_PER_SEC;
     pass(0.1);
     cr_expect_eq(fake_route_status(first), STATUS_OK);
     pass(13);

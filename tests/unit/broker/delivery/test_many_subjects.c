@@ -138,7 +138,7 @@ Test(many_subjects, need_one_plan_although_it_takes_a_whole_step)
     struct client *reader = NULL;
     struct bytes two_crowds;
 
-    for (unsigned i = 0; i <= STEP_NS / FIXTURE_NS_A_VISIT; i++)
+    for (unsigned i = 0; i <= STEP_NS / FIXTURE_NS_PER_VISIT; i++)
         reader = subscribed(join(0), "SUB s.* 7\r\nSUB t.* 8\r\n");
     forget_plans_built();
     say(feed, PUBLISHED);

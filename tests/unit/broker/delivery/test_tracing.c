@@ -524,7 +524,7 @@ Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pay
     cr_expect_eq(count_of(steps, "reason=not_traced"), LEAFS - 3, "%s", steps);
     for (size_t i = 0; i < LEAFS; i++)
         cr_expect_eq(leafs[i]->peer.out_msgs, 1);
-    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 100 * CLOCK_NS_A_US);
+    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 100 * CLOCK_NS_PER_US);
 }
 
 Test(tracing, message_with_very_large_headers_is_not_traced_here_or_elsewhere)
@@ -554,7 +554,7 @@ Test(tracing, flood_of_small_traces_from_another_node_throttles_their_account)
     cluster_open(1);
     b = tracing_node("b");
     fixture_share();
-    fixture.work_ns_a_reading = 100 * CLOCK_NS_A_US;
+    fixture.work_ns_a_reading = 100 * CLOCK_NS_PER_US;
     for (unsigned i = 0; i < 200; i++)
         fake_route_say(b, with_headers("HMSG $G a", ONLY));
     cr_expect_gt(work_budget_throttled_ns(&fixture.broker.global.work_budget, fixture.now_ns), 0);
@@ -570,7 +570,7 @@ Test(tracing, long_event_costs_its_account_more)
         sayf(bob, "SUB a %03000u 1%u\r\n", i, i);
     fixture_share();
     say(join(0), with_headers("HPUB a", ONLY));
-    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 500 * CLOCK_NS_A_US);
+    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 500 * CLOCK_NS_PER_US);
 }
 
 /* A leaf node chooses its own list of denied subjects. */

@@ -152,7 +152,7 @@ Test(unrouted, slow_copy_is_charged_to_the_account_of_the_sender)
     fixture_share();
     say_large(sender, "orders.a", 'x', 200000);
     cr_expect_eq(sender->account->work_budget.heavy_ns, 0);
-    fixture.work_ns_a_reading = CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
     sayf(sender, "HPUB orders.a 4000 4000\r\n%s\r\n", large('x', 4000));
     cr_expect_gt(sender->account->work_budget.heavy_ns, 0);
 }

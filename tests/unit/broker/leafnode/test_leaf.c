@@ -635,8 +635,8 @@ Test(leaf_session, each_step_of_a_slow_hub_has_its_own_time_limit)
 {
     struct leaf *hub;
 
-    fake_hub_remote.first_info_timeout_ns = 5 * (int64_t)CLOCK_NS_A_SECOND;
-    fake_hub_remote.login_timeout_ns = 7 * (int64_t)CLOCK_NS_A_SECOND;
+    fake_hub_remote.first_info_timeout_ns = 5 * (int64_t)CLOCK_NS_PER_SEC;
+    fake_hub_remote.login_timeout_ns = 7 * (int64_t)CLOCK_NS_PER_SEC;
     hub = fake_hub_is_reached();
     pass(4);
     fake_leaf_say(hub, fake_hub_info);
@@ -738,7 +738,7 @@ Test(leaf_session, leaf_node_waits_while_its_account_is_throttled)
     struct client *a = join(0);
 
     say(a, "SUB news 1\r\n");
-    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_A_MS);
+    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_PER_MS);
     fake_leaf_say(leaf, "LMSG news 2\r\nhi\r\n");
     cr_expect(peer_is_waiting(&leaf->peer));
     cr_expect_str_eq(heard(a), "");
@@ -827,8 +827,8 @@ Test(leaf_session, message_that_names_very_many_queue_groups_takes_limited_time)
     buffer_put_str(&line, " 0\r\n\r\n");
     visits = step_visits(step);
     cr_expect_eq(turn_input(&leaf->peer, buffer_bytes(&line), NULL, fixture.now_ns), line.len);
-    cr_expect_gt((step_visits(step) - visits) * FIXTURE_NS_A_VISIT, CLOCK_NS_A_MS);
-    cr_expect_lt((step_visits(step) - visits) * FIXTURE_NS_A_VISIT, 20 * CLOCK_NS_A_MS);
+    cr_expect_gt((step_visits(step) - visits) * FIXTURE_NS_PER_VISIT, CLOCK_NS_PER_MS);
+    cr_expect_lt((step_visits(step) - visits) * FIXTURE_NS_PER_VISIT, 20 * CLOCK_NS_PER_MS);
     buffer_fini(&line);
 }
 
@@ -865,7 +865,7 @@ Test(leaf_session, permissions_are_checked_once_for_all_interest_of_a_leaf_node)
 {
     uint64_t visits = work_to_find_leaf("a", "");
 
-    cr_expect_eq(work_to_find_leaf("b", text_of("\"%0*d\"", 3 * LEAF_RULES_BYTES_A_VISIT, 0)),
+    cr_expect_eq(work_to_find_leaf("b", text_of("\"%0*d\"", 3 * LEAF_RULES_BYTES_PER_VISIT, 0)),
                  visits + 3);
 }
 
@@ -879,11 +879,11 @@ Test(leaf_session, login_costs_the_account_nothing_and_waits_while_it_is_throttl
     pass(1);
     heavy_ns = atomic_load(&budget->heavy_ns);
     fixture_share();
-    fixture.work_ns_a_reading = CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
     fake_leaf_joins("north");
     fixture.work_ns_a_reading = 0;
     cr_expect_eq(atomic_load(&budget->heavy_ns), heavy_ns);
-    work_budget_charge(budget, fixture.now_ns, 10 * CLOCK_NS_A_MS);
+    work_budget_charge(budget, fixture.now_ns, 10 * CLOCK_NS_PER_MS);
     fake_leaf_say(leaf, "CONNECT {\"name\":\"w\"}\r\nLS+ orders\r\n");
     cr_expect(leaf->account == NULL && !leaf->peer.is_closing);
     pass(1);
@@ -898,7 +898,7 @@ Test(leaf_session, reload_closes_a_leaf_node_that_waits_for_its_login)
     struct leaf *leaf = fake_leaf_connects();
 
     configure("leaf_users: [ " SITE " ]");
-    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_A_MS);
+    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_PER_MS);
     fake_leaf_say(leaf, "CONNECT {\"name\":\"a\",\"user\":\"site\",\"pass\":\"secret\"}\r\n");
     cr_expect(!leaf->peer.is_closing);
     configure("leaf_users: [ { user: shop, password: other } ]");

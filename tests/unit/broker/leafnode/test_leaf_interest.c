@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 /* More than two steps can visit. */
-#define MANY ((int)(3 * STEP_NS / FIXTURE_NS_A_VISIT))
+#define MANY ((int)(3 * STEP_NS / FIXTURE_NS_PER_VISIT))
 
 /* The bits of so many connections do not fit into an entry. */
 #define CROWD 70

@@ -137,7 +137,7 @@ Test(leaf_login, only_a_leaf_node_that_answers_ping_stays)
     struct leaf *leaf = fake_leaf_joins("west");
 
     for (int i = 0; i < fixture.options.ping_max + 3; i++) {
-        pass((double)fixture.options.ping_interval_ns / CLOCK_NS_A_SECOND);
+        pass((double)fixture.options.ping_interval_ns / CLOCK_NS_PER_SEC);
         for (unsigned n = count_of(fake_leaf_heard(leaf), "PING\r\n"); n > 0; n--)
             fake_leaf_say(leaf, "PONG\r\n");
     }
@@ -172,7 +172,7 @@ Test(leaf_login, login_that_had_to_wait_can_still_be_refused)
 {
     struct leaf *leaf = fake_leaf_connects();
 
-    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_A_MS);
+    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_PER_MS);
     fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"cluster\":\"east\"}\r\n");
     cr_expect(!leaf->peer.is_closing);
     pass(1);
@@ -245,7 +245,7 @@ Test(leaf_login, node_pauses_if_the_hub_needs_a_newer_version)
     fake_leaf_say(hub,
                   "-ERR 'connection rejected since minimum version required is \"9.0.0\"'\r\n");
     peer_close(&hub->peer, STATUS_PEER_CLOSED);
-    cr_expect_eq(lost_hubs.pause_ns, 5 * CLOCK_NS_A_SECOND);
+    cr_expect_eq(lost_hubs.pause_ns, 5 * CLOCK_NS_PER_SEC);
 }
 
 Test(leaf_login, hub_with_too_many_permissions_is_refused)

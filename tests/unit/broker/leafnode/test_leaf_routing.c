@@ -313,7 +313,7 @@ Test(leaf_routing, ring_of_connections_is_broken)
     memcpy(subject, strstr(text, "$LDS."), LEAF_LOOP_SUBJECT_LEN);
     fake_leaf_say(hub, text_of("LS+ %s\r\n", subject));
     cr_expect_eq(hub->peer.status, STATUS_LEAF_LOOP);
-    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_A_SECOND);
+    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_PER_SEC);
     cr_expect_eq(count_of(fake_leaf_heard(hub), "-ERR 'Loop detected for leafnode account=\"$G\"."),
                  1);
 }
@@ -325,7 +325,7 @@ Test(leaf_routing, hub_that_finds_a_ring_is_left_alone_for_a_while)
     fake_leaf_say(hub, "-ERR 'Loop detected for leafnode account=\"$G\".'\r\n");
     cr_expect(!hub->peer.is_closing);
     peer_close(&hub->peer, STATUS_PEER_CLOSED);
-    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_A_SECOND);
+    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_PER_SEC);
 }
 
 /* nats-server 2.9 would pass it to the other nodes of the cluster that it comes from. */
@@ -350,7 +350,7 @@ Test(leaf_routing, hub_whose_cluster_is_also_a_leaf_node_is_a_ring)
     fake_leaf_joins("west");
     cr_expect(!fake_hub_accepts(",\"cluster\":\"north\"")->peer.is_closing);
     fake_hub_accepts(",\"cluster\":\"west\"");
-    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_A_SECOND);
+    cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_PER_SEC);
 }
 
 /* --- addresses -------------------------------------------------------------------------------- */
@@ -447,7 +447,7 @@ Test(leaf_routing, leaf_node_at_the_websocket_port_has_the_ping_interval_of_that
 {
     struct leaf *leaf;
 
-    fixture.options.websocket_ping_interval_ns = 20 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.websocket_ping_interval_ns = 20 * (int64_t)CLOCK_NS_PER_SEC;
     fixture.port_kind = PORT_WEBSOCKET;
     leaf = fake_leaf_joins("west");
     pass(3);

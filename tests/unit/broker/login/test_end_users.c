@@ -75,7 +75,7 @@ Test(end_users, heavy_work_throttles_only_its_user_even_in_the_only_account)
     trust(OWN);
     backend = join_as(0, "backend");
     eve = person("eve", "");
-    fixture.work_ns_a_reading = CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
     for (int i = 0; i < 100 && !peer_is_waiting(&eve->peer); i++)
         say(eve, "PUB chat 0\r\n\r\n");
     fixture.work_ns_a_reading = 0;

@@ -667,7 +667,7 @@ static bool account_token_expires(void)
     bool has_stayed;
 
     fixture.broker.wall_ns = NULL; /* the wall clock follows that of the shards */
-    set_token(text_of("'exp':%llu", (unsigned long long)(fixture.now_ns / CLOCK_NS_A_SECOND) + 5),
+    set_token(text_of("'exp':%llu", (unsigned long long)(fixture.now_ns / CLOCK_NS_PER_SEC) + 5),
               UNLIMITED_ACCOUNT);
     p = open_with_token("A", UNLIMITED_USER);
     pass(4);

@@ -428,7 +428,7 @@ Test(tokens, person_who_changes_subscriptions_waits_alone)
         while (peer_is_waiting(&eve->peer))
             pass(0.02);
     }
-    cr_expect_gt(fixture.now_ns - begun_ns, 900 * CLOCK_NS_A_MS);
+    cr_expect_gt(fixture.now_ns - begun_ns, 900 * CLOCK_NS_PER_MS);
     leave(eve);
     say(backend, "PING\r\n");
     cr_expect_not_null(strstr(heard(backend), "PONG\r\n"));

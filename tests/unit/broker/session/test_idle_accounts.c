@@ -39,7 +39,7 @@ static void look(void)
 
     for (bool is_complete = false; !is_complete;) {
         fixture_carry();
-        is_complete = idle_accounts_look(&idle, fixture.shards[SHARD_HOME]);
+        is_complete = idle_accounts_scan(&idle, fixture.shards[SHARD_HOME]);
         idle_accounts_free(&idle, fixture.shards, fixture.shard_count);
     }
     fixture_check();
@@ -71,7 +71,7 @@ Test(idle_accounts, account_that_is_used_again_before_the_stop_stays)
 
     create("shop");
     look();
-    idle_accounts_look(&idle, fixture.shards[SHARD_HOME]);
+    idle_accounts_scan(&idle, fixture.shards[SHARD_HOME]);
     cr_assert_eq(idle.count, 1);
     create("shop");
     idle_accounts_free(&idle, fixture.shards, fixture.shard_count);
@@ -173,13 +173,13 @@ Test(idle_accounts, request_keeps_both_accounts_until_its_timeout)
 {
     char subject[SERVICE_REPLY_SUBJECT_LEN];
 
-    fixture.options.account_idle_ns = (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.account_idle_ns = (int64_t)CLOCK_NS_PER_SEC;
     cr_assert(
         service_reply_add(fixture.shards[1],
                           &(struct service_reply){.from = create("shop"),
                                                   .to = create("web"),
                                                   .reply = bytes_of_str("inbox"),
-                                                  .threshold_ns = 3 * (int64_t)CLOCK_NS_A_SECOND},
+                                                  .threshold_ns = 3 * (int64_t)CLOCK_NS_PER_SEC},
                           subject));
     say(join(1), "PING\r\n");
     cr_expect_eq(count_of(fake_route_heard(b), "RS+ shop _R_."), 1);
@@ -206,7 +206,7 @@ Test(idle_accounts, inbox_of_a_lookup_daemon_goes_with_its_account)
     for (int i = 0; i < 2; i++) {
         struct idle_accounts idle = {0};
 
-        idle_accounts_look(&idle, fixture.shards[SHARD_HOME]);
+        idle_accounts_scan(&idle, fixture.shards[SHARD_HOME]);
         idle_accounts_free(&idle, fixture.shards, fixture.shard_count);
     }
     b->route->is_lookupd = false;
@@ -217,7 +217,7 @@ Test(idle_accounts, inbox_of_a_lookup_daemon_goes_with_its_account)
 
 Test(idle_accounts, thousands_come_and_go_and_walks_skip_the_vacant_ones)
 {
-    enum { COUNT = 3 * ACCOUNTS_A_PAGE };
+    enum { COUNT = 3 * ACCOUNTS_PER_PAGE };
     const struct accounts *accounts = &fixture.broker.accounts;
     unsigned local = 0;
 

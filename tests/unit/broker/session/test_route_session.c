@@ -713,7 +713,7 @@ Test(route_session, suspended_node_does_not_close_its_routes)
     struct fake_route *b = fake_route_dials_in("b");
 
     pass(2.5);
-    fixture.now_ns += 60 * CLOCK_NS_A_SECOND;
+    fixture.now_ns += 60 * CLOCK_NS_PER_SEC;
     pass(1);
     cr_expect_eq(fake_route_status(b), STATUS_OK);
     pass(12);

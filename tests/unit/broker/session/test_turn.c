@@ -39,7 +39,7 @@ Test(turn, input_updates_the_last_activity)
 {
     struct client *c = join(0);
 
-    fixture.now_ns += CLOCK_NS_A_SECOND;
+    fixture.now_ns += CLOCK_NS_PER_SEC;
     input(c, "PONG\r\n");
     cr_expect_eq(c->peer.heard_ns, fixture.now_ns);
     cr_expect_eq(fixture.shards[0]->now_ns, fixture.now_ns);

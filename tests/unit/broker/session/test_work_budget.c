@@ -87,10 +87,10 @@ Test(work_budget, log_counts_each_pause_of_each_account_in_few_lines)
 
     fixture_keep_log();
     for (int i = 0; i < 50; i++) {
-        step_charge(fixture.shards[0], &fixture.broker.global, 2 * CLOCK_NS_A_MS);
+        step_charge(fixture.shards[0], &fixture.broker.global, 2 * CLOCK_NS_PER_MS);
         pass(0.1);
     }
-    step_charge(fixture.shards[0], other, 2 * CLOCK_NS_A_MS);
+    step_charge(fixture.shards[0], other, 2 * CLOCK_NS_PER_MS);
     cr_expect_eq(count_of(fixture_log(), "account.throttled"), 2);
     cr_expect_not_null(strstr(fixture_log(), "\"OTHER\" work_us=2000 pause_us=8000 pauses=1\n"));
     pass(30);
@@ -247,7 +247,7 @@ Test(work_budget, receivers_are_not_written_after_each_step_of_a_burst)
     for (rest = bytes_of(lines, lines_len); rest.len > 0; steps++) {
         cr_assert_lt(steps, 100);
         fixture_serve();
-        fixture.now_ns += CLOCK_NS_A_SECOND; /* ends a pause */
+        fixture.now_ns += CLOCK_NS_PER_SEC; /* ends a pause */
         peer_continue(&publisher->peer, WAIT_TURN);
         rest = bytes_after(rest, turn_input(&publisher->peer, rest, NULL, fixture.now_ns));
         writes += p->queue == &p->flow->peers;
@@ -258,7 +258,7 @@ Test(work_budget, receivers_are_not_written_after_each_step_of_a_burst)
     cr_expect_eq(count_of(heard(subscriber), "MSG "), 20);
 
     fixture_serve();
-    fixture.now_ns += CLOCK_NS_A_SECOND;
+    fixture.now_ns += CLOCK_NS_PER_SEC;
     peer_continue(&publisher->peer, WAIT_TURN);
     turn_input(&publisher->peer, bytes_of_str("PUB a 0\r\n\r\n"), NULL, fixture.now_ns);
     cr_expect_eq(p->queue, &p->flow->peers, "the burst is over");
@@ -333,7 +333,7 @@ Test(colliding_names, messages_to_them_are_charged_to_their_account)
     add_line("PUB %s 0\r\n\r\n", colliding_name(COLLIDING_NAMES));
     say(publisher, lines);
     cr_expect_geq(atomic_load(&publisher->account->work_budget.heavy_ns) - before_ns,
-                  COLLIDING_NAMES * FIXTURE_NS_A_COLLISION);
+                  COLLIDING_NAMES * FIXTURE_NS_PER_COLLISION);
 }
 
 /* --- messages from other nodes ---------------------------------------------------------------- */
@@ -395,7 +395,7 @@ Test(work_budget_of_routes, starved_node_pings_although_each_timer_is_late)
     for (int i = 0; i < 5; i++) {
         fake_route_say(b, "RMSG $G a 0\r\n\r\n");
         fake_route_heard(b);
-        fixture.now_ns = b->route->peer.ping_due_ns + 2 * CLOCK_NS_A_SECOND;
+        fixture.now_ns = b->route->peer.ping_due_ns + 2 * CLOCK_NS_PER_SEC;
         turn_tick(fixture.shards[0], fixture.now_ns);
         cr_expect_not_null(strstr(fake_route_heard(b), "PING\r\n"), "interval %d", i);
     }
@@ -536,7 +536,7 @@ Test(work_budget_of_routes, account_is_not_throttled_long_when_many_clients_leav
     for (int at = 0; at < 30; at++)
         leave(clients[at]);
     cr_expect_lt(work_budget_throttled_ns(&fixture.broker.global.work_budget, fixture.now_ns),
-                 10 * CLOCK_NS_A_MS);
+                 10 * CLOCK_NS_PER_MS);
 }
 
 /* Several publishers whose messages are all heavy work get about the same share. */
@@ -625,9 +625,9 @@ Test(measuring, work_that_nobody_has_counted_is_charged)
     fixture_open(1);
     fixture_share();
     publisher = join(0);
-    fixture.work_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_PER_MS;
     say(publisher, "PUB a 0\r\n\r\n");
-    cr_expect_geq(heavy_ns_of("$G"), 10 * CLOCK_NS_A_MS);
+    cr_expect_geq(heavy_ns_of("$G"), 10 * CLOCK_NS_PER_MS);
     say(publisher, "PING\r\n");
     cr_expect_str_eq(heard(publisher), "");
 }
@@ -654,7 +654,7 @@ Test(measuring, nobody_pays_for_being_preempted)
     fixture_open(1);
     fixture_share();
     publisher = join(0);
-    fixture.absent_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    fixture.absent_ns_a_reading = 10 * CLOCK_NS_PER_MS;
     say(publisher, "PUB a 0\r\n\r\n");
     cr_expect_eq(heavy_ns_of("$G"), 0);
 }
@@ -666,12 +666,12 @@ Test(measuring, pause_begins_when_the_preempted_work_has_ended)
     b = fake_route_dials_in("b");
     subscriber = join(0);
     add_members();
-    fixture.absent_ns_a_reading = 20 * CLOCK_NS_A_MS;
+    fixture.absent_ns_a_reading = 20 * CLOCK_NS_PER_MS;
     fake_route_say(b, "RMSG $G a | workers 0\r\n\r\n");
     cr_expect_gt(work_budget_throttled_ns(&fixture.broker.global.work_budget,
-                                          fixture.now_ns + 35 * CLOCK_NS_A_MS),
+                                          fixture.now_ns + 35 * CLOCK_NS_PER_MS),
                  0);
-    cr_expect_lt(heavy_ns_of("$G"), 20 * CLOCK_NS_A_MS);
+    cr_expect_lt(heavy_ns_of("$G"), 20 * CLOCK_NS_PER_MS);
 }
 
 Test(measuring, many_ordinary_messages_are_not_heavy)
@@ -681,7 +681,7 @@ Test(measuring, many_ordinary_messages_are_not_heavy)
     publisher = join(0);
     for (int i = 0; i < 1000; i++)
         add_line("PUB a 0\r\n\r\n");
-    fixture.work_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_PER_MS;
     say(publisher, lines);
     cr_expect_eq(heavy_ns_of("$G"), 0);
 }
@@ -702,13 +702,13 @@ Test(measuring, account_is_throttled_only_while_another_one_is_active)
 Test(pauses, no_pause_lasts_longer_than_a_second)
 {
     struct work_budget budget = {0};
-    uint64_t work_ns = 3 * CLOCK_NS_A_SECOND;
+    uint64_t work_ns = 3 * CLOCK_NS_PER_SEC;
 
     cr_expect(work_budget_charge(&budget, 0, work_ns));
-    cr_expect_eq(work_budget_wait_ns(&budget, work_ns), CLOCK_NS_A_SECOND);
+    cr_expect_eq(work_budget_wait_ns(&budget, work_ns), CLOCK_NS_PER_SEC);
     for (uint64_t i = 0; i < 9; i++)
-        cr_expect_not(work_budget_charge(&budget, work_ns + i * 100 * CLOCK_NS_A_MS, work_ns));
-    cr_expect_eq(work_budget_wait_ns(&budget, work_ns + CLOCK_NS_A_SECOND), 0);
+        cr_expect_not(work_budget_charge(&budget, work_ns + i * 100 * CLOCK_NS_PER_MS, work_ns));
+    cr_expect_eq(work_budget_wait_ns(&budget, work_ns + CLOCK_NS_PER_SEC), 0);
 }
 
 Test(measuring, publisher_pays_for_its_request_in_another_account)
@@ -720,7 +720,7 @@ Test(measuring, publisher_pays_for_its_request_in_another_account)
     account_named("WEB");
     fake_route_say(b, "RMSG SHOP a | _sys_.WEB workers 0\r\n\r\n");
     cr_expect_eq(received(), 1);
-    cr_expect_geq(heavy_ns_of("WEB"), MEMBERS * FIXTURE_NS_A_VISIT);
+    cr_expect_geq(heavy_ns_of("WEB"), MEMBERS * FIXTURE_NS_PER_VISIT);
     cr_expect_eq(heavy_ns_of("SHOP"), 0);
 }
 
@@ -736,7 +736,7 @@ Test(measuring, service_does_not_pay_for_the_subscriptions_of_a_requester)
     fake_route_say(b, "RMSG WEB a | _sys_. _sys_.SHOP workers 0\r\n\r\n");
     cr_expect_eq(received(), 2);
     cr_expect_eq(heavy_ns_of("SHOP"), 0);
-    cr_expect_geq(heavy_ns_of("WEB"), 2 * FIXTURE_NS_A_VISIT * MEMBERS);
+    cr_expect_geq(heavy_ns_of("WEB"), 2 * FIXTURE_NS_PER_VISIT * MEMBERS);
 }
 
 #define IMPORTED " | workers 44 44\r\nNATS/1.0\r\nNats-Request-Info: {\"acc\":\"W\"}\r\n\r\n\r\n"
@@ -776,7 +776,7 @@ Test(measuring, system_account_never_pays)
 {
     cluster_open(1);
     b = fake_route_dials_in("b");
-    fixture.work_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_PER_MS;
     fake_route_say(b, "RMSG $SYS a 0\r\n\r\n");
     cr_expect_eq(atomic_load(&fixture.broker.system.work_budget.heavy_ns), 0);
 }
@@ -788,7 +788,7 @@ Test(measuring, interest_of_a_route_costs_no_account_anything)
     b = fake_route_dials_in("b");
     for (int i = 0; i < 100; i++)
         add_line("RS+ $G a.%d\r\n", i);
-    fixture.work_ns_a_reading = 10 * CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_PER_MS;
     fake_route_say_bytes(b, bytes_of(lines, lines_len));
     cr_expect_eq(heavy_ns_of("$G"), 0);
 }
@@ -830,7 +830,7 @@ static void expect_importer_to_pay(void)
         say(importer, changes[i]);
         say(publisher, "PUB st.a 0\r\n\r\nPUB st.a 0\r\n\r\n");
         cr_expect_eq(received(), 2, "%s", changes[i]);
-        cr_expect_geq(heavy_ns_of("WEB") - before_ns, MEMBERS * FIXTURE_NS_A_VISIT);
+        cr_expect_geq(heavy_ns_of("WEB") - before_ns, MEMBERS * FIXTURE_NS_PER_VISIT);
         pass(2);
     }
     cr_expect_eq(heavy_ns_of("SHOP"), 0);
@@ -860,7 +860,7 @@ Test(importers, do_not_pay_for_the_changes_of_the_exporter)
     say(importer, "SUB st.other 2\r\n");
     say(publisher, "SUB st.a 1\r\nPUB st.a 0\r\n\r\n");
     cr_expect_eq(heavy_ns_of("WEB"), paid_ns);
-    cr_expect_geq(heavy_ns_of("SHOP"), MEMBERS * FIXTURE_NS_A_VISIT);
+    cr_expect_geq(heavy_ns_of("SHOP"), MEMBERS * FIXTURE_NS_PER_VISIT);
 }
 
 Test(importers, do_not_pay_long_after_their_change)
@@ -876,9 +876,9 @@ Test(importers, do_not_pay_if_that_would_slow_nobody_down)
 {
     begin_import(1);
     say(importer, "SUB st.a 1\r\n");
-    work_budget_charge(&importer->account->work_budget, fixture.now_ns, CLOCK_NS_A_SECOND);
+    work_budget_charge(&importer->account->work_budget, fixture.now_ns, CLOCK_NS_PER_SEC);
     say(publisher, "PUB st.a 0\r\n\r\n");
-    cr_expect_geq(heavy_ns_of("SHOP"), MEMBERS * FIXTURE_NS_A_VISIT);
+    cr_expect_geq(heavy_ns_of("SHOP"), MEMBERS * FIXTURE_NS_PER_VISIT);
 }
 
 /* --- requests to nobody ----------------------------------------------------------------------- */

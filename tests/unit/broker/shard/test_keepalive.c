@@ -14,7 +14,7 @@
 static void open_one_shard(void)
 {
     fixture_open(1);
-    fixture.options.ping_interval_ns = (int64_t)(SHORT * (double)CLOCK_NS_A_SECOND);
+    fixture.options.ping_interval_ns = (int64_t)(SHORT * (double)CLOCK_NS_PER_SEC);
 }
 
 TestSuite(keepalive, .init = open_one_shard, .fini = fixture_close);
@@ -74,7 +74,7 @@ Test(keepalive, first_ping_waits_up_to_two_seconds_for_the_first_pong)
 {
     struct client *c;
 
-    fixture.options.ping_interval_ns = (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.ping_interval_ns = (int64_t)CLOCK_NS_PER_SEC;
     c = join_saying(0, "{\"verbose\":false}");
     heard(c);
     pass(1.9);
@@ -88,7 +88,7 @@ Test(keepalive, first_ping_counts_from_connect)
 {
     struct client *c;
 
-    fixture.options.ping_interval_ns = (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.ping_interval_ns = (int64_t)CLOCK_NS_PER_SEC;
     c = join_saying(0, NULL);
     pass(2.7);
     say(c, "CONNECT {\"verbose\":false}\r\n");
@@ -129,7 +129,7 @@ Test(keepalive, short_interval_makes_the_first_ping_earlier)
 {
     struct client *c;
 
-    fixture.options.ping_interval_ns = (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.ping_interval_ns = (int64_t)CLOCK_NS_PER_SEC;
     c = join(0);
     pass(1.25);
     cr_expect(receives_ping(c));
@@ -155,7 +155,7 @@ Test(keepalive, websocket_clients_can_have_their_own_interval)
     struct client *browser = join_and_answer_ping();
 
     browser->port_kind = PORT_WEBSOCKET;
-    fixture.options.websocket_ping_interval_ns = (int64_t)(3 * CLOCK_NS_A_SECOND);
+    fixture.options.websocket_ping_interval_ns = (int64_t)(3 * CLOCK_NS_PER_SEC);
     pass(SHORT + 0.1);
     cr_expect(receives_ping(c));
     cr_expect(receives_ping(browser));
@@ -198,7 +198,7 @@ Test(keepalive, slow_reader_is_not_stale)
 static bool takes_slowly(struct peer *p)
 {
     static uint64_t told_ns;
-    uint64_t last_ns = p->shard->now_ns - p->shard->now_ns % (100 * CLOCK_NS_A_MS);
+    uint64_t last_ns = p->shard->now_ns - p->shard->now_ns % (100 * CLOCK_NS_PER_MS);
     bool has_taken = last_ns != told_ns;
 
     told_ns = last_ns;
@@ -240,7 +240,7 @@ Test(keepalive, stopped_process_closes_no_connections)
 
     pass(SHORT + 0.1);
     cr_expect(receives_ping(c));
-    fixture.now_ns += 100 * (uint64_t)(SHORT * (double)CLOCK_NS_A_SECOND);
+    fixture.now_ns += 100 * (uint64_t)(SHORT * (double)CLOCK_NS_PER_SEC);
     pass(SHORT - 1);
     cr_expect_not(peer_is_closing(&c->peer));
     pass(3 * SHORT);
@@ -296,7 +296,7 @@ Test(keepalive, round_trip_time_is_measured)
     heard(c);
     say(c, "PONG\r\n");
     cr_expect_gt(c->peer.rtt_ns, 0);
-    cr_expect_leq(c->peer.rtt_ns, CLOCK_NS_A_SECOND / 2);
+    cr_expect_leq(c->peer.rtt_ns, CLOCK_NS_PER_SEC / 2);
 }
 
 /* Many clients leave before their first PING. */
@@ -306,15 +306,15 @@ Test(keepalive, round_trip_time_is_first_estimated_from_connect)
 
     pass(0.5);
     say(c, "CONNECT {\"verbose\":false}\r\n");
-    cr_expect_eq(c->peer.rtt_ns, CLOCK_NS_A_SECOND / 2);
+    cr_expect_eq(c->peer.rtt_ns, CLOCK_NS_PER_SEC / 2);
     pass(1);
     say(c, "CONNECT {\"verbose\":false}\r\n");
-    cr_expect_eq(c->peer.rtt_ns, CLOCK_NS_A_SECOND / 2);
+    cr_expect_eq(c->peer.rtt_ns, CLOCK_NS_PER_SEC / 2);
     heard(c);
     pass(3);
     cr_expect(receives_ping(c));
     say(c, "PONG\r\n");
-    cr_expect_neq(c->peer.rtt_ns, CLOCK_NS_A_SECOND / 2);
+    cr_expect_neq(c->peer.rtt_ns, CLOCK_NS_PER_SEC / 2);
 }
 
 Test(keepalive, unsolicited_pong_is_ignored)
@@ -385,7 +385,7 @@ Test(keepalive, default_interval_detects_a_dead_peer_within_minutes)
 {
     struct client *c;
 
-    fixture.options.ping_interval_ns = 120 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.ping_interval_ns = 120 * (int64_t)CLOCK_NS_PER_SEC;
     c = join(0);
     pass(4 * MINUTE);
     cr_expect_not(peer_is_closing(&c->peer));
@@ -409,7 +409,7 @@ Test(keepalive, blocked_client_is_closed_after_write_deadline)
 {
     struct client *c;
 
-    fixture.options.write_deadline_ns = 3 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.write_deadline_ns = 3 * (int64_t)CLOCK_NS_PER_SEC;
     c = join_and_block();
     pass(2.9);
     cr_expect_not(peer_is_closing(&c->peer));
@@ -424,7 +424,7 @@ Test(keepalive, progress_extends_write_deadline)
 {
     struct client *c;
 
-    fixture.options.write_deadline_ns = 3 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.write_deadline_ns = 3 * (int64_t)CLOCK_NS_PER_SEC;
     c = join_and_block();
     for (int i = 0; i < 5; i++) {
         pass(2);
@@ -441,7 +441,7 @@ Test(keepalive, reading_everything_ends_write_deadline)
 {
     struct client *c;
 
-    fixture.options.write_deadline_ns = 3 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.write_deadline_ns = 3 * (int64_t)CLOCK_NS_PER_SEC;
     c = join_and_block();
     pass(2);
     take(c, SIZE_MAX);
@@ -454,7 +454,7 @@ Test(keepalive, write_deadline_longer_than_ping_interval_is_enforced)
 {
     struct client *c;
 
-    fixture.options.write_deadline_ns = 15 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.write_deadline_ns = 15 * (int64_t)CLOCK_NS_PER_SEC;
     c = join_and_block();
     pass(14.9);
     cr_expect_not(peer_is_closing(&c->peer));

@@ -97,7 +97,7 @@ Test(move, keepalive_continues_on_the_new_shard)
 {
     struct client *c;
 
-    fixture.options.ping_interval_ns = 10 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.ping_interval_ns = 10 * (int64_t)CLOCK_NS_PER_SEC;
     c = join(0);
     pass(1);
     move(c, 1);
@@ -170,7 +170,7 @@ Test(move, out_of_memory_leaves_the_client_on_its_shard)
     struct client *c = join(0);
     bool has_moved = false;
 
-    fixture.options.ping_interval_ns = 10 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.ping_interval_ns = 10 * (int64_t)CLOCK_NS_PER_SEC;
     say(c, "SUB foo 1\r\nPUB foo 2\r\nhi\r\n");
     for (uint32_t nth = 1; !has_moved; nth++) {
         out_of_memory_begin(nth, true);

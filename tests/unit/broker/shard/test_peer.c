@@ -175,7 +175,7 @@ Test(peer, no_reason_ends_the_wait_of_another)
 
     for (unsigned kept = WAIT_LOGIN; kept <= WAIT_OPERATION; kept <<= 1) {
         if ((kept & WAIT_TIMED) != 0)
-            peer_wait_until(p, kept, fixture.now_ns + 100 * CLOCK_NS_A_MS);
+            peer_wait_until(p, kept, fixture.now_ns + 100 * CLOCK_NS_PER_MS);
         else
             peer_wait(p, kept);
         for (unsigned other = WAIT_LOGIN; other <= WAIT_OPERATION; other <<= 1) {
@@ -199,7 +199,7 @@ Test(peer, no_reason_ends_the_wait_of_another)
 
 Test(peer, reason_can_shorten_its_own_wait)
 {
-    peer_wait_until(&a->peer, WAIT_OPERATION, fixture.now_ns + CLOCK_NS_A_SECOND);
+    peer_wait_until(&a->peer, WAIT_OPERATION, fixture.now_ns + CLOCK_NS_PER_SEC);
     peer_wait_until(&a->peer, WAIT_OPERATION, fixture.now_ns);
     pass(0.001);
     cr_expect_not(peer_is_waiting(&a->peer));

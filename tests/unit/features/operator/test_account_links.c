@@ -107,7 +107,7 @@ static void start_with(const char *options)
 {
     fixture_open(SHARDS);
     configure(text_of("trusted_keys: %s\nresolver: MEMORY\n%s", test_key("O"), options));
-    fixture.options.ping_interval_ns = 3600 * (int64_t)CLOCK_NS_A_SECOND;
+    fixture.options.ping_interval_ns = 3600 * (int64_t)CLOCK_NS_PER_SEC;
     for (unsigned i = 0; i < SHARDS; i++)
         fixture.shards[i]->callbacks.post = queue_task;
     fixture.shards[SHARD_HOME]->callbacks.visit_all = visit_shards;
@@ -211,7 +211,7 @@ static void free_unused(void)
 
     for (int looks = 0; looks < 2;) {
         wait_for(0.1);
-        looks += idle_accounts_look(&idle, fixture.shards[SHARD_HOME]);
+        looks += idle_accounts_scan(&idle, fixture.shards[SHARD_HOME]);
         idle_accounts_free(&idle, fixture.shards, SHARDS);
     }
 }
@@ -297,7 +297,7 @@ Test(account_links, imports_end_when_an_account_in_their_chain_is_deleted_or_exp
     push_with(
         "Amiddle",
         test_json("'exp':%llu",
-                  (unsigned long long)(broker_wall_ns(fixture.shards[0]) / CLOCK_NS_A_SECOND) + 5),
+                  (unsigned long long)(broker_wall_ns(fixture.shards[0]) / CLOCK_NS_PER_SEC) + 5),
         test_json(EXPORTS_ALL ",'imports':[%s]", both("Ashop", "a")));
     cr_expect_eq(arrivals(shop, "a", web) + arrivals(web, "ask.a", shop), 2);
     wait_for(7);
@@ -306,7 +306,7 @@ Test(account_links, imports_end_when_an_account_in_their_chain_is_deleted_or_exp
 
 Test(account_links, an_activation_starts_and_ends_at_its_times)
 {
-    unsigned long long now_s = broker_wall_ns(fixture.shards[0]) / CLOCK_NS_A_SECOND;
+    unsigned long long now_s = broker_wall_ns(fixture.shards[0]) / CLOCK_NS_PER_SEC;
     const char *token = signed_token_with(
         "Ashop", "Aweb", "activation", test_json("'nbf':%llu,'exp':%llu", now_s + 5, now_s + 200),
         "'kind':'stream','subject':'a'");
@@ -321,7 +321,7 @@ Test(account_links, an_activation_starts_and_ends_at_its_times)
         cr_assert_eq(arrivals(shop, "a", web), second >= now_s + 5 && second <= now_s + 200, "%llu",
                      second - now_s);
         wait_for(1);
-        second = broker_wall_ns(fixture.shards[0]) / CLOCK_NS_A_SECOND;
+        second = broker_wall_ns(fixture.shards[0]) / CLOCK_NS_PER_SEC;
     }
 }
 
@@ -525,7 +525,7 @@ Test(account_rules, an_expired_account_keeps_its_values_for_its_next_token)
     push_with(
         "Ashop",
         test_json("'exp':%llu",
-                  (unsigned long long)(broker_wall_ns(fixture.shards[0]) / CLOCK_NS_A_SECOND) + 5),
+                  (unsigned long long)(broker_wall_ns(fixture.shards[0]) / CLOCK_NS_PER_SEC) + 5),
         EXPORTS_ALL);
     leave(log_in(1, "Ashop", "PUB a 1\r\n1\r\n"));
     wait_for(7);

@@ -26,7 +26,7 @@ static void finish(void)
 
 static void set_time(int64_t wall_s)
 {
-    peer.wall_ns = (uint64_t)wall_s * CLOCK_NS_A_SECOND;
+    peer.wall_ns = (uint64_t)wall_s * CLOCK_NS_PER_SEC;
 }
 
 static void configure(const char *of_operator, const char *options)
@@ -214,7 +214,7 @@ Test(user_claims, user_has_the_key_account_limits_and_expiry_of_its_token)
     cr_expect_str_eq(user->labels->issuer_key, test_key("A"));
     cr_expect_eq(json_array_size(user->labels->tags), 1);
     cr_expect(user->has_limits && user->max_subscriptions == 3 && user->max_payload == 0);
-    cr_expect_eq(user->expires_wall_ns, peer.wall_ns + CLOCK_NS_A_SECOND);
+    cr_expect_eq(user->expires_wall_ns, peer.wall_ns + CLOCK_NS_PER_SEC);
     cr_expect_null(auth->sole.labels);
     cr_assert_str_eq(log_in_plain("'subs':4294967296,'payload':-1"), "");
     cr_expect(user->max_subscriptions == -1 && user->max_payload == -1);
@@ -283,7 +283,7 @@ static int64_t hours_in(const char *zone, const char *start, const char *end)
                  zone, start, end);
     return user == NULL
                ? -1
-               : (int64_t)((user->expires_wall_ns - peer.wall_ns) / CLOCK_NS_A_SECOND) / HOUR_S;
+               : (int64_t)((user->expires_wall_ns - peer.wall_ns) / CLOCK_NS_PER_SEC) / HOUR_S;
 }
 
 Test(user_claims, connection_ends_with_its_range_of_times)

@@ -511,7 +511,7 @@ Test(catch_up, burst_of_kept_messages_counts_towards_the_end_of_a_step)
     publish("c.a", "1");
     visits = step_visits(&feed->peer.shard->step);
     publish("c.a", "12345678901234567890");
-    cr_assert_geq(step_visits(&feed->peer.shard->step) - visits, 20 * STEP_VISITS_AN_OPERATION);
+    cr_assert_geq(step_visits(&feed->peer.shard->step) - visits, 20 * STEP_VISITS_PER_OPERATION);
 }
 
 Test(catch_up, idle_reader_of_one_account_needs_at_most_320_bytes)

@@ -31,7 +31,7 @@ static void use_account_of(const char *user)
 static void begin(const char *configuration)
 {
     fixture_open(1);
-    fixture.options.ping_interval_ns = 24 * 3600 * CLOCK_NS_A_SECOND;
+    fixture.options.ping_interval_ns = 24 * 3600 * CLOCK_NS_PER_SEC;
     configure(configuration);
     use_account_of("ann");
 }
@@ -111,7 +111,7 @@ static uint64_t largest_step(int ms)
     while (ms-- > 0) {
         uint64_t before = probe_figures(account).values;
 
-        fixture.now_ns += CLOCK_NS_A_MS;
+        fixture.now_ns += CLOCK_NS_PER_MS;
         turn_tick(fixture.shards[SHARD_HOME], fixture.now_ns);
         values_module.turn_end(fixture.shards[SHARD_HOME]);
         most = max_of(most, before - probe_figures(account).values);
@@ -295,7 +295,7 @@ Test(last_values, values_expire_by_their_first_rule_and_are_freed_without_traffi
     put("q", "1");
     put("p.a", "1");
     put("p.short", "1");
-    fixture.now_ns += 2 * CLOCK_NS_A_SECOND;
+    fixture.now_ns += 2 * CLOCK_NS_PER_SEC;
     cr_expect_str_eq(values(">"), "q=1 p.a=1 ");
     pass(1);
     cr_expect_eq(stats().values, 2);

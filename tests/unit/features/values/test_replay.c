@@ -417,10 +417,10 @@ Test(replay, slow_replay_is_charged_to_the_account_of_the_reader)
     begin(IMPORTING(IMPORT("p.*", "x")));
     say(feed, "PUB p.a 1\r\n1\r\n");
     fixture_share();
-    fixture.work_ns_a_reading = CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
     say(reader, "SUB > 1\r\n");
     cr_expect_eq(count_of(heard(reader), AGE), 1);
-    cr_expect_geq(reader->account->work_budget.heavy_ns, CLOCK_NS_A_MS);
+    cr_expect_geq(reader->account->work_budget.heavy_ns, CLOCK_NS_PER_MS);
     cr_expect_eq(feed->account->work_budget.heavy_ns, 0);
 }
 

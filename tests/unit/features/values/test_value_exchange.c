@@ -646,7 +646,7 @@ static bool is_shop_freed(void)
         struct idle_accounts idle = {0};
 
         settle();
-        idle_accounts_look(&idle, fixture.shards[SHARD_HOME]);
+        idle_accounts_scan(&idle, fixture.shards[SHARD_HOME]);
         idle_accounts_free(&idle, fixture.shards, fixture.shard_count);
     }
     return accounts_find(&fixture.broker.accounts, bytes_of_str("shop")) == NULL;

@@ -3,9 +3,9 @@
 
 #include <stdlib.h>
 
-#define TICKS_A_SECOND 20 /* a job takes one tick */
-#define OUTAGE_TICKS (10 * TICKS_A_SECOND)
-#define TICKS (120 * TICKS_A_SECOND)
+#define TICKS_PER_SEC 20 /* a job takes one tick */
+#define OUTAGE_TICKS (10 * TICKS_PER_SEC)
+#define TICKS (120 * TICKS_PER_SEC)
 
 static void begin(void)
 {
@@ -64,33 +64,33 @@ static void run_callers(int tenths, int timeout_ticks)
         if (tick * tenths % 10 < tenths)
             attempt(tick, tick);
         retry_timed_out(tick, timeout_ticks);
-        wait_for(1.0 / TICKS_A_SECOND);
+        wait_for(1.0 / TICKS_PER_SEC);
         heard(publisher);
     }
 }
 
 static void expect_success_from(int tick)
 {
-    for (; tick < TICKS - TICKS_A_SECOND; tick++)
+    for (; tick < TICKS - TICKS_PER_SEC; tick++)
         cr_assert_eq(calls[tick].attempts, calls[tick].has_succeeded, "call %d", tick);
 }
 
 Test(outage, new_requests_succeed_with_a_timeout_of_five_seconds)
 {
-    run_callers(5, 5 * TICKS_A_SECOND);
+    run_callers(5, 5 * TICKS_PER_SEC);
     expect_success_from(OUTAGE_TICKS + 1);
 }
 
 Test(outage, new_requests_succeed_with_a_timeout_of_one_second)
 {
-    run_callers(5, TICKS_A_SECOND);
+    run_callers(5, TICKS_PER_SEC);
     expect_success_from(OUTAGE_TICKS + 1);
 }
 
 Test(outage, workers_of_other_subjects_do_not_hide_it)
 {
     worker_on(0, "jobs.b");
-    run_callers(5, TICKS_A_SECOND);
+    run_callers(5, TICKS_PER_SEC);
     expect_success_from(OUTAGE_TICKS + 1);
 }
 
@@ -102,7 +102,7 @@ Test(outage, patient_callers_are_answered_without_spare_capacity)
     cr_expect_eq(lost(LOSS_JOB_EXPIRED), 0);
 }
 
-#define PARTIAL_OUTAGE_TICKS (20 * TICKS_A_SECOND)
+#define PARTIAL_OUTAGE_TICKS (20 * TICKS_PER_SEC)
 
 /* Like run_callers(), but four workers share the work, and only one of them runs at first. */
 static void run_partial_outage(int tenths, int timeout_ticks, double tick_seconds)
@@ -126,7 +126,7 @@ static void run_partial_outage(int tenths, int timeout_ticks, double tick_second
 Test(outage, new_requests_succeed_after_three_of_four_workers_were_down)
 {
     say(publisher, "SUB in.> 8\r\n");
-    run_partial_outage(5, 5 * TICKS_A_SECOND, 1.0 / TICKS_A_SECOND);
+    run_partial_outage(5, 5 * TICKS_PER_SEC, 1.0 / TICKS_PER_SEC);
     expect_success_from(PARTIAL_OUTAGE_TICKS + 4);
 }
 

@@ -238,7 +238,7 @@ Test(shared_queue, node_that_has_hung_sends_no_job_into_a_route_that_may_be_dead
     begin_with(RULE(""));
     b = node_with_rule("b", "3 1");
     drain();
-    fixture.now_ns += 20 * CLOCK_NS_A_SECOND;
+    fixture.now_ns += 20 * CLOCK_NS_PER_SEC;
     say(join(0), JOB("a", "1"));
     fake_route_leaves(b);
     cr_expect_eq(stats().depth, 1);

@@ -138,7 +138,7 @@ Test(receipts, unconfirmed_jobs_of_any_publisher_are_perhaps_lost_with_the_owner
     wait_for(0.01);
     cr_assert_eq(stats().perhaps_lost, 2);
     expect_part(module->problem(fixture.shards[0]), "has perhaps lost jobs");
-    fixture.shards[0]->now_ns += 601 * CLOCK_NS_A_SECOND;
+    fixture.shards[0]->now_ns += 601 * CLOCK_NS_PER_SEC;
     cr_expect_null(module->problem(fixture.shards[0]));
 }
 

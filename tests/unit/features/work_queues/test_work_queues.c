@@ -146,7 +146,7 @@ Test(work_queue, search_among_jobs_that_a_worker_cannot_take_rests_with_its_acco
     cr_expect_str_eq(jobs_of(c), "2");
     fixture.is_still = true;
     respond(join(1), 0);
-    step_charge(fixture.shards[0], &fixture.broker.global, 10 * CLOCK_NS_A_MS);
+    step_charge(fixture.shards[0], &fixture.broker.global, 10 * CLOCK_NS_PER_MS);
     fixture.is_still = false;
     fixture_carry();
     cr_expect_eq(stats().finished, 1);

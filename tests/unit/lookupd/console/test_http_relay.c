@@ -97,7 +97,7 @@ Test(http_relay, flood_for_a_subscription_in_the_body_ends_it)
 {
     begin("");
     says(INFO);
-    sends_messages(5 * RELAY_READ_A_SECOND, 1);
+    sends_messages(5 * RELAY_READ_PER_SEC, 1);
     expect_failure("too many messages");
 }
 

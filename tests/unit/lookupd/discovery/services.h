@@ -1,6 +1,6 @@
 /* services: healthy instances in the registry of tests/unit/lookupd/fixture.h. Also for tests/fuzz/fuzz_dns.c. */
-#ifndef NATTER_TESTS_UNIT_LOOKUPD_DNS_SERVICES_H
-#define NATTER_TESTS_UNIT_LOOKUPD_DNS_SERVICES_H
+#ifndef NATTER_TESTS_UNIT_LOOKUPD_DISCOVERY_SERVICES_H
+#define NATTER_TESTS_UNIT_LOOKUPD_DISCOVERY_SERVICES_H
 
 #include "tests/unit/lookupd/fixture.h"
 

@@ -44,8 +44,8 @@ static void run_for(int seconds)
     struct buffer *out = &node->session->out;
 
     for (int step = 0; step < 20 * seconds; step++) {
-        fixture.now_ns += 50 * CLOCK_NS_A_MS;
-        fixture.wall_ns += 50 * CLOCK_NS_A_MS;
+        fixture.now_ns += 50 * CLOCK_NS_PER_MS;
+        fixture.wall_ns += 50 * CLOCK_NS_PER_MS;
         registry_set_time(&fixture.registry, fixture.now_ns, fixture.wall_ns);
         registry_tick(&fixture.registry);
         for (struct bytes rest = buffer_bytes(out); rest.len > 0;) {

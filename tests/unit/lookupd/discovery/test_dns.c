@@ -404,7 +404,7 @@ Test(dns, source_gets_few_large_udp_answers)
 {
     runs_many(40);
     last.edns_bytes = DNS_UDP_MAX;
-    for (int i = 0; i < DNS_LARGE_A_SECOND; i++) {
+    for (int i = 0; i < DNS_LARGE_PER_SEC; i++) {
         code_of("many.service.natter", ns_t_a);
         cr_assert_eq(count(ns_s_an), 40);
     }

@@ -21,7 +21,7 @@ static void serve(void *arg, const struct http_request *request, struct http_exc
     if (bytes_equal_str(request->path, "/none")) {
         http_exchange_answer(exchange, &(struct http_answer){.status = 204});
     } else if (bytes_equal_str(request->path, "/work")) {
-        for (uint64_t end_ns = clock_now_ns() + 2 * CLOCK_NS_A_MS; clock_now_ns() < end_ns;)
+        for (uint64_t end_ns = clock_now_ns() + 2 * CLOCK_NS_PER_MS; clock_now_ns() < end_ns;)
             continue;
         http_exchange_answer(exchange, &(struct http_answer){.status = 204});
     } else if (bytes_equal_str(request->path, "/only")) {

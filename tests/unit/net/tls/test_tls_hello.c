@@ -1,4 +1,4 @@
-/* How tls_hello_look() classifies the first bytes of a connection. It does not remove them from the socket. */
+/* How tls_hello_peek() classifies the first bytes of a connection. It does not remove them from the socket. */
 #include "lib/net/tls/hello.h"
 
 #include <arpa/inet.h>
@@ -47,7 +47,7 @@ static enum tls_hello send_and_look(const char *bytes, size_t len)
 {
     cr_assert_eq(write(far, bytes, len), (ssize_t)len);
     cr_assert(is_readable(5000));
-    return tls_hello_look(near);
+    return tls_hello_peek(near);
 }
 
 Test(tls_hello, waits_for_the_complete_record)
@@ -55,7 +55,7 @@ Test(tls_hello, waits_for_the_complete_record)
     char record[5 + 300] = {0x16, 3, 1, 1, 44};
     char room[400];
 
-    cr_expect_eq(tls_hello_look(near), TLS_HELLO_NOTHING);
+    cr_expect_eq(tls_hello_peek(near), TLS_HELLO_NOTHING);
     cr_expect_eq(send_and_look(record, 1), TLS_HELLO_BEGUN);
     cr_expect_not(is_readable(0), "a single byte must not wake the loop");
     cr_expect_eq(send_and_look(record + 1, 100), TLS_HELLO_BEGUN);
@@ -71,16 +71,16 @@ Test(tls_hello, reports_a_peer_that_closes_within_a_record)
     cr_expect_eq(send_and_look("\x16\x03\x01\x01\x00\x01", 6), TLS_HELLO_BEGUN);
     cr_assert_eq(shutdown(far, SHUT_WR), 0);
     cr_assert(is_readable(5000));
-    cr_expect_eq(tls_hello_look(near), TLS_HELLO_ENDED);
+    cr_expect_eq(tls_hello_peek(near), TLS_HELLO_ENDED);
 }
 
 Test(tls_hello, reports_a_peer_that_closes_after_a_record)
 {
     cr_expect_eq(send_and_look("\x16\x03\x01\x00\x01\x01", 6), TLS_HELLO_WHOLE);
     cr_assert_eq(shutdown(far, SHUT_WR), 0);
-    while (tls_hello_look(near) == TLS_HELLO_WHOLE)
+    while (tls_hello_peek(near) == TLS_HELLO_WHOLE)
         continue;
-    cr_expect_eq(tls_hello_look(near), TLS_HELLO_ENDED);
+    cr_expect_eq(tls_hello_peek(near), TLS_HELLO_ENDED);
 }
 
 Test(tls_hello, does_not_wait_for_an_invalid_record)
@@ -98,5 +98,5 @@ Test(tls_hello, reports_a_peer_that_closes_without_sending)
 {
     cr_assert_eq(shutdown(far, SHUT_WR), 0);
     cr_assert(is_readable(5000));
-    cr_expect_eq(tls_hello_look(near), TLS_HELLO_ENDED);
+    cr_expect_eq(tls_hello_peek(near), TLS_HELLO_ENDED);
 }

@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#define NOW_NS CLOCK_NS_A_SECOND
+#define NOW_NS CLOCK_NS_PER_SEC
 #define LATER_NS (NOW_NS + TLS_QUEUE_PATIENCE_NS)
 
 static struct tls_queue queue;
@@ -20,7 +20,7 @@ static void record_entry(struct tls_entry *entry)
 
 static void record_entry_slowly(struct tls_entry *entry)
 {
-    uint64_t end_ns = clock_now_ns() + TLS_QUEUE_NS_A_TURN;
+    uint64_t end_ns = clock_now_ns() + TLS_QUEUE_NS_PER_TURN;
 
     record_entry(entry);
     while (clock_now_ns() < end_ns)

@@ -298,7 +298,7 @@ Test(http, request_that_times_out_when_a_ping_is_due_gets_504)
 {
     struct client *c = page(POST("/publish/a", ""));
 
-    fixture.now_ns = c->peer.ping_due_ns - CLOCK_NS_A_MS;
+    fixture.now_ns = c->peer.ping_due_ns - CLOCK_NS_PER_MS;
     say(c, POST("/request/a?timeout_ms=1", ""));
     pass(0.1);
     cr_expect_str_eq(statuses(c), "204 504 ");

@@ -178,7 +178,7 @@ Test(mqtt_session, silence_of_one_and_a_half_keep_alives_closes)
     struct peer *without = open_device((struct device){0});
 
     for (int i = 0; i < 20; i++) {
-        cr_assert_gt(p->deadline.timer.due_ns, fixture.now_ns + 11 * CLOCK_NS_A_SECOND);
+        cr_assert_gt(p->deadline.timer.due_ns, fixture.now_ns + 11 * CLOCK_NS_PER_SEC);
         pass(i % 3 == 0 ? 10 : 1);
         device_sends(p, 0xc0, BYTES(""));
     }

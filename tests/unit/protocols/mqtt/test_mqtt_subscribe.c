@@ -41,7 +41,7 @@ static void begin_long_subscribe(void)
         snprintf(text + 5 + 7 * i + 2, 5, "n%03zu", i);
     }
     fixture_share(); /* so the account is throttled, and the packet waits */
-    fixture.work_ns_a_reading = 500 * CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = 500 * CLOCK_NS_PER_MS;
     say_bytes(device, bytes_of(text, sizeof text));
     fixture.work_ns_a_reading = 0;
     cr_assert(peer_is_waiting(&device->peer));

@@ -186,7 +186,7 @@ Test(mqtt_will, draining_node_waits_five_seconds_but_not_beyond_its_exit)
                               open_device(1, DEVICE(.id = "last", .will_delay_s = 60))};
 
     fixture.broker.is_lame_duck = true;
-    fixture.broker.release_by_ns = fixture.now_ns + 7 * CLOCK_NS_A_SECOND;
+    fixture.broker.release_by_ns = fixture.now_ns + 7 * CLOCK_NS_PER_SEC;
     cut(devices[0]);
     cut(devices[1]);
     cr_assert_eq(wills_within(4.9), 0);
@@ -210,7 +210,7 @@ Test(mqtt_will, delay_ends_when_the_token_expires)
 {
     struct peer *p = open_device(1, DEVICE(.will_delay_s = 60));
 
-    p->expires_ns = fixture.now_ns + 3 * CLOCK_NS_A_SECOND;
+    p->expires_ns = fixture.now_ns + 3 * CLOCK_NS_PER_SEC;
     cut(p);
     cr_assert_eq(wills_within(2.9), 0);
     cr_assert_eq(wills_within(0.2), 1);
@@ -242,7 +242,7 @@ Test(mqtt_will, node_that_has_hung_first_asks_over_its_new_routes)
     struct peer *moved = open_device(1, DEVICE(.id = "car"));
     struct peer *dead = open_device(0, DEVICE(.id = "dead"));
 
-    fixture.now_ns += 25 * CLOCK_NS_A_SECOND;
+    fixture.now_ns += 25 * CLOCK_NS_PER_SEC;
     fixture.shards[0]->now_ns = fixture.now_ns;
     cut(moved);
     fake_route_leaves(b);
@@ -268,10 +268,10 @@ Test(mqtt_will, connect_that_has_waited_at_a_hung_node_counts_from_before_the_ha
         claim = strstr(fake_route_heard(b), "CLAIM ");
         cr_assert_not_null(claim);
         stamps[i] = strtoull(strchr(claim + 6, ' '), NULL, 10);
-        fixture.now_ns += 25 * CLOCK_NS_A_SECOND;
+        fixture.now_ns += 25 * CLOCK_NS_PER_SEC;
         fixture.shards[0]->now_ns = fixture.now_ns;
     }
-    cr_assert(stamps[1] > stamps[0] && stamps[1] < stamps[0] + CLOCK_NS_A_SECOND);
+    cr_assert(stamps[1] > stamps[0] && stamps[1] < stamps[0] + CLOCK_NS_PER_SEC);
 }
 
 Test(mqtt_will, too_many_wills_get_no_delay)

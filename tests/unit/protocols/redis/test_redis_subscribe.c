@@ -45,7 +45,7 @@ static void begin_long_subscribe(void)
     for (int i = 0; i < MANY; i++)
         len += (size_t)snprintf(text + len, sizeof text - len, "$4\r\nn%03d\r\n", i);
     fixture_share(); /* so the account is throttled, and the command waits */
-    fixture.work_ns_a_reading = 500 * CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = 500 * CLOCK_NS_PER_MS;
     say(reader, text);
     fixture.work_ns_a_reading = 0;
     cr_assert(peer_is_waiting(&reader->peer));
@@ -92,7 +92,7 @@ Test(redis_subscribe, end_is_confirmed_behind_all_messages_that_wait)
     take(reader, 0);
     for (int i = 0; i < 3 * MANY; i++)
         say(feed, "PUB p.a 1\r\n1\r\n");
-    fixture.work_ns_a_reading = CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
     say(reader, "PUNSUBSCRIBE\r\nPING\r\n");
     cr_assert_lt(reader->peer.out_msgs, 3 * MANY);
     say(feed, "PUB p.a 1\r\n2\r\n");
@@ -133,7 +133,7 @@ Test(redis_subscribe, unfinished_pubsub_counts_as_memory_of_the_account)
     before = atomic_load(&reader->account->subscription_bytes);
     reader = join_saying(1, NULL);
     fixture_share();
-    fixture.work_ns_a_reading = 500 * CLOCK_NS_A_MS;
+    fixture.work_ns_a_reading = 500 * CLOCK_NS_PER_MS;
     say(reader, "PUBSUB CHANNELS\r\n");
     fixture.work_ns_a_reading = 0;
     cr_assert(peer_is_waiting(&reader->peer));
