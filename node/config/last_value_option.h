@@ -26,7 +26,7 @@ struct last_value_rule {
     uint32_t keep;      /* messages of each subject; 0 and 1: only the newest */
     int64_t max_count;  /* these two are for all its subjects together; -1: no limit */
     int64_t max_bytes;
-    int64_t max_bytes_per_person; /* -1: no limit; 0: the default */
+    int64_t max_bytes_per_end_user; /* -1: no limit; 0: the default */
     bool ends_with_client;
     /* with <ends_with_client>: a value outlives its connection or its node by this time */
     int64_t grace_ns;

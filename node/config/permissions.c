@@ -152,8 +152,8 @@ static bool is_inbox_of_lookupd(struct bytes pattern)
     return subject_covers(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), pattern);
 }
 
-static bool is_allowed_for_person(const struct permissions *p, struct bytes pattern,
-                                  struct bytes queue)
+static bool is_allowed_for_end_user(const struct permissions *p, struct bytes pattern,
+                                    struct bytes queue)
 {
     if (permissions_reserve_inbox(p, pattern))
         return true;
@@ -186,7 +186,7 @@ struct bytes permissions_reply_prefix(const struct permissions *p)
 enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, struct bytes pattern,
                                                  struct bytes queue)
 {
-    if (p->is_personal ? !is_allowed_for_person(p, pattern, queue)
+    if (p->is_personal ? !is_allowed_for_end_user(p, pattern, queue)
                        : p->subscribe_allow.count > 0 && !is_allowed(p, pattern, queue))
         return SUBSCRIBE_DENIED;
     return check_denied(&p->subscribe_deny, pattern, queue);
@@ -208,7 +208,7 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
 {
     return permissions_find_receive_denial(p, subject_without_gateway(subject), queue) == NULL &&
-           (!p->is_personal || !is_special(subject) || is_allowed_for_person(p, subject, queue));
+           (!p->is_personal || !is_special(subject) || is_allowed_for_end_user(p, subject, queue));
 }
 
 bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,

@@ -9,12 +9,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SWEEP_PEOPLE_MIN 64
+#define SWEEP_END_USERS_MIN 64
 #define INTEGER_TEXT_SIZE 24
 
-struct person {
+struct end_user {
     struct rate_limit rate_limit;
-    struct person_usage usage;
+    struct end_user_usage usage;
     char name[];
 };
 
@@ -23,8 +23,8 @@ struct token_user {
     struct user user;
     struct permissions permissions;
     struct token_issuer *issuer;
-    struct person *person;  /* NULL: it has not entered yet */
-    uint32_t subscriptions; /* this connection's part of person->usage.subscriptions */
+    struct end_user *end_user; /* NULL: it has not entered yet */
+    uint32_t subscriptions;    /* this connection's part of person->usage.subscriptions */
     enum connection_type type;
     uint64_t expires_wall_ns;          /* of the token */
     json_t *pod;                       /* see tokens_pod_of() */
@@ -39,54 +39,55 @@ static struct token_user *token_user_of(const struct user *user)
 
 /* --- people ---------------------------------------------------------------------------------- */
 
-static int32_t limit_for(const struct user *user, int64_t configured, int32_t of_people)
+static int32_t limit_for(const struct user *user, int64_t configured, int32_t of_end_users)
 {
     if (configured == TOKEN_LIMIT_DEFAULT)
-        return user->is_person ? of_people : -1;
+        return user->is_end_user ? of_end_users : -1;
     return configured > INT32_MAX ? INT32_MAX : (int32_t)configured;
 }
 
 static bool has_name(const void *item, const void *name)
 {
-    return strcmp(((const struct person *)item)->name, name) == 0;
+    return strcmp(((const struct end_user *)item)->name, name) == 0;
 }
 
 /* Frees people without connections. A person stays until its rate limit has recovered, because reconnecting would
  * otherwise reset that limit. If a removal resizes the table, the walk starts again. */
-static void sweep_people(struct people *people, uint64_t now_ns)
+static void sweep_end_users(struct end_users *end_users, uint64_t now_ns)
 {
-    uint32_t slots = table_slots(&people->by_name);
-    struct person *person;
+    uint32_t slots = table_slots(&end_users->by_name);
+    struct end_user *end_user;
 
-    for (uint32_t at = 0; (person = table_next(&people->by_name, &at)) != NULL;) {
-        if (atomic_load(&person->usage.connections) > 0 ||
-            atomic_load(&person->rate_limit.messages.full_at_ns) > now_ns ||
-            atomic_load(&person->rate_limit.bytes.full_at_ns) > now_ns)
+    for (uint32_t at = 0; (end_user = table_next(&end_users->by_name, &at)) != NULL;) {
+        if (atomic_load(&end_user->usage.connections) > 0 ||
+            atomic_load(&end_user->rate_limit.messages.full_at_ns) > now_ns ||
+            atomic_load(&end_user->rate_limit.bytes.full_at_ns) > now_ns)
             continue;
-        table_remove(&people->by_name, bytes_hash(bytes_of_str(person->name)), person);
-        free(person);
-        if (table_slots(&people->by_name) != slots)
+        table_remove(&end_users->by_name, bytes_hash(bytes_of_str(end_user->name)), end_user);
+        free(end_user);
+        if (table_slots(&end_users->by_name) != slots)
             at = 0;
-        slots = table_slots(&people->by_name);
+        slots = table_slots(&end_users->by_name);
     }
-    people->swept_count = table_count(&people->by_name);
+    end_users->swept_count = table_count(&end_users->by_name);
 }
 
-static struct person *add_person(struct token_issuer *issuer, struct bytes name, uint64_t now_ns)
+static struct end_user *add_end_user(struct token_issuer *issuer, struct bytes name,
+                                     uint64_t now_ns)
 {
-    struct people *people = &issuer->people;
-    struct person *person = calloc(1, sizeof *person + name.len + 1);
+    struct end_users *end_users = &issuer->end_users;
+    struct end_user *end_user = calloc(1, sizeof *end_user + name.len + 1);
 
-    if (table_count(&people->by_name) >= 2 * people->swept_count + SWEEP_PEOPLE_MIN)
-        sweep_people(people, now_ns);
-    if (person == NULL || !table_add(&people->by_name, bytes_hash(name), person)) {
-        free(person);
+    if (table_count(&end_users->by_name) >= 2 * end_users->swept_count + SWEEP_END_USERS_MIN)
+        sweep_end_users(end_users, now_ns);
+    if (end_user == NULL || !table_add(&end_users->by_name, bytes_hash(name), end_user)) {
+        free(end_user);
         return NULL;
     }
-    memcpy(person->name, name.data, name.len);
+    memcpy(end_user->name, name.data, name.len);
     if (issuer->user.rate_limit != NULL)
-        person->rate_limit = *issuer->user.rate_limit; /* a copy with full buckets */
-    return person;
+        end_user->rate_limit = *issuer->user.rate_limit; /* a copy with full buckets */
+    return end_user;
 }
 
 enum status tokens_enter(const struct user *user, const struct user *replaced, bool takes_over,
@@ -94,28 +95,28 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
 {
     struct token_user *t = token_user_of(user);
     const struct token_user *before = token_user_of(replaced);
-    int64_t max = limit_for(user, t->issuer->limits.connections, PERSON_CONNECTIONS);
+    int64_t max = limit_for(user, t->issuer->limits.connections, END_USER_CONNECTIONS);
     struct bytes name = bytes_of_str(user->name);
-    struct person *person;
+    struct end_user *end_user;
 
-    if (t->person != NULL)
+    if (t->end_user != NULL)
         return STATUS_OK;
-    person = table_find(&t->issuer->people.by_name, bytes_hash(name), has_name, user->name);
-    if (person == NULL && (person = add_person(t->issuer, name, now_ns)) == NULL)
+    end_user = table_find(&t->issuer->end_users.by_name, bytes_hash(name), has_name, user->name);
+    if (end_user == NULL && (end_user = add_end_user(t->issuer, name, now_ns)) == NULL)
         return STATUS_OUT_OF_MEMORY;
     /* Closed connections that only wait to publish an MQTT will do not count against the limit. A connection that
      * already belongs to this person, and only renews its login, is never refused. */
     if (max >= 0 &&
-        atomic_load(&person->usage.connections) >=
-            max + takes_over + atomic_load(&person->usage.held) &&
-        (before == NULL || !has_name(person, replaced->name) ||
+        atomic_load(&end_user->usage.connections) >=
+            max + takes_over + atomic_load(&end_user->usage.held) &&
+        (before == NULL || !has_name(end_user, replaced->name) ||
          !tokens_is_same_issuer(before->issuer, t->issuer)))
         return STATUS_TOO_MANY_CONNECTIONS;
-    atomic_fetch_add(&person->usage.connections, 1);
-    t->person = person;
-    t->user.usage = &person->usage;
+    atomic_fetch_add(&end_user->usage.connections, 1);
+    t->end_user = end_user;
+    t->user.usage = &end_user->usage;
     if (user->rate_limit != NULL)
-        t->user.rate_limit = &person->rate_limit;
+        t->user.rate_limit = &end_user->rate_limit;
     return STATUS_OK;
 }
 
@@ -145,8 +146,8 @@ static void free_user(struct user_owner *owner)
     struct token_user *t = (struct token_user *)owner;
 
     tokens_count_subscriptions(&t->user, 0);
-    if (t->person != NULL)
-        atomic_fetch_sub(&t->person->usage.connections, 1);
+    if (t->end_user != NULL)
+        atomic_fetch_sub(&t->end_user->usage.connections, 1);
     user_unref(&t->issuer->user);
     json_decref(t->pod);
     free(t);
@@ -192,11 +193,11 @@ static void restrict_permissions(struct token_user *t)
 
 static void set_limits(struct user *user, const struct token_limits *limits)
 {
-    user->is_person &= user->permissions->is_personal;
+    user->is_end_user &= user->permissions->is_personal;
     user->has_limits = true;
-    user->max_subscriptions = limit_for(user, limits->subscriptions, PERSON_SUBSCRIPTIONS);
-    user->max_payload = limit_for(user, limits->payload_bytes, PERSON_PAYLOAD_BYTES);
-    user->max_subject = limit_for(user, limits->subject_bytes, PERSON_SUBJECT_BYTES);
+    user->max_subscriptions = limit_for(user, limits->subscriptions, END_USER_SUBSCRIPTIONS);
+    user->max_payload = limit_for(user, limits->payload_bytes, END_USER_PAYLOAD_BYTES);
+    user->max_subject = limit_for(user, limits->subject_bytes, END_USER_SUBJECT_BYTES);
 }
 
 /* True if sender_header can carry the name unchanged. Client libraries strip the blanks around a header's value,

@@ -18,18 +18,18 @@
 
 struct auth;
 
-struct people {
+struct end_users {
     struct table by_name;
-    uint32_t swept_count; /* the number of people after the last sweep_people() */
+    uint32_t swept_count; /* the number of people after the last sweep_end_users() */
 };
 
 /* The limits of one person at this node. -1: none. */
 /* The value below for people, and none for backends and leaf nodes. */
 #define TOKEN_LIMIT_DEFAULT (-2)
-#define PERSON_CONNECTIONS 50
-#define PERSON_SUBSCRIPTIONS 1000
-#define PERSON_PAYLOAD_BYTES 65536
-#define PERSON_SUBJECT_BYTES 256
+#define END_USER_CONNECTIONS 50
+#define END_USER_SUBSCRIPTIONS 1000
+#define END_USER_PAYLOAD_BYTES 65536
+#define END_USER_SUBJECT_BYTES 256
 struct token_limits {
     int64_t connections;
     int64_t subscriptions;
@@ -59,7 +59,7 @@ struct token_issuer {
     struct token_limits limits;
     bool checks_only_at_login; /* connections outlast their tokens */
     const char *inboxes;       /* such as "_INBOX._user.", which the name follows; NULL: none */
-    struct people people;
+    struct end_users end_users;
 };
 
 /* A token and its connection. */

@@ -16,8 +16,8 @@
 
 #define LEAF_TYPES ((unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET))
 
-static void read_person_limits(struct auth_reading *r, const struct conf_value *block,
-                               struct token_issuer *issuer)
+static void read_end_user_limits(struct auth_reading *r, const struct conf_value *block,
+                                 struct token_issuer *issuer)
 {
     for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
          value = value->next) {
@@ -76,13 +76,13 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
     else if (auth_is_key(value, "permissions_claim"))
         auth_read_text(r, value, &issuer->permissions_claim);
     else if (auth_is_key(value, "backends"))
-        issuer->user.is_person = !auth_read_flag(r, value);
+        issuer->user.is_end_user = !auth_read_flag(r, value);
     else if (auth_is_key(value, "sender_header"))
         issuer->user.names_sender = auth_read_flag(r, value);
     else if (auth_is_key(value, "check_only_at_login"))
         issuer->checks_only_at_login = auth_read_flag(r, value);
     else if (auth_is_key(value, "limits"))
-        read_person_limits(r, value, issuer);
+        read_end_user_limits(r, value, issuer);
     else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
                                 "confirm_subscriptions"))
         auth_read_user_field(r, value, &issuer->user);
@@ -108,7 +108,7 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
     if (issuer->user.names_sender && (issuer->user.connection_types & LEAF_TYPES) != 0)
         auth_report(r, place,
                     "tokens: sender_header does not work for leaf nodes; give them another entry");
-    if (issuer->checks_only_at_login && issuer->user.is_person)
+    if (issuer->checks_only_at_login && issuer->user.is_end_user)
         auth_report(r, place, "tokens: check_only_at_login needs backends: true");
     /* A provider signs tokens for other applications with the same keys. */
     if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
@@ -153,7 +153,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
                                     .user = {.owner = &r->auth->owner,
                                              .kind = AUTH_JWT,
                                              .is_issued = true,
-                                             .is_person = true,
+                                             .is_end_user = true,
                                              .name = "",
                                              .password = "",
                                              .nkey = "",
@@ -198,10 +198,10 @@ void tokens_read(struct auth_reading *r, const struct conf_value *list)
 void tokens_free(struct token_issuer *first)
 {
     for (; first != NULL; first = first->next) {
-        void *person;
+        void *end_user;
 
-        for (uint32_t at = 0; (person = table_next(&first->people.by_name, &at)) != NULL;)
-            free(person);
-        table_fini(&first->people.by_name);
+        for (uint32_t at = 0; (end_user = table_next(&first->end_users.by_name, &at)) != NULL;)
+            free(end_user);
+        table_fini(&first->end_users.by_name);
     }
 }

@@ -50,7 +50,7 @@ struct user_owner {
 };
 
 /* The connections of one person at this node share it: see tokens.h. */
-struct person_usage {
+struct end_user_usage {
     _Atomic uint32_t connections; /* grows only in tokens_enter() */
     _Atomic uint32_t held; /* those of them that have ended, and only wait to publish a will */
     _Atomic uint32_t subscriptions;
@@ -64,7 +64,7 @@ struct user {
     bool is_mapped;           /* verify_and_map applies to it */
     /* <max_subscriptions> and <max_payload> apply, beside those of node and account. */
     bool has_limits;
-    bool is_person;    /* from a token, and neither a backend nor a leaf node */
+    bool is_end_user;  /* from a token, and neither a backend nor a leaf node */
     bool names_sender; /* sender_header: the node adds <name> to each message */
     uint8_t confirms;  /* enum confirms */
     /* The source of <name>: an entry of tokens, or a callout; otherwise NULL. */
@@ -76,7 +76,7 @@ struct user {
     const char *account;
     const struct permissions *permissions; /* NULL: no restrictions */
     struct rate_limit *rate_limit;         /* shared by all clients of this user; NULL: none */
-    struct person_usage *usage;            /* NULL unless it comes from a token */
+    struct end_user_usage *usage;          /* NULL unless it comes from a token */
     const struct user_labels *labels;      /* NULL unless an authority has made it */
     struct slow_rules slow_rules;
     uint64_t expires_wall_ns;  /* its connections end then; 0: never */

@@ -90,7 +90,7 @@ static bool is_full(const struct broker *broker)
 {
     uint64_t refused_ns = atomic_load(&broker->refused_for_memory_ns);
 
-    return atomic_load(&broker->base_memory_percent) >= FULL_FOR_PEOPLE_PERCENT ||
+    return atomic_load(&broker->base_memory_percent) >= FULL_FOR_END_USERS_PERCENT ||
            (refused_ns != 0 && clock_now_ns() < refused_ns + FULL_NS);
 }
 

@@ -24,7 +24,7 @@
 
 #include <stdio.h>
 
-#define PEOPLE 3
+#define END_USERS 3
 #define LEAFS 3
 #define SCRIPT_MAX 4096
 #define SAID_MAX 16384
@@ -58,7 +58,7 @@ static const char *const configurations[] = {
     "accounts { " SHOP WEB("") FAR "}",
 };
 
-static struct client *people[PEOPLE];
+static struct client *end_users[END_USERS];
 static struct leaf *leafs[LEAFS]; /* NULL: not connected */
 static struct fake_route *node;   /* the same */
 static char last_reply[REPLY_MAX];
@@ -66,7 +66,7 @@ static bool is_stalled;
 
 static struct client *connect_client(size_t who)
 {
-    static const char *const names[PEOPLE] = {"ali", "eve", "tom"};
+    static const char *const names[END_USERS] = {"ali", "eve", "tom"};
 
     return join_as((unsigned)who % 2, names[who]);
 }
@@ -97,16 +97,16 @@ static struct bytes with_reply(struct bytes text)
 
 static void send_as(size_t who, struct bytes text)
 {
-    say_bytes(people[who], with_reply(text));
-    for (size_t i = 0; i < PEOPLE; i++) {
+    say_bytes(end_users[who], with_reply(text));
+    for (size_t i = 0; i < END_USERS; i++) {
         if (is_stalled)
-            take(people[i], 0);
+            take(end_users[i], 0);
         else
-            remember_reply(heard(people[i]));
+            remember_reply(heard(end_users[i]));
     }
-    if (peer_is_closing(&people[who]->peer)) {
-        leave(people[who]);
-        people[who] = connect_client(who);
+    if (peer_is_closing(&end_users[who]->peer)) {
+        leave(end_users[who]);
+        end_users[who] = connect_client(who);
     }
 }
 
@@ -148,10 +148,10 @@ static void run_step(struct bytes text)
     char what = text.data[0];
     struct bytes rest = bytes_after(text, 1);
 
-    if (what >= 'A' && what < 'A' + PEOPLE) {
+    if (what >= 'A' && what < 'A' + END_USERS) {
         send_as((size_t)(what - 'A'), rest);
-    } else if (what >= 'a' && what < 'a' + PEOPLE) {
-        struct peer *p = &people[what - 'a']->peer;
+    } else if (what >= 'a' && what < 'a' + END_USERS) {
+        struct peer *p = &end_users[what - 'a']->peer;
 
         peer_move(p, fixture.shards[1 - p->shard->index]);
     } else if (what >= 'K' && what < 'K' + LEAFS) {
@@ -185,8 +185,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     configure(configurations[0]);
     last_reply[0] = '\0';
     is_stalled = false;
-    for (size_t i = 0; i < PEOPLE; i++)
-        people[i] = connect_client(i);
+    for (size_t i = 0; i < END_USERS; i++)
+        end_users[i] = connect_client(i);
     play(bytes_of((const char *)data + 1, size - 1), run_step);
     fixture_close();
     return 0;

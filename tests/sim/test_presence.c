@@ -11,10 +11,10 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-enum { NODES_MAX = 6, PEOPLE = 8, TABS = 2, ROUNDS = 4, SEEDS = 6, SETTLE_SECONDS = 45 };
+enum { NODES_MAX = 6, END_USERS = 8, TABS = 2, ROUNDS = 4, SEEDS = 6, SETTLE_SECONDS = 45 };
 
 static struct sim *sim;
-static struct sim_client *tabs[PEOPLE][TABS];
+static struct sim_client *tabs[END_USERS][TABS];
 static struct sim_client *watchers[NODES_MAX];
 static unsigned lists[NODES_MAX]; /* a bit for each person */
 
@@ -55,15 +55,15 @@ static bool is_open(const struct sim_client *tab)
 
 static void toggle_tab(void)
 {
-    unsigned person = sim_below(sim, PEOPLE);
+    unsigned end_user = sim_below(sim, END_USERS);
     unsigned node = sim_below(sim, sim->node_count);
-    struct sim_client **tab = &tabs[person][sim_below(sim, TABS)];
+    struct sim_client **tab = &tabs[end_user][sim_below(sim, TABS)];
 
     if (is_open(*tab)) {
         sim_client_leave(*tab);
     } else if (sim_node_runs(&sim->nodes[node])) {
         *tab = sim_client_new(sim, node);
-        sim_client_sayf(*tab, "PUB p.%u 1\r\n%u\r\n", person, node + 1);
+        sim_client_sayf(*tab, "PUB p.%u 1\r\n%u\r\n", end_user, node + 1);
     }
 }
 
@@ -83,16 +83,16 @@ static void expect_living_holders(void)
 {
     unsigned living = 0;
 
-    for (unsigned person = 0; person < PEOPLE; person++)
-        living |= (unsigned)(is_open(tabs[person][0]) || is_open(tabs[person][1])) << person;
+    for (unsigned end_user = 0; end_user < END_USERS; end_user++)
+        living |= (unsigned)(is_open(tabs[end_user][0]) || is_open(tabs[end_user][1])) << end_user;
     for (unsigned i = 0; i < sim->node_count; i++) {
         unsigned stored = 0;
 
         read_messages(i);
-        for (unsigned person = 0; person < PEOPLE; person++) {
-            const char subject[] = {'p', '.', (char)('0' + person), '\0'};
+        for (unsigned end_user = 0; end_user < END_USERS; end_user++) {
+            const char subject[] = {'p', '.', (char)('0' + end_user), '\0'};
 
-            stored |= (unsigned)(stores_value(&sim->nodes[i], 0, subject) != 0) << person;
+            stored |= (unsigned)(stores_value(&sim->nodes[i], 0, subject) != 0) << end_user;
         }
         cr_assert(lists[i] == living && stored == living,
                   "seed %u: node %u shows %x and stores %x, but %x live",
@@ -105,7 +105,7 @@ static void play_round(void)
     for (int step = 0; step < 24; step++) {
         struct sim_node *node = &sim->nodes[sim_below(sim, sim->node_count)];
         sim_hosts side = 1 + sim_below(sim, (1u << sim->node_count) - 2);
-        struct sim_client *tab = tabs[sim_below(sim, PEOPLE)][0];
+        struct sim_client *tab = tabs[sim_below(sim, END_USERS)][0];
         unsigned what = sim_below(sim, 20);
 
         if (what == 0 && sim_node_runs(node))

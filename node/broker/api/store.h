@@ -41,7 +41,7 @@ struct stamp {
     uint64_t time_ns;     /* serves as the message's sequence number */
     uint64_t previous_ns; /* the time of the message before it in its sequence */
     uint32_t sequence_id; /* names the publishing node; 0: there is only a version */
-    uint64_t person;      /* a digest of the publisher, if that is a person; otherwise 0 */
+    uint64_t end_user;    /* a digest of the publisher, if that is a person; otherwise 0 */
 };
 
 #define STAMP_NS_MAX (UINT64_C(1) << 62) /* so that sums cannot overflow */

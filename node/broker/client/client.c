@@ -214,7 +214,7 @@ uint64_t client_expired(struct peer *p)
     uint64_t wall_ns = broker_wall_ns(p->shard);
 
     c->has_expired = true;
-    if (user == NULL || user->kind != AUTH_JWT || user->is_person ||
+    if (user == NULL || user->kind != AUTH_JWT || user->is_end_user ||
         wall_ns >= user->expires_wall_ns + CLIENT_EXPIRED_NS)
         return 0;
     return client_finish_work(c, NULL) ? user->expires_wall_ns + CLIENT_EXPIRED_NS - wall_ns : 0;
@@ -324,7 +324,7 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
     subscription_free(sub);
 }
 
-#define PERSON_NS_PER_SUBSCRIPTION UINT64_C(20000)
+#define END_USER_NS_PER_SUBSCRIPTION UINT64_C(20000)
 
 enum status client_add_subscription(struct client *c, const struct subscription_request *request)
 {
@@ -354,8 +354,8 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
     /* A person pays for each subscription. One who keeps subscribing is then throttled alone, before the announcements
      * to other nodes would throttle the whole account. */
-    if (c->peer.shard->step.person != NULL)
-        step_charge(c->peer.shard, c->account, PERSON_NS_PER_SUBSCRIPTION);
+    if (c->peer.shard->step.end_user != NULL)
+        step_charge(c->peer.shard, c->account, END_USER_NS_PER_SUBSCRIPTION);
     if (atomic_load(&c->account->imports) != NULL) {
         struct importer importer = importer_of(c);
 

@@ -98,9 +98,9 @@ static inline struct client *client_of(struct peer *p)
 }
 
 /* Returns what all connections of its person have used, or NULL if the client is no person. */
-static inline struct person_usage *client_person(const struct client *c)
+static inline struct end_user_usage *client_end_user(const struct client *c)
 {
-    return c->peer.is_person && c->login.user != NULL ? c->login.user->usage : NULL;
+    return c->peer.is_end_user && c->login.user != NULL ? c->login.user->usage : NULL;
 }
 
 /* Creates a client and adds it to its shard. The runtime calls client_session_begin() instead. Returns

@@ -156,13 +156,13 @@ static const struct connect_options *connect_of_client(const struct peer *p)
 static enum status log_in_as(struct client *c, const struct user *user)
 {
     const struct user *now = c->login.user;
-    const struct person_usage *usage = now == NULL ? NULL : now->usage;
+    const struct end_user_usage *usage = now == NULL ? NULL : now->usage;
     bool is_other = is_other_user(c, user);
     enum status st;
 
     if (is_other && client_protocol_is_module(c->port_kind) && c->is_logged_in)
         return STATUS_DENIED;
-    if (is_other && now->is_person)
+    if (is_other && now->is_end_user)
         return STATUS_USER_CHANGED;
     st = apply_user(c, user, false);
     /* Subscriptions made under the former login, such as no_auth_user, must fit the limit of the new user. */

@@ -288,17 +288,17 @@ static size_t find_portion_end(const struct client *c)
 static uint64_t send_portion(struct client *c)
 {
     struct shard *shard = c->peer.shard;
-    struct person_usage *before = shard->step.person;
+    struct end_user_usage *before = shard->step.end_user;
     uint64_t visits = step_visits(&shard->step);
     size_t pending = c->peer.outbox.pending;
     uint64_t wait_ns;
 
-    shard->step.person = client_person(c);
+    shard->step.end_user = client_end_user(c);
     wait_ns = store_callbacks->refill(c);
-    if (shard->step.person != NULL && wait_ns == 0 && c->peer.outbox.pending == pending &&
+    if (shard->step.end_user != NULL && wait_ns == 0 && c->peer.outbox.pending == pending &&
         client_has_room(c))
         step_charge(shard, c->account, (step_visits(&shard->step) - visits) * SEARCH_NS_PER_VISIT);
-    shard->step.person = before;
+    shard->step.end_user = before;
     if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
         c->waiting->portion.mark = waiting_mark_outbox(c);
         set_charge(c->waiting,
@@ -326,8 +326,8 @@ void stored_refill(struct client *c, bool is_urgent)
     if (!stored_knows(c) || c->peer.is_closing)
         return;
     throttled_ns = work_budget_throttled_ns(&c->account->work_budget, shard->now_ns);
-    if (throttled_ns == 0 && client_person(c) != NULL)
-        throttled_ns = step_person_wait_ns(client_person(c), shard->now_ns);
+    if (throttled_ns == 0 && client_end_user(c) != NULL)
+        throttled_ns = step_end_user_wait_ns(client_end_user(c), shard->now_ns);
     portion->pending_max = throttled_ns > 0 || must_queue ? 0 : find_portion_end(c);
     do {
         portion->ending = NULL;

@@ -98,7 +98,7 @@ struct delivery_pacing {
 struct delivery_scratch {
     char *prefix; /* the beginning of each message for one receiver */
     uint32_t prefix_cap;
-    char *named; /* the payload that person_add_sender() has written last */
+    char *named; /* the payload that end_user_add_sender() has written last */
     uint32_t named_cap;
 
     /* how the batch is divided among the members of a queue group */
@@ -275,7 +275,7 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending, con
     if (pending >= d->pacing.least_pending || !d->current.rule.paces_publisher)
         return;
     if (pending > PACE_BEHIND_BYTES) {
-        if (to != NULL && to->is_person &&
+        if (to != NULL && to->is_end_user &&
             (to->blocked_ns != 0 || plan_receiver_count(d->current.plan) <= PACE_CROWD))
             return;
         d->pacing.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};

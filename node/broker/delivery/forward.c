@@ -84,7 +84,7 @@ __attribute__((noinline)) static bool append_stamp(struct link *link, struct out
     struct stamp s =
         stamp_of_message(shard->delivery->source.stamp, what->next == NULL ? 0 : what->at);
     const uint64_t numbers[] = {what->count,   s.version_ns, s.sequence_id,
-                                s.previous_ns, s.time_ns,    s.person};
+                                s.previous_ns, s.time_ns,    s.end_user};
     size_t count = link->account == NULL ? sizeof numbers / sizeof *numbers : 2;
     char line[sizeof "LVER\r\n" + sizeof numbers / sizeof *numbers * (1 + BYTES_U64_MAX)] = "LVER";
     size_t len = sizeof "LVER" - 1;

@@ -25,7 +25,7 @@
 #include <stdlib.h>
 
 /* Subscribers that never answer accumulate reply subjects. Trim those before the node rejects new clients. */
-#define TRIM_REPLIES_PERCENT (FULL_FOR_PEOPLE_PERCENT - 5)
+#define TRIM_REPLIES_PERCENT (FULL_FOR_END_USERS_PERCENT - 5)
 
 /* --- one outbox ------------------------------------------------------------------------------- */
 

@@ -191,7 +191,7 @@ enum status login_refuse(struct peer *p)
 }
 
 /* Counts the connection towards the limits of a user with a JWT. Does nothing for other users. */
-static enum status enter_person(struct peer *p, const struct user *user)
+static enum status enter_end_user(struct peer *p, const struct user *user)
 {
     struct account_lock *lock = &p->shard->broker->address_limits.lock;
     bool takes_over;
@@ -204,7 +204,7 @@ static enum status enter_person(struct peer *p, const struct user *user)
     st = tokens_enter(user, login_of(p)->user, takes_over, p->shard->now_ns);
     account_lock_write_end(lock);
     if (st != STATUS_OK)
-        p->is_person = user->is_person; /* so the error names the option */
+        p->is_end_user = user->is_end_user; /* so the error names the option */
     return st;
 }
 
@@ -215,7 +215,7 @@ static enum status admit_user(struct peer *p, const struct user *user, const cha
 
     if (user == NULL)
         return refuse_login(p, reason);
-    st = enter_person(p, user);
+    st = enter_end_user(p, user);
     if (st == STATUS_OK)
         st = p->kind->login->accept(p, user);
     user_unref(user);
@@ -435,9 +435,9 @@ void login_set_user(struct peer *p, const struct user *user)
     login_rate_limit_end(p);
     user_unref(before);
     login->is_admitted = true;
-    p->is_person = user != NULL && user->is_person;
+    p->is_end_user = user != NULL && user->is_end_user;
     if (p->shard->step.sender == p)
-        p->shard->step.person = user != NULL && user->is_person ? user->usage : NULL;
+        p->shard->step.end_user = user != NULL && user->is_end_user ? user->usage : NULL;
     free_certificate(login);
     keepalive_expect(p, 0);
     set_expiry(p, user == NULL ? 0 : user->expires_wall_ns);
@@ -483,7 +483,7 @@ bool login_has_memory(struct peer *p)
     unsigned percent = atomic_load(&broker->base_memory_percent);
     unsigned limit = p->type == PEER_LEAF ? FULL_FOR_LEAFS_PERCENT : FULL_FOR_BACKENDS_PERCENT;
 
-    if (percent < (p->is_person ? FULL_FOR_PEOPLE_PERCENT : limit) ||
+    if (percent < (p->is_end_user ? FULL_FOR_END_USERS_PERCENT : limit) ||
         p->kind->account_of(p) == &broker->system)
         return true;
     atomic_fetch_add(&broker->refused_for_memory, 1);
@@ -584,7 +584,7 @@ enum status login_find_again(struct peer *p, const struct user **user)
         return is_token_user ? STATUS_ACCOUNT_CHANGED : STATUS_NOT_AUTHORIZED;
     if (*user != NULL && login->user != NULL && strcmp((*user)->account, login->user->account) != 0)
         return STATUS_ACCOUNT_CHANGED;
-    return enter_person(p, *user);
+    return enter_end_user(p, *user);
 }
 
 bool login_may_still_publish(struct peer *p, struct bytes subject)

@@ -172,7 +172,7 @@ void login_leave_node(struct peer *p);
  *
  * The limits are in percent of the node's budget, for the memory that stays when no message waits. The system account
  * always gets in. A leaf node serves many clients, so its limit is above all those for clients. */
-#define FULL_FOR_PEOPLE_PERCENT 75
+#define FULL_FOR_END_USERS_PERCENT 75
 #define FULL_FOR_BACKENDS_PERCENT 80
 #define FULL_FOR_LEAFS_PERCENT 110
 bool login_has_memory(struct peer *p);

@@ -20,7 +20,7 @@
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/delayed_pongs.h"
-#include "node/broker/session/person.h"
+#include "node/broker/session/end_user.h"
 #include "node/broker/session/publish_acks.h"
 #include "node/broker/session/service_checks.h"
 #include "node/broker/shard/broker.h"
@@ -43,7 +43,7 @@ static void deny_subscription(struct client *c, const struct event *e, const cha
     struct denial denial = {
         .what = "Subscription to", .name = e->subject, .queue = e->queue, .more = more};
 
-    person_advise_prefix(c, e->subject, &denial);
+    end_user_advise_prefix(c, e->subject, &denial);
     client_deny(c, &denial);
 }
 
@@ -62,8 +62,8 @@ enum status client_session_check_subscription(const struct client *c, struct byt
 
     if (!is_own_inbox && permissions_reserve_inbox(c->login.permissions, pattern))
         return STATUS_DENIED;
-    if (is_reserved_queue(queue) || !person_may_use(c->login.user, pattern) ||
-        !person_may_use(c->login.user, queue) ||
+    if (is_reserved_queue(queue) || !end_user_may_use(c->login.user, pattern) ||
+        !end_user_may_use(c->login.user, queue) ||
         (c->login.permissions != NULL &&
          permissions_may_subscribe(c->login.permissions, pattern, queue) == SUBSCRIBE_DENIED))
         return STATUS_DENIED;
@@ -75,7 +75,7 @@ enum status client_session_check_subscription(const struct client *c, struct byt
         return STATUS_TOO_MANY_SUBSCRIPTIONS;
     if (!login_is_at_subscription_limit(&c->peer, count))
         return STATUS_OK;
-    person_report_backend_limit(c, count);
+    end_user_report_backend_limit(c, count);
     return STATUS_TOO_MANY_SUBSCRIPTIONS;
 }
 
@@ -96,7 +96,7 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
         return STATUS_OK;
     if ((is_last ? bytes_to_u64(start, INT64_MAX, &last) : is_all || is_after) &&
         e->queue.len == 0 && subject_check_subscription(rest) == STATUS_OK &&
-        person_may_use(c->login.user, e->sid))
+        end_user_may_use(c->login.user, e->sid))
         st = client_session_check_subscription(c, rest, e->queue, client_subscription_count(c),
                                                false);
     if (st == STATUS_OK)
@@ -137,8 +137,8 @@ static enum status on_subscribe(struct client *c, const struct event *e)
                            permissions_reply_prefix(c->login.permissions));
         return STATUS_OK;
     }
-    if (!person_may_use(c->login.user, e->subject) || !person_may_use(c->login.user, e->sid)) {
-        deny_subscription(c, e, PERSON_NAME_ADVICE);
+    if (!end_user_may_use(c->login.user, e->subject) || !end_user_may_use(c->login.user, e->sid)) {
+        deny_subscription(c, e, END_USER_NAME_ADVICE);
         return STATUS_OK;
     }
     st = client_session_check_subscription(c, e->subject, e->queue, client_subscription_count(c),
@@ -300,12 +300,12 @@ static bool check_reply_permission(struct client *c, struct bytes reply)
     return false;
 }
 
-/* Applies person.h. False if the message must not be delivered. */
+/* Applies end_user.h. False if the message must not be delivered. */
 static bool check_token_user(struct client *c, struct event *e)
 {
-    const char *fault = person_check_message(c->login.user, e);
+    const char *fault = end_user_check_message(c->login.user, e);
     enum status st =
-        fault == NULL && c->login.user->names_sender ? person_add_sender(c, e) : STATUS_OK;
+        fault == NULL && c->login.user->names_sender ? end_user_add_sender(c, e) : STATUS_OK;
 
     if (fault != NULL)
         deny_publish(c, "Publish to", e->subject, fault);
@@ -363,14 +363,14 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
         (c->has_ended && !login_may_still_publish(&c->peer, e->subject)) ||
         (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
-        person_report_denied_response(c, e->subject);
+        end_user_report_denied_response(c, e->subject);
         deny_publish(c, "Publish to", e->subject, NULL);
         return false;
     }
     /* A person may not send a request to a presence subject. Other people do not see reply subjects, so they would take
      * the request for a presence value, and never learn of its end. */
     if (e->reply.len > 0 && c->account->has_last_values && c->login.user != NULL &&
-        c->login.user->is_person && store_callbacks->is_presence(c->account, e->subject)) {
+        c->login.user->is_end_user && store_callbacks->is_presence(c->account, e->subject)) {
         deny_publish(c, "Publish to", e->subject,
                      " with a reply; the subject has ends_with_client");
         return false;
@@ -703,8 +703,9 @@ static uint64_t input_wait_ns(const struct client *c)
     uint64_t now_ns = c->peer.shard->now_ns;
     uint64_t wait_ns = work_budget_wait_ns(&c->account->work_budget, now_ns);
 
-    return wait_ns == 0 && client_person(c) != NULL ? step_person_wait_ns(client_person(c), now_ns)
-                                                    : wait_ns;
+    return wait_ns == 0 && client_end_user(c) != NULL
+               ? step_end_user_wait_ns(client_end_user(c), now_ns)
+               : wait_ns;
 }
 
 /* The random part keeps the clients of an account from all resuming at the same moment. */
@@ -733,7 +734,7 @@ bool client_session_begin_input(struct client *c)
     if (!c->login.is_admitted || peer_is_waiting(p))
         return false;
     step_set_payer(p->shard, c->account);
-    p->shard->step.person = client_person(c);
+    p->shard->step.end_user = client_end_user(c);
     return true;
 }
 

@@ -39,7 +39,7 @@ static enum status check_order(struct link *link, enum route_event_kind kind)
  * must be valid too, since it may go on to other servers. */
 static enum status on_stamp(struct link *link, struct bytes words)
 {
-    enum { COUNT, VERSION, SEQUENCE, PREVIOUS, TIME, PERSON, NUMBERS };
+    enum { COUNT, VERSION, SEQUENCE, PREVIOUS, TIME, END_USER, NUMBERS };
     uint64_t n[NUMBERS] = {0};
 
     for (int i = 0; i < (link->account == NULL ? NUMBERS : SEQUENCE); i++) {
@@ -50,7 +50,7 @@ static enum status on_stamp(struct link *link, struct bytes words)
                                        .time_ns = n[TIME],
                                        .previous_ns = n[PREVIOUS],
                                        .sequence_id = (uint32_t)n[SEQUENCE],
-                                       .person = n[PERSON]};
+                                       .end_user = n[END_USER]};
     link->store.first_msg = link->peer.in_msgs + 1;
     link->store.stamped = n[COUNT];
     return STATUS_OK;

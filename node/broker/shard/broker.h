@@ -86,13 +86,13 @@ struct broker {
     /* A shard has set its flag of the same name, and the home shard has yet to act on it. */
     _Atomic bool has_system_changes;
     _Atomic uint64_t event_seq;          /* number of the last event in the system account */
-    _Atomic uint64_t denied_response_ns; /* see person_report_denied_response(); 0: never */
+    _Atomic uint64_t denied_response_ns; /* see end_user_report_denied_response(); 0: never */
     /* When a backend with a token last exceeded its max_subscriptions; 0: never. */
     _Atomic uint64_t subscription_limit_ns;
     /* Logins whose check could not be completed (STATUS_NOT_JUDGED). */
     _Atomic uint64_t unjudged_logins;
     _Atomic uint64_t unjudged_ns; /* the time of the last one; 0: none */
-    /* When a person last used the wrong inbox prefix (person_advise_prefix()); 0: never. */
+    /* When a person last used the wrong inbox prefix (end_user_advise_prefix()); 0: never. */
     _Atomic uint64_t wrong_inbox_ns;
     /* The part of the memory budget that is in use without waiting messages. The runtime sets it for
      * login_has_memory(). */

@@ -167,7 +167,7 @@ struct shard_stats peer_traffic(const struct peer *p)
 #define LIMIT_ADVICE "%s; see limits.%s in authorization.tokens"
 
 /* Returns the member of "limits" that raises the limit of a person, or NULL. */
-static const char *limit_of_person(enum status st)
+static const char *limit_of_end_user(enum status st)
 {
     return st == STATUS_TOO_MANY_CONNECTIONS     ? "max_connections"
            : st == STATUS_TOO_MANY_SUBSCRIPTIONS ? "max_subscriptions"
@@ -177,9 +177,9 @@ static const char *limit_of_person(enum status st)
 
 static void log_limit(const struct peer *p, enum status st)
 {
-    if (p->is_person && limit_of_person(st) != NULL)
-        log_ratelimited(LOG_INFO, "person.limited", "cid=%llu ip=%s reason=\"" LIMIT_ADVICE "\"",
-                        (unsigned long long)p->cid, p->ip, status_text(st), limit_of_person(st));
+    if (p->is_end_user && limit_of_end_user(st) != NULL)
+        log_ratelimited(LOG_INFO, "end_user.limited", "cid=%llu ip=%s reason=\"" LIMIT_ADVICE "\"",
+                        (unsigned long long)p->cid, p->ip, status_text(st), limit_of_end_user(st));
 }
 
 void peer_log_refusal(const struct peer *p, enum status st)
@@ -191,7 +191,7 @@ void peer_log_refusal(const struct peer *p, enum status st)
 
 void peer_explain(struct peer *p, enum status st)
 {
-    const char *limit = p->is_person ? limit_of_person(st) : NULL;
+    const char *limit = p->is_end_user ? limit_of_end_user(st) : NULL;
     const char *text = status_text(st);
     char with_advice[128];
 

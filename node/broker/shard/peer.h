@@ -195,7 +195,7 @@ struct peer {
     bool is_output_paused : 1; /* some of its output waits: see peer_writable() */
     bool owes_watch_pong : 1;  /* its next PONG answers the PING of keepalive_watch() */
     bool is_worker : 1;        /* has got a message from an intake: see api/intake.h */
-    bool is_person : 1;        /* a copy of user->is_person */
+    bool is_end_user : 1;      /* a copy of user->is_end_user */
     uint8_t watch : 3;         /* enum watch */
     /* the second in which its whole outbox was last compacted; it wraps around */
     uint8_t compacted_s : 3;

@@ -205,7 +205,7 @@ static inline void step_end(struct shard *shard)
         step_read_clock(shard);
     step->payer = NULL;
     step->sender = NULL;
-    step->person = NULL;
+    step->end_user = NULL;
     step->added_ns = 0;
     step->is_over = step->is_timed = step->blocks_others = false;
 }

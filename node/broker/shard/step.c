@@ -9,8 +9,8 @@
 
 #define SAMPLE_NS CLOCK_NS_PER_MS
 #define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_PER_SEC)
-#define PERSON_CREDIT_NS (250 * CLOCK_NS_PER_MS)
-#define PERSON_SHARE 10 /* beyond its credit, a person gets 1/PERSON_SHARE of a processor */
+#define END_USER_CREDIT_NS (250 * CLOCK_NS_PER_MS)
+#define END_USER_SHARE 10 /* beyond its credit, a person gets 1/END_USER_SHARE of a processor */
 #define QUICKLY_PARSED_BYTES 1024
 
 static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
@@ -74,24 +74,24 @@ static uint64_t take_sample(struct shard *shard, uint64_t now_ns)
     return passed_ns > run_ns ? passed_ns - run_ns : 0;
 }
 
-uint64_t step_person_wait_ns(const struct person_usage *person, uint64_t now_ns)
+uint64_t step_end_user_wait_ns(const struct end_user_usage *end_user, uint64_t now_ns)
 {
-    uint64_t until_ns = atomic_load(&person->throttled_until_ns);
+    uint64_t until_ns = atomic_load(&end_user->throttled_until_ns);
 
-    now_ns += PERSON_CREDIT_NS;
+    now_ns += END_USER_CREDIT_NS;
     return until_ns >= now_ns + WORK_TOLERANCE_NS ? until_ns - now_ns : 0;
 }
 
-/* A leaky bucket: work moves <throttled_until_ns> ahead by PERSON_SHARE times its duration. The person waits only for
- * the part that is more than PERSON_CREDIT_NS in the future. */
-static void charge_person(struct shard_step *step, uint64_t now_ns, uint64_t work_ns)
+/* A leaky bucket: work moves <throttled_until_ns> ahead by END_USER_SHARE times its duration. The person waits only for
+ * the part that is more than END_USER_CREDIT_NS in the future. */
+static void charge_end_user(struct shard_step *step, uint64_t now_ns, uint64_t work_ns)
 {
-    uint64_t before_ns = atomic_load(&step->person->throttled_until_ns);
-    uint64_t until_ns = (before_ns > now_ns ? before_ns : now_ns) + PERSON_SHARE * work_ns;
+    uint64_t before_ns = atomic_load(&step->end_user->throttled_until_ns);
+    uint64_t until_ns = (before_ns > now_ns ? before_ns : now_ns) + END_USER_SHARE * work_ns;
     uint64_t latest_ns = now_ns + WORK_PAUSE_MAX_MS * CLOCK_NS_PER_MS;
 
-    atomic_store(&step->person->throttled_until_ns, until_ns < latest_ns ? until_ns : latest_ns);
-    step->is_over |= step_person_wait_ns(step->person, now_ns) > 0;
+    atomic_store(&step->end_user->throttled_until_ns, until_ns < latest_ns ? until_ns : latest_ns);
+    step->is_over |= step_end_user_wait_ns(step->end_user, now_ns) > 0;
 }
 
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
@@ -99,8 +99,8 @@ void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
     struct work_budget *budget = &account->work_budget;
     uint64_t now_ns = step_now_ns(shard);
 
-    if (shard->step.person != NULL) {
-        charge_person(&shard->step, now_ns, work_ns);
+    if (shard->step.end_user != NULL) {
+        charge_end_user(&shard->step, now_ns, work_ns);
         return;
     }
     account_add_to(account, ACCOUNTS_TROUBLED);
@@ -126,7 +126,7 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     if (spent_ns <= ordinary_ns)
         return;
     /* An account that is alone delays nobody else, but an end user delays the rest of its account. */
-    if (step->person == NULL &&
+    if (step->end_user == NULL &&
         (sharing_was_always_alone(&shard->broker->sharing) ||
          (!step->blocks_others && sharing_is_alone(&shard->broker->sharing, shard->now_ns))))
         return;

@@ -38,7 +38,7 @@
 
 struct account;
 struct peer;
-struct person_usage;
+struct end_user_usage;
 struct shard;
 
 #define STEP_NS UINT64_C(500000) /* the deadline */
@@ -65,8 +65,8 @@ struct shard_step {
     bool blocks_others;  /* messages of other accounts may wait behind it, in a route or a ring */
     int64_t visits_left; /* until the next reading */
     struct account *payer;
-    struct person_usage *person; /* whose input or stored messages these are; or NULL */
-    const struct peer *sender;   /* of the input, or NULL */
+    struct end_user_usage *end_user; /* whose input or stored messages these are; or NULL */
+    const struct peer *sender;       /* of the input, or NULL */
     uint64_t begun_ns;
     uint64_t added_ns;    /* to the deadline: see step_count_and_renew() */
     uint64_t ordinary_ns; /* for all operations so far that no other counter shows */
@@ -116,7 +116,7 @@ void step_excuse_parsing(struct shard *shard, size_t bytes);
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns);
 
 /* Returns how long the input of a person has to wait; usually 0. */
-uint64_t step_person_wait_ns(const struct person_usage *person, uint64_t now_ns);
+uint64_t step_end_user_wait_ns(const struct end_user_usage *end_user, uint64_t now_ns);
 
 /* Logs a pause. Each account gets one line in LOG_WINDOW_SECONDS at most, which adds up its pauses since the last. */
 void step_log_pause(struct shard *shard, struct account *account, uint64_t work_ns,

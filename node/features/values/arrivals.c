@@ -37,13 +37,13 @@ bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_
 
 /* Returns the key of the client's share, which is the same at all nodes, or 0 if the client is no person. The hash
  * is cryptographic, because people may choose their names, and must not find one that uses the share of another. */
-static uint64_t digest_person(struct client *client)
+static uint64_t digest_end_user(struct client *client)
 {
     const struct user *user = client == NULL ? NULL : client_view(client).user;
     uint64_t key[2] = {0};
     uint64_t digest[2];
 
-    if (user == NULL || !user->is_person)
+    if (user == NULL || !user->is_end_user)
         return 0;
     key[0] = user->origin == NULL ? 0 : bytes_digest(bytes_of_str(user->origin), 0);
     crypto_generichash((unsigned char *)digest, sizeof digest, (const unsigned char *)user->name,
@@ -104,7 +104,7 @@ static void complete_stamp(struct store *store, const struct rule *rule, struct 
 
     if (stamp->version_ns == 0 || arrival->link == NULL ||
         !arrivals_accept_time(store, arrival->link, max_of(stamp->version_ns, stamp->time_ns)))
-        *stamp = (struct stamp){.person = digest_person(arrival->client)};
+        *stamp = (struct stamp){.end_user = digest_end_user(arrival->client)};
     if (arrival->dated_ns != 0)
         stamp->version_ns = backdated_version(store, arrival);
     if (stamp->sequence_id == 0 || stamp->time_ns < stamp->version_ns)

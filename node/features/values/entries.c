@@ -14,7 +14,7 @@
 /* The part of a rule that one person uses. */
 struct share {
     struct entry_set set; /* first */
-    uint64_t person;
+    uint64_t end_user;
 };
 
 /* --- orders ----------------------------------------------------------------------------------- */
@@ -217,33 +217,34 @@ uint64_t entry_bytes(const struct entry *e)
            (e->subject->value == e ? (uint64_t)SUBJECT_BYTES + e->subject->len : 0);
 }
 
-static bool is_share_of(const void *item, const void *person)
+static bool is_share_of(const void *item, const void *end_user)
 {
-    return ((const struct share *)item)->person == *(const uint64_t *)person;
+    return ((const struct share *)item)->end_user == *(const uint64_t *)end_user;
 }
 
-static uint32_t hash_person(uint64_t person)
+static uint32_t hash_end_user(uint64_t end_user)
 {
-    return bytes_hash(bytes_of((const char *)&person, sizeof person));
+    return bytes_hash(bytes_of((const char *)&end_user, sizeof end_user));
 }
 
-struct entry_set *share_find(const struct table *shares, uint64_t person)
+struct entry_set *share_find(const struct table *shares, uint64_t end_user)
 {
-    return person == 0 ? NULL : table_find(shares, hash_person(person), is_share_of, &person);
+    return end_user == 0 ? NULL
+                         : table_find(shares, hash_end_user(end_user), is_share_of, &end_user);
 }
 
-struct entry_set *share_get(struct table *shares, uint64_t person)
+struct entry_set *share_get(struct table *shares, uint64_t end_user)
 {
-    struct share *share = (struct share *)share_find(shares, person);
+    struct share *share = (struct share *)share_find(shares, end_user);
 
-    if (share != NULL || person == 0)
+    if (share != NULL || end_user == 0)
         return (struct entry_set *)share;
     share = calloc(1, sizeof *share);
-    if (share == NULL || !table_add(shares, hash_person(person), share)) {
+    if (share == NULL || !table_add(shares, hash_end_user(end_user), share)) {
         free(share);
         return NULL;
     }
-    share->person = person;
+    share->end_user = end_user;
     return &share->set;
 }
 
@@ -251,7 +252,7 @@ void share_release(struct table *shares, struct entry_set *share)
 {
     if (share->used.bytes > 0)
         return;
-    table_remove(shares, hash_person(((struct share *)share)->person), share);
+    table_remove(shares, hash_end_user(((struct share *)share)->end_user), share);
     free(share);
 }
 
@@ -274,7 +275,7 @@ static void add_amount(struct amount *sum, uint64_t count, uint64_t bytes)
 static void count_entry(struct store *store, const struct entry *e, int sign)
 {
     struct rule *rule = e->subject->rule;
-    struct entry_set *share = share_find(&rule->shares, e->person);
+    struct entry_set *share = share_find(&rule->shares, e->end_user);
     uint64_t one = (uint64_t)(int64_t)sign;
     uint64_t bytes = one * entry_bytes(e);
 
@@ -294,10 +295,10 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
 static void index_entry(struct store *store, struct entry *e, int sign)
 {
     struct rule *rule = e->subject->rule;
-    struct entry_set *share = share_get(&rule->shares, e->person);
+    struct entry_set *share = share_get(&rule->shares, e->end_user);
 
     if (share == NULL)
-        e->person = 0;
+        e->end_user = 0;
     count_entry(store, e, sign);
     link_entry(&entry_set_of(e)->entries, IN_RULE, e, sign);
     if (share == NULL)

@@ -106,17 +106,17 @@ static bool has_room(const struct store *store, const struct entry_set *share)
 
 bool presence_has_room(const struct store *store, const struct subject *s)
 {
-    uint64_t person = s->value == NULL ? 0 : s->value->person;
+    uint64_t end_user = s->value == NULL ? 0 : s->value->end_user;
     const struct presence *p = store->presence;
 
     return p == NULL ||
-           has_room(store, s->held != NULL ? s->held->share : share_find(&p->shares, person));
+           has_room(store, s->held != NULL ? s->held->share : share_find(&p->shares, end_user));
 }
 
 /* Finds or adds the presence state of <s>. A new one begins its grace time. Returns NULL if there is no room. */
 static struct held *get_held(struct store *store, struct subject *s)
 {
-    uint64_t person = s->value == NULL ? 0 : s->value->person;
+    uint64_t end_user = s->value == NULL ? 0 : s->value->end_user;
     struct presence *p = store->presence;
     struct entry_set *share;
 
@@ -124,7 +124,7 @@ static struct held *get_held(struct store *store, struct subject *s)
         p = store->presence = calloc(1, sizeof *p);
     if (s->held != NULL || p == NULL || p->bytes >= room_of(store))
         return s->held;
-    share = share_get(&p->shares, person);
+    share = share_get(&p->shares, end_user);
     if (has_room(store, share))
         s->held = calloc(1, sizeof *s->held);
     if (s->held == NULL)

@@ -86,8 +86,8 @@ static void set_limits(struct rule *rule, const struct last_value_rule *given,
         max.count = min_of(max.count, (uint64_t)option->max_count);
         max.bytes = min_of(max.bytes, (uint64_t)option->max_bytes);
     }
-    rule->share_max = (struct amount){UINT64_MAX, (uint64_t)given->max_bytes_per_person};
-    if (given->max_bytes_per_person == 0)
+    rule->share_max = (struct amount){UINT64_MAX, (uint64_t)given->max_bytes_per_end_user};
+    if (given->max_bytes_per_end_user == 0)
         rule->share_max = (struct amount){max_of(max.count / SHARE_PART, 1),
                                           min_of(max.bytes / SHARE_PART, SHARE_BYTES_MAX)};
 }

@@ -205,7 +205,7 @@ static const char *exceeded_in_rule(const struct rule *rule, struct amount used)
     return NULL;
 }
 
-static const char share_limit[] = "max_bytes_per_person";
+static const char share_limit[] = "max_bytes_per_end_user";
 
 static const char *exceeded_in_share(const struct rule *rule, struct amount used)
 {
@@ -328,9 +328,9 @@ static bool must_evict_now(const struct store *store)
 }
 
 /* Removes one thing for the narrowest limit that is exceeded. False if there is no need, or nothing that may go. */
-static bool make_room(struct store *store, const struct rule *rule, uint64_t person)
+static bool make_room(struct store *store, const struct rule *rule, uint64_t end_user)
 {
-    const struct entry_set *share = rule->grace_ns > 0 ? NULL : share_find(&rule->shares, person);
+    const struct entry_set *share = rule->grace_ns > 0 ? NULL : share_find(&rule->shares, end_user);
 
     if (share != NULL && exceeded_in_share(rule, share->used) != NULL)
         return evict(store, oldest_of(share, IN_SHARE), share_limit);
@@ -350,7 +350,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
 {
     const struct rule *rule = e->subject->rule;
     const struct entry *old = e->is_kept ? NULL : e->subject->value;
-    const struct entry_set *share = share_find(&rule->shares, e->person);
+    const struct entry_set *share = share_find(&rule->shares, e->end_user);
     struct amount size = {1, entry_bytes(e) + SUBJECT_BYTES + e->subject->len};
     bool replaces = old != NULL && entry_set_of(old) == entry_set_of(e);
     struct amount growth = replaces ? (struct amount){0, size.bytes - entry_bytes(old)} : size;
@@ -378,14 +378,15 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     } else {
         in_account = growth;
         if (share != NULL)
-            in_share = sum_of(share->used, replaces && old->person == e->person ? growth : size);
+            in_share =
+                sum_of(share->used, replaces && old->end_user == e->end_user ? growth : size);
     }
     /* In a full account, the message must fit beside the presence values of all rules. */
     if (entry_body(e).len > 0 && exceeded_in_account(store, sum_of(store->used, size)) != NULL) {
         for (const struct rule *r = store->rules; r != NULL; r = r->next)
             in_account = r->grace_ns == 0 ? in_account : sum_of(in_account, r->sets[MESSAGES].used);
     }
-    limit = e->person == 0 ? NULL : exceeded_in_share(rule, in_share);
+    limit = e->end_user == 0 ? NULL : exceeded_in_share(rule, in_share);
     limit = limit != NULL ? limit : exceeded_in_rule(rule, in_rule);
     return limit != NULL ? limit : exceeded_in_account(store, in_account);
 }
@@ -525,7 +526,7 @@ static struct entry *new_entry(const struct store *store, const struct addition 
                             .version_ns = a->stamp.version_ns,
                             .created_ns = store->now_ns - a->age_ns,
                             .sequence_id = a->stamp.sequence_id,
-                            .person = is_bare ? 0 : a->stamp.person,
+                            .end_user = is_bare ? 0 : a->stamp.end_user,
                             .size = (uint32_t)(headers.len + body.len),
                             .header_len = headers.len & (UINT32_MAX >> 3),
                             .may_have_replaced = store->pinned->value != NULL || a->link_cid != 0,
@@ -555,7 +556,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     log_ratelimited(LOG_WARN, "last_value.refused",
                     "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->name,
                     (int)min_of(name.len, 200), name.data, a->message.payload.len, a->refusal);
-    if (a->refusal != share_limit && (s != NULL || a->stamp.person == 0))
+    if (a->refusal != share_limit && (s != NULL || a->stamp.end_user == 0))
         store_report(store, "Messages were delivered, but not stored. Raise the limit that "
                             "last_value.refused in the log names.");
     if (sequence_is_kept(a->stamp.sequence_id) && name.len <= LAST_VALUE_SUBJECT_MAX &&
@@ -624,7 +625,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     if (is_kept)
         roll_up(store, e);
     store_trim(store, s);
-    while (evictions-- > 0 && (make_room(store, rule, a->stamp.person) ||
+    while (evictions-- > 0 && (make_room(store, rule, a->stamp.end_user) ||
                                (must_evict_now(store) && store_evict_for_memory(store))))
         continue;
     store_maintain_in(store, TICK_NS);

@@ -62,7 +62,7 @@ struct entry {
     /* The highest version is the value. It equals <time_ns>, except for wills and for values that were stamped anew. */
     uint64_t version_ns;
     uint64_t created_ns; /* for its age, on the monotonic clock; it may have wrapped around */
-    uint64_t person;     /* the digest of the person whose share it uses, or 0 */
+    uint64_t end_user;   /* the digest of the person whose share it uses, or 0 */
     uint32_t sequence_id;
     uint32_t size;     /* of <payload>: headers and body */
     uint32_t expiry_s; /* from MESSAGE_EXPIRY_HEADER; 0: none */
@@ -401,8 +401,8 @@ struct entry_set *entry_set_of(const struct entry *e);
 uint64_t entry_bytes(const struct entry *e);
 
 /* Both return the share of a person, or NULL for person 0. The second adds a missing one if memory allows. */
-struct entry_set *share_find(const struct table *shares, uint64_t person);
-struct entry_set *share_get(struct table *shares, uint64_t person);
+struct entry_set *share_find(const struct table *shares, uint64_t end_user);
+struct entry_set *share_get(struct table *shares, uint64_t end_user);
 
 /* Free one share if it is unused, and all of them. */
 void share_release(struct table *shares, struct entry_set *share);

@@ -155,7 +155,7 @@ static bool has_room(struct portion *p)
 }
 
 /* The numbers of an LVAL line. This file reads the first WORDS of them, and the link's parser reads the sizes. */
-enum { VERSION, AGE, SEQUENCE, TIME, PERSON, WORDS, HEADER_SIZE = WORDS, SIZE, NUMBERS };
+enum { VERSION, AGE, SEQUENCE, TIME, END_USER, WORDS, HEADER_SIZE = WORDS, SIZE, NUMBERS };
 
 static void write_line(const struct exchange *x, struct portion *p, const struct subject *s,
                        const char *kind, const uint64_t numbers[NUMBERS], struct bytes payload)
@@ -195,7 +195,7 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
     if (exchange_is_route(x) && (e->sequence_id & SEQUENCE_LOCAL) == 0) {
         numbers[SEQUENCE] = e->sequence_id;
         numbers[TIME] = e->time_ns;
-        numbers[PERSON] = e->person;
+        numbers[END_USER] = e->end_user;
     } else if (e != e->subject->value) {
         return;
     }
@@ -528,7 +528,7 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     a.age_ns = n[AGE];
     if (exchange_is_route(x) && n[TIME] > 0 && n[TIME] >= n[VERSION])
         a.stamp = (struct stamp){
-            .time_ns = n[TIME], .sequence_id = (uint32_t)n[SEQUENCE], .person = n[PERSON]};
+            .time_ns = n[TIME], .sequence_id = (uint32_t)n[SEQUENCE], .end_user = n[END_USER]};
     a.stamp.version_ns = max_of(n[VERSION], 1);
     if (!may_take(x, entry->subject))
         return STATUS_OK;

@@ -42,13 +42,13 @@ static void add_text(crypto_generichash_state *state, const char *text)
 
 static void make_key(const char *account, const struct user *user, struct bytes id, uint8_t *key)
 {
-    bool is_person = user != NULL && user->kind == AUTH_JWT;
+    bool is_end_user = user != NULL && user->kind == AUTH_JWT;
     crypto_generichash_state state;
 
     crypto_generichash_init(&state, NULL, 0, CLIENT_ID_KEY_BYTES);
     add_text(&state, account);
-    add_text(&state, is_person ? tokens_issuer_of(user)->issuer : NULL);
-    add_text(&state, is_person ? user->name : NULL);
+    add_text(&state, is_end_user ? tokens_issuer_of(user)->issuer : NULL);
+    add_text(&state, is_end_user ? user->name : NULL);
     crypto_generichash_update(&state, (const uint8_t *)id.data, id.len);
     crypto_generichash_final(&state, key, CLIENT_ID_KEY_BYTES);
 }

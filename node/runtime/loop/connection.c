@@ -243,12 +243,12 @@ bool connection_move(struct connection *conn, struct worker *to)
     return true;
 }
 
-void connection_drop_unsent(struct worker *worker, bool only_people)
+void connection_drop_unsent(struct worker *worker, bool only_end_users)
 {
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         next = conn->next;
         if (conn->ending != NULL && conn->ending->unsent.outbox.pending >= UNSENT_BYTES_KEPT &&
-            (!only_people || conn->ending->is_of_person)) {
+            (!only_end_users || conn->ending->is_of_end_user)) {
             conn->ending->unsent.reason = LOSS_OUT_OF_MEMORY;
             connection_abort(conn);
         }

@@ -103,7 +103,7 @@ static struct ending *make_ending(struct connection *conn)
         return NULL;
     ending->why = p->status;
     ending->is_limited = p->kind->is_unauthenticated(p);
-    ending->is_of_person = p->is_person;
+    ending->is_of_end_user = p->is_end_user;
     ending->account = client_of(p) == NULL ? NULL : client_of(p)->account;
     ev_init(&ending->timer, on_end_timer);
     ending->timer.data = conn;

@@ -65,8 +65,8 @@
 /* A subscriber with less memory for subscriptions never counts as leaking. */
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
 
-#define PERSON_BYTES_MIN (UINT64_C(16) << 20) /* see close_stalled_people() */
-#define PEOPLE_NS (5 * CLOCK_NS_PER_MS)
+#define END_USER_BYTES_MIN (UINT64_C(16) << 20) /* see close_stalled_end_users() */
+#define END_USERS_NS (5 * CLOCK_NS_PER_MS)
 
 /* --- the budget --------------------------------------------------------------------------------- */
 
@@ -193,7 +193,7 @@ static void sample_base(const struct pressure_end *end, const struct shard *shar
     unsigned percent = base_percent(end, stores, resident);
     uint64_t holes = 0;
 
-    if (percent >= FULL_FOR_PEOPLE_PERCENT) {
+    if (percent >= FULL_FOR_END_USERS_PERCENT) {
         uint64_t begun_ns = clock_thread_ns();
         uint64_t needed;
 
@@ -513,7 +513,7 @@ static void close_leaking_subscriber(struct pressure_end *end, struct shard *sha
     if (percent == end->base_percent)
         return;
     end->base_percent = percent;
-    if (percent < FULL_FOR_PEOPLE_PERCENT)
+    if (percent < FULL_FOR_END_USERS_PERCENT)
         return;
     largest_bytes =
         max_of(LARGE_SUBSCRIBER_BYTES, end->budget.bytes / 100 * (100 - min_of(percent, 100)));
@@ -676,22 +676,22 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
  * subscriptions gets each message 100 times, and could fill the memory alone. This acts before memory is short,
  * because a shortage would pause all publishers of the account. A person with four connections may have a quarter of
  * <share> on each. */
-static void close_stalled_people(struct pressure_end *end, struct worker *worker)
+static void close_stalled_end_users(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
     uint64_t share =
-        end->budget.bytes / 8 > PERSON_BYTES_MIN ? end->budget.bytes / 8 : PERSON_BYTES_MIN;
+        end->budget.bytes / 8 > END_USER_BYTES_MIN ? end->budget.bytes / 8 : END_USER_BYTES_MIN;
 
-    if (shard->now_ns < end->people_due_ns ||
+    if (shard->now_ns < end->end_users_due_ns ||
         sum_block_bytes(end->pressure) < end->budget.bytes / 3)
         return;
-    end->people_due_ns = shard->now_ns + measuring_interval_ns(shard, PEOPLE_NS);
+    end->end_users_due_ns = shard->now_ns + measuring_interval_ns(shard, END_USERS_NS);
     /* Ended connections count towards no limit of a person, so one person can have hundreds. */
     if (end->level != MEMORY_NORMAL || is_full_of_messages(end))
         connection_drop_unsent(worker, true);
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
         /* A leaf connection can be a person, and so can a login that was refused. */
-        const struct user *user = p->is_person && !p->is_closing ? login_of(p)->user : NULL;
+        const struct user *user = p->is_end_user && !p->is_closing ? login_of(p)->user : NULL;
 
         if (user != NULL && user->usage != NULL && p->blocked_ns != 0 &&
             p->outbox.pending * atomic_load(&user->usage->connections) > share &&
@@ -858,7 +858,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     measure(end, shard);
     log_level(end, shard);
     sample_accounts(end, worker);
-    close_stalled_people(end, worker);
+    close_stalled_end_users(end, worker);
     close_largest_connections(end, worker);
     trim_if_underestimated(end, shard);
     apply_hard_limit(end, worker);

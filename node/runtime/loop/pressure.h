@@ -63,10 +63,10 @@ struct pressure_end {
     uint64_t hard_limit_due_ns; /* when to retry the last resort, which has found too little */
     struct victim *victims;     /* the result of a search */
     uint32_t victim_cap;
-    unsigned base_percent;    /* the base memory at the last search for a leaking subscriber */
-    uint64_t people_due_ns;   /* when to look for stalled people again */
-    uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */
-    size_t asked_block_bytes; /* of the shard, at the last call of its is_out_of_memory() */
+    unsigned base_percent;     /* the base memory at the last search for a leaking subscriber */
+    uint64_t end_users_due_ns; /* when to look for stalled people again */
+    uint32_t socket_bytes;     /* what the kernel may hold for a client; 0: it decides */
+    size_t asked_block_bytes;  /* of the shard, at the last call of its is_out_of_memory() */
 
     /* these are only kept while memory is short */
     uint64_t *counted; /* by account index: what this shard has added to its <client_bytes> */

@@ -244,10 +244,11 @@ static const struct option options_table[] = {
              "guide](../guides/accounts.md#catch-messages-without-subscribers)"},
     {"last_value", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(last_value),
      .default_label = "none", .is_reloadable = true,
-     .help = "Subjects of the account $G whose newest message the node keeps in memory for new "
-             "subscribers: a list of subjects, or of blocks with subject, max_age, keep, "
-             "ends_with_client, grace, max_messages, max_bytes and max_bytes_per_person. See [the "
-             "accounts guide](../guides/accounts.md#limit-last-values)"},
+     .help =
+         "Subjects of the account $G whose newest message the node keeps in memory for new "
+         "subscribers: a list of subjects, or of blocks with subject, max_age, keep, "
+         "ends_with_client, grace, max_messages, max_bytes and max_bytes_per_end_user. See [the "
+         "accounts guide](../guides/accounts.md#limit-last-values)"},
     {"queue_groups", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(queue_groups),
      .default_label = "members are chosen at random", .is_reloadable = true,
      .help = "Queue groups of the account $G that choose their member by a key: a list of blocks "

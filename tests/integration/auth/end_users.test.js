@@ -61,7 +61,7 @@ it('gives a private message to its person alone, by HTTP, Redis and MQTT', async
 it('logs the limit that refuses a subscription of a page', async (t) => {
     const node = await startMember(t, guideConfig());
     assert.match(await say(await person(node, 'eve'), times(1001, (i) => `SUB $SYS.READ.ALL.news.a ${i}\r\n`).join('')), /refused/);
-    await until(() => /person\.limited.*max_subscriptions/.test(node.log));
+    await until(() => /end_user\.limited.*max_subscriptions/.test(node.log));
 });
 
 it('limits the subscriptions of all connections of a person, also after a reload', async (t) => {

@@ -45,13 +45,13 @@ Test(last_value_read, rules_have_their_own_limits)
     const struct last_value_rule *rules;
 
     cr_assert_not_null(build_auth("last_value: [ a, { subject: b, max_messages: 5, max_bytes: 1mb, "
-                                  "max_bytes_per_person: 2kb } ]"),
+                                  "max_bytes_per_end_user: 2kb } ]"),
                        "%s", complaints);
     rules = auth->accounts[0].last_value.rules;
     cr_expect(rules[0].max_count == -1 && rules[0].max_bytes == -1 &&
-              rules[0].max_bytes_per_person == 0);
+              rules[0].max_bytes_per_end_user == 0);
     cr_expect(rules[1].max_count == 5 && rules[1].max_bytes == 1 << 20 &&
-              rules[1].max_bytes_per_person == 2048);
+              rules[1].max_bytes_per_end_user == 2048);
 }
 
 Test(last_value_read, invalid_entries_are_rejected)

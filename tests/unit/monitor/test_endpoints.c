@@ -342,7 +342,7 @@ Test(endpoints, kept_messages_and_gaps_are_counted)
     configure("last_value: { subject: a, keep: 2 }");
     say(join(0), "PUB a 1\r\n1\r\nPUB a 1\r\n2\r\nPUB a 1\r\n3\r\n");
     say(join(0), "SUB $SYS.CATCH_UP.forged 0\r\nSUB a 1\r\nPING\r\n");
-    expect_line("natter_kept_messages{account=\"$G\"} 2");
+    expect_line("natter_history_messages{account=\"$G\"} 2");
     expect_line("natter_last_values_fetched_total{account=\"$G\"} 0");
     expect_line("natter_gaps_total{cause=\"unknown_id\"} 1");
     expect_line("natter_gaps_total{cause=\"removed\"} 0");

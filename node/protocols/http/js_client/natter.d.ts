@@ -79,8 +79,8 @@ export interface Client {
     readonly state: State;
     subscribe(pattern: string, onmessage: (message: Message) => void): Subscription;
     subscribe(pattern: string, options: SubscribeOptions, onmessage: (message: Message) => void): Subscription;
-    presence(pattern: string, onpeople: (people: Map<string, string>) => void): Subscription;
-    presence(pattern: string, options: PresenceOptions, onpeople: (people: Map<string, string>) => void): Subscription;
+    presence(pattern: string, onmembers: (members: Map<string, string>) => void): Subscription;
+    presence(pattern: string, options: PresenceOptions, onmembers: (members: Map<string, string>) => void): Subscription;
     /** Rejects with a RequestError. */
     publish(subject: string, data?: Payload, options?: PublishOptions): Promise<void>;
     /** Returns the text of the first reply. Rejects with a RequestError. */

@@ -458,25 +458,25 @@ class Client {
         return this.#add(new Subscription(pattern, { ...options, as: undefined, onmessage }));
     }
 
-    presence(pattern, options, onpeople) {
+    presence(pattern, options, onmembers) {
         if (typeof options === "function") return this.presence(pattern, {}, options);
-        const people = new Map();
+        const members = new Map();
         let [isLive, hasChanged] = [false, true];
         const report = (isChange) => {
             hasChanged ||= isChange;
             queueMicrotask(() => {
                 if (!isLive || !hasChanged) return;
                 hasChanged = false;
-                sub.notify("onpeople", new Map(people));
+                sub.notify("onmembers", new Map(members));
             });
         };
         const sub = new Subscription(pattern, {
             ...options,
-            onpeople,
-            ondeleted: ({ subject }) => report(people.delete(subject)),
+            onmembers,
+            ondeleted: ({ subject }) => report(members.delete(subject)),
             onmessage({ subject, data, reply }) {
-                if (reply || people.get(subject) === data) return;
-                people.set(subject, data);
+                if (reply || members.get(subject) === data) return;
+                members.set(subject, data);
                 report(true);
             },
             onlive() {
@@ -650,7 +650,7 @@ class Client {
         connection.flush().then(() => connection.subs.delete(sid));
     }
 
-    // Held values come first, so that a page finds itself among the people.
+    // Held values come first, so that a page finds itself among the members.
     #sendNew() {
         const connection = this.#connection;
         const isDue = (item) => !item.awaitsLogin || this.#sentNumber > item.tokenNumber;

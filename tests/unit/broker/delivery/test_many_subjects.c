@@ -223,15 +223,15 @@ Test(many_subjects, need_one_plan_if_permissions_deny_none_of_them)
     cr_expect_eq(plans_built(0), 1);
 }
 
-Test(many_subjects, are_checked_one_by_one_if_a_person_may_match_an_inbox)
+Test(many_subjects, are_checked_one_by_one_if_an_end_user_may_match_an_inbox)
 {
-    const struct permissions person = {.is_personal = true};
+    const struct permissions end_user = {.is_personal = true};
     struct bytes no_queue = bytes_of("", 0);
 
-    cr_expect(permissions_deliver_all(&person, bytes_of_str("news.>"), no_queue));
-    cr_expect_not(permissions_deliver_all(&person, bytes_of_str(">"), no_queue));
-    cr_expect_not(permissions_deliver_all(&person, bytes_of_str("*.a"), no_queue));
-    cr_expect_not(permissions_deliver_all(&person, bytes_of_str("_INBOX.a.>"), no_queue));
+    cr_expect(permissions_deliver_all(&end_user, bytes_of_str("news.>"), no_queue));
+    cr_expect_not(permissions_deliver_all(&end_user, bytes_of_str(">"), no_queue));
+    cr_expect_not(permissions_deliver_all(&end_user, bytes_of_str("*.a"), no_queue));
+    cr_expect_not(permissions_deliver_all(&end_user, bytes_of_str("_INBOX.a.>"), no_queue));
 }
 
 Test(many_subjects, respect_the_permissions_of_a_leaf_node)

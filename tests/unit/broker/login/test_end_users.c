@@ -12,7 +12,7 @@ Test(end_users, guessed_inbox_is_refused_and_the_error_names_the_prefix)
     struct client *eve;
 
     trust(OWN);
-    eve = person("eve.x", "");
+    eve = end_user("eve.x", "");
     say(eve, "SUB _INBOX.guess.* 1\r\n");
     say(join_as(0, "backend"), "PUB _INBOX.guess.1 0\r\n\r\n");
     cr_expect_str_eq(heard(eve),
@@ -29,7 +29,7 @@ Test(end_users, wide_permissions_do_not_cover_the_inboxes_of_other_users)
     struct client *eve;
 
     trust("permissions { subscribe: [\">\", \"_INBOX.>\", \"_INBOX.{{sub}}.>\"] }");
-    eve = person("_user", "");
+    eve = end_user("_user", "");
     cr_expect(may_subscribe(eve, "_INBOX.random.*"));
     cr_expect_not(may_subscribe(eve, "_INBOX._user.>") || may_subscribe(eve, "_INBOX._user.ann.*"));
 }
@@ -47,7 +47,7 @@ Test(end_users, equal_names_of_two_issuers_have_different_inboxes)
     cr_expect_str_eq(heard(other), "MSG $SYS.CATCH_UP 1 25\r\n_INBOX._user-413ee65d.ann\r\n");
     cr_expect(may_subscribe(other, "_INBOX._user-413ee65d.ann.*"));
     cr_expect_not(may_subscribe(other, "_INBOX._user.ann.*"));
-    cr_expect_not(may_subscribe(person("ann", ""), "_INBOX._user-413ee65d.ann.*"));
+    cr_expect_not(may_subscribe(end_user("ann", ""), "_INBOX._user-413ee65d.ann.*"));
 }
 
 Test(end_users, ten_thousand_requests_get_their_replies_without_a_throttle)
@@ -57,7 +57,7 @@ Test(end_users, ten_thousand_requests_get_their_replies_without_a_throttle)
     trust(OWN);
     say(backend = join_as(0, "backend"), "SUB ask 1\r\n");
     for (int u = 0; u < 20; u++)
-        sayf(users[u] = person(text_of("u%d", u), ""), "SUB _INBOX._user.u%d.x.* 1\r\n", u);
+        sayf(users[u] = end_user(text_of("u%d", u), ""), "SUB _INBOX._user.u%d.x.* 1\r\n", u);
     for (int i = 0; i < 10000; i++) {
         sayf(users[i % 20], "PUB ask _INBOX._user.u%d.x.%d 0\r\n\r\n", i % 20, i);
         cr_assert_eq(count_of(heard(backend), "MSG ask"), 1);
@@ -74,14 +74,14 @@ Test(end_users, heavy_work_throttles_only_its_user_even_in_the_only_account)
 
     trust(OWN);
     backend = join_as(0, "backend");
-    eve = person("eve", "");
+    eve = end_user("eve", "");
     fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
     for (int i = 0; i < 100 && !peer_is_waiting(&eve->peer); i++)
         say(eve, "PUB chat 0\r\n\r\n");
     fixture.work_ns_a_reading = 0;
-    cr_expect_gt(step_person_wait_ns(client_person(eve), fixture.now_ns), 0);
+    cr_expect_gt(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns), 0);
     say(backend, "SUB chat 1\r\n");
-    say(person("ann", ""), "PUB chat 1\r\na\r\n");
+    say(end_user("ann", ""), "PUB chat 1\r\na\r\n");
     cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\na\r\n");
 }
 
@@ -90,13 +90,13 @@ Test(end_users, hundred_messages_per_second_to_2000_subscribers_are_not_throttle
     struct client *ann, *room;
 
     trust(OWN);
-    ann = person("ann", "");
+    ann = end_user("ann", "");
     room = join_as(0, "backend");
     for (int i = 0; i < 2000; i++)
         sayf(room, "SUB chat %d\r\n", i);
     for (int i = 0; i < 200; i++) {
         say(ann, "PUB chat 0\r\n\r\n");
-        cr_assert_eq(step_person_wait_ns(client_person(ann), fixture.now_ns), 0);
+        cr_assert_eq(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
         pass(0.01);
         cr_assert_not_null(strstr(heard(room), "MSG chat 1999 "));
     }
@@ -109,7 +109,7 @@ Test(end_users, connection_cannot_change_to_another_user)
     struct client *c;
 
     trust(OWN);
-    say(c = person("ann", ""), connect_with(token_of("bob", "")));
+    say(c = end_user("ann", ""), connect_with(token_of("bob", "")));
     cr_expect_str_eq(heard(c), USER_CHANGED);
     cr_expect(c->peer.is_closing);
     heard(c = join_saying(0, NULL));
@@ -122,8 +122,8 @@ Test(end_users, backend_cannot_collect_subscriptions_under_another_name)
     struct client *c;
 
     trust(OWN ", backends: true, limits { max_subscriptions: 1 }");
-    say(person("bob", ""), "SUB chat 1\r\n");
-    say(c = person("ann", ""), "SUB chat 1\r\n");
+    say(end_user("bob", ""), "SUB chat 1\r\n");
+    say(c = end_user("ann", ""), "SUB chat 1\r\n");
     say(c, connect_with(token_of("bob", "")));
     cr_expect_str_eq(heard(c), USER_CHANGED);
 }
@@ -133,7 +133,7 @@ Test(end_users, pending_request_can_be_answered_after_a_renewal_but_not_as_anoth
     struct client *c;
 
     trust("backends: true, permissions { subscribe: ask, allow_responses: true }");
-    say(c = person("ann", ""), "SUB ask 1\r\n");
+    say(c = end_user("ann", ""), "SUB ask 1\r\n");
     say(join_as(0, "backend"), "PUB ask _INBOX.a 0\r\n\r\nPUB ask _INBOX.b 0\r\n\r\n");
     say(c, connect_with(token_until(4000000001)));
     heard(c);
@@ -147,7 +147,7 @@ Test(end_users, user_at_its_limits_renews_a_thousand_times)
     struct client *ann;
 
     trust(OWN ", limits { max_subscriptions: 1, max_connections: 1 }");
-    say(ann = person("ann", ""), "SUB chat 1\r\n");
+    say(ann = end_user("ann", ""), "SUB chat 1\r\n");
     for (unsigned i = 0; i < 1000; i++) {
         say(ann, connect_with(token_until(4000000000 + i)));
         say(ann, "PUB chat 0\r\n\r\n");
@@ -193,7 +193,7 @@ Test(end_users, backend_with_a_token_cannot_send_malformed_headers)
     struct client *pod, *receiver;
 
     trust(OWN ", backends: true");
-    pod = person("pod", "");
+    pod = end_user("pod", "");
     say(receiver = join_as(0, "backend"), "SUB chat 1\r\n");
     for (size_t i = 0; i < sizeof blocks / sizeof blocks[0]; i++)
         cr_expect_not(may_send(pod, blocks[i]), "%s", blocks[i]);
@@ -209,7 +209,7 @@ Test(end_users, backend_with_a_token_sends_ten_thousand_well_formed_headers)
     struct client *pod, *receiver;
 
     trust(OWN ", backends: true");
-    pod = person("pod", "");
+    pod = end_user("pod", "");
     say(receiver = join_as(0, "backend"), "SUB chat 1\r\n");
     for (int i = 0; i < 10000; i++) {
         cr_assert(may_send(pod, blocks[i % 5]));
@@ -223,7 +223,7 @@ Test(end_users, status_cannot_be_sent_as_a_header)
     struct client *eve;
 
     trust(OWN);
-    eve = person("eve", "");
+    eve = end_user("eve", "");
     cr_expect_not(may_send(eve, "NATS/1.0\r\nStatus: 503\r\n\r\n"));
     cr_expect(may_send(eve, "NATS/1.0\r\nStatus: away\r\n\r\n"));
 }

@@ -12,11 +12,11 @@ Test(pods, pod_responds_on_any_connection_and_reads_no_replies_of_others)
     struct client *ann, *bob;
 
     trust(POD);
-    ann = person("ann", "");
-    bob = person("bob", "");
+    ann = end_user("ann", "");
+    bob = end_user("bob", "");
     say(bob, "SUB > 1\r\n");
     say(ann, "SUB _REPLY.ann.* 1\r\nPUB ask _REPLY.ann.1 0\r\n\r\n");
-    say(person("bob", ""),
+    say(end_user("bob", ""),
         "PUB _REPLY.ann.1 0\r\n\r\nPUB _REPLY.ann.1 0\r\n\r\nPUB _INBOX.a 0\r\n\r\n");
     cr_expect_str_eq(heard(ann), "MSG _REPLY.ann.1 1 0\r\n\r\nMSG _REPLY.ann.1 1 0\r\n\r\n");
     cr_expect_str_eq(heard(bob), "MSG ask 1 _REPLY.ann.1 0\r\n\r\n");
@@ -27,8 +27,8 @@ Test(pods, pod_responds_on_any_connection_and_reads_no_replies_of_others)
 Test(pods, pod_passes_a_request_on_with_its_reply)
 {
     trust(POD);
-    cr_expect(may_publish(person("bob", ""), "next _REPLY.ann.1"));
-    cr_expect(may_publish(person("bob", ""), "next _INBOX.a.1"));
+    cr_expect(may_publish(end_user("bob", ""), "next _REPLY.ann.1"));
+    cr_expect(may_publish(end_user("bob", ""), "next _INBOX.a.1"));
 }
 
 /* Unlike POD, this has no grant for the inboxes of others. */
@@ -47,11 +47,11 @@ Test(pods, pod_without_a_grant_passes_on_only_what_it_may_answer)
     struct client *bob, *cat;
 
     trust(PLAIN_POD);
-    bob = person("bob", "");
-    cat = person("cat", "");
+    bob = end_user("bob", "");
+    cat = end_user("cat", "");
     say(bob, "SUB ask 1\r\n");
     say(cat, "SUB next 1\r\n");
-    send_requests(person("ann", ""), 1);
+    send_requests(end_user("ann", ""), 1);
     say(join_as(0, "backend"), "PUB ask custom.1 0\r\n\r\n");
     cr_expect_not(may_publish(cat, "_REPLY.ann.0"));
     cr_expect(may_publish(bob, "next _REPLY.ann.0") && may_publish(cat, "_REPLY.ann.0"));
@@ -64,12 +64,12 @@ Test(pods, unanswered_requests_are_trimmed_under_memory_pressure)
     struct client *bob;
 
     trust(PLAIN_POD);
-    bob = person("bob", "");
+    bob = end_user("bob", "");
     say(bob, "SUB ask 1\r\n");
-    send_requests(person("ann", ""), 5000);
+    send_requests(end_user("ann", ""), 5000);
     cr_expect(may_publish(bob, "_REPLY.ann.1"));
     fixture.broker.base_memory_percent = 70;
-    send_requests(person("ann", ""), 1);
+    send_requests(end_user("ann", ""), 1);
     cr_expect_not(may_publish(bob, "_REPLY.ann.2"));
     cr_expect(may_publish(bob, "_REPLY.ann.4999"));
 }
@@ -80,7 +80,7 @@ Test(pods, no_token_reads_the_inbox_of_an_http_request)
 
     trust(
         "backends: true, permissions { subscribe: [\">\", \"_INBOX.>\"], allow_responses: true }");
-    bob = person("bob", "");
+    bob = end_user("bob", "");
     cr_expect_not(may_subscribe(bob, "_INBOX.a._http") || may_subscribe(bob, "_INBOX.*._http"));
     say(bob, "SUB > 1\r\nSUB _INBOX.a.* 2\r\n");
     heard(bob);
@@ -120,7 +120,7 @@ Test(pods, pod_with_a_default_inbox_learns_its_prefix)
     struct client *bob;
 
     trust(POD);
-    bob = person("bob", "");
+    bob = end_user("bob", "");
     say(bob, "SUB _INBOX.a.* 1\r\n");
     cr_expect_str_eq(heard(bob), "-ERR 'Permissions Violation for Subscription to \"_INBOX.a.*\"; "
                                  "set the inbox prefix of this client to _REPLY.bob'\r\n");
@@ -135,7 +135,7 @@ static struct client *expired_worker(struct client **requester)
                       "tokens: [ %s ] }",
                       issuer_with(POD)));
     worker = show(token_until(fixture.now_ns / 1000000000 + 10));
-    *requester = person("bob", "");
+    *requester = end_user("bob", "");
     say(worker, "SUB jobs q 1\r\n");
     say(*requester, "SUB _REPLY.bob.1 1\r\nPUB jobs _REPLY.bob.1 0\r\n\r\nPUB jobs 0\r\n\r\n");
     pass(15);
@@ -198,8 +198,8 @@ Test(pods, pod_gets_and_loses_a_grant_without_a_reconnect)
     struct client *ann, *bob;
 
     configure(text_of("authorization { tokens: [ %s ] }", all));
-    ann = person("ann", "");
-    bob = person("bob", "");
+    ann = end_user("ann", "");
+    bob = end_user("bob", "");
     configure(text_of("authorization { tokens: [ %s, %s ] }",
                       issuer_with(text_of("%s { sub: ann }", form)), all));
     cr_expect(may_publish(ann, "more") && !may_publish(bob, "more"));
@@ -215,9 +215,9 @@ Test(pods, replicas_of_a_backend_share_their_limit_of_subscriptions)
     struct client *first, *second, *other;
 
     trust("backends: true, limits { max_subscriptions: 1 }, " OWN);
-    first = person("ann", "");
-    second = person("ann", "");
-    other = person("bob", "");
+    first = end_user("ann", "");
+    second = end_user("ann", "");
+    other = end_user("bob", "");
     say(first, "SUB chat 1\r\n");
     say(second, "SUB chat 1\r\n");
     cr_expect_not_null(strstr(heard(second), "maximum subscriptions"));
@@ -231,8 +231,8 @@ Test(pods, replicas_of_a_backend_share_their_limit_of_subscriptions)
 Test(pods, claims_that_an_underscore_joins_stay_distinct)
 {
     trust("permissions { subscribe: \"{{sub}}_{{x}}\" }");
-    cr_expect(may_subscribe(person("a", ",\"x\":\"b_c\""), "a_b_c"));
-    cr_expect_not(may_subscribe(person("a_b", ",\"x\":\"c\""), "a_b_c"));
+    cr_expect(may_subscribe(end_user("a", ",\"x\":\"b_c\""), "a_b_c"));
+    cr_expect_not(may_subscribe(end_user("a_b", ",\"x\":\"c\""), "a_b_c"));
 }
 
 Test(pods, new_entry_for_one_name_disconnects_nobody_else)
@@ -240,8 +240,8 @@ Test(pods, new_entry_for_one_name_disconnects_nobody_else)
     struct client *ann, *bob;
 
     configure(text_of("authorization { tokens: [ %s ] }", issuer_with(OWN)));
-    ann = person("ann", "");
-    bob = person("bob", "");
+    ann = end_user("ann", "");
+    bob = end_user("bob", "");
     configure(text_of("authorization { tokens: [ %s, %s ] }",
                       issuer_with(OWN ", require { sub: ann }"), issuer_with(OWN)));
     cr_expect(ann->peer.is_closing && !bob->peer.is_closing);

@@ -41,13 +41,13 @@ Test(tokens, log_tells_missing_credentials_from_wrong_ones)
     close(fd);
 }
 
-Test(tokens, person_receives_only_its_own_subjects)
+Test(tokens, end_user_receives_only_its_own_subjects)
 {
     struct client *ann, *bob;
 
     trust(OWN);
-    ann = person("ann", "");
-    bob = person("bob", "");
+    ann = end_user("ann", "");
+    bob = end_user("bob", "");
     cr_expect_not(may_subscribe(bob, "user.ann.>"));
     cr_expect_not(may_subscribe(bob, "user.*.mail"));
     cr_expect_not(may_subscribe(bob, "user.ann.mail workers"));
@@ -102,7 +102,7 @@ Test(tokens, static_token_works_beside_them)
 {
     configure(text_of("authorization { token: sesame, tokens: [ %s ] }", issuer_with(OWN)));
     cr_expect(may_subscribe(show("sesame"), ">"));
-    cr_expect_not(may_subscribe(person("ann", ""), ">"));
+    cr_expect_not(may_subscribe(end_user("ann", ""), ">"));
 }
 
 Test(tokens, leaf_node_needs_its_connection_type_and_gets_no_inboxes)
@@ -148,7 +148,7 @@ Test(tokens, claims_cannot_bring_dots_wildcards_or_blanks)
     struct client *c;
 
     trust("permissions { subscribe: [\"user.{{sub}}\", \"{{x}}.a\"] }");
-    c = person("a.b@c d%", ",\"x\":[\"*\",\">\",\"$SYS\",\"_INBOX\",\"b_$\",\"\\r\\n\",\"\"]");
+    c = end_user("a.b@c d%", ",\"x\":[\"*\",\">\",\"$SYS\",\"_INBOX\",\"b_$\",\"\\r\\n\",\"\"]");
     cr_expect(may_subscribe(c, "user.a~2Eb@c~20d~25"));
     cr_expect(may_subscribe(c, "~2A.a") && may_subscribe(c, "~3E.a"));
     cr_expect(may_subscribe(c, "~24SYS.a") && may_subscribe(c, "~5FINBOX.a"));
@@ -161,7 +161,7 @@ Test(tokens, lists_numbers_and_nested_claims_give_entries)
     struct client *c;
 
     trust("permissions { subscribe: [\"{{org.ids}}.t-{{https://a.b/teams}}\", \"jobs {{sub}}\"] }");
-    c = person("ann", ",\"org\":{\"ids\":[1,2]},\"https://a.b/teams\":[\"red\",\"blue\",null]");
+    c = end_user("ann", ",\"org\":{\"ids\":[1,2]},\"https://a.b/teams\":[\"red\",\"blue\",null]");
     cr_expect(may_subscribe(c, "1.t-red") && may_subscribe(c, "2.t-blue"));
     cr_expect_not(may_subscribe(c, "3.t-red") || may_subscribe(c, "1.t-"));
     cr_expect(may_subscribe(c, "jobs ann"));
@@ -175,7 +175,7 @@ Test(tokens, missing_claim_allows_nothing)
 
     trust("permissions { subscribe: \"t.{{t}}\", publish: \"t.{{t}}\" }");
     for (size_t i = 0; i < sizeof claims / sizeof claims[0]; i++) {
-        struct client *c = person("ann", claims[i]);
+        struct client *c = end_user("ann", claims[i]);
 
         cr_expect_not(may_subscribe(c, "t.a") || may_subscribe(c, ">") || may_publish(c, "t.a"));
     }
@@ -186,8 +186,8 @@ Test(tokens, missing_claim_of_a_deny_entry_refuses_the_token)
     trust("permissions { subscribe { allow: \"t.*\", deny: \"t.{{banned}}\" } }");
     expect_refusal(token_of("ann", ""), "deny");
     expect_refusal(token_of("ann", ",\"banned\":\"\""), "deny");
-    cr_expect_not(may_subscribe(person("ann", ",\"banned\":[\"a\"]"), "t.a"));
-    cr_expect(may_subscribe(person("ann", ",\"banned\":[]"), "t.a"));
+    cr_expect_not(may_subscribe(end_user("ann", ",\"banned\":[\"a\"]"), "t.a"));
+    cr_expect(may_subscribe(end_user("ann", ",\"banned\":[]"), "t.a"));
 }
 
 Test(tokens, products_of_lists_are_bounded)
@@ -207,12 +207,12 @@ Test(tokens, claim_brings_permissions_only_if_configured)
     struct client *c;
 
     trust(OWN);
-    cr_expect_not(may_publish(person("ann", claim), "a.a"));
+    cr_expect_not(may_publish(end_user("ann", claim), "a.a"));
     trust("permissions_claim: nats, permissions { publish { deny: a.x } }");
-    c = person("ann", claim);
+    c = end_user("ann", claim);
     cr_expect(may_publish(c, "a.a") && may_subscribe(c, "b.a"));
     cr_expect_not(may_publish(c, "a.x") || may_subscribe(c, "b.x") || may_subscribe(c, "c"));
-    cr_expect_not(may_publish(person("bob", ""), "a.a"));
+    cr_expect_not(may_publish(end_user("bob", ""), "a.a"));
     expect_refusal(token_of("bob", ",\"nats\":{\"publish\":[\"a b\"]}"), "invalid subject");
 }
 
@@ -223,8 +223,8 @@ Test(tokens, nobody_else_reads_a_reply_even_with_the_widest_permissions)
     struct client *ann, *bob, *backend;
 
     trust("permissions { subscribe: [\">\", \"*.>\", \"> workers\"], publish: \">\" }");
-    ann = person("ann", "");
-    bob = person("bob", "");
+    ann = end_user("ann", "");
+    bob = end_user("bob", "");
     backend = join_as(0, "backend");
     cr_expect_not(may_subscribe(bob, "_INBOX.>") || may_subscribe(bob, "_INBOX.*.1"));
     cr_expect_not(may_subscribe(bob, "_INBOX.*.* workers") || may_subscribe(bob, "_R_.>"));
@@ -245,7 +245,7 @@ Test(tokens, reply_is_hidden_with_headers_large_payloads_and_waiting_messages)
     struct client *bob, *backend;
 
     trust(OWN ", slow_subscribers: [ {subject: \"user.>\", keep: latest, every: 1s} ]");
-    bob = person("bob", "");
+    bob = end_user("bob", "");
     backend = join_as(0, "backend");
     say(bob, "SUB chat 1\r\nSUB user.bob.a 2\r\n");
     say(backend, "SUB chat 1\r\nHPUB chat _INBOX.a 12 13\r\nNATS/1.0\r\n\r\n?\r\n");
@@ -262,12 +262,12 @@ Test(tokens, reply_is_hidden_with_headers_large_payloads_and_waiting_messages)
     cr_expect_str_eq(heard(bob), "MSG chat 1 1\r\n?\r\n");
 }
 
-Test(tokens, person_who_answers_cannot_subscribe_to_the_inbox_that_it_sees)
+Test(tokens, end_user_who_answers_cannot_subscribe_to_the_inbox_that_it_sees)
 {
     struct client *bob, *backend;
 
     trust("permissions { subscribe: \">\", allow_responses: true }");
-    bob = person("bob", "");
+    bob = end_user("bob", "");
     backend = join_as(0, "backend");
     say(bob, "SUB bob 1\r\n");
     say(backend, "SUB _INBOX.secret.* 1\r\nPUB bob _INBOX.secret.1 0\r\n\r\n");
@@ -282,18 +282,18 @@ Test(tokens, listed_inboxes_are_private)
     struct client *bob;
 
     trust("permissions { subscribe: \"_INBOX.{{box}}.>\", publish: ask }");
-    bob = person("bob", ",\"box\":\"bob\"");
+    bob = end_user("bob", ",\"box\":\"bob\"");
     cr_expect(may_subscribe(bob, "_INBOX.bob.x.*") && may_publish(bob, "ask _INBOX.bob.x.1"));
     cr_expect_not(may_subscribe(bob, "_INBOX.ann.>") || may_publish(bob, "ask _INBOX.ann.1"));
-    cr_expect_not(may_subscribe(person("eve", ""), "_INBOX.ann.>"));
+    cr_expect_not(may_subscribe(end_user("eve", ""), "_INBOX.ann.>"));
 }
 
 Test(tokens, inbox_from_a_claim_is_private)
 {
     trust("permissions_claim: nats");
-    cr_expect(
-        may_subscribe(person("ann", ",\"nats\":{\"subscribe\":\"_INBOX.ann.>\"}"), "_INBOX.ann.>"));
-    cr_expect_not(may_subscribe(person("eve", ""), "_INBOX.ann.>"));
+    cr_expect(may_subscribe(end_user("ann", ",\"nats\":{\"subscribe\":\"_INBOX.ann.>\"}"),
+                            "_INBOX.ann.>"));
+    cr_expect_not(may_subscribe(end_user("eve", ""), "_INBOX.ann.>"));
 }
 
 Test(tokens, inbox_of_a_lookup_daemon_is_closed_although_its_id_is_public)
@@ -301,7 +301,7 @@ Test(tokens, inbox_of_a_lookup_daemon_is_closed_although_its_id_is_public)
     struct client *eve;
 
     trust("permissions { subscribe: \"_INBOX.>\", publish: ask }");
-    eve = person("eve", "");
+    eve = end_user("eve", "");
     cr_expect_not(may_publish(eve, "ask _INBOX.ID.lookupd.1"));
     say(eve, "SUB _INBOX.ID.> 1\r\nSUB _INBOX.ID.*.* 2\r\n");
     say(join_as(0, "backend"), "PUB _INBOX.ID.lookupd.1 0\r\n\r\n");
@@ -312,18 +312,18 @@ Test(tokens, inbox_with_another_prefix_is_private)
 {
     trust("permissions { subscribe: [\">\", \"_INBOX_{{sub}}.>\"]\n"
           "publish: [ask, \"_INBOX_{{sub}}.>\"] }");
-    cr_expect(may_subscribe(person("ann", ""), "_INBOX_ann.*"));
-    cr_expect(may_publish(person("ann", ""), "ask _INBOX_ann.1"));
-    cr_expect_not(may_subscribe(person("eve", ""), "_INBOX_ann.*"));
+    cr_expect(may_subscribe(end_user("ann", ""), "_INBOX_ann.*"));
+    cr_expect(may_publish(end_user("ann", ""), "ask _INBOX_ann.1"));
+    cr_expect_not(may_subscribe(end_user("eve", ""), "_INBOX_ann.*"));
 }
 
-Test(tokens, person_cannot_trace_who_else_listens)
+Test(tokens, end_user_cannot_trace_who_else_listens)
 {
     const char *headers = "NATS/1.0\r\nNats-Trace-Dest: chat\r\n\r\n";
     struct client *eve;
 
     trust(OWN);
-    eve = person("eve", "");
+    eve = end_user("eve", "");
     cr_expect_not(is_accepted(
         eve, text_of("HPUB chat %zu %zu\r\n%s\r\n", strlen(headers), strlen(headers), headers)));
 }
@@ -333,7 +333,7 @@ Test(tokens, reply_subject_cannot_make_a_service_publish_elsewhere)
     struct client *bob;
 
     trust(OWN);
-    bob = person("bob", "");
+    bob = end_user("bob", "");
     cr_expect(may_publish(bob, "ask _INBOX._user.bob.1") && may_publish(bob, "ask chat"));
     cr_expect_not(may_publish(bob, "ask user.ann.mail") || may_publish(bob, "ask $SYS.x"));
 }
@@ -343,7 +343,7 @@ Test(tokens, request_for_last_values_keeps_to_the_permissions)
     struct client *bob;
 
     trust("permissions { subscribe: \"{{sub}}.>\", publish: \"$SYS.REQ.LAST_VALUE\" }");
-    bob = person("bob", "");
+    bob = end_user("bob", "");
     say(join_as(0, "backend"), "PUB ann.kept 6\r\nsecret\r\nPUB bob.kept 4\r\nmine\r\n");
     say(bob,
         "SUB _INBOX._user.bob.a 1\r\nPUB $SYS.REQ.LAST_VALUE _INBOX._user.bob.a 8\r\nbob.kept\r\n");
@@ -355,39 +355,39 @@ Test(tokens, request_for_last_values_keeps_to_the_permissions)
 
 /* --- limits and reloads ---------------------------------------------------------------------- */
 
-Test(tokens, connections_are_limited_for_each_person_also_after_a_reload)
+Test(tokens, connections_are_limited_for_each_end_user_also_after_a_reload)
 {
     struct client *first;
 
     trust(OWN ", limits { max_connections: 2 }");
-    first = person("ann", "");
-    person("ann", ",\"another\":1");
+    first = end_user("ann", "");
+    end_user("ann", ",\"another\":1");
     trust(OWN ", limits { max_connections: 2 }");
     cr_expect_str_eq(heard(show(token_of("ann", ""))),
                      "-ERR 'maximum connections exceeded; see limits.max_connections in "
                      "authorization.tokens'\r\n");
-    person("bob", "");
+    end_user("bob", "");
     say(first, connect_with(token_of("ann", "")));
     cr_expect_not(first->peer.is_closing);
     leave(first);
-    person("ann", "");
+    end_user("ann", "");
 }
 
-Test(tokens, rate_limit_is_shared_by_a_person_and_outlasts_its_connections)
+Test(tokens, rate_limit_is_shared_by_an_end_user_and_outlasts_its_connections)
 {
     struct client *backend, *ann;
 
     trust(OWN ", limits { max_messages_per_second: 1, over_limit: drop }");
     backend = join_as(0, "backend");
     say(backend, "SUB chat 1\r\n");
-    say(ann = person("ann", ""), "PUB chat 1\r\n1\r\n");
+    say(ann = end_user("ann", ""), "PUB chat 1\r\n1\r\n");
     leave(ann);
     for (int i = 0; i < 200; i++)
-        leave(person(text_of("passer%d", i), ""));
-    say(person("ann", ""), "PUB chat 1\r\n2\r\n");
-    say(person("bob", ""), "PUB chat 1\r\n3\r\n");
+        leave(end_user(text_of("passer%d", i), ""));
+    say(end_user("ann", ""), "PUB chat 1\r\n2\r\n");
+    say(end_user("bob", ""), "PUB chat 1\r\n3\r\n");
     cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\n1\r\nMSG chat 1 1\r\n3\r\n");
-    cr_expect_leq(table_count(&fixture.options.auth->issuers->people.by_name), 100);
+    cr_expect_leq(table_count(&fixture.options.auth->issuers->end_users.by_name), 100);
 }
 
 /* Returns the backend, at a node that has a route. */
@@ -413,10 +413,10 @@ static void change_all(struct client *c, bool adds)
     say(c, lines);
 }
 
-Test(tokens, person_who_changes_subscriptions_waits_alone)
+Test(tokens, end_user_who_changes_subscriptions_waits_alone)
 {
     struct client *backend = begin_with_route();
-    struct client *eve = person("eve", "");
+    struct client *eve = end_user("eve", "");
     uint64_t begun_ns;
 
     change_all(eve, true);
@@ -435,7 +435,7 @@ Test(tokens, person_who_changes_subscriptions_waits_alone)
     cr_expect_null(strstr(fixture_log(), "account.throttled"), "%s", fixture_log());
 }
 
-Test(tokens, person_whose_searches_find_nothing_waits_alone)
+Test(tokens, end_user_whose_searches_find_nothing_waits_alone)
 {
     struct client *backend, *eve, *ann;
 
@@ -446,8 +446,8 @@ Test(tokens, person_whose_searches_find_nothing_waits_alone)
     backend = join_as(0, "backend");
     for (int i = 0; i < 5000; i++)
         sayf(backend, "PUB %d.a 1\r\nx\r\n", i);
-    eve = person("eve", "");
-    ann = person("ann", "");
+    eve = end_user("eve", "");
+    ann = end_user("ann", "");
     for (int i = 0; i < 200; i++)
         sayf(eve, "SUB $SYS.READ.ALL.*.none %d\r\n", i);
     heard(eve);
@@ -456,14 +456,15 @@ Test(tokens, person_whose_searches_find_nothing_waits_alone)
     pass(0.01);
     cr_expect_eq(count_of(heard(ann), "\nlive\r\n"), 1);
     cr_expect_eq(count_of(heard(eve), "\nlive\r\n"), 0);
-    cr_expect_gt(step_person_wait_ns(client_person(eve), fixture.now_ns - WORK_TOLERANCE_NS), 0);
+    cr_expect_gt(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns - WORK_TOLERANCE_NS),
+                 0);
 }
 
 Test(tokens, crowd_that_changes_subscriptions_throttles_its_account)
 {
     begin_with_route();
     for (int i = 0; i < 3; i++) {
-        struct client *c = person(text_of("eve%d", i), "");
+        struct client *c = end_user(text_of("eve%d", i), "");
 
         change_all(c, true);
         change_all(c, false);
@@ -476,7 +477,7 @@ Test(tokens, reload_applies_new_templates)
     struct client *ann;
 
     trust("permissions { subscribe: [\"old.{{org.team}}\", \"x.{{none}}\"] }");
-    ann = person("ann", ",\"org\":{\"team\":\"red\"}");
+    ann = end_user("ann", ",\"org\":{\"team\":\"red\"}");
     say(ann, "SUB old.red 1\r\n");
     trust("permissions { subscribe: [\"new.{{org.team}}.{{sub}}\", \"x.{{none}}\"] }");
     cr_expect_not_null(strstr(heard(ann), "Permissions Violation for Subscription to \"old.red\""));
@@ -488,11 +489,11 @@ Test(tokens, reload_closes_those_who_must_show_their_token_again)
     struct client *ann;
 
     trust(OWN);
-    ann = person("ann", ",\"banned\":\"chat\"");
+    ann = end_user("ann", ",\"banned\":\"chat\"");
     trust("permissions { subscribe { allow: chat, deny: \"{{banned}}\" } }");
     cr_expect(ann->peer.is_closing);
     cr_expect_str_eq(heard(ann), "");
-    ann = person("ann", ",\"banned\":[]");
+    ann = end_user("ann", ",\"banned\":[]");
     configure("accounts { WEB { users: [ {user: backend, password: x} ] } }");
     cr_expect(ann->peer.is_closing);
 }
@@ -514,7 +515,7 @@ Test(tokens, name_can_be_a_number_or_another_claim_also_after_a_reload)
     cr_expect(c->peer.is_closing);
     expect_refusal(token_of("ann", ""), "name_claim");
     trust(by_mail);
-    c = person("u7", ",\"user\":{\"mail\":\"ann@a\"}");
+    c = end_user("u7", ",\"user\":{\"mail\":\"ann@a\"}");
     trust(by_mail);
     cr_expect(may_subscribe(c, "ann@a.u7"));
     cr_expect_str_eq(c->login.user->name, "ann@a");
@@ -539,7 +540,7 @@ Test(tokens, entry_can_require_claims)
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         trust(text_of(OWN ", require { %s }", cases[i].required));
-        person("ann", cases[i].right);
+        end_user("ann", cases[i].right);
         expect_refusal(token_of("ann", cases[i].wrong), "required claim");
     }
 }
@@ -558,15 +559,15 @@ Test(tokens, first_entry_that_fits_applies_also_after_a_reload)
     struct client *both, *second, *neither;
 
     trust_in_order(ROLE("a"), ROLE("b"));
-    both = person("ann", roles);
-    second = person("bob", ",\"roles\":[\"b\"]");
-    neither = person("eve", "");
+    both = end_user("ann", roles);
+    second = end_user("bob", ",\"roles\":[\"b\"]");
+    neither = end_user("eve", "");
     trust_in_order(ROLE("a"), ROLE("b"));
     cr_expect(may_subscribe(both, "a") && !may_subscribe(both, "b"));
     cr_expect(may_subscribe(second, "b") && !may_subscribe(second, "a"));
     trust_in_order(ROLE("b"), ROLE("a"));
     cr_expect(both->peer.is_closing);
-    cr_expect(may_subscribe(person("ann", roles), "b") && may_subscribe(second, "b"));
+    cr_expect(may_subscribe(end_user("ann", roles), "b") && may_subscribe(second, "b"));
     cr_expect(may_subscribe(neither, "chat") && !may_subscribe(neither, "b"));
     trust_in_order(ROLE("c"), ROLE("a"));
     cr_expect(second->peer.is_closing && neither->peer.is_closing);
@@ -579,7 +580,7 @@ Test(tokens, only_connect_may_exceed_max_control_line)
 
     trust(OWN);
     snprintf(line, sizeof line, "CONNECT {%16000s\"verbose\":false}\r\n", "");
-    cr_expect(is_accepted(c = person("ann", ""), line));
+    cr_expect(is_accepted(c = end_user("ann", ""), line));
     snprintf(line, sizeof line, "SUB chat %5000d\r\n", 1);
     say(c, line);
     cr_expect_not_null(strstr(heard(c), "maximum control line"));
@@ -625,16 +626,16 @@ Test(tokens, unsafe_configurations_are_errors)
     expect_error(issuer_with(OWN ", require { realm { role: a } }"), "require");
 }
 
-Test(tokens, people_get_confirm_subscriptions_from_their_issuer_or_account)
+Test(tokens, end_users_get_confirm_subscriptions_from_their_issuer_or_account)
 {
     trust(OWN);
-    cr_expect_neq(person("ann", "")->login.user->confirms, CONFIRMS_ON);
+    cr_expect_neq(end_user("ann", "")->login.user->confirms, CONFIRMS_ON);
     trust(OWN "\nconfirm_subscriptions: true");
-    cr_expect_eq(person("bob", "")->login.user->confirms, CONFIRMS_ON);
+    cr_expect_eq(end_user("bob", "")->login.user->confirms, CONFIRMS_ON);
     configure(text_of("accounts { WEB { confirm_subscriptions: true } }\n"
                       "authorization { tokens: [ %s ] }",
                       issuer_with("account: WEB\n" OWN)));
-    cr_expect_eq(person("eve", "")->login.user->confirms, CONFIRMS_ON);
+    cr_expect_eq(end_user("eve", "")->login.user->confirms, CONFIRMS_ON);
 }
 
 /* --- shares of the store ---------------------------------------------------------------------- */
@@ -647,17 +648,17 @@ static void trust_with_rule(const char *members)
                       members, issuer_with("account: WEB, permissions { publish: \"c.*\" }")));
 }
 
-Test(tokens, person_above_the_default_share_replaces_only_its_own_messages)
+Test(tokens, end_user_above_the_default_share_replaces_only_its_own_messages)
 {
     struct client *ann;
 
     trust_with_rule("keep: 100, max_messages: 16");
-    ann = person("ann", "");
+    ann = end_user("ann", "");
     say(ann, "PUB c.a 1\r\na\r\n");
     for (int i = 0; i < 3; i++)
         say(join_as(0, "backend"), "PUB c.a 1\r\nb\r\n");
     for (int i = 0; i < 20; i++) {
-        struct client *bob = person("bob", "");
+        struct client *bob = end_user("bob", "");
 
         sayf(bob, "PUB c.a 2\r\n%02d\r\n", i);
         leave(bob);
@@ -670,10 +671,10 @@ Test(tokens, message_larger_than_the_share_is_refused_and_removes_nothing)
 {
     struct client *ann;
 
-    trust_with_rule("keep: 100, max_bytes_per_person: 1000");
-    ann = person("ann", "");
+    trust_with_rule("keep: 100, max_bytes_per_end_user: 1000");
+    ann = end_user("ann", "");
     say(ann, "PUB c.a 1\r\na\r\n");
-    say_large(person("bob", ""), "c.a", 'x', 1000);
+    say_large(end_user("bob", ""), "c.a", 'x', 1000);
     cr_expect_str_eq(probe_history(ann->account, "c.a"), "a ");
     cr_expect_eq(probe_figures(ann->account).refused, 1);
 }
@@ -683,40 +684,40 @@ Test(tokens, holds_beyond_the_share_are_refused)
     struct client *bob;
 
     trust_with_rule("ends_with_client: true, max_messages: 16");
-    bob = person("bob", "");
+    bob = end_user("bob", "");
     for (int i = 0; i < 20; i++)
         sayf(bob, "PUB c.%d 1\r\nb\r\n", i);
-    say(person("ann", ""), "PUB c.ann 1\r\na\r\n");
+    say(end_user("ann", ""), "PUB c.ann 1\r\na\r\n");
     cr_expect_str_eq(probe_value(bob->account, "c.0"), "b");
     cr_expect_str_eq(probe_value(bob->account, "c.ann"), "a");
     cr_expect_eq(probe_figures(bob->account).values, 3);
 }
 
-Test(tokens, holds_of_deleted_values_leave_room_for_other_people)
+Test(tokens, holds_of_deleted_values_leave_room_for_other_end_users)
 {
     struct client *holder, *deleter;
 
     trust_with_rule("ends_with_client: true");
     fixture.broker.accounts.store_settings.memory_bytes = 800000;
-    holder = person("bob", "");
-    deleter = person("bob", "");
+    holder = end_user("bob", "");
+    deleter = end_user("bob", "");
     for (int i = 0; i < 1000; i++) {
         sayf(holder, "PUB c.%d 1\r\nb\r\n", i);
         sayf(deleter, "PUB c.%d 0\r\n\r\n", i);
     }
-    say(person("ann", ""), "PUB c.ann 1\r\na\r\n");
+    say(end_user("ann", ""), "PUB c.ann 1\r\na\r\n");
     cr_expect_str_eq(probe_value(holder->account, "c.ann"), "a");
 }
 
-Test(tokens, person_cannot_roll_up_a_history)
+Test(tokens, end_user_cannot_roll_up_a_history)
 {
     struct client *ann;
 
     trust_with_rule("keep: 100");
-    ann = person("ann", "");
+    ann = end_user("ann", "");
     say(ann, "PUB c.a 1\r\na\r\n");
-    say(person("bob", ""), "HPUB c.a 30 31\r\nNATS/1.0\r\nNats-Rollup: sub\r\n\r\nb\r\n");
-    say(person("bob", ""), "HPUB c.a 30 31\r\nNATS/1.0\r\nnats-rollup: sub\r\n\r\nb\r\n");
+    say(end_user("bob", ""), "HPUB c.a 30 31\r\nNATS/1.0\r\nNats-Rollup: sub\r\n\r\nb\r\n");
+    say(end_user("bob", ""), "HPUB c.a 30 31\r\nNATS/1.0\r\nnats-rollup: sub\r\n\r\nb\r\n");
     cr_expect_eq(probe_history(ann->account, "c.a")[0], 'a');
 }
 
@@ -734,7 +735,7 @@ static struct peer *device_of_ann(const char *id)
     return p;
 }
 
-Test(tokens, device_replaces_its_connection_at_the_limit_of_its_person)
+Test(tokens, device_replaces_its_connection_at_the_limit_of_its_end_user)
 {
     struct peer *old;
 

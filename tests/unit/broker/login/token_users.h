@@ -82,7 +82,7 @@ static inline const char *token_of(const char *name, const char *more)
     return sign(HS256, text_of(VALID ",\"sub\":\"%s\"%s", name, more), SECRET);
 }
 
-static inline struct client *person(const char *name, const char *more)
+static inline struct client *end_user(const char *name, const char *more)
 {
     struct client *c = show(token_of(name, more));
 

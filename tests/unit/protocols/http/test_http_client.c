@@ -222,7 +222,7 @@ Test(http, slow_body_and_idle_connection_end)
 
 /* --- logins and origins ------------------------------------------------------------------------ */
 
-Test(http, request_of_another_person_is_handed_over_after_the_last_response)
+Test(http, request_of_another_end_user_is_handed_over_after_the_last_response)
 {
     static const char *const first[] = {POST("/publish/a", "Authorization: Bearer x\r\n"),
                                         POST("/publish/a", "Cookie: token=x\r\n"),

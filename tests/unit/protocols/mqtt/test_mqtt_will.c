@@ -167,7 +167,7 @@ Test(mqtt_will, delayed_will_counts_with_the_id_and_user_name_of_its_device)
     cr_assert_eq(node->delayed_bytes, 0);
 }
 
-Test(mqtt_will_of_person, counts_with_the_permissions_from_the_token, .init = begin,
+Test(mqtt_will_of_end_user, counts_with_the_permissions_from_the_token, .init = begin,
      .fini = fixture_close)
 {
     struct mqtt_node *node = module_state(fixture.shards[0], mqtt_slot);

@@ -1,4 +1,4 @@
-#include "node/broker/session/person.h"
+#include "node/broker/session/end_user.h"
 
 #include "lib/base/array.h"
 #include "lib/base/log.h"
@@ -12,7 +12,7 @@
 #include "node/config/permissions.h"
 #include "node/config/tokens.h"
 
-bool person_may_use(const struct user *user, struct bytes name)
+bool end_user_may_use(const struct user *user, struct bytes name)
 {
     return user == NULL || user->kind != AUTH_JWT || user->max_subject < 0 ||
            (name.len <= (size_t)user->max_subject && utf8_is_printable(name));
@@ -66,27 +66,27 @@ static const char *check_headers(struct bytes block, bool is_trusted)
     return is_trusted ? " with malformed headers" : " with malformed headers, or a status";
 }
 
-const char *person_check_message(const struct user *user, const struct event *e)
+const char *end_user_check_message(const struct user *user, const struct event *e)
 {
-    if (!person_may_use(user, e->subject))
-        return PERSON_NAME_ADVICE;
-    if (!person_may_use(user, e->reply))
-        return " with this reply" PERSON_NAME_ADVICE;
-    if (user->is_person && subject_check_publish(e->subject) != STATUS_OK)
+    if (!end_user_may_use(user, e->subject))
+        return END_USER_NAME_ADVICE;
+    if (!end_user_may_use(user, e->reply))
+        return " with this reply" END_USER_NAME_ADVICE;
+    if (user->is_end_user && subject_check_publish(e->subject) != STATUS_OK)
         return ", which has a wildcard or an empty token";
-    if (user->is_person && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
+    if (user->is_end_user && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
         return " with a reply that has a wildcard or an empty token";
     if (e->header_len > 0)
         return check_headers(bytes_of(e->payload.data, e->header_len),
-                             !user->is_person && !user->names_sender);
+                             !user->is_end_user && !user->names_sender);
     return NULL;
 }
 
-void person_report_denied_response(struct client *c, struct bytes subject)
+void end_user_report_denied_response(struct client *c, struct bytes subject)
 {
     const struct permissions *p = c->login.permissions;
 
-    if (p == NULL || !p->is_personal || !p->has_responses || c->login.user->is_person ||
+    if (p == NULL || !p->is_personal || !p->has_responses || c->login.user->is_end_user ||
         !bytes_start_with(subject, bytes_of_str("_")) ||
         subject_matches(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), subject))
         return;
@@ -95,11 +95,11 @@ void person_report_denied_response(struct client *c, struct bytes subject)
                     (unsigned long long)c->peer.cid, c->login.user->name, BYTES_ARG(subject));
 }
 
-void person_report_backend_limit(const struct client *c, uint32_t count)
+void end_user_report_backend_limit(const struct client *c, uint32_t count)
 {
     const struct user *user = c->login.user;
 
-    if (user == NULL || user->kind != AUTH_JWT || user->is_person ||
+    if (user == NULL || user->kind != AUTH_JWT || user->is_end_user ||
         count + tokens_other_subscriptions(user) < (uint32_t)user->max_subscriptions)
         return;
     atomic_store(&c->peer.shard->broker->subscription_limit_ns, c->peer.shard->now_ns);
@@ -107,7 +107,7 @@ void person_report_backend_limit(const struct client *c, uint32_t count)
                     (unsigned long long)c->peer.cid, c->peer.ip, user->name);
 }
 
-enum status person_add_sender(struct client *c, struct event *e)
+enum status end_user_add_sender(struct client *c, struct event *e)
 {
     static const char *const dropped[] = {SENDER_HEADER, NULL};
     struct delivery_scratch *scratch = &c->peer.shard->delivery->scratch;
@@ -132,7 +132,7 @@ enum status person_add_sender(struct client *c, struct event *e)
     return STATUS_OK;
 }
 
-void person_advise_prefix(struct client *c, struct bytes pattern, struct denial *denial)
+void end_user_advise_prefix(struct client *c, struct bytes pattern, struct denial *denial)
 {
     struct bytes prefix = permissions_reply_prefix(c->login.permissions);
 
