@@ -96,15 +96,15 @@ static void put_query(struct buffer *url, const json_t *options)
 }
 
 /* Requests /varz, /connz and so on from the <i>th URL. */
-static json_t *fetch_page(const struct server_source *s, size_t i, const struct server_question *q,
-                          struct daemon_failure *failure)
+static json_t *fetch_endpoint(const struct server_source *s, size_t i,
+                              const struct server_question *q, struct daemon_failure *failure)
 {
     struct buffer url;
     json_t *document = NULL;
 
     buffer_init(&url, SIZE_MAX);
     buffer_printf(&url, "%s/", s->urls.items[i].base);
-    for (const char *letter = q->page; *letter != '\0'; letter++)
+    for (const char *letter = q->endpoint; *letter != '\0'; letter++)
         buffer_printf(&url, "%c", *letter | 0x20);
     buffer_put_str(&url, "?");
     put_query(&url, q->options);
@@ -128,12 +128,12 @@ static json_t *describe_server(const json_t *varz)
 static enum command_status meet_http_servers(struct server_source *s, bool is_quiet)
 {
     struct daemon_failure failure = {.status = COMMAND_FAILED};
-    const struct server_question varz = {.page = "VARZ"};
+    const struct server_question varz = {.endpoint = "VARZ"};
     size_t count = 0;
 
     s->http_servers = json_array();
     for (size_t i = 0; i < s->urls.count; i++) {
-        json_t *document = fetch_page(s, i, &varz, &failure);
+        json_t *document = fetch_endpoint(s, i, &varz, &failure);
 
         json_array_append_new(s->http_servers,
                               document != NULL ? describe_server(document) : json_object());
@@ -168,10 +168,10 @@ static void write_subject(const struct server_source *s, const struct server_que
                      : host != NULL && rows_is_id(host) ? host
                                                         : "PING";
 
-    if (strcmp(q->page, "ACCSTATZ") == 0)
+    if (strcmp(q->endpoint, "ACCSTATZ") == 0)
         snprintf(out, SUBJECT_SIZE, "$SYS.REQ.ACCOUNT.PING.STATZ");
     else
-        snprintf(out, SUBJECT_SIZE, "$SYS.REQ.SERVER.%s.%s", id, q->page);
+        snprintf(out, SUBJECT_SIZE, "$SYS.REQ.SERVER.%s.%s", id, q->endpoint);
 }
 
 /* The body of the request. The caller frees it. NULL if memory runs out. */
@@ -323,7 +323,7 @@ static void ask_over_http(struct server_source *s, const struct server_question 
 
         if (!is_wanted(s, q, server))
             continue;
-        data = fetch_page(s, i, q, failure);
+        data = fetch_endpoint(s, i, q, failure);
         if (data != NULL) {
             json_array_append_new(
                 list, json_pack("{s:O, s:o, s:f}", "server", server, "data", data, "rtt_ms",
@@ -360,8 +360,8 @@ enum command_status server_source_ask(struct server_source *s, const struct serv
 
     if (s->urls.count > 0)
         ask_over_http(s, q, list, &failure);
-    else if (!s->is_limited || strcmp(q->page, "CONNZ") == 0 || strcmp(q->page, "ACCSTATZ") == 0 ||
-             strcmp(q->page, "TRAFFICZ") == 0)
+    else if (!s->is_limited || strcmp(q->endpoint, "CONNZ") == 0 ||
+             strcmp(q->endpoint, "ACCSTATZ") == 0 || strcmp(q->endpoint, "TRAFFICZ") == 0)
         ask_over_nats(s, q, list, &failure);
     if (json_array_size(list) == 0)
         return report_silence(s, failure.text);

@@ -43,7 +43,7 @@ struct server_source {
 };
 
 struct server_question {
-    const char *page;      /* "VARZ", "CONNZ", "ROUTEZ", "LEAFZ", "ACCOUNTZ" and so on */
+    const char *endpoint;  /* "VARZ", "CONNZ", "ROUTEZ", "LEAFZ", "ACCOUNTZ" and so on */
     const json_t *options; /* members as in the system account; NULL: none */
     const char *id;        /* the ID of the only server to ask; NULL: all that the user wants */
     bool is_for_one; /* for server_source_ask_once(): without --host, only the connected server */

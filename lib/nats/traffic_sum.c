@@ -137,15 +137,15 @@ static void add_row(json_t *rows, const struct list *list, const json_t *from,
 bool traffic_sum_add(struct traffic_sum *sum, const json_t *answer, const char *node)
 {
     const struct node sender = {node, read_text(json_object_get(answer, "server"), "id")};
-    const json_t *page = json_object_get(answer, "data");
+    const json_t *doc = json_object_get(answer, "data");
 
-    if (!json_is_array(json_object_get(page, "subjects")))
+    if (!json_is_array(json_object_get(doc, "subjects")))
         return false;
-    if (read_number(page, "seconds") > sum->seconds)
-        sum->seconds = read_number(page, "seconds");
-    sum->disabled += json_is_false(json_object_get(page, "enabled"));
+    if (read_number(doc, "seconds") > sum->seconds)
+        sum->seconds = read_number(doc, "seconds");
+    sum->disabled += json_is_false(json_object_get(doc, "enabled"));
     for (size_t i = 0; i < TRAFFIC_SUM_LISTS; i++) {
-        const json_t *rows = json_object_get(page, lists[i].name);
+        const json_t *rows = json_object_get(doc, lists[i].name);
 
         if (sum->lists[i] == NULL)
             sum->lists[i] = json_object();

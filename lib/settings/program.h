@@ -152,11 +152,11 @@ struct block_alias {
 struct settings_program {
     const char *name; /* "natter-node" */
     const char *version;
-    const char *noun;    /* "node", as in "a running node" */
-    const char *purpose; /* a sentence for --help: what the program does */
-    const char *page;    /* file name of the page of its options, in docs/reference/ */
-    const char *rows;    /* source file of its tables */
-    const char *signals; /* names that --signal accepts, separated by spaces */
+    const char *noun;     /* "node", as in "a running node" */
+    const char *purpose;  /* a sentence for --help: what the program does */
+    const char *document; /* file name of the page of its options, in docs/reference/ */
+    const char *rows;     /* source file of its tables */
+    const char *signals;  /* names that --signal accepts, separated by spaces */
     const char *const *sections;
     int section_count;
     const struct option *options;

@@ -137,7 +137,7 @@ void settings_write_help(const struct settings_program *program, FILE *out)
     fprintf(out,
             "\nThe configuration file has more options: see docs/reference/%s,\n"
             "or run '%s --options-markdown'.\n",
-            program->page, program->name);
+            program->document, program->name);
 }
 
 /* --- the page in docs/ --- */

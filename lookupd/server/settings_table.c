@@ -379,7 +379,7 @@ const struct settings_program lookupd_program = {
     .purpose = "natter-lookupd connects the nodes of a cluster, and lists nodes, subjects and\n"
                "services. By default nodes register on port 4160, and the HTTP API is on\n"
                "port 4161.",
-    .page = "lookupd-options.md",
+    .document = "lookupd-options.md",
     .rows = "lookupd/server/settings_table.c",
     .signals = "stop quit term reopen reload",
     .sections = sections,

@@ -5,7 +5,7 @@
 #include "lib/base/system_file.h"
 #include "lib/nats/server_info.h"
 #include "lookupd/console/api/endpoints.h"
-#include "lookupd/console/ui/page.h"
+#include "lookupd/console/ui/ui.h"
 #include "lookupd/discovery/api/endpoints.h"
 #include "lookupd/server/routes.h"
 
@@ -233,7 +233,7 @@ static void serve_request(void *arg, const struct http_request *request,
     struct web *web = arg;
     struct http_answer answer;
 
-    if (page_find_answer(request, &answer))
+    if (ui_find_answer(request, &answer))
         http_exchange_answer(exchange, &answer);
     else
         access_serve(&web->access, request, exchange);

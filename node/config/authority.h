@@ -13,7 +13,7 @@
 
 struct account;
 struct auth_reading;
-struct page;
+struct doc;
 struct peer;
 struct shard;
 
@@ -51,8 +51,8 @@ struct authority {
     void (*sweep)(struct shard *home);
     void (*unload)(struct account *account);
     /* Add members to /varz, and to an account in /accountz. The latter include "expired" and "complete". */
-    void (*put_node)(struct page *page, const struct auth *auth);
-    void (*put_account)(struct page *page, struct account *account);
+    void (*put_node)(struct doc *doc, const struct auth *auth);
+    void (*put_account)(struct doc *doc, struct account *account);
 };
 
 static inline bool authority_decides(const struct auth *auth, const struct user *user,

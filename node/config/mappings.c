@@ -1,7 +1,7 @@
 #include "node/config/mappings.h"
 
 #include "lib/base/table.h"
-#include "lib/json/page.h"
+#include "lib/json/doc.h"
 #include "lib/nats/subject.h"
 
 #include <stdio.h>
@@ -365,31 +365,31 @@ struct mapped mappings_apply(const struct mappings *mappings, const struct mappi
 
 /* --- showing --------------------------------------------------------------------------------- */
 
-static void put_mapping(const struct mapping *mapping, struct page *page)
+static void put_mapping(const struct mapping *mapping, struct doc *doc)
 {
-    page_open(page, mapping->source.data, '[');
+    doc_open(doc, mapping->source.data, '[');
     for (size_t i = 0; i < mapping->count; i++) {
         const struct destination *to = &mapping->destinations[i];
 
-        page_open(page, NULL, '{');
-        page_str_if(page, "cluster", &to->cluster.data);
-        page_text(page, "subject", to->subject);
-        page_number(page, "weight", to->below - to->from);
-        page_close(page, '}');
+        doc_open(doc, NULL, '{');
+        doc_str_if(doc, "cluster", &to->cluster.data);
+        doc_text(doc, "subject", to->subject);
+        doc_number(doc, "weight", to->below - to->from);
+        doc_close(doc, '}');
     }
-    page_close(page, ']');
+    doc_close(doc, ']');
 }
 
-void mappings_put(const struct mappings *mappings, const char *name, struct page *page)
+void mappings_put(const struct mappings *mappings, const char *name, struct doc *doc)
 {
     const struct mapping *mapping;
 
     if (mappings == NULL || mappings_count(mappings) == 0)
         return;
-    page_open(page, name, '{');
+    doc_open(doc, name, '{');
     for (uint32_t at = 0; (mapping = table_next(&mappings->literals, &at)) != NULL;)
-        put_mapping(mapping, page);
+        put_mapping(mapping, doc);
     for (size_t i = 0; i < mappings->pattern_count; i++)
-        put_mapping(mappings->patterns[i], page);
-    page_close(page, '}');
+        put_mapping(mappings->patterns[i], doc);
+    doc_close(doc, '}');
 }

@@ -86,7 +86,7 @@ struct mapped mappings_apply(const struct mappings *mappings, const struct mappi
                              char out[TRANSFORM_RESULT_MAX]);
 
 /* Writes the member <name> of /accountz, unless there are none. Accepts NULL. */
-struct page;
-void mappings_put(const struct mappings *mappings, const char *name, struct page *page);
+struct doc;
+void mappings_put(const struct mappings *mappings, const char *name, struct doc *doc);
 
 #endif

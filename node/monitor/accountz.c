@@ -5,27 +5,27 @@
  *
  *     accstatz_write() --> add_traffic() on each shard --> begin_accounts() --> put_accounts() --> end_accounts()
  *
- * This file also has some helpers that other pages share. pages.h describes them. */
+ * This file also has some helpers that other pages share. handlers.h describes them. */
 #include "lib/base/clock.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 #include "node/monitor/put_subscriptions.h"
 #include "node/monitor/put_terms.h"
 
 #include <stdlib.h>
 
-#define ACCOUNT_NAMES_SIZE 8192       /* for the parameter "acc" of /accstatz */
-#define PAGE_RESERVE_BYTES (64 << 10) /* /accstatz begins no further account with less room */
+#define ACCOUNT_NAMES_SIZE 8192           /* for the parameter "acc" of /accstatz */
+#define RESPONSE_RESERVE_BYTES (64 << 10) /* /accstatz begins no further account with less room */
 
-void put_last_values(struct page *page, const struct accounts *accounts,
+void put_last_values(struct doc *doc, const struct accounts *accounts,
                      const struct account *account)
 {
     if (store_callbacks != NULL)
-        store_callbacks->put_figures(accounts->store_state, account, page);
+        store_callbacks->put_figures(accounts->store_state, account, doc);
 }
 
 /* --- /accountz --------------------------------------------------------------------------------- */
@@ -34,26 +34,26 @@ void put_last_values(struct page *page, const struct accounts *accounts,
 static void put_account_detail(struct request *request, const char *name, struct account *account)
 {
     const struct broker *broker = request->facts.broker;
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
     struct interest_counts interest = {0};
 
     count_interest(account, &interest);
-    page_open(page, name, '{');
-    page_str(page, "account_name", account->name);
-    page_str(page, "name_tag", account_name_tag(account));
-    page_wall_time(page, "update_time", request->facts.configured_wall_ns);
+    doc_open(doc, name, '{');
+    doc_str(doc, "account_name", account->name);
+    doc_str(doc, "name_tag", account_name_tag(account));
+    doc_wall_time(doc, "update_time", request->facts.configured_wall_ns);
     if (broker->has_system && account == &broker->system)
-        page_flag(page, "is_system", true);
-    page_flag(page, "jetstream_enabled", false);
-    page_number(page, "leafnode_connections", atomic_load(&account->leafnodes));
-    page_number(page, "client_connections", atomic_load(&account->connections));
-    page_number(page, "subscriptions", interest.current);
-    put_terms(page, request->facts.options, account);
-    put_last_values(page, account->all, account);
-    page_open(page, "sublist_stats", '{');
-    put_interest_counts(page, &interest);
-    page_close(page, '}');
-    page_close(page, '}');
+        doc_flag(doc, "is_system", true);
+    doc_flag(doc, "jetstream_enabled", false);
+    doc_number(doc, "leafnode_connections", atomic_load(&account->leafnodes));
+    doc_number(doc, "client_connections", atomic_load(&account->connections));
+    doc_number(doc, "subscriptions", interest.current);
+    put_terms(doc, request->facts.options, account);
+    put_last_values(doc, account->all, account);
+    doc_open(doc, "sublist_stats", '{');
+    put_interest_counts(doc, &interest);
+    doc_close(doc, '}');
+    doc_close(doc, '}');
 }
 
 /* Reads the parameter "acc". *account is NULL if there is none. */
@@ -87,15 +87,15 @@ void accountz_write(struct request *request)
         return;
     request_begin(request);
     if (broker->has_system)
-        page_str(&request->page, "system_account", broker->system.name);
+        doc_str(&request->doc, "system_account", broker->system.name);
     if (account == NULL) {
-        struct page *page = &request->page;
+        struct doc *doc = &request->doc;
 
-        page_open(page, "accounts", '[');
+        doc_open(doc, "accounts", '[');
         for (struct account *a = request->facts.broker->accounts.first;
-             a != NULL && !page->out->has_failed; a = accounts_next(a))
-            page_str(page, NULL, a->name);
-        page_close(page, ']');
+             a != NULL && !doc->out->has_failed; a = accounts_next(a))
+            doc_str(doc, NULL, a->name);
+        doc_close(doc, ']');
     } else {
         put_account_detail(request, "account_detail", account);
     }
@@ -142,62 +142,62 @@ struct shard_stats traffic_of_clients(const struct broker *broker, const struct 
                                 .out_bytes = subtract(sum->out_bytes, others.out_bytes)};
 }
 
-static void open_traffic(struct page *page, const char *name, uint64_t msgs, uint64_t bytes)
+static void open_traffic(struct doc *doc, const char *name, uint64_t msgs, uint64_t bytes)
 {
-    page_open(page, name, '{');
-    page_number(page, "msgs", msgs);
-    page_number(page, "bytes", bytes);
+    doc_open(doc, name, '{');
+    doc_number(doc, "msgs", msgs);
+    doc_number(doc, "bytes", bytes);
 }
 
 /* Writes "sent" or "received". The tools of NATS subtract "gateways", "routes" and "leafs" from the total to get the
  * traffic of clients. Here the total does not include routes, so their part must be 0. */
-static void put_traffic(struct page *page, const char *name, uint64_t msgs, uint64_t bytes,
+static void put_traffic(struct doc *doc, const char *name, uint64_t msgs, uint64_t bytes,
                         uint64_t leaf_msgs, uint64_t leaf_bytes)
 {
-    open_traffic(page, name, msgs, bytes);
-    open_traffic(page, "gateways", 0, 0);
-    page_close(page, '}');
-    open_traffic(page, "routes", 0, 0);
-    page_close(page, '}');
-    open_traffic(page, "leafs", leaf_msgs, leaf_bytes);
-    page_close(page, '}');
-    page_close(page, '}');
+    open_traffic(doc, name, msgs, bytes);
+    open_traffic(doc, "gateways", 0, 0);
+    doc_close(doc, '}');
+    open_traffic(doc, "routes", 0, 0);
+    doc_close(doc, '}');
+    open_traffic(doc, "leafs", leaf_msgs, leaf_bytes);
+    doc_close(doc, '}');
+    doc_close(doc, '}');
 }
 
-void put_losses(struct page *page, const struct losses *losses)
+void put_losses(struct doc *doc, const struct losses *losses)
 {
-    page_open(page, "lost_msgs", '{');
+    doc_open(doc, "lost_msgs", '{');
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
         uint64_t count = atomic_load(&losses->by_reason[reason]);
 
         if (count > 0)
-            page_number(page, loss_name(reason), count);
+            doc_number(doc, loss_name(reason), count);
     }
-    page_close(page, '}');
-    page_number(page, "perhaps_lost_msgs", atomic_load(&losses->perhaps));
+    doc_close(doc, '}');
+    doc_number(doc, "perhaps_lost_msgs", atomic_load(&losses->perhaps));
 }
 
-void put_outages(struct page *page, const struct broker *broker)
+void put_outages(struct doc *doc, const struct broker *broker)
 {
     uint64_t count = broker->cluster == NULL ? 0 : broker->cluster->outage_count;
 
     if (count == 0)
         return;
-    page_number(page, "total_outages", count);
-    page_open(page, "outages", '[');
+    doc_number(doc, "total_outages", count);
+    doc_open(doc, "outages", '[');
     for (uint64_t n = count; n > 0 && count - n < CLUSTER_OUTAGES_MAX; n--) {
         const struct outage *outage = &broker->cluster->outages[(n - 1) % CLUSTER_OUTAGES_MAX];
-        uint64_t until_ns = outage->until_ns != 0 ? outage->until_ns : page->now_ns;
+        uint64_t until_ns = outage->until_ns != 0 ? outage->until_ns : doc->now_ns;
 
-        page_open(page, NULL, '{');
-        page_str(page, "node", outage->name);
-        page_time_at(page, "start", &outage->since_ns);
-        page_number(page, "duration_ms", page_age(until_ns, outage->since_ns) / CLOCK_NS_PER_MS);
-        page_flag(page, "is_back", outage->until_ns != 0);
-        page_str(page, "cause", status_reason(outage->why));
-        page_close(page, '}');
+        doc_open(doc, NULL, '{');
+        doc_str(doc, "node", outage->name);
+        doc_time_at(doc, "start", &outage->since_ns);
+        doc_number(doc, "duration_ms", doc_age(until_ns, outage->since_ns) / CLOCK_NS_PER_MS);
+        doc_flag(doc, "is_back", outage->until_ns != 0);
+        doc_str(doc, "cause", status_reason(outage->why));
+        doc_close(doc, '}');
     }
-    page_close(page, ']');
+    doc_close(doc, ']');
 }
 
 static void put_account(struct request *request, struct account *account,
@@ -205,29 +205,28 @@ static void put_account(struct request *request, struct account *account,
 {
     uint32_t connections = atomic_load(&account->connections);
     uint32_t leafnodes = atomic_load(&account->leafnodes);
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
     struct interest_counts interest = {0};
 
     count_interest(account, &interest);
-    page_open(page, NULL, '{');
-    page_str(page, "acc", account->name);
-    page_str(page, "name", account_name_tag(account));
-    page_number(page, "conns", connections);
-    page_number(page, "leafnodes", leafnodes);
-    page_number(page, "total_conns", (uint64_t)connections + leafnodes);
-    page_number(page, "num_subscriptions", interest.current);
-    put_traffic(page, "sent", sum->out_msgs, sum->out_bytes, sum->leaf_out_msgs,
+    doc_open(doc, NULL, '{');
+    doc_str(doc, "acc", account->name);
+    doc_str(doc, "name", account_name_tag(account));
+    doc_number(doc, "conns", connections);
+    doc_number(doc, "leafnodes", leafnodes);
+    doc_number(doc, "total_conns", (uint64_t)connections + leafnodes);
+    doc_number(doc, "num_subscriptions", interest.current);
+    put_traffic(doc, "sent", sum->out_msgs, sum->out_bytes, sum->leaf_out_msgs,
                 sum->leaf_out_bytes);
-    put_traffic(page, "received", sum->in_msgs, sum->in_bytes, sum->leaf_in_msgs,
+    put_traffic(doc, "received", sum->in_msgs, sum->in_bytes, sum->leaf_in_msgs,
                 sum->leaf_in_bytes);
-    page_number(page, "slow_consumers", sum->slow_consumers);
+    doc_number(doc, "slow_consumers", sum->slow_consumers);
     /* only in natter: what slows down or endangers other accounts */
-    page_number(page, "heavy_work_ms",
-                atomic_load(&account->work_budget.heavy_ns) / CLOCK_NS_PER_MS);
-    page_number(page, "subscription_bytes", atomic_load(&account->subscription_bytes));
-    put_last_values(page, account->all, account);
-    put_losses(page, &account->losses);
-    page_close(page, '}');
+    doc_number(doc, "heavy_work_ms", atomic_load(&account->work_budget.heavy_ns) / CLOCK_NS_PER_MS);
+    doc_number(doc, "subscription_bytes", atomic_load(&account->subscription_bytes));
+    put_last_values(doc, account->all, account);
+    put_losses(doc, &account->losses);
+    doc_close(doc, '}');
 }
 
 /* Whether the account is among <names>, which are separated by blanks. "" names all accounts. */
@@ -267,7 +266,7 @@ static bool add_traffic(struct request *request)
 static bool takes_next(struct accstatz *accstatz, const struct buffer *out)
 {
     if (accstatz->found++ < accstatz->extent.offset || accstatz->shown == accstatz->extent.limit ||
-        out->max - out->len < PAGE_RESERVE_BYTES)
+        out->max - out->len < RESPONSE_RESERVE_BYTES)
         return false;
     accstatz->shown++;
     return true;
@@ -288,7 +287,7 @@ static bool put_accounts(struct request *request)
         if (account_is_in(a, set) && index < traffic->count &&
             (accstatz->shows_unused ||
              atomic_load(&a->connections) + atomic_load(&a->leafnodes) > 0) &&
-            is_named(accstatz->names, a) && takes_next(accstatz, request->page.out)) {
+            is_named(accstatz->names, a) && takes_next(accstatz, request->doc.out)) {
             put_account(request, a, &traffic->sums[index]);
             request_count(request, STEP_VISITS_PER_OPERATION);
         }
@@ -301,10 +300,10 @@ static void end_accounts(struct request *request)
 {
     const struct accstatz *accstatz = request->state;
 
-    page_close(&request->page, ']');
+    doc_close(&request->doc, ']');
     if (accstatz->shown < accstatz->found) {
-        page_number(&request->page, "total", accstatz->found);
-        page_number(&request->page, "offset", accstatz->extent.offset);
+        doc_number(&request->doc, "total", accstatz->found);
+        doc_number(&request->doc, "offset", accstatz->extent.offset);
     }
     request_end(request);
 }
@@ -322,12 +321,12 @@ static void begin_accounts(struct request *request)
     /* These figures concern the whole node. A tenant does not get them, because its requests always name its
      * account. */
     if (accstatz->names[0] == '\0') {
-        page_open(&request->page, "no_account", '{');
-        put_losses(&request->page, &request->facts.broker->losses_without_account);
-        put_outages(&request->page, request->facts.broker);
-        page_close(&request->page, '}');
+        doc_open(&request->doc, "no_account", '{');
+        put_losses(&request->doc, &request->facts.broker->losses_without_account);
+        put_outages(&request->doc, request->facts.broker);
+        doc_close(&request->doc, '}');
     }
-    page_open(&request->page, "account_statz", '[');
+    doc_open(&request->doc, "account_statz", '[');
     request_visit(request, HOME_SHARD, put_accounts, end_accounts);
 }
 

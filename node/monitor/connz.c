@@ -11,7 +11,7 @@
  *     connz_write()      add_matching()   each shard: collects the matching connections
  *     sort_matching()    sort()           home shard
  *     write_details()    write_shown()    each shard: writes the JSON of its connections to <texts>
- *     begin_page()       put_shown()      home shard: copies these texts to the page, in sorted order */
+ *     begin_doc()       put_shown()      home shard: copies these texts to the page, in sorted order */
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
@@ -21,7 +21,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/monitor/choice.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 #include "node/monitor/put_subscriptions.h"
 #include "node/monitor/walk.h"
 
@@ -58,7 +58,7 @@ struct connz_query {
     size_t shown_count;
     struct entry *entries; /* one for each item shown; its length is 0 until it is written */
     size_t written;        /* entries that are done on this shard, or on the page */
-    struct page row;       /* writes to <texts> */
+    struct doc row;        /* writes to <texts> */
     bool is_row_open;      /* a step has ended within the subscriptions of a client */
     struct subscription_list list;
     struct buffer texts;
@@ -110,7 +110,7 @@ static bool read_subject(struct connz_query *query)
 /* "cut_off" is a number of seconds before now. */
 static bool read_cut_off(struct request *request, struct choice_filter *filter)
 {
-    uint64_t now_ns = request->page.now_ns;
+    uint64_t now_ns = request->doc.now_ns;
     int64_t seconds;
 
     if (!request_number(request, "cut_off", &seconds))
@@ -149,80 +149,80 @@ static bool read_parameters(struct connz_query *query)
 
 #define FACT(field) offsetof(struct client_facts, field)
 
-static const struct page_field fields[] = {
-    {"cid", page_u64_at, FACT(cid)},
-    {"ip", page_str_at, FACT(ip)},
-    {"port", page_u16_at, FACT(port)},
-    {"start", page_time_at, FACT(started_ns)},
-    {"last_activity", page_time_at, FACT(active_ns)},
-    {"pending_bytes", page_u64_at, FACT(pending)},
-    {"in_msgs", page_u64_at, FACT(in_msgs)},
-    {"out_msgs", page_u64_at, FACT(out_msgs)},
-    {"in_bytes", page_u64_at, FACT(in_bytes)},
-    {"out_bytes", page_u64_at, FACT(out_bytes)},
-    {"subscriptions", page_u64_at, FACT(subscriptions)},
-    {"name", page_str_if, FACT(name)},
-    {"lang", page_str_if, FACT(lang)},
-    {"version", page_str_if, FACT(version)},
-    {"unsupported", page_str_if, FACT(unsupported)},
+static const struct doc_field fields[] = {
+    {"cid", doc_u64_at, FACT(cid)},
+    {"ip", doc_str_at, FACT(ip)},
+    {"port", doc_u16_at, FACT(port)},
+    {"start", doc_time_at, FACT(started_ns)},
+    {"last_activity", doc_time_at, FACT(active_ns)},
+    {"pending_bytes", doc_u64_at, FACT(pending)},
+    {"in_msgs", doc_u64_at, FACT(in_msgs)},
+    {"out_msgs", doc_u64_at, FACT(out_msgs)},
+    {"in_bytes", doc_u64_at, FACT(in_bytes)},
+    {"out_bytes", doc_u64_at, FACT(out_bytes)},
+    {"subscriptions", doc_u64_at, FACT(subscriptions)},
+    {"name", doc_str_if, FACT(name)},
+    {"lang", doc_str_if, FACT(lang)},
+    {"version", doc_str_if, FACT(version)},
+    {"unsupported", doc_str_if, FACT(unsupported)},
 };
 
-static const struct page_field waiting_fields[] = {
-    {"slow_rule", page_str_if, FACT(slow_rule)},
-    {"waiting_bytes", page_u64_at, FACT(waiting)},
-    {"dropped_msgs", page_u64_at, FACT(dropped_msgs)},
+static const struct doc_field waiting_fields[] = {
+    {"slow_rule", doc_str_if, FACT(slow_rule)},
+    {"waiting_bytes", doc_u64_at, FACT(waiting)},
+    {"dropped_msgs", doc_u64_at, FACT(dropped_msgs)},
 };
 
-static void put_times(struct page *page, const struct client_facts *facts)
+static void put_times(struct doc *doc, const struct client_facts *facts)
 {
-    uint64_t end_ns = facts->stopped_ns != 0 ? facts->stopped_ns : page->now_ns;
+    uint64_t end_ns = facts->stopped_ns != 0 ? facts->stopped_ns : doc->now_ns;
 
-    page_duration(page, "rtt", facts->rtt_ns);
-    page_uptime(page, "uptime", page_age(end_ns, facts->started_ns));
-    page_uptime(page, "idle", page_age(page->now_ns, facts->active_ns));
+    doc_duration(doc, "rtt", facts->rtt_ns);
+    doc_uptime(doc, "uptime", doc_age(end_ns, facts->started_ns));
+    doc_uptime(doc, "idle", doc_age(doc->now_ns, facts->active_ns));
     if (facts->stopped_ns != 0) {
-        page_time_at(page, "stop", &facts->stopped_ns);
-        page_str(page, "reason", status_reason(facts->status));
+        doc_time_at(doc, "stop", &facts->stopped_ns);
+        doc_str(doc, "reason", status_reason(facts->status));
     }
 }
 
 /* As in nats-server, the global account is not named. */
-static void put_user(const struct connz_query *query, struct page *page,
+static void put_user(const struct connz_query *query, struct doc *doc,
                      const struct client_facts *facts)
 {
     const char *global = query->request->facts.broker->global.name;
 
-    page_str_if(page, "authorized_user", &facts->user);
+    doc_str_if(doc, "authorized_user", &facts->user);
     if (strcmp(facts->account, global) != 0)
-        page_str(page, "account", facts->account);
-    page_str_if(page, "issuer_key", &facts->issuer_key);
-    page_str(page, "name_tag", facts->name_tag[0] != '\0' ? facts->name_tag : facts->account);
-    page_texts(page, "tags", facts->tags);
+        doc_str(doc, "account", facts->account);
+    doc_str_if(doc, "issuer_key", &facts->issuer_key);
+    doc_str(doc, "name_tag", facts->name_tag[0] != '\0' ? facts->name_tag : facts->account);
+    doc_texts(doc, "tags", facts->tags);
 }
 
 /* Writes everything but the subscriptions. */
-static void begin_connection(const struct connz_query *query, struct page *page,
+static void begin_connection(const struct connz_query *query, struct doc *doc,
                              const struct client_facts *facts)
 {
     struct tls_names tls = peer_tls_names(facts->tls_version, facts->tls_suite);
 
-    page_open(page, NULL, '{');
-    page_str(page, "kind", "Client");
-    page_str(page, "type", client_protocols[facts->port_kind].name);
-    page_fields(page, fields, sizeof fields / sizeof fields[0], facts);
+    doc_open(doc, NULL, '{');
+    doc_str(doc, "kind", "Client");
+    doc_str(doc, "type", client_protocols[facts->port_kind].name);
+    doc_fields(doc, fields, sizeof fields / sizeof fields[0], facts);
     if (client_protocols[facts->port_kind].name_is_id)
-        page_str_if(page, "mqtt_client", &facts->name);
+        doc_str_if(doc, "mqtt_client", &facts->name);
     if (facts->slow_rule[0] != '\0' || facts->waiting > 0)
-        page_fields(page, waiting_fields, sizeof waiting_fields / sizeof waiting_fields[0], facts);
+        doc_fields(doc, waiting_fields, sizeof waiting_fields / sizeof waiting_fields[0], facts);
     if (facts->is_silent)
-        page_flag(page, "silent", true);
-    put_times(page, facts);
+        doc_flag(doc, "silent", true);
+    put_times(doc, facts);
     if (tls.version[0] != '\0') {
-        page_str(page, "tls_version", tls.version);
-        page_str(page, "tls_cipher_suite", tls.suite);
+        doc_str(doc, "tls_version", tls.version);
+        doc_str(doc, "tls_cipher_suite", tls.suite);
     }
     if (query->shows_users)
-        put_user(query, page, facts);
+        put_user(query, doc, facts);
 }
 
 /* --- the first visit: which connections match -------------------------------------------------- */
@@ -318,7 +318,7 @@ static bool begin_row(struct connz_query *query, const struct shard *shard,
         facts = closed_clients_find(shard->closed_clients, item->close_number, item->cid);
     if (facts == NULL)
         return false;
-    query->row = query->request->page;
+    query->row = query->request->doc;
     query->row.out = &query->texts;
     query->row.depth = 2; /* inside the list inside the page */
     query->row.is_apart = true;
@@ -350,7 +350,7 @@ static bool write_row(struct connz_query *query, const struct shard *shard,
                                              &client->subs, 1, query->detail);
     if (query->is_row_open)
         return false;
-    page_close(&query->row, '}');
+    doc_close(&query->row, '}');
     entry->len = query->texts.has_failed ? 0 : query->texts.len - entry->begin;
     return true;
 }
@@ -376,16 +376,16 @@ static bool write_shown(struct request *request)
 /* --- the page ---------------------------------------------------------------------------------- */
 
 /* Copies the next piece of a text to the page: it has megabytes if the client has very many subscriptions. */
-static void put_piece(struct connz_query *query, struct page *page, const struct entry *entry)
+static void put_piece(struct connz_query *query, struct doc *doc, const struct entry *entry)
 {
     size_t left = entry->len - query->copied;
     struct bytes piece = bytes_of(buffer_bytes(&query->texts).data + entry->begin + query->copied,
                                   left < PIECE_BYTES ? left : PIECE_BYTES);
 
     if (query->copied == 0)
-        page_paste(page, piece);
+        doc_paste(doc, piece);
     else
-        buffer_put(page->out, piece);
+        buffer_put(doc->out, piece);
     query->copied += piece.len;
     request_count(query->request, 1 + piece.len / 1024);
 }
@@ -400,7 +400,7 @@ static bool put_shown(struct request *request)
         while (query->copied < entry->len) {
             if (request_must_pause(request))
                 return false;
-            put_piece(query, &request->page, entry);
+            put_piece(query, &request->doc, entry);
         }
         query->copied = 0;
     }
@@ -416,7 +416,7 @@ static size_t count_written(const struct connz_query *query)
     return count;
 }
 
-static void begin_page(struct request *request);
+static void begin_doc(struct request *request);
 
 /* The connections do not fit into a response. Repeats the second visit with fewer, so that tools still get some, and
  * the total. The page then reports the lower "limit", because tools calculate from it where the next page begins. If
@@ -436,24 +436,24 @@ static void write_fewer(struct request *request)
         query->extent.limit = query->shown_count = written - written / 4;
     buffer_fini(&query->texts);
     memset(query->entries, 0, query->shown_count * sizeof *query->entries);
-    request_visit(request, ALL_SHARDS, write_shown, begin_page);
+    request_visit(request, ALL_SHARDS, write_shown, begin_doc);
 }
 
-static void begin_page(struct request *request)
+static void begin_doc(struct request *request)
 {
     struct connz_query *query = request->state;
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
 
     if (query->texts.has_failed) {
         write_fewer(request);
         return;
     }
     request_begin(request);
-    page_number(page, "num_connections", count_written(query));
-    page_number(page, "total", query->choice.count);
-    page_number(page, "offset", query->extent.offset);
-    page_number(page, "limit", query->extent.limit);
-    page_open(page, "connections", '[');
+    doc_number(doc, "num_connections", count_written(query));
+    doc_number(doc, "total", query->choice.count);
+    doc_number(doc, "offset", query->extent.offset);
+    doc_number(doc, "limit", query->extent.limit);
+    doc_open(doc, "connections", '[');
     request_visit(request, HOME_SHARD, put_shown, request_end_list);
 }
 
@@ -467,7 +467,7 @@ static void write_details(struct request *request)
     if (query->entries == NULL || query->choice.has_failed)
         request_give_up(request);
     else
-        request_visit(request, ALL_SHARDS, write_shown, begin_page);
+        request_visit(request, ALL_SHARDS, write_shown, begin_doc);
 }
 
 /* Sorts the connections up to the last one that the page shows. */

@@ -2,7 +2,7 @@
 
 #include "lib/nats/version.h"
 #include "node/broker/shard/broker.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -10,12 +10,12 @@
 #define CALLBACK_SIZE 128
 #define CALLBACK_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_$."
 
-static page_fn healthz_write, livez_write, readyz_write, startupz_write, index_write;
+static endpoint_fn healthz_write, livez_write, readyz_write, startupz_write, index_write;
 
 static const struct endpoint {
     const char *path;
     const char *title; /* on the index page; NULL: not listed there */
-    page_fn *write;
+    endpoint_fn *write;
     bool is_plain; /* ignores "callback", because it is not one of nats-server's JSON pages */
 } endpoints[] = {
     {"/", NULL, index_write, true},
@@ -40,15 +40,15 @@ static const struct endpoint {
 #define OWN_COUNT (sizeof endpoints / sizeof endpoints[0])
 #define ENDPOINT_COUNT (OWN_COUNT + MODULES_MAX)
 
-static_assert(ENDPOINT_COUNT <= MONITOR_PAGES_MAX, "each endpoint needs a request counter");
+static_assert(ENDPOINT_COUNT <= MONITOR_REQUESTS_MAX, "each endpoint needs a request counter");
 
 /* The pages of the modules follow the table, by their slots. A slot without a page has the path "". */
 static struct endpoint endpoint_at(size_t i)
 {
-    MODULES_WITH (entry, put_page) {
+    MODULES_WITH (entry, put_endpoint) {
         if (i == OWN_COUNT + (size_t)(entry - modules))
-            return (struct endpoint){entry->module->page_path, entry->module->page_title,
-                                     module_page_write, false};
+            return (struct endpoint){entry->module->endpoint_path, entry->module->endpoint_title,
+                                     module_endpoint_write, false};
     }
     return i < OWN_COUNT ? endpoints[i] : (struct endpoint){.path = ""};
 }
@@ -130,21 +130,21 @@ static void index_write(struct request *request)
     buffer_put_str(out, "</ul>\n");
 }
 
-void module_page_write(struct request *request)
+void module_endpoint_write(struct request *request)
 {
     char account[ACCOUNT_NAME_MAX + 1];
 
     if (!request_text(request, "acc", account, sizeof account))
         return;
     request_begin(request);
-    request->module->put_page(request->facts.home, account, &request->page);
+    request->module->put_endpoint(request->facts.home, account, &request->doc);
     request_end(request);
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */
 
 /* The parameter "callback" (JSONP) names a function that the response must call. */
-static void write_json(struct request *request, page_fn *write)
+static void write_json(struct request *request, endpoint_fn *write)
 {
     char callback[CALLBACK_SIZE];
 
@@ -187,14 +187,14 @@ static size_t find_endpoint(struct bytes base, struct bytes path)
 
 void put_requests(struct request *request)
 {
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
 
-    page_open(page, "http_req_stats", '{');
+    doc_open(doc, "http_req_stats", '{');
     for (size_t i = 0; i < ENDPOINT_COUNT; i++) {
         if (request->callbacks->requests[i] > 0)
-            page_number(page, endpoint_at(i).path, request->callbacks->requests[i]);
+            doc_number(doc, endpoint_at(i).path, request->callbacks->requests[i]);
     }
-    page_close(page, '}');
+    doc_close(doc, '}');
 }
 
 static struct request *new_request(const struct monitor_callbacks *callbacks,
@@ -209,7 +209,7 @@ static struct request *new_request(const struct monitor_callbacks *callbacks,
     callbacks->collect_facts(callbacks->arg, &request->facts);
     request->reply = (struct monitor_reply){.status = 200, .content_type = "application/json"};
     buffer_init(&request->reply.body, MONITOR_ANSWER_MAX);
-    request->page = (struct page){
+    request->doc = (struct doc){
         .out = &request->reply.body,
         .now_ns = request->facts.now_ns,
         .wall_offset_ns = request->facts.usage.wall_ns - request->facts.now_ns,
@@ -218,13 +218,13 @@ static struct request *new_request(const struct monitor_callbacks *callbacks,
 }
 
 struct request *monitor_begin_compact(const struct monitor_callbacks *callbacks,
-                                      const struct http_request *http, page_fn *write)
+                                      const struct http_request *http, endpoint_fn *write)
 {
     struct request *request = new_request(callbacks, http);
 
     if (request == NULL)
         return NULL;
-    request->page.is_compact = true;
+    request->doc.is_compact = true;
     request->module = module_of_request(http->path);
     write(request);
     request_complete(request);

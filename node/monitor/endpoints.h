@@ -2,7 +2,7 @@
  *
  *     GET /healthz    {"status":"ok"}, or 503 if clients should connect to another node
  *     GET /metrics    metrics for Prometheus
- *     GET /varz ...   the pages of nats-server: see pages.h; GET / lists all of them
+ *     GET /varz ...   the pages of nats-server: see handlers.h; GET / lists all of them
  *
  * As in nats-server, every method works like GET, and unknown paths get 404. No page contains a secret.
  *
@@ -30,7 +30,8 @@ struct monitor_reply {
 struct request *monitor_begin(const struct monitor_callbacks *callbacks,
                               const struct http_request *http);
 
-/* The same for one of the pages in pages.h, on one line, for the system account. Only the query of <http> is used. */
+/* The same for one of the pages in handlers.h, on one line, for the system account. Only the query of <http> is
+ * used. */
 struct request *monitor_begin_compact(const struct monitor_callbacks *callbacks,
                                       const struct http_request *http,
                                       void (*write)(struct request *request));

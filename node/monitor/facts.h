@@ -82,7 +82,7 @@ struct monitor_visit {
     void (*done)(struct monitor_visit *visit);
 };
 
-#define MONITOR_PAGES_MAX 32
+#define MONITOR_REQUESTS_MAX 32
 
 struct monitor_callbacks {
     /* Fills in the current facts. Everything they point to stays valid until the response is written. */
@@ -90,7 +90,7 @@ struct monitor_callbacks {
     /* Visits a shard soon. The visit must stay where it is until it is done, or until the shards have stopped. */
     void (*visit)(void *arg, unsigned shard, struct monitor_visit *visit);
     void *arg;
-    uint64_t *requests; /* MONITOR_PAGES_MAX request counters; monitor_begin() updates them */
+    uint64_t *requests; /* MONITOR_REQUESTS_MAX request counters; monitor_begin() updates them */
 };
 
 #endif

@@ -5,7 +5,7 @@
 #include "lib/net/address.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 #include "node/monitor/put_subscriptions.h"
 
 #include <stddef.h>
@@ -30,37 +30,37 @@ static struct peer *find_leaf(const struct link_list *list, const struct broker 
 }
 
 /* Writes everything but the subscriptions. */
-static void begin_leaf(struct page *page, struct peer *peer)
+static void begin_leaf(struct doc *doc, struct peer *peer)
 {
     const struct leaf *leaf = leaf_of(peer);
 
-    page_open(page, NULL, '{');
-    page_number(page, "id", peer->cid);
-    page_str(page, "ip", peer->ip);
-    page_number(page, "port", peer->port);
-    page_number(page, "in_msgs", peer->in_msgs);
-    page_number(page, "out_msgs", peer->out_msgs);
-    page_number(page, "in_bytes", peer->in_bytes);
-    page_number(page, "out_bytes", peer->out_bytes);
-    page_str(page, "name", leaf->name);
-    page_flag(page, "is_spoke", leaf->is_hub); /* this node is the leaf node */
-    page_str(page, "account", leaf->account->name);
-    page_duration(page, "rtt", leaf->peer.rtt_ns);
-    page_number(page, "subscriptions", link_interest_count(&leaf->link));
-    page_str(page, "compression", "off");
+    doc_open(doc, NULL, '{');
+    doc_number(doc, "id", peer->cid);
+    doc_str(doc, "ip", peer->ip);
+    doc_number(doc, "port", peer->port);
+    doc_number(doc, "in_msgs", peer->in_msgs);
+    doc_number(doc, "out_msgs", peer->out_msgs);
+    doc_number(doc, "in_bytes", peer->in_bytes);
+    doc_number(doc, "out_bytes", peer->out_bytes);
+    doc_str(doc, "name", leaf->name);
+    doc_flag(doc, "is_spoke", leaf->is_hub); /* this node is the leaf node */
+    doc_str(doc, "account", leaf->account->name);
+    doc_duration(doc, "rtt", leaf->peer.rtt_ns);
+    doc_number(doc, "subscriptions", link_interest_count(&leaf->link));
+    doc_str(doc, "compression", "off");
     /* only in natter */
-    page_str(page, "remote_account", leaf->remote_account);
-    page_time_at(page, "start", &leaf->peer.started_ns);
-    page_number(page, "pending_size", leaf->peer.outbox.pending);
-    page_number(page, "dropped_msgs", leaf->link.dropped);
+    doc_str(doc, "remote_account", leaf->remote_account);
+    doc_time_at(doc, "start", &leaf->peer.started_ns);
+    doc_number(doc, "pending_size", leaf->peer.outbox.pending);
+    doc_number(doc, "dropped_msgs", leaf->link.dropped);
 }
 
 static void end_leafs(struct request *request)
 {
     const struct leafz *leafz = request->state;
 
-    page_close(&request->page, ']');
-    page_number(&request->page, "leafnodes", leafz->list.count);
+    doc_close(&request->doc, ']');
+    doc_number(&request->doc, "leafnodes", leafz->list.count);
     request_end(request);
 }
 
@@ -68,10 +68,10 @@ static void end_leafs(struct request *request)
 static void put_remotes_down(struct request *request, const char *account)
 {
     const struct options *options = request->facts.options;
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
     char address[ADDRESS_URL_SIZE];
 
-    page_open(page, "remotes_down", '[');
+    doc_open(doc, "remotes_down", '[');
     for (size_t i = 0; i < options->leaf_remote_count; i++) {
         const struct leaf_remote *remote = &options->leaf_remotes[i];
 
@@ -79,12 +79,12 @@ static void put_remotes_down(struct request *request, const char *account)
             leafnodes_find_hub(request->facts.broker->leafnodes, remote) != NULL)
             continue;
         address_to_url(remote->urls.items[0].host, remote->urls.items[0].port, address);
-        page_open(page, NULL, '{');
-        page_str(page, "account", remote->account);
-        page_str(page, "address", address);
-        page_close(page, '}');
+        doc_open(doc, NULL, '{');
+        doc_str(doc, "account", remote->account);
+        doc_str(doc, "address", address);
+        doc_close(doc, '}');
     }
-    page_close(page, ']');
+    doc_close(doc, ']');
 }
 
 void leafz_write(struct request *request)
@@ -99,6 +99,6 @@ void leafz_write(struct request *request)
     leafz->list.below = UINT64_MAX;
     request_begin(request);
     put_remotes_down(request, leafz->account);
-    page_open(&request->page, "leafs", '[');
+    doc_open(&request->doc, "leafs", '[');
     request_visit(request, HOME_SHARD, put_links, end_leafs);
 }

@@ -22,83 +22,84 @@ static void send_reply(const struct monitor_reply *reply, struct http_exchange *
 /* --- pages that take several steps ------------------------------------------------------------- */
 
 /* An HTTP request whose page needs steps. These wait in a queue, and only the oldest one makes progress. */
-struct slow_page {
-    struct slow_page *older;
-    struct slow_page *newer;
-    struct slow_pages *pages;
+struct slow_request {
+    struct slow_request *older;
+    struct slow_request *newer;
+    struct slow_requests *list;
     struct request *request;
     struct http_wait *wait;
 };
 
-static void continue_oldest(struct slow_pages *pages);
+static void continue_oldest(struct slow_requests *list);
 
 /* Frees a slow page that was answered, or whose client has gone. If it was the oldest, starts the next one. */
-static void free_page(void *arg)
+static void free_slow_request(void *arg)
 {
-    struct slow_page *page = arg;
-    struct slow_pages *pages = page->pages;
-    bool is_oldest = pages->oldest == page;
+    struct slow_request *slow = arg;
+    struct slow_requests *list = slow->list;
+    bool is_oldest = list->oldest == slow;
 
-    QUEUE_REMOVE(pages, page);
-    request_free(page->request);
-    free(page);
+    QUEUE_REMOVE(list, slow);
+    request_free(slow->request);
+    free(slow);
     if (is_oldest)
-        continue_oldest(pages);
+        continue_oldest(list);
 }
 
 static void on_step(void *arg)
 {
-    struct slow_page *page = arg;
+    struct slow_request *slow = arg;
 
-    if (request_is_complete(page->request))
-        http_wait_end(page->wait);
+    if (request_is_complete(slow->request))
+        http_wait_end(slow->wait);
     else
-        continue_oldest(page->pages);
+        continue_oldest(slow->list);
 }
 
-static void continue_oldest(struct slow_pages *pages)
+static void continue_oldest(struct slow_requests *list)
 {
-    if (pages->oldest != NULL)
-        request_continue(pages->oldest->request, on_step, pages->oldest);
+    if (list->oldest != NULL)
+        request_continue(list->oldest->request, on_step, list->oldest);
 }
 
 /* Called by http_wait_end(). */
 static void answer_waiting(void *arg, const struct http_request *http,
                            struct http_exchange *exchange)
 {
-    struct slow_page *page = arg;
+    struct slow_request *slow = arg;
 
     (void)http;
-    send_reply(&page->request->reply, exchange);
-    free_page(page);
+    send_reply(&slow->request->reply, exchange);
+    free_slow_request(slow);
 }
 
 /* False when out of memory. */
-static bool add_slow_page(struct slow_pages *pages, struct request *request,
-                          struct http_exchange *exchange)
+static bool add_slow_request(struct slow_requests *list, struct request *request,
+                             struct http_exchange *exchange)
 {
-    struct slow_page *page = calloc(1, sizeof *page);
+    struct slow_request *slow = calloc(1, sizeof *slow);
     const struct http_wait_callbacks callbacks = {
-        .answer = answer_waiting, .gone = free_page, .arg = page};
+        .answer = answer_waiting, .gone = free_slow_request, .arg = slow};
 
-    if (page == NULL)
+    if (slow == NULL)
         return false;
-    page->pages = pages;
-    page->request = request;
-    page->wait = http_exchange_wait(exchange, &callbacks);
-    if (page->wait == NULL) {
-        free(page);
+    slow->list = list;
+    slow->request = request;
+    slow->wait = http_exchange_wait(exchange, &callbacks);
+    if (slow->wait == NULL) {
+        free(slow);
         return false;
     }
-    QUEUE_ADD(pages, page);
-    if (pages->oldest == page)
-        continue_oldest(pages);
+    QUEUE_ADD(list, slow);
+    if (list->oldest == slow)
+        continue_oldest(list);
     return true;
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */
 
-static void serve_page(void *arg, const struct http_request *http, struct http_exchange *exchange)
+static void serve_request(void *arg, const struct http_request *http,
+                          struct http_exchange *exchange)
 {
     struct monitor *monitor = arg;
     struct request *request = monitor_begin(&monitor->callbacks, http);
@@ -106,8 +107,8 @@ static void serve_page(void *arg, const struct http_request *http, struct http_e
     if (request != NULL && request_is_complete(request)) {
         send_reply(&request->reply, exchange);
     } else if (request != NULL &&
-               add_slow_page(request->is_check ? &monitor->slow_checks : &monitor->slow_pages,
-                             request, exchange)) {
+               add_slow_request(request->is_check ? &monitor->slow_checks : &monitor->slow_requests,
+                                request, exchange)) {
         return;
     } else {
         http_exchange_answer(exchange,
@@ -129,7 +130,7 @@ static size_t write_http_error(void *arg, int status, char *body, size_t size,
 bool monitor_open(struct monitor *monitor, struct ev_loop *loop, const char *host, int port)
 {
     const struct http_server_callbacks callbacks = {
-        .serve = serve_page, .refuse = write_http_error, .arg = monitor};
+        .serve = serve_request, .refuse = write_http_error, .arg = monitor};
     struct net_error error;
 
     monitor->http = http_server_open(loop, host, port, &callbacks, &error);

@@ -11,19 +11,19 @@
 #include "lib/net/http/server.h"
 #include "node/monitor/facts.h"
 
-struct slow_page;
+struct slow_request;
 
-struct slow_pages {
-    struct slow_page *oldest; /* is being written */
-    struct slow_page *newest;
+struct slow_requests {
+    struct slow_request *oldest; /* is being written */
+    struct slow_request *newest;
 };
 
 struct monitor {
     struct http_server *http; /* NULL: closed */
-    struct slow_pages slow_pages;
-    struct slow_pages slow_checks; /* health checks do not wait for pages */
+    struct slow_requests slow_requests;
+    struct slow_requests slow_checks; /* health checks do not wait for pages */
     struct monitor_callbacks callbacks;
-    uint64_t requests[MONITOR_PAGES_MAX];
+    uint64_t requests[MONITOR_REQUESTS_MAX];
 };
 
 /* Starts serving. Set <monitor->callbacks> first. False on failure, which is logged. */

@@ -20,22 +20,22 @@ struct interest_counts {
 
 /* Adds the counters of <account> to <sum>. */
 void count_interest(struct account *account, struct interest_counts *sum);
-void put_interest_counts(struct page *page, const struct interest_counts *counts);
+void put_interest_counts(struct doc *doc, const struct interest_counts *counts);
 
 /* Writes one subscription as an object. Leaves out the account if <account> is NULL. */
-void put_subscription(struct page *page, const struct subscription *sub, const char *account);
+void put_subscription(struct doc *doc, const struct subscription *sub, const char *account);
 
 /* A list of subscriptions that is written in steps. Zeros are the beginning. */
 struct subscription_list {
     bool is_open;
     size_t table; /* the current one */
     struct subscription_walk walk;
-    struct page_mark mark; /* where its subscriptions begin on the page */
+    struct doc_mark mark; /* where its subscriptions begin on the page */
 };
 
 /* Writes the subscriptions of the peer <cid>, which are in <count> tables, as a list of subjects or of objects, or
  * writes nothing. Returns false if the step has to end: call it again. */
-bool put_subscriptions(struct request *request, struct page *page, struct subscription_list *list,
+bool put_subscriptions(struct request *request, struct doc *doc, struct subscription_list *list,
                        uint64_t cid, const struct table *tables, size_t count,
                        enum subscription_detail detail);
 
@@ -43,12 +43,12 @@ bool put_subscriptions(struct request *request, struct page *page, struct subscr
 struct link_list {
     /* Returns the newest connection to show whose peer->number is less than <below>, or NULL. */
     struct peer *(*find)(const struct link_list *list, const struct broker *broker);
-    void (*begin)(struct page *page, struct peer *peer); /* writes all but the subscriptions */
+    void (*begin)(struct doc *doc, struct peer *peer); /* writes all but the subscriptions */
     enum subscription_detail detail;
-    uint64_t below;        /* begins as UINT64_MAX */
-    uint64_t count;        /* written so far */
-    uint64_t open;         /* peer->number of a connection that is partly written; 0: none */
-    struct page_mark mark; /* where it begins */
+    uint64_t below;       /* begins as UINT64_MAX */
+    uint64_t count;       /* written so far */
+    uint64_t open;        /* peer->number of a connection that is partly written; 0: none */
+    struct doc_mark mark; /* where it begins */
     struct subscription_list subscriptions;
 };
 

@@ -6,12 +6,12 @@
 #ifndef NATTER_NODE_MONITOR_PUT_TERMS_H
 #define NATTER_NODE_MONITOR_PUT_TERMS_H
 
-#include "lib/json/page.h"
+#include "lib/json/doc.h"
 
 struct account;
 struct options;
 
 /* Writes "expired", "complete", "mappings", "unrouted", "exports", "imports" and "limits", unless they are empty. */
-void put_terms(struct page *page, const struct options *options, const struct account *account);
+void put_terms(struct doc *doc, const struct options *options, const struct account *account);
 
 #endif

@@ -118,21 +118,21 @@ bool request_extent(struct request *request, struct extent *out)
 
 void request_begin(struct request *request)
 {
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
 
-    page_open(page, NULL, '{');
-    page_str(page, "server_id", request->facts.server_id);
-    page_wall_time(page, "now", request->facts.usage.wall_ns);
+    doc_open(doc, NULL, '{');
+    doc_str(doc, "server_id", request->facts.server_id);
+    doc_wall_time(doc, "now", request->facts.usage.wall_ns);
 }
 
 void request_end(struct request *request)
 {
-    page_close(&request->page, '}');
+    doc_close(&request->doc, '}');
 }
 
 void request_end_list(struct request *request)
 {
-    page_close(&request->page, ']');
+    doc_close(&request->doc, ']');
     request_end(request);
 }
 
@@ -148,7 +148,7 @@ void *request_make_state(struct request *request, size_t size, void (*fini)(void
 }
 
 void request_visit(struct request *request, enum request_shards shards, request_step_fn *step,
-                   page_fn *next)
+                   endpoint_fn *next)
 {
     request->http = NULL;
     request->facts.options = NULL;

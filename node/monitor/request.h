@@ -19,7 +19,7 @@
 #ifndef NATTER_NODE_MONITOR_REQUEST_H
 #define NATTER_NODE_MONITOR_REQUEST_H
 
-#include "lib/json/page.h"
+#include "lib/json/doc.h"
 #include "lib/net/http/message.h"
 #include "node/broker/shard/shard.h"
 #include "node/monitor/endpoints.h"
@@ -27,7 +27,7 @@
 struct request;
 
 /* Writes a page, or what follows after some steps. */
-typedef void page_fn(struct request *request);
+typedef void endpoint_fn(struct request *request);
 
 /* Does a part of the work on request->visited. Runs on that shard's thread, between two turns of its loop. Returns true
  * if there is no more to do there. */
@@ -39,7 +39,7 @@ struct request {
     const struct http_request *http; /* NULL once there are steps, so read all parameters first */
     const struct module *module;     /* that has the page; or NULL */
     struct monitor_reply reply;
-    struct page page;   /* writes to the body of <reply> */
+    struct doc doc;     /* writes to the body of <reply> */
     bool is_script;     /* the response calls a function (JSONP) */
     bool is_check;      /* a health check */
     bool is_for_others; /* in the system account: send no answer, since another server does */
@@ -47,7 +47,7 @@ struct request {
     void *state; /* for steps: request_make_state() */
     void (*fini_state)(void *state);
     request_step_fn *step; /* NULL: the page is complete */
-    page_fn *next;
+    endpoint_fn *next;
     unsigned shard; /* where the next step runs */
     unsigned shard_count;
     struct shard *visited; /* during a step */
@@ -114,7 +114,7 @@ enum request_shards { HOME_SHARD, ALL_SHARDS };
  * shard, or on one shard after another, until step() returns true there. Then it calls next() on the main thread. If
  * the response becomes too large, the page ends early. */
 void request_visit(struct request *request, enum request_shards shards, request_step_fn *step,
-                   page_fn *next);
+                   endpoint_fn *next);
 
 /* Counts work for the running step, so that the shard knows when to read its clock (step.h). Count 1 for a small
  * item, such as a subscription, and STEP_VISITS_PER_OPERATION for writing a whole connection or account. */

@@ -6,60 +6,60 @@
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/shard/broker.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 #include "node/monitor/put_subscriptions.h"
 
 #include <stddef.h>
 
 /* Writes everything but the subscriptions. */
-static void begin_route(struct page *page, struct peer *peer)
+static void begin_route(struct doc *doc, struct peer *peer)
 {
     const struct route *route = route_of(peer);
 
-    page_open(page, NULL, '{');
-    page_number(page, "rid", peer->cid);
-    page_str(page, "ip", peer->ip);
-    page_number(page, "port", peer->port);
-    page_time_at(page, "start", &peer->started_ns);
-    page_time_at(page, "last_activity", &peer->active_ns);
-    page_number(page, "in_msgs", peer->in_msgs + lanes_count(route, LANE_IN_MSGS));
-    page_number(page, "out_msgs", peer->out_msgs + lanes_count(route, LANE_OUT_MSGS));
-    page_number(page, "in_bytes", peer->in_bytes + lanes_count(route, LANE_IN_BYTES));
-    page_number(page, "out_bytes", peer->out_bytes + lanes_count(route, LANE_OUT_BYTES));
-    page_str(page, "remote_id", route->info.server_id);
-    page_str(page, "remote_name", route->info.server_name);
-    page_flag(page, "did_solicit", route->link.is_dialled);
-    page_flag(page, "is_configured",
-              dial_targets_has_seed_for(&route->cluster->dial_targets, route->info.server_id));
-    page_duration(page, "rtt", peer->rtt_ns);
-    page_str(page, "compression", "off");
-    page_uptime(page, "uptime", page_age(page->now_ns, peer->started_ns));
-    page_uptime(page, "idle", page_age(page->now_ns, peer->active_ns));
-    page_number(page, "pending_size",
-                peer->outbox.pending + route->queue.pending + route->queue.lines_pending +
-                    lanes_count(route, LANE_PENDING));
-    page_number(page, "subscriptions", link_interest_count(&route->link));
+    doc_open(doc, NULL, '{');
+    doc_number(doc, "rid", peer->cid);
+    doc_str(doc, "ip", peer->ip);
+    doc_number(doc, "port", peer->port);
+    doc_time_at(doc, "start", &peer->started_ns);
+    doc_time_at(doc, "last_activity", &peer->active_ns);
+    doc_number(doc, "in_msgs", peer->in_msgs + lanes_count(route, LANE_IN_MSGS));
+    doc_number(doc, "out_msgs", peer->out_msgs + lanes_count(route, LANE_OUT_MSGS));
+    doc_number(doc, "in_bytes", peer->in_bytes + lanes_count(route, LANE_IN_BYTES));
+    doc_number(doc, "out_bytes", peer->out_bytes + lanes_count(route, LANE_OUT_BYTES));
+    doc_str(doc, "remote_id", route->info.server_id);
+    doc_str(doc, "remote_name", route->info.server_name);
+    doc_flag(doc, "did_solicit", route->link.is_dialled);
+    doc_flag(doc, "is_configured",
+             dial_targets_has_seed_for(&route->cluster->dial_targets, route->info.server_id));
+    doc_duration(doc, "rtt", peer->rtt_ns);
+    doc_str(doc, "compression", "off");
+    doc_uptime(doc, "uptime", doc_age(doc->now_ns, peer->started_ns));
+    doc_uptime(doc, "idle", doc_age(doc->now_ns, peer->active_ns));
+    doc_number(doc, "pending_size",
+               peer->outbox.pending + route->queue.pending + route->queue.lines_pending +
+                   lanes_count(route, LANE_PENDING));
+    doc_number(doc, "subscriptions", link_interest_count(&route->link));
     /* the rest is only in natter */
-    page_number(page, "dropped_msgs", route->link.dropped + lanes_count(route, LANE_DROPPED));
-    page_number(page, "lanes", lanes_active(route));
-    page_flag(page, "encrypted", peer->tls_version != NULL);
+    doc_number(doc, "dropped_msgs", route->link.dropped + lanes_count(route, LANE_DROPPED));
+    doc_number(doc, "lanes", lanes_active(route));
+    doc_flag(doc, "encrypted", peer->tls_version != NULL);
 }
 
 /* --- routes that are missing: only in natter ---------------------------------------------------- */
 
 #define ROUTES_DOWN_MAX 32
 
-static void put_route_down(struct page *page, const char *host, uint16_t port,
+static void put_route_down(struct doc *doc, const char *host, uint16_t port,
                            const struct seed *seed, const char *error)
 {
     char address[ADDRESS_URL_SIZE];
 
     address_to_url(host, port, address);
-    page_open(page, NULL, '{');
-    page_str(page, "address", address);
-    page_str(page, "source", seed == NULL ? "gossip" : seed->is_lookupd ? "lookupd" : "routes");
-    page_str(page, "error", error);
-    page_close(page, '}');
+    doc_open(doc, NULL, '{');
+    doc_str(doc, "address", address);
+    doc_str(doc, "source", seed == NULL ? "gossip" : seed->is_lookupd ? "lookupd" : "routes");
+    doc_str(doc, "error", error);
+    doc_close(doc, '}');
 }
 
 /* A *dial target* is an address that the node wants a route to. It comes from a seed, or from gossip. One from a
@@ -71,7 +71,7 @@ static bool is_down(const struct dial_target *target)
            (target->seed != NULL || dial_target_is_unreachable(target));
 }
 
-static void put_routes_down(struct page *page, const struct cluster *cluster)
+static void put_routes_down(struct doc *doc, const struct cluster *cluster)
 {
     static const char *const errors[] = {[DIAL_TARGET_UNTRIED] = "connecting",
                                          [DIAL_TARGET_ACCEPTS] = "connecting",
@@ -83,22 +83,22 @@ static void put_routes_down(struct page *page, const struct cluster *cluster)
     size_t count = 0;
 
     if (targets == NULL) {
-        page_flag(page, "no_cluster", true);
+        doc_flag(doc, "no_cluster", true);
         return;
     }
-    page_open(page, "routes_down", '[');
+    doc_open(doc, "routes_down", '[');
     for (const struct seed *seed = targets->seeds; seed != NULL; seed = seed->next) {
         seeds += !seed->is_gone;
         if (!seed->is_gone && seed->named_count == 0 && seed->failures > 0 &&
             count++ < ROUTES_DOWN_MAX)
-            put_route_down(page, seed->url.host, seed->url.port, seed, "not_resolved");
+            put_route_down(doc, seed->url.host, seed->url.port, seed, "not_resolved");
     }
     for (const struct dial_target *t = targets->first; t != NULL; t = t->next) {
         if (is_down(t) && count++ < ROUTES_DOWN_MAX)
-            put_route_down(page, t->host, t->port, t->seed, errors[t->answer]);
+            put_route_down(doc, t->host, t->port, t->seed, errors[t->answer]);
     }
-    page_close(page, ']');
-    page_number(page, "num_seeds", seeds);
+    doc_close(doc, ']');
+    doc_number(doc, "num_seeds", seeds);
 }
 
 /* --- the page ---------------------------------------------------------------------------------- */
@@ -117,7 +117,7 @@ static struct peer *find_route(const struct link_list *list, const struct broker
 void routez_write(struct request *request)
 {
     struct link_list *routez = request_make_state(request, sizeof *routez, NULL);
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
 
     if (routez == NULL || !request_detail(request, &routez->detail))
         return;
@@ -125,9 +125,9 @@ void routez_write(struct request *request)
     routez->begin = begin_route;
     routez->below = UINT64_MAX;
     request_begin(request);
-    page_str(page, "server_name", request->facts.server_name);
-    page_number(page, "num_routes", request->facts.routes);
-    put_routes_down(page, request->facts.broker->cluster);
-    page_open(page, "routes", '[');
+    doc_str(doc, "server_name", request->facts.server_name);
+    doc_number(doc, "num_routes", request->facts.routes);
+    put_routes_down(doc, request->facts.broker->cluster);
+    doc_open(doc, "routes", '[');
     request_visit(request, HOME_SHARD, put_links, request_end_list);
 }

@@ -8,7 +8,7 @@
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/shard/broker.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 #include "node/monitor/put_subscriptions.h"
 #include "node/monitor/walk.h"
 
@@ -23,7 +23,7 @@ struct listing {
 
     /* <found> and the end of the page before the current client, in case its walk has to start again. */
     uint64_t found_before;
-    struct page_mark mark;
+    struct doc_mark mark;
 };
 
 static bool matches_account(const struct listing *listing, const struct account *account)
@@ -57,12 +57,12 @@ static bool list_client(struct request *request, const struct client *client)
     if (!walk_resume(&listing->subscriptions, client->peer.cid, &client->subs)) {
         if (is_same) { /* its table was resized, so undo the walk so far */
             listing->found = listing->found_before;
-            page_cut(&request->page, &listing->mark);
+            doc_cut(&request->doc, &listing->mark);
         }
         listing->found_before = listing->found;
-        listing->mark = page_mark(&request->page);
+        listing->mark = doc_mark(&request->doc);
     }
-    while (!request_must_pause(request) && !request->page.out->has_failed) {
+    while (!request_must_pause(request) && !request->doc.out->has_failed) {
         sub = table_next(&client->subs, &listing->subscriptions.at);
         if (sub == NULL)
             return true;
@@ -71,7 +71,7 @@ static bool list_client(struct request *request, const struct client *client)
             !subject_matches(subscription_pattern(sub), bytes_of_str(listing->test)))
             continue;
         if (is_any_shown(listing, 1))
-            put_subscription(&request->page, sub, client->account->name);
+            put_subscription(&request->doc, sub, client->account->name);
         listing->found++;
     }
     return false;
@@ -119,10 +119,10 @@ static void put_end(struct request *request)
     const struct listing *listing = request->state;
 
     if (listing->is_listed)
-        page_close(&request->page, ']');
-    page_number(&request->page, "total", listing->found);
-    page_number(&request->page, "offset", listing->extent.offset);
-    page_number(&request->page, "limit", listing->extent.limit);
+        doc_close(&request->doc, ']');
+    doc_number(&request->doc, "total", listing->found);
+    doc_number(&request->doc, "offset", listing->extent.offset);
+    doc_number(&request->doc, "limit", listing->extent.limit);
     request_end(request);
 }
 
@@ -141,11 +141,11 @@ void subsz_write(struct request *request)
             count_interest(a, &interest);
     }
     request_begin(request);
-    put_interest_counts(&request->page, &interest);
+    put_interest_counts(&request->doc, &interest);
     if (!listing->is_listed) {
         put_end(request);
         return;
     }
-    page_open(&request->page, "subscriptions_list", '[');
+    doc_open(&request->doc, "subscriptions_list", '[');
     request_visit(request, ALL_SHARDS, list_shard, put_end);
 }

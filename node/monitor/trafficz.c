@@ -8,7 +8,7 @@
 #include "lib/base/minmax.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/traffic.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 
 #include <stdlib.h>
 
@@ -109,11 +109,11 @@ static bool collect_list(struct request *request)
     struct traffic_row row;
 
     for (uint32_t at = 0;
-         !request->page.out->has_failed && traffic_next(request->visited, &z->query, &at, &row);) {
+         !request->doc.out->has_failed && traffic_next(request->visited, &z->query, &at, &row);) {
         if (array_grow(&rows->items, &rows->cap, rows->count + 1, sizeof row))
             rows->items[rows->count++] = row;
         else
-            request->page.out->has_failed = true;
+            request->doc.out->has_failed = true;
     }
     if (rows->count > count_before) {
         if (count_before > 0)
@@ -140,42 +140,42 @@ static uint64_t square_root(uint64_t number)
 }
 
 /* With three decimals. */
-static void put_rate(struct page *page, const char *name, uint64_t count, double seconds)
+static void put_rate(struct doc *doc, const char *name, uint64_t count, double seconds)
 {
-    page_real(page, name, (double)(uint64_t)((double)count * 1000 / seconds + 0.5) / 1000);
+    doc_real(doc, name, (double)(uint64_t)((double)count * 1000 / seconds + 0.5) / 1000);
 }
 
 /* Many programs refuse JSON with a NUL in a text. So it is shown like invalid UTF-8. */
-static void put_subject(struct page *page, struct traffic_subject subject)
+static void put_subject(struct doc *doc, struct traffic_subject subject)
 {
     for (size_t i = 0; i < subject.len; i++) {
         if (subject.text[i] == '\0')
             subject.text[i] = '\xff';
     }
-    page_text(page, "subject", bytes_of(subject.text, subject.len));
+    doc_text(doc, "subject", bytes_of(subject.text, subject.len));
 }
 
-static void put_row(struct page *page, enum traffic_list list, const struct traffic_row *row,
+static void put_row(struct doc *doc, enum traffic_list list, const struct traffic_row *row,
                     double seconds)
 {
-    page_open(page, NULL, '{');
-    page_str(page, "account", row->account->name);
+    doc_open(doc, NULL, '{');
+    doc_str(doc, "account", row->account->name);
     if (list == TRAFFIC_SUBJECTS || list == TRAFFIC_NO_SUBSCRIBERS)
-        put_subject(page, row->subject);
+        put_subject(doc, row->subject);
     if (list == TRAFFIC_CLIENTS || list == TRAFFIC_NO_SUBSCRIBERS) {
-        page_number(page, "cid", row->sender.cid);
-        page_str(page, "kind", row->sender.is_leaf ? "Leafnode" : "Client");
-        page_str(page, "name", row->sender.name);
-        page_str(page, "user", row->sender.user);
-        page_str(page, "ip", row->sender.ip);
+        doc_number(doc, "cid", row->sender.cid);
+        doc_str(doc, "kind", row->sender.is_leaf ? "Leafnode" : "Client");
+        doc_str(doc, "name", row->sender.name);
+        doc_str(doc, "user", row->sender.user);
+        doc_str(doc, "ip", row->sender.ip);
     }
-    page_number(page, "msgs", row->counts.msgs);
-    page_number(page, "msgs_margin", 2 * square_root(row->counts.variance));
-    page_number(page, "bytes", row->counts.bytes);
-    page_number(page, "no_subscribers", row->counts.no_subscribers);
-    put_rate(page, "msgs_rate", row->counts.msgs, seconds);
-    put_rate(page, "bytes_rate", row->counts.bytes, seconds);
-    page_close(page, '}');
+    doc_number(doc, "msgs", row->counts.msgs);
+    doc_number(doc, "msgs_margin", 2 * square_root(row->counts.variance));
+    doc_number(doc, "bytes", row->counts.bytes);
+    doc_number(doc, "no_subscribers", row->counts.no_subscribers);
+    put_rate(doc, "msgs_rate", row->counts.msgs, seconds);
+    put_rate(doc, "bytes_rate", row->counts.bytes, seconds);
+    doc_close(doc, '}');
 }
 
 /* Writes some rows in each step, on the home shard. */
@@ -183,17 +183,17 @@ static bool put_list(struct request *request)
 {
     struct trafficz *z = request->state;
     const struct rows *rows = &z->lists[z->query.list];
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
 
     if (z->written == 0)
-        page_open(page, list_names[z->query.list], '[');
+        doc_open(doc, list_names[z->query.list], '[');
     for (; z->written < rows->count && z->written < z->limit; z->written++) {
         if (request_must_pause(request))
             return false;
-        put_row(page, z->query.list, &rows->items[z->written], z->seconds);
+        put_row(doc, z->query.list, &rows->items[z->written], z->seconds);
         request_count(request, STEP_VISITS_PER_OPERATION);
     }
-    page_close(page, ']');
+    doc_close(doc, ']');
     z->written = 0;
     z->query.list = (enum traffic_list)((z->query.list + 1) % TRAFFIC_LISTS);
     return z->query.list == 0;
@@ -244,8 +244,8 @@ void trafficz_write(struct request *request)
     z->accounts->readers++;
     z->seconds = window_seconds(facts, z->query.window);
     request_begin(request);
-    page_flag(&request->page, "enabled", !facts->options->no_traffic_stats);
-    page_real(&request->page, "seconds", z->seconds);
+    doc_flag(&request->doc, "enabled", !facts->options->no_traffic_stats);
+    doc_real(&request->doc, "seconds", z->seconds);
     if (account[0] != '\0' && z->query.account == NULL)
         put_lists(request); /* the account may exist on other nodes */
     else

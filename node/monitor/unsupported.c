@@ -1,6 +1,6 @@
 /* /gatewayz and /jsz: natter has no gateways or JetStream. Some tools request these pages from every
  * server, so they say that there is nothing. */
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 
 void gatewayz_write(struct request *request)
 {
@@ -8,16 +8,16 @@ void gatewayz_write(struct request *request)
 
     request_begin(request);
     for (int i = 0; i < 2; i++) {
-        page_open(&request->page, names[i], '{');
-        page_close(&request->page, '}');
+        doc_open(&request->doc, names[i], '{');
+        doc_close(&request->doc, '}');
     }
     request_end(request);
 }
 
-static void put_zeros(struct page *page, const char *const names[])
+static void put_zeros(struct doc *doc, const char *const names[])
 {
     for (size_t i = 0; names[i] != NULL; i++)
-        page_number(page, names[i], 0);
+        doc_number(doc, names[i], 0);
 }
 
 void jsz_write(struct request *request)
@@ -28,7 +28,7 @@ void jsz_write(struct request *request)
         "memory",   "storage",   "reserved_memory", "reserved_storage",
         "accounts", "ha_assets", "streams",         "consumers",
         "messages", "bytes",     "total",           NULL};
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
     bool is_for_leader;
 
     if (!request_flag(request, "leader-only", &is_for_leader))
@@ -39,13 +39,13 @@ void jsz_write(struct request *request)
         return;
     }
     request_begin(request);
-    page_flag(page, "disabled", true);
-    page_open(page, "config", '{');
-    put_zeros(page, capacity);
-    page_close(page, '}');
-    page_open(page, "api", '{');
-    put_zeros(page, requests);
-    page_close(page, '}');
-    put_zeros(page, all);
+    doc_flag(doc, "disabled", true);
+    doc_open(doc, "config", '{');
+    put_zeros(doc, capacity);
+    doc_close(doc, '}');
+    doc_open(doc, "api", '{');
+    put_zeros(doc, requests);
+    doc_close(doc, '}');
+    put_zeros(doc, all);
     request_end(request);
 }

@@ -293,7 +293,7 @@ bool node_start(struct node *node)
     key_sources_load(&node->key_sources, node->workers[0].loop, node_options(node)->auth);
     system_account_open(&node->workers[SHARD_HOME].shard,
                         &(struct system_callbacks){.node = node,
-                                                   .pages = &node->monitor.callbacks,
+                                                   .monitor = &node->monitor.callbacks,
                                                    .measure = node_measure,
                                                    .reload = reload_on_request,
                                                    .move_clients = lame_duck_move_clients});

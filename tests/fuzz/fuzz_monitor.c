@@ -59,7 +59,7 @@ static void plan_visit(void *arg, unsigned shard, struct monitor_visit *visit)
     visits[visit_count++] = (struct planned_visit){visit, shard};
 }
 
-static uint64_t request_counts[MONITOR_PAGES_MAX];
+static uint64_t request_counts[MONITOR_REQUESTS_MAX];
 static const struct monitor_callbacks callbacks = {
     .collect_facts = collect_facts, .visit = plan_visit, .requests = request_counts};
 
@@ -86,7 +86,7 @@ static void check_json(struct bytes text)
     json_decref(value);
 }
 
-static void get_page(struct bytes url)
+static void get_endpoint(struct bytes url)
 {
     struct bytes path = bytes_take_until(&url, '?');
     const struct http_request http = {.path = path, .query = url};
@@ -129,7 +129,7 @@ static void run_step(struct bytes text)
     struct bytes rest = bytes_after(text, 1);
 
     if (what == '/') {
-        get_page(text);
+        get_endpoint(text);
     } else if (what == '$') {
         ask_system_account(text);
     } else if (what == 'A') {
@@ -154,7 +154,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     cluster_open(2);
     fixture.options.max_closed_clients = 4;
-    test_system.callbacks.pages = &callbacks;
+    test_system.callbacks.monitor = &callbacks;
     configure("accounts { \"$SYS\" { users: [ {user: admin, password: x} ] }\n"
               "SHOP { users: [ {user: ali, password: x, permissions: {publish: {deny: a.no}}} ]\n"
               "  mappings: {\"m.*\": \"a.$1\"}, limits {max_connections: 5}\n"

@@ -56,7 +56,7 @@ static enum command_status run_list(const void *options)
     if (key == NULL)
         return COMMAND_USAGE;
     status =
-        server_source_ask_once(&o->server, &(struct server_question){.page = "VARZ"}, &answers);
+        server_source_ask_once(&o->server, &(struct server_question){.endpoint = "VARZ"}, &answers);
     if (status != COMMAND_DONE)
         return status;
     rows_sort(answers, key->path, o->is_reversed);
@@ -122,7 +122,7 @@ static const struct table info_columns = {{
 
 static enum command_status run_info(const void *options)
 {
-    static const struct server_question varz = {.page = "VARZ", .is_for_one = true};
+    static const struct server_question varz = {.endpoint = "VARZ", .is_for_one = true};
     json_auto_t *answers = NULL;
     enum command_status status = server_source_ask_once(options, &varz, &answers);
 

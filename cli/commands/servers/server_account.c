@@ -121,7 +121,7 @@ static enum command_status run_account(const void *options)
 {
     const struct account_options *o = options;
     json_auto_t *account = json_pack("{s:s}", "account", o->account);
-    const struct server_question question = {.page = "ACCOUNTZ", .options = account};
+    const struct server_question question = {.endpoint = "ACCOUNTZ", .options = account};
     json_auto_t *answers = NULL;
     enum command_status status = server_source_ask_once(&o->server, &question, &answers);
 

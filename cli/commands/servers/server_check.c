@@ -194,7 +194,7 @@ static void check_varz(struct check *check, const struct check_options *o, const
 
 static enum command_status run_server(const void *options)
 {
-    static const struct server_question varz = {.page = "VARZ", .is_for_one = true};
+    static const struct server_question varz = {.endpoint = "VARZ", .is_for_one = true};
     const struct check_options *o = options;
     struct check check;
     json_auto_t *answers = NULL;

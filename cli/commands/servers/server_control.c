@@ -88,7 +88,7 @@ static enum command_status choose_and_send(struct server_source *source, const c
     const json_t *server = NULL;
     json_auto_t *answers = NULL;
     enum command_status status =
-        server_source_ask(source, &(struct server_question){.page = "STATSZ"}, &answers);
+        server_source_ask(source, &(struct server_question){.endpoint = "STATSZ"}, &answers);
     size_t count;
 
     if (status != COMMAND_DONE)

@@ -129,7 +129,8 @@ static enum command_status ask_for_more(struct report *r, const json_t *answer, 
                                         json_t **more)
 {
     json_auto_t *options = json_copy((json_t *)r->question.options);
-    struct server_question q = {r->question.page, options, .id = rows_text(answer, "server.id")};
+    struct server_question q = {r->question.endpoint, options,
+                                .id = rows_text(answer, "server.id")};
 
     json_object_set_new(options, "offset", json_integer((json_int_t)offset));
     json_object_set(options, "server_name", rows_find(answer, "server.name"));
@@ -298,7 +299,7 @@ static enum command_status run_connections(const void *options)
     const struct table *if_open = o->subject != NULL ? &interest_columns : &open_columns;
     json_auto_t *asked = json_pack("{s:b, s:b, s:i, s:i}", "auth", true, "subscriptions_detail",
                                    o->subject != NULL, "state", state, "limit", PAGE_SIZE);
-    struct report report = {.question = {.page = "CONNZ", .options = asked},
+    struct report report = {.question = {.endpoint = "CONNZ", .options = asked},
                             .add = add_connections,
                             .keys = connection_keys,
                             .sort = state == 1 ? "ended" : NULL,
@@ -434,7 +435,7 @@ static enum command_status add_accounts(struct report *r, const json_t *answer)
 static enum command_status run_accounts(const void *options)
 {
     json_auto_t *all = json_pack("{s:b}", "include_unused", true);
-    struct report report = {.question = {.page = "ACCSTATZ", .options = all},
+    struct report report = {.question = {.endpoint = "ACCSTATZ", .options = all},
                             .add = add_accounts,
                             .keys = account_keys,
                             .table = &account_columns,
@@ -522,7 +523,7 @@ static void print_routes(struct report *r)
 
 static enum command_status run_routes(const void *options)
 {
-    struct report report = {.question.page = "ROUTEZ",
+    struct report report = {.question.endpoint = "ROUTEZ",
                             .add = add_routes,
                             .keys = route_keys,
                             .table = &route_columns,
@@ -602,7 +603,7 @@ static enum command_status add_leafs(struct report *r, const json_t *answer)
 
 static enum command_status run_leafnodes(const void *options)
 {
-    struct report report = {.question.page = "LEAFZ",
+    struct report report = {.question.endpoint = "LEAFZ",
                             .add = add_leafs,
                             .keys = leaf_keys,
                             .table = &leaf_columns,
@@ -769,7 +770,7 @@ static void print_lost(struct report *r)
 static enum command_status run_lost(const void *options)
 {
     json_auto_t *all = json_pack("{s:b}", "include_unused", true);
-    struct report report = {.question = {.page = "ACCSTATZ", .options = all},
+    struct report report = {.question = {.endpoint = "ACCSTATZ", .options = all},
                             .add = add_lost,
                             .keys = lost_keys,
                             .table = &lost_columns,

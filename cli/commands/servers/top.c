@@ -158,7 +158,7 @@ static enum command_status ask_servers(struct top *t, json_t **rows)
         json_pack("{s:b, s:i, s:s}", "auth", 1, "limit", CLIENTS_MAX, "sort",
                   server_side_order(client_keys[t->view == CLIENTS ? t->key : 0].name));
     const struct server_question question = {
-        .page = t->view == CLIENTS ? "CONNZ" : "VARZ",
+        .endpoint = t->view == CLIENTS ? "CONNZ" : "VARZ",
         .options = t->view == CLIENTS ? options : NULL,
     };
     json_auto_t *answers = NULL;

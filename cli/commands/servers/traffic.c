@@ -92,7 +92,7 @@ enum command_status traffic_ask_servers(struct server_source *source,
         json_pack("{s:s*, s:s, s:b, s:i}", "acc", q->account, "sort", q->sort, "recent",
                   q->is_recent, "limit", (int)traffic_sum_node_limit(q->limit));
     const struct server_question question = {
-        .page = "TRAFFICZ", .options = options, .is_hurried = q->is_hurried};
+        .endpoint = "TRAFFICZ", .options = options, .is_hurried = q->is_hurried};
     struct traffic_sum sum = {.is_by_bytes = strcmp(q->sort, "bytes") == 0};
     json_auto_t *answers = NULL;
     enum command_status status = server_source_ask(source, &question, &answers);

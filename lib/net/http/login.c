@@ -1,6 +1,7 @@
 #include "lib/net/http/login.h"
 
-bool http_login_trusts_page(const struct origin_policy *origins, const struct http_request *request)
+bool http_login_trusts_origin(const struct origin_policy *origins,
+                              const struct http_request *request)
 {
     bool has_policy = origins->is_same || (origins->allowed != NULL && origins->allowed[0] != '\0');
     struct bytes origin;
@@ -46,7 +47,7 @@ static enum http_login_result read_authorization(const struct origin_policy *ori
             header;
         return HTTP_LOGIN_READ;
     }
-    if (!http_login_trusts_page(origins, request))
+    if (!http_login_trusts_origin(origins, request))
         return HTTP_LOGIN_FOREIGN;
     http_authorization_read(request, &out->basic);
     if (out->basic.kind == HTTP_CREDENTIALS_BAD)
@@ -71,7 +72,7 @@ enum http_login_result http_login_read(const struct http_login_rules *rules,
     out->user = find_cookie(request, rules->user_cookie);
     out->password = find_cookie(request, rules->pass_cookie);
     if (out->token.len + out->jwt.len + out->user.len + out->password.len == 0 ||
-        http_login_trusts_page(&rules->origins, request))
+        http_login_trusts_origin(&rules->origins, request))
         return HTTP_LOGIN_READ;
     *out = (struct http_login){0};
     return HTTP_LOGIN_FOREIGN;

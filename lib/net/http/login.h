@@ -27,8 +27,8 @@ enum http_login_result {
 };
 
 /* Whether the page that sent the request may use cookies. */
-bool http_login_trusts_page(const struct origin_policy *origins,
-                            const struct http_request *request);
+bool http_login_trusts_origin(const struct origin_policy *origins,
+                              const struct http_request *request);
 
 /* The texts are empty unless it returns HTTP_LOGIN_READ. Wipe *out after use. */
 enum http_login_result http_login_read(const struct http_login_rules *rules,

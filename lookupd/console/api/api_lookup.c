@@ -112,8 +112,8 @@ static void put_node(struct buffer *out, const struct registry *registry, const 
 }
 
 /* Lists the nodes in the order in which they joined. */
-static void put_page(struct api_call *call, const struct lookup *lookup, const char *subject,
-                     struct page *page)
+static void put_endpoint(struct api_call *call, const struct lookup *lookup, const char *subject,
+                         struct page *page)
 {
     struct buffer *out = &call->reply->body;
 
@@ -159,7 +159,7 @@ void api_lookup(struct api_call *call)
     else if (!lookup.has_any && !call_lacks_subjects(call))
         call_refuse(call, 404, "SUBJECT_NOT_FOUND");
     else
-        put_page(call, &lookup, subject, &page);
+        put_endpoint(call, &lookup, subject, &page);
     for (uint32_t i = 0; i < call->registry->member_count; i++)
         free(lookup.nodes[i].holdings);
     free(lookup.nodes);

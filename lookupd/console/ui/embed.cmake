@@ -1,4 +1,4 @@
-# cmake -D FOLDER=... -D OUTPUT=... -P embed.cmake: writes the files in FOLDER as a C file that defines page_files.
+# cmake -D FOLDER=... -D OUTPUT=... -P embed.cmake: writes the files in FOLDER as a C file that defines ui_files.
 set(type_html "text/html; charset=utf-8")
 set(type_css "text/css; charset=utf-8")
 set(type_js "text/javascript; charset=utf-8")
@@ -23,10 +23,10 @@ foreach(path ${paths})
     string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
     string(APPEND arrays "static const unsigned char file_${count}[] = {${bytes}};\n")
     string(APPEND rows
-        "    {\"${name}\", \"${type_${extension}}\", \"\\\"${hash}\\\"\", PAGE_FIELDS(\"${hash}\"), file_${count}, sizeof file_${count}},\n")
+        "    {\"${name}\", \"${type_${extension}}\", \"\\\"${hash}\\\"\", UI_FIELDS(\"${hash}\"), file_${count}, sizeof file_${count}},\n")
     math(EXPR count "${count} + 1")
 endforeach()
 
-file(WRITE ${OUTPUT} "#include \"lookupd/console/ui/page_files.h\"\n\n${arrays}
-const struct page_file page_files[] = {\n${rows}};
-const size_t page_file_count = ${count};\n")
+file(WRITE ${OUTPUT} "#include \"lookupd/console/ui/ui_files.h\"\n\n${arrays}
+const struct ui_file ui_files[] = {\n${rows}};
+const size_t ui_file_count = ${count};\n")

@@ -24,7 +24,7 @@ struct client;
 struct link;
 struct lock_callbacks;
 struct option;
-struct page;
+struct doc;
 struct peer;
 struct protocol;
 struct reading;
@@ -163,12 +163,12 @@ struct module {
     const char *(*problem)(const struct shard *home);
     /* Appends to /metrics: see lib/base/metrics.h. */
     void (*put_metrics)(const struct shard *home, struct buffer *out);
-    /* Writes the members of its page (lib/json/page.h), about one <account>, or about all if that is "". NULL asks
+    /* Writes the members of its page (lib/json/doc.h), about one <account>, or about all if that is "". NULL asks
      * for a short extract, which lookup daemons read in /varz. */
-    void (*put_page)(const struct shard *home, const char *account, struct page *page);
-    const char *page_path;    /* "/namez" */
-    const char *page_request; /* "NAMEZ", in the system account */
-    const char *page_title;
+    void (*put_endpoint)(const struct shard *home, const char *account, struct doc *doc);
+    const char *endpoint_path;    /* "/namez" */
+    const char *endpoint_request; /* "NAMEZ", in the system account */
+    const char *endpoint_title;
 
     /* --- events, for the system account --- */
 
@@ -208,11 +208,11 @@ extern const struct module_entry modules[]; /* by slot; they end with a NULL nam
     for (const struct module_entry *entry = modules; entry->name != NULL; entry++)                 \
         if (entry->module->member)
 
-/* Returns the module with this <page_request>, or NULL. */
+/* Returns the module with this <endpoint_request>, or NULL. */
 static inline const struct module *module_of_request(struct bytes name)
 {
-    MODULES_WITH (entry, put_page) {
-        if (bytes_equal_str(name, entry->module->page_request))
+    MODULES_WITH (entry, put_endpoint) {
+        if (bytes_equal_str(name, entry->module->endpoint_request))
             return entry->module;
     }
     return NULL;

@@ -88,8 +88,8 @@ struct protocol {
 
     /* The other callbacks may be NULL. */
 
-    /* Adds to the object about its open port in /varz (lib/json/page.h). The home shard. */
-    void (*put_varz)(const struct options *options, struct page *page);
+    /* Adds to the object about its open port in /varz (lib/json/doc.h). The home shard. */
+    void (*put_varz)(const struct options *options, struct doc *doc);
     /* The length of the operation that begins with <rest>, which input() has left; rest.len + 1 if it is unknown. */
     size_t (*need)(const struct client *client, struct bytes rest);
     /* Called if the input ends while the login is being checked: whether the unread <rest> may contain a message. If

@@ -120,7 +120,7 @@ struct store_callbacks {
     /* Whether a rule with ends_with_client matches <subject>. Any shard. */
     bool (*is_presence)(const struct account *account, struct bytes subject);
     /* Adds its figures to a page about <account>; NULL: about the node. The home shard. */
-    void (*put_figures)(const void *state, const struct account *account, struct page *page);
+    void (*put_figures)(const void *state, const struct account *account, struct doc *doc);
 
     /* --- messages. The first two run within a delivery; the others after it, and may publish --- */
 

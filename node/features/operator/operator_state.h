@@ -39,7 +39,7 @@ static inline const struct account_claims *current_claims_of(struct account *acc
 }
 
 /* For struct authority. */
-void operator_put_node(struct page *page, const struct auth *auth);
-void operator_put_account(struct page *page, struct account *account);
+void operator_put_node(struct doc *doc, const struct auth *auth);
+void operator_put_account(struct doc *doc, struct account *account);
 
 #endif

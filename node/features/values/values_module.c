@@ -5,7 +5,7 @@
  * store has a timer for its maintenance, which belongs to the home shard. Other shards call store_wake() instead of
  * setting it. */
 #include "lib/base/metrics.h"
-#include "lib/json/page.h"
+#include "lib/json/doc.h"
 #include "node/config/auth.h"
 #include "node/features/values/confirm.h"
 #include "node/features/values/dispatch.h"
@@ -324,7 +324,7 @@ static uint64_t read_figure(struct store *store, const struct figure *figure)
     return value;
 }
 
-static void put_figures(const void *state, const struct account *account, struct page *page)
+static void put_figures(const void *state, const struct account *account, struct doc *doc)
 {
     const struct values *node = state;
     uint64_t sums[FIGURES];
@@ -339,10 +339,10 @@ static void put_figures(const void *state, const struct account *account, struct
     }
     if (!has_any)
         return;
-    page_open(page, "last_values", '{');
+    doc_open(doc, "last_values", '{');
     for (size_t i = 0; i < FIGURES; i++)
-        page_number(page, figures[i].key, sums[i]);
-    page_close(page, '}');
+        doc_number(doc, figures[i].key, sums[i]);
+    doc_close(doc, '}');
 }
 
 static void put_metrics(const struct shard *home, struct buffer *out)

@@ -1,7 +1,7 @@
 /* /queuez and the metrics of work queues: this node's part of each queue. Only in natter. */
 #include "lib/base/clock.h"
 #include "lib/base/metrics.h"
-#include "lib/json/page.h"
+#include "lib/json/doc.h"
 #include "node/features/work_queues/work_queues.h"
 
 #include <stddef.h>
@@ -21,15 +21,15 @@ static uint64_t count_lost(const struct work_queue_stats *stats)
 #define VARZ_QUEUES_MAX 32
 #define FIELD(name, put) {#name, put, offsetof(struct work_queue_stats, name)}
 
-static const struct page_field fields[] = {
-    FIELD(subject, page_str_at),  FIELD(group, page_str_at),     FIELD(is_owner, page_flag_at),
-    FIELD(depth, page_u64_at),    FIELD(bytes, page_u64_at),     FIELD(in_flight, page_u64_at),
-    FIELD(workers, page_u64_at),  FIELD(received, page_u64_at),  FIELD(handed_over, page_u64_at),
-    FIELD(finished, page_u64_at), FIELD(timed_out, page_u64_at), FIELD(perhaps_lost, page_u64_at),
+static const struct doc_field fields[] = {
+    FIELD(subject, doc_str_at),  FIELD(group, doc_str_at),     FIELD(is_owner, doc_flag_at),
+    FIELD(depth, doc_u64_at),    FIELD(bytes, doc_u64_at),     FIELD(in_flight, doc_u64_at),
+    FIELD(workers, doc_u64_at),  FIELD(received, doc_u64_at),  FIELD(handed_over, doc_u64_at),
+    FIELD(finished, doc_u64_at), FIELD(timed_out, doc_u64_at), FIELD(perhaps_lost, doc_u64_at),
 };
 
 struct queuez {
-    struct page *page;
+    struct doc *doc;
     const char *account; /* "": all; NULL: the first ones, for /varz */
     /* The queues seen so far without [0] and with [1] waiting jobs. /varz lists VARZ_QUEUES_MAX of each kind, so empty
      * queues cannot crowd out the others. */
@@ -39,30 +39,30 @@ struct queuez {
 static void put_queue(const struct work_queue_stats *stats, void *arg)
 {
     struct queuez *z = arg;
-    struct page *page = z->page;
+    struct doc *doc = z->doc;
 
     if (z->account == NULL ? z->counts[stats->depth > 0]++ >= VARZ_QUEUES_MAX
                            : z->account[0] != '\0' && strcmp(z->account, stats->account) != 0)
         return;
-    page_open(page, NULL, '{');
-    page_str(page, "account", stats->account);
-    page_fields(page, fields, sizeof fields / sizeof fields[0], stats);
-    page_number(page, "oldest_ms", stats->oldest_ns / CLOCK_NS_PER_MS);
-    page_number(page, "lost", count_lost(stats));
-    page_open(page, "lost_by_reason", '{');
+    doc_open(doc, NULL, '{');
+    doc_str(doc, "account", stats->account);
+    doc_fields(doc, fields, sizeof fields / sizeof fields[0], stats);
+    doc_number(doc, "oldest_ms", stats->oldest_ns / CLOCK_NS_PER_MS);
+    doc_number(doc, "lost", count_lost(stats));
+    doc_open(doc, "lost_by_reason", '{');
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
         if (stats->lost[reason] > 0)
-            page_number(page, loss_name(reason), stats->lost[reason]);
+            doc_number(doc, loss_name(reason), stats->lost[reason]);
     }
-    page_close(page, '}');
-    page_close(page, '}');
+    doc_close(doc, '}');
+    doc_close(doc, '}');
 }
 
-void queuez_put_page(const struct shard *home, const char *account, struct page *page)
+void queuez_put(const struct shard *home, const char *account, struct doc *doc)
 {
-    page_open(page, "queues", '[');
-    work_queues_list(home, put_queue, &(struct queuez){page, account, {0}});
-    page_close(page, ']');
+    doc_open(doc, "queues", '[');
+    work_queues_list(home, put_queue, &(struct queuez){doc, account, {0}});
+    doc_close(doc, ']');
 }
 
 /* --- metrics ----------------------------------------------------------------------------------- */

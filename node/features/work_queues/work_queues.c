@@ -620,8 +620,8 @@ const struct module work_queues_module = {
     .drain = drain_queues,
     .problem = find_problem,
     .put_metrics = queuez_put_metrics,
-    .put_page = queuez_put_page,
-    .page_path = "/queuez",
-    .page_request = "QUEUEZ",
-    .page_title = "Work queues",
+    .put_endpoint = queuez_put,
+    .endpoint_path = "/queuez",
+    .endpoint_request = "QUEUEZ",
+    .endpoint_title = "Work queues",
 };

@@ -40,7 +40,7 @@ typedef void work_queue_visit_fn(const struct work_queue_stats *stats, void *arg
 void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void *arg);
 
 /* See struct module. */
-void queuez_put_page(const struct shard *home, const char *account, struct page *page);
+void queuez_put(const struct shard *home, const char *account, struct doc *doc);
 void queuez_put_metrics(const struct shard *home, struct buffer *out);
 
 #endif

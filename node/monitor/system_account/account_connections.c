@@ -6,7 +6,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/auth.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 #include "node/monitor/system_account/system_account.h"
 #include "node/monitor/system_account/system_commands.h"
 

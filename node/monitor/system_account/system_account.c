@@ -5,7 +5,7 @@
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 #include "node/monitor/system_account/client_events.h"
 
 #include <stddef.h>

@@ -39,7 +39,7 @@ struct shard;
 /* The system account needs these from the runtime. Any member may be NULL. */
 struct system_callbacks {
     struct node *node;
-    const struct monitor_callbacks *pages;
+    const struct monitor_callbacks *monitor;
     /* Fills in the node's resource usage and traffic. */
     void (*measure)(struct node *node, struct usage *out);
     /* Reloads the configuration. Returns why that has failed, or NULL. */

@@ -14,7 +14,7 @@
 #include "node/monitor/system_account/client_moves.h"
 #include "node/monitor/system_account/system_account.h"
 #include "node/monitor/system_account/system_commands.h"
-#include "node/monitor/system_account/system_pages.h"
+#include "node/monitor/system_account/system_endpoints.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -151,11 +151,11 @@ static char *end_answer(struct waiting_request *request)
     return text;
 }
 
-static void take_complete_page(struct system_answer *answer)
+static void take_complete_response(struct system_answer *answer)
 {
     if (answer->unfinished == NULL || !request_is_complete(answer->unfinished))
         return;
-    system_pages_end(answer->unfinished, answer);
+    system_endpoints_end(answer->unfinished, answer);
     answer->unfinished = NULL;
 }
 
@@ -164,7 +164,7 @@ static char *answer_question(struct system_account *system, struct waiting_reque
     struct system_question question = {
         .name = request->kind.name, .account = request->account, .options = request->payload};
     struct system_answer *answer =
-        system->callbacks.pages == NULL ? NULL : calloc(1, sizeof *answer);
+        system->callbacks.monitor == NULL ? NULL : calloc(1, sizeof *answer);
 
     if (answer == NULL)
         return NULL;
@@ -173,8 +173,8 @@ static char *answer_question(struct system_account *system, struct waiting_reque
     if (request->kind.is_command)
         system_commands_run(system, &question, answer);
     else
-        answer->unfinished = system_pages_begin(system->callbacks.pages, &question, answer);
-    take_complete_page(answer);
+        answer->unfinished = system_endpoints_begin(system->callbacks.monitor, &question, answer);
+    take_complete_response(answer);
     request->took_ns = answer->took_ns;
     return answer->unfinished == NULL ? end_answer(request) : NULL;
 }
@@ -322,7 +322,7 @@ static void on_step(void *arg)
 
     system->requests.is_stepping = false;
     pay(&system->requests, request->answer->unfinished->took_ns);
-    take_complete_page(request->answer);
+    take_complete_response(request->answer);
     schedule(system, system->home->now_ns);
 }
 
@@ -367,7 +367,8 @@ static struct request_kind find_kind(struct bytes name, unsigned way)
         if ((kinds[i].ways & way) != 0 && bytes_equal_str(name, kinds[i].name))
             return kinds[i];
     }
-    return (struct request_kind){.name = system_pages_find(name, way), .answer = answer_question};
+    return (struct request_kind){.name = system_endpoints_find(name, way),
+                                 .answer = answer_question};
 }
 
 /* Reads the subject of a request. The name is NULL if there is no such request. */

@@ -4,7 +4,7 @@
  *     $SYS.REQ.SERVER.<id>.<what>          this one answers
  *     $SYS.REQ.ACCOUNT.<account>.<what>    all servers answer, about their clients in this account
  *
- * The tables in system_requests.c and system_pages.c list them.
+ * The tables in system_requests.c and system_endpoints.c list them.
  *
  * Answers can take long. So requests wait in a queue, and large answers are written in steps of about a millisecond,
  * between which other connections have their turn. Answers take at most a tenth of the time; then requests wait longer.

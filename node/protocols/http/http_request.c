@@ -150,7 +150,7 @@ static bool check_origin(struct http_client *h, const struct http_request *reque
         return http_refuse(h, 403, "this origin is not allowed; see websocket.allowed_origins");
     }
     if (http_request_header(request, "Origin", &value)) {
-        bool is_trusted = http_login_trusts_page(origins, request);
+        bool is_trusted = http_login_trusts_origin(origins, request);
 
         http_put_header(fields, "", bytes_of_str("Access-Control-Allow-Origin"),
                         is_trusted ? value : bytes_of_str("*"));

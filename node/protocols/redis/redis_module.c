@@ -1,7 +1,7 @@
 /* The options of the Redis port, and the table through which the broker calls this module. */
 #define OPTIONS_STRUCT struct redis_options
 
-#include "lib/json/page.h"
+#include "lib/json/doc.h"
 #include "lib/nats/server_info.h"
 #include "lib/settings/shared_options.h"
 #include "node/protocols/redis/redis_client.h"
@@ -56,9 +56,9 @@ static void describe(const struct options *options, struct server_info *info)
         info->redis.separator = redis_separator(options);
 }
 
-static void put_varz(const struct options *options, struct page *page)
+static void put_varz(const struct options *options, struct doc *doc)
 {
-    page_str(page, "separator", redis_separator(options));
+    doc_str(doc, "separator", redis_separator(options));
 }
 
 static bool has_other_separator(struct link_view other)

@@ -696,7 +696,7 @@ const struct settings_program broker_program = {
     .noun = "node",
     .purpose = "natter-node carries messages between NATS clients. By default it listens on "
                "port\n4222, and accepts every client, without encryption.",
-    .page = "options.md",
+    .document = "options.md",
     .rows = "node/runtime/settings/settings_table.c",
     .signals = "stop quit term reopen reload ldm",
     .sections = sections,

@@ -1,5 +1,5 @@
 'use strict';
-// hostile: one person tries to hurt backends and other people. The rows `pages` and `crowd` share their account.
+// hostile: one person tries to hurt backends and other people. The rows `handlers` and `crowd` share their account.
 
 const net = require('node:net');
 const { REQUEST_TIMEOUT_MS, connectNats, inTime, makeToken, openStream, several } = require('../clients.js');

@@ -5,7 +5,7 @@
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
-#include "tests/unit/monitor/get_page.h"
+#include "tests/unit/monitor/get_endpoint.h"
 
 #include <stdio.h>
 

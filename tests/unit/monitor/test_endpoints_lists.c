@@ -2,7 +2,7 @@
 #include "node/broker/client/waiting.h"
 #include "node/monitor/system_account/client_moves.h"
 #include "tests/unit/broker/auth_cases.h"
-#include "tests/unit/monitor/get_page.h"
+#include "tests/unit/monitor/get_endpoint.h"
 
 static void begin(void)
 {

@@ -1,6 +1,6 @@
 /* The times in which other nodes were unreachable. */
 #include "tests/unit/broker/fake_route.h"
-#include "tests/unit/monitor/get_page.h"
+#include "tests/unit/monitor/get_endpoint.h"
 
 static void begin(void)
 {

@@ -2,7 +2,7 @@
 #include "node/monitor/walk.h"
 
 #include "tests/unit/broker/auth_cases.h"
-#include "tests/unit/monitor/get_page.h"
+#include "tests/unit/monitor/get_endpoint.h"
 
 #define MANY 20000 /* subscriptions of one client: far more than a step can write */
 #define CLIENTS 400

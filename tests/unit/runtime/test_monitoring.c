@@ -24,7 +24,7 @@ static int request_page(const char *path)
 }
 
 /* Returns the whole response, which stays valid until the next call. */
-static const char *get_page(const char *path)
+static const char *get_endpoint(const char *path)
 {
     static char answer[1 << 20];
     int fd = request_page(path);
@@ -40,7 +40,7 @@ static const char *get_page(const char *path)
 
 static void expect_page_contains(const char *path, const char *text)
 {
-    const char *answer = get_page(path);
+    const char *answer = get_endpoint(path);
 
     cr_assert_not_null(strstr(answer, text), "%s has no %s: %s", path, text, answer);
 }
@@ -83,7 +83,7 @@ Test(monitoring, json_pages_allow_any_origin)
 {
     expect_page_contains("/varz", "\r\nAccess-Control-Allow-Origin: *\r\n");
     expect_page_contains("/healthz", "\r\nAccess-Control-Allow-Origin: *\r\n");
-    cr_expect_null(strstr(get_page("/metrics"), "Access-Control-Allow-Origin"));
+    cr_expect_null(strstr(get_endpoint("/metrics"), "Access-Control-Allow-Origin"));
 }
 
 Test(monitoring, pages_are_correct_while_all_workers_are_busy)
@@ -160,6 +160,6 @@ Test(monitoring_secured, shows_user_and_tls_of_a_client)
     expect_page_contains("/connz?auth=1&user=joe", "\"authorized_user\": \"joe\"");
     expect_page_contains("/varz", "\"tls_required\": true");
     expect_page_contains("/varz", "\"auth_required\": true");
-    cr_expect_null(strstr(get_page("/connz?auth=1&subs=1"), "secret"));
+    cr_expect_null(strstr(get_endpoint("/connz?auth=1&subs=1"), "secret"));
     stream_close(&client);
 }

@@ -1,6 +1,6 @@
 /* /queuez, and the metrics of work queues. */
 #include "tests/unit/broker/auth_cases.h"
-#include "tests/unit/monitor/get_page.h"
+#include "tests/unit/monitor/get_endpoint.h"
 
 #define RULE "work_queues: [ {subject: \"jobs.>\", group: workers} ]"
 #define LABELS "{account=\"SHOP\",subject=\"jobs.>\",group=\"workers\"} "

@@ -1,6 +1,6 @@
 #include "node/monitor/system_account/system_account.h"
 
-#include "node/monitor/system_account/system_pages.h"
+#include "node/monitor/system_account/system_endpoints.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/beside_b.h"
 #include "tests/unit/broker/fake_leaf.h"
@@ -23,7 +23,7 @@ static char last_question[300]; /* for a page */
 
 /* The linker replaces two functions, so that the test writes the pages. */
 static const struct monitor_callbacks short_pages, long_pages;
-__typeof__(system_pages_begin) __wrap_system_pages_begin;
+__typeof__(system_endpoints_begin) __wrap_system_pages_begin;
 __typeof__(request_continue) __wrap_request_continue;
 
 /* Notes the question. "refuse" and "invalid" in its options cause errors. */
@@ -45,7 +45,7 @@ static void open_node(unsigned shards)
 {
     fixture_open(shards);
     system_open();
-    test_system.callbacks.pages = &short_pages;
+    test_system.callbacks.monitor = &short_pages;
     configure(ACCOUNTS);
     last_question[0] = '\0';
 }
@@ -302,7 +302,7 @@ Test(system_requests_in_cluster, reply_subject_cannot_turn_an_answer_into_a_comm
 
 Test(system_requests_in_cluster, requests_of_other_accounts_are_answered_last)
 {
-    test_system.callbacks.pages = &short_pages;
+    test_system.callbacks.monitor = &short_pages;
     fake_route_say(b, "RS+ $SYS >\r\n");
     for (int i = 0; i < 100; i++)
         fake_route_say(b, "RMSG $SYS $SYS.REQ.ACCOUNT.SHOP.CONNZ _R_.a.b 0\r\n\r\n");
@@ -314,7 +314,7 @@ Test(system_requests_in_cluster, requests_of_other_accounts_are_answered_last)
 
 Test(system_requests_in_cluster, commands_do_not_wait_for_pages)
 {
-    test_system.callbacks.pages = &short_pages;
+    test_system.callbacks.monitor = &short_pages;
     fake_route_say(b, "RS+ $SYS in.x\r\n");
     for (int i = 0; i < SYSTEM_REQUESTS_MAX; i++)
         fake_route_say(b, "RMSG $SYS $SYS.REQ.SERVER.PING.CONNZ in.x 0\r\n\r\n");
@@ -356,7 +356,7 @@ Test(system_requests_in_cluster, requests_that_waited_too_long_do_not_delay_othe
 {
     unsigned answers;
 
-    test_system.callbacks.pages = &short_pages;
+    test_system.callbacks.monitor = &short_pages;
     fake_route_say(b, "RS+ $SYS in.x\r\n");
     for (int i = 0; i < SYSTEM_REQUESTS_MAX; i++)
         fake_route_say(b, "RMSG $SYS $SYS.REQ.SERVER.PING.CONNZ in.x 0\r\n\r\n");
@@ -377,7 +377,7 @@ Test(system_requests_in_cluster, account_receives_the_answers_of_all_nodes)
     char reply[32];
 
     configure(ACCOUNTS);
-    test_system.callbacks.pages = &short_pages;
+    test_system.callbacks.monitor = &short_pages;
     ali = join_as(0, "ali");
     fake_route_say(b, "RS+ $SYS $SYS.REQ.ACCOUNT.*.CONNZ\r\n");
     cr_expect_eq(count_of(request(ali, "$SYS.REQ.ACCOUNT.PING.CONNZ", ""), "\"page\":1"), 1);
@@ -393,7 +393,7 @@ Test(system_requests_in_cluster, account_receives_the_answers_of_all_nodes)
 Test(system_requests_in_cluster, account_leaves_room_for_the_requests_of_others)
 {
     configure(ACCOUNTS);
-    test_system.callbacks.pages = &short_pages;
+    test_system.callbacks.monitor = &short_pages;
     fake_route_say(b, "RS+ $SYS >\r\n");
     for (int i = 0; i < SYSTEM_REQUESTS_MAX; i++)
         fake_route_say(b, "RMSG $SYS $SYS.REQ.ACCOUNT.SHOP.CONNZ _R_.a.b 0\r\n\r\n");
@@ -423,14 +423,14 @@ static bool write_step(struct request *page)
     return ++of->steps == STEPS;
 }
 
-struct request *__wrap_system_pages_begin(const struct monitor_callbacks *pages,
+struct request *__wrap_system_pages_begin(const struct monitor_callbacks *monitor,
                                           const struct system_question *question,
                                           struct system_answer *out)
 {
     struct request *page;
     struct long_answer *of;
 
-    if (pages == &short_pages) {
+    if (monitor == &short_pages) {
         answer(question, out);
         return NULL;
     }
@@ -463,7 +463,7 @@ static void end_step(void)
 static void answer_in_steps(void)
 {
     configure(ACCOUNTS);
-    test_system.callbacks.pages = &long_pages;
+    test_system.callbacks.monitor = &long_pages;
     fake_route_say(b, "RS+ $SYS >\r\n");
 }
 

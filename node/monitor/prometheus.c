@@ -9,7 +9,7 @@
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 
 #include <stddef.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* get_page: requests monitoring pages from a broker without sockets (tests/unit/broker/fixture.h).
+/* get_endpoint: requests monitoring pages from a broker without sockets (tests/unit/broker/fixture.h).
  *
  *     fixture_open(1);
  *     json_t *page = get_json("/connz?subs=1");
@@ -7,8 +7,8 @@
  * Pages are written in steps; a test can do something in between.
  *
  * Ownership  Pages belong to this file until free_pages(). */
-#ifndef NATTER_TESTS_UNIT_MONITOR_GET_PAGE_H
-#define NATTER_TESTS_UNIT_MONITOR_GET_PAGE_H
+#ifndef NATTER_TESTS_UNIT_MONITOR_GET_ENDPOINT_H
+#define NATTER_TESTS_UNIT_MONITOR_GET_ENDPOINT_H
 
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
@@ -75,7 +75,7 @@ static inline void plan_visit(void *arg, unsigned shard, struct monitor_visit *v
 
 static inline const struct monitor_callbacks *test_callbacks(void)
 {
-    static uint64_t requests[MONITOR_PAGES_MAX];
+    static uint64_t requests[MONITOR_REQUESTS_MAX];
     static const struct monitor_callbacks callbacks = {
         .collect_facts = fill_facts, .visit = plan_visit, .requests = requests};
 

@@ -1,9 +1,9 @@
-#include "node/monitor/system_account/system_pages.h"
+#include "node/monitor/system_account/system_endpoints.h"
 
 #include "lib/base/clock.h"
 #include "lib/nats/server_request.h"
 #include "node/broker/shard/broker.h"
-#include "node/monitor/pages.h"
+#include "node/monitor/handlers.h"
 
 #include <stdio.h>
 
@@ -44,24 +44,24 @@ static void profile_write(struct request *request)
 {
     char name[64];
     char error[128];
-    struct page *page = &request->page;
+    struct doc *doc = &request->doc;
 
     if (!request_text(request, "name", name, sizeof name))
         return;
     snprintf(error, sizeof error,
              name[0] == '\0' ? "Profile name not specified" : "Profile \"%s\" not found", name);
-    page_open(page, NULL, '{');
-    page_str(page, "error", error);
-    page_close(page, '}');
+    doc_open(doc, NULL, '{');
+    doc_str(doc, "error", error);
+    doc_close(doc, '}');
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */
 
-static const struct system_page {
+static const struct system_endpoint {
     const char *name;
     unsigned ways;
-    page_fn *write;
-} pages[] = {
+    endpoint_fn *write;
+} endpoints[] = {
     {"VARZ", TO_ALL | TO_THIS, varz_write},
     {"CONNZ", TO_ALL | TO_THIS | TO_ACCOUNT, connz_write},
     {"SUBSZ", TO_ALL | TO_THIS | TO_ACCOUNT, subsz_write},
@@ -80,25 +80,25 @@ static const struct system_page {
     {"TRAFFICZ", TO_ALL | TO_THIS | TO_ACCOUNT, trafficz_write},
 };
 
-static const struct system_page *find_page(struct bytes name)
+static const struct system_endpoint *find_endpoint(struct bytes name)
 {
-    static const struct system_page of_module = {"", 0, module_page_write};
+    static const struct system_endpoint of_module = {"", 0, module_endpoint_write};
     size_t i = 0;
 
     if (module_of_request(name) != NULL)
         return &of_module;
-    while (i < sizeof pages / sizeof pages[0] && !bytes_equal_str(name, pages[i].name))
+    while (i < sizeof endpoints / sizeof endpoints[0] && !bytes_equal_str(name, endpoints[i].name))
         i++;
-    return i < sizeof pages / sizeof pages[0] ? &pages[i] : NULL;
+    return i < sizeof endpoints / sizeof endpoints[0] ? &endpoints[i] : NULL;
 }
 
-const char *system_pages_find(struct bytes name, unsigned way)
+const char *system_endpoints_find(struct bytes name, unsigned way)
 {
-    const struct system_page *page = find_page(name);
+    const struct system_endpoint *endpoint = find_endpoint(name);
 
     if (module_of_request(name) != NULL)
-        return module_of_request(name)->page_request;
-    return page != NULL && (page->ways & way) != 0 ? page->name : NULL;
+        return module_of_request(name)->endpoint_request;
+    return endpoint != NULL && (endpoint->ways & way) != 0 ? endpoint->name : NULL;
 }
 
 static void refuse(struct system_answer *answer, int error, struct bytes text)
@@ -133,29 +133,29 @@ static const char *write_query(const struct system_question *question, struct bu
     return server_request_put_query(question->options, query);
 }
 
-struct request *system_pages_begin(const struct monitor_callbacks *callbacks,
-                                   const struct system_question *question,
-                                   struct system_answer *answer)
+struct request *system_endpoints_begin(const struct monitor_callbacks *callbacks,
+                                       const struct system_question *question,
+                                       struct system_answer *answer)
 {
-    const struct system_page *page = find_page(bytes_of_str(question->name));
+    const struct system_endpoint *endpoint = find_endpoint(bytes_of_str(question->name));
     struct http_request http = {.path = bytes_of_str(question->name)};
     struct request *request = NULL;
     uint64_t begin_ns = clock_now_ns();
     struct buffer query = {.max = SIZE_MAX};
     const char *wrong;
 
-    if (page == NULL) {
+    if (endpoint == NULL) {
         refuse(answer, 500, bytes_of_str("there is no such request"));
         return NULL;
     }
-    if (page->write == jsz_write && question->account.len > 0) {
+    if (endpoint->write == jsz_write && question->account.len > 0) {
         refuse(answer, 500, bytes_of_str("jetstream not enabled"));
         return NULL;
     }
     wrong = write_query(question, &query);
     if (wrong == NULL) {
         http.query = buffer_bytes(&query);
-        request = monitor_begin_compact(callbacks, &http, page->write);
+        request = monitor_begin_compact(callbacks, &http, endpoint->write);
         if (request == NULL)
             refuse(answer, 500, bytes_of_str("out of memory"));
     } else {
@@ -167,7 +167,7 @@ struct request *system_pages_begin(const struct monitor_callbacks *callbacks,
     return request;
 }
 
-void system_pages_end(struct request *request, struct system_answer *answer)
+void system_endpoints_end(struct request *request, struct system_answer *answer)
 {
     struct buffer *body = &request->reply.body;
 

@@ -1,6 +1,6 @@
-#include "lookupd/console/ui/page.h"
+#include "lookupd/console/ui/ui.h"
 
-#include "lookupd/console/ui/page_files.h"
+#include "lookupd/console/ui/ui_files.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -18,7 +18,7 @@ static bool ask(enum http_method method, const char *path, const char *known_eta
             (struct http_header){bytes_of_str("If-None-Match"), bytes_of_str(known_etag)};
         request.header_count = 1;
     }
-    return page_find_answer(&request, &answer);
+    return ui_find_answer(&request, &answer);
 }
 
 Test(page, root_leads_to_the_page)
@@ -52,7 +52,7 @@ Test(page, files_have_types_and_a_strict_policy)
 
 Test(page, unchanged_file_is_not_sent_again)
 {
-    const struct page_file *file = &page_files[0];
+    const struct ui_file *file = &ui_files[0];
     char path[128];
 
     snprintf(path, sizeof path, "/ui/%s", file->name);

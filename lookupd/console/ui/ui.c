@@ -1,23 +1,23 @@
-#include "lookupd/console/ui/page.h"
+#include "lookupd/console/ui/ui.h"
 
-#include "lookupd/console/ui/page_files.h"
+#include "lookupd/console/ui/ui_files.h"
 
 #define FOLDER "/ui/"
 #define FIRST_FILE "index.html"
 
-static const struct page_file *find_file(struct bytes name)
+static const struct ui_file *find_file(struct bytes name)
 {
     if (name.len == 0)
         name = bytes_of_str(FIRST_FILE);
-    for (size_t i = 0; i < page_file_count; i++) {
-        if (bytes_equal_str(name, page_files[i].name))
-            return &page_files[i];
+    for (size_t i = 0; i < ui_file_count; i++) {
+        if (bytes_equal_str(name, ui_files[i].name))
+            return &ui_files[i];
     }
     return NULL;
 }
 
 /* Browsers send back the ETag of the file that they have, exactly as it was. */
-static bool has_file(const struct http_request *request, const struct page_file *file)
+static bool has_file(const struct http_request *request, const struct ui_file *file)
 {
     struct bytes etag;
 
@@ -33,7 +33,7 @@ static void answer_with_text(struct http_answer *answer, int status, const char 
 }
 
 static void answer_with_file(struct http_answer *answer, const struct http_request *request,
-                             const struct page_file *file)
+                             const struct ui_file *file)
 {
     answer->fields = file->fields;
     if (has_file(request, file)) {
@@ -45,11 +45,11 @@ static void answer_with_file(struct http_answer *answer, const struct http_reque
     answer->body = bytes_of((const char *)file->data, file->len);
 }
 
-bool page_find_answer(const struct http_request *request, struct http_answer *answer)
+bool ui_find_answer(const struct http_request *request, struct http_answer *answer)
 {
     struct bytes name = request->path;
     bool is_outside = bytes_equal_str(request->path, "/") || bytes_equal_str(request->path, "/ui");
-    const struct page_file *file;
+    const struct ui_file *file;
 
     if (!is_outside && !bytes_skip(&name, FOLDER))
         return false;

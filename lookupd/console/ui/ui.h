@@ -1,12 +1,12 @@
-/* page: the web page that shows the cluster, under /ui/.
+/* ui: the web page that shows the cluster, under /ui/.
  *
  * The files contain no data of the cluster, so they need no login. The page's scripts read the HTTP API, and the
  * browser asks for a password when the API wants one.
  *
  * Threads   Any.
  * Memory    Allocates nothing. */
-#ifndef NATTER_LOOKUPD_CONSOLE_UI_PAGE_H
-#define NATTER_LOOKUPD_CONSOLE_UI_PAGE_H
+#ifndef NATTER_LOOKUPD_CONSOLE_UI_UI_H
+#define NATTER_LOOKUPD_CONSOLE_UI_UI_H
 
 #include "lib/net/http/server.h"
 
@@ -14,6 +14,6 @@
 
 /* Fills <answer> if the request is for the web page: "/" leads to it. False for all other paths. The texts of the
  * answer are constant. */
-bool page_find_answer(const struct http_request *request, struct http_answer *answer);
+bool ui_find_answer(const struct http_request *request, struct http_answer *answer);
 
 #endif

@@ -1,8 +1,8 @@
 /* Requests in the system account, answered with monitoring pages. */
-#include "node/monitor/system_account/system_pages.h"
+#include "node/monitor/system_account/system_endpoints.h"
 
 #include "tests/unit/broker/auth_cases.h"
-#include "tests/unit/monitor/get_page.h"
+#include "tests/unit/monitor/get_endpoint.h"
 
 #define ACCOUNTS                                                                                   \
     "accounts {\n"                                                                                 \
@@ -24,7 +24,7 @@ static void close_node(void)
     fixture_close();
 }
 
-TestSuite(system_pages, .init = open_node, .fini = close_node);
+TestSuite(system_endpoints, .init = open_node, .fini = close_node);
 
 static struct system_answer answer; /* the last one; its data is in <body> */
 
@@ -37,10 +37,10 @@ static const char *request(const char *name, const char *account, const char *op
 
     answer = (struct system_answer){0};
     buffer_init(&answer.data, SYSTEM_ANSWER_BYTES_MAX);
-    page = system_pages_begin(test_callbacks(), &question, &answer);
+    page = system_endpoints_begin(test_callbacks(), &question, &answer);
     if (page != NULL) {
         finish_page(page);
-        system_pages_end(page, &answer);
+        system_endpoints_end(page, &answer);
     }
     cr_assert_lt(answer.data.len, sizeof body);
     snprintf(body, sizeof body, "%.*s", BYTES_ARG(buffer_bytes(&answer.data)));
@@ -67,7 +67,7 @@ static void expect_refusal(const char *name, const char *account, const char *op
     cr_expect_str_eq(body, "");
 }
 
-Test(system_pages, traffic_of_an_account_cannot_name_another_one)
+Test(system_endpoints, traffic_of_an_account_cannot_name_another_one)
 {
     json_t *page;
 
@@ -79,14 +79,14 @@ Test(system_pages, traffic_of_an_account_cannot_name_another_one)
     cr_expect_null(strstr(body, "WEB"), "%s", body);
 }
 
-Test(system_pages, page_is_written_on_one_line)
+Test(system_endpoints, page_is_written_on_one_line)
 {
     cr_expect_null(strchr(request("CONNZ", "", "{\"subscriptions\":true}"), '\n'));
     cr_expect_not_null(strstr(body, "\"total\":2,"));
     cr_expect_not_null(strstr(body, "\"subscriptions_list\":[\"news\"]"));
 }
 
-Test(system_pages, options_are_those_of_the_page)
+Test(system_endpoints, options_are_those_of_the_page)
 {
     json_t *page = request_json("CONNZ", "", "{\"user\":\"ali\",\"auth\":true}");
 
@@ -94,7 +94,7 @@ Test(system_pages, options_are_those_of_the_page)
     expect_number(request_json("SUBSZ", "", "{\"test\":\"orders.1\"}"), "total", 1);
 }
 
-Test(system_pages, connections_are_filtered_by_subject)
+Test(system_endpoints, connections_are_filtered_by_subject)
 {
     expect_number(request_json("CONNZ", "", "{\"acc\":\"SHOP\",\"filter_subject\":\"orders.eu\"}"),
                   "total", 1);
@@ -105,7 +105,7 @@ Test(system_pages, connections_are_filtered_by_subject)
                    "filter by subject only valid with account filtering");
 }
 
-Test(system_pages, request_about_one_account_shows_no_other)
+Test(system_endpoints, request_about_one_account_shows_no_other)
 {
     json_t *page = request_json("CONNZ", "SHOP", "{\"acc\":\"WEB\",\"auth\":true}");
 
@@ -117,14 +117,14 @@ Test(system_pages, request_about_one_account_shows_no_other)
     expect_text(item(page, "account_statz", 0, 1), "acc", "SHOP");
 }
 
-Test(system_pages, traffic_of_all_or_some_accounts)
+Test(system_endpoints, traffic_of_all_or_some_accounts)
 {
     item(request_json("STATZ", "PING", ""), "account_statz", 0, 2);
     item(request_json("STATZ", "PING", "{\"accounts\":[\"WEB\",\"SHOP\"]}"), "account_statz", 0, 2);
     item(request_json("STATZ", "PING", "{\"accounts\":[\"WEB\"]}"), "account_statz", 0, 1);
 }
 
-Test(system_pages, accounts_without_clients_get_no_answer)
+Test(system_endpoints, accounts_without_clients_get_no_answer)
 {
     request("STATZ", "$SYS", "");
     cr_expect(answer.is_silent);
@@ -133,7 +133,7 @@ Test(system_pages, accounts_without_clients_get_no_answer)
 }
 
 /* The member "accounts" is a list in requests for STATZ, and a flag in these. */
-Test(system_pages, requests_about_gateways_and_jetstream_can_ask_for_all_accounts)
+Test(system_endpoints, requests_about_gateways_and_jetstream_can_ask_for_all_accounts)
 {
     json_t *page = request_json("GATEWAYZ", "", "{\"name\":\"\",\"accounts\":true}");
 
@@ -142,7 +142,7 @@ Test(system_pages, requests_about_gateways_and_jetstream_can_ask_for_all_account
     cr_expect(json_is_true(json_object_get(page, "disabled")));
 }
 
-Test(system_pages, request_for_the_jetstream_leader_gets_no_answer)
+Test(system_endpoints, request_for_the_jetstream_leader_gets_no_answer)
 {
     request("JSZ", "", "{\"leader_only\":true}");
     cr_expect(answer.is_silent);
@@ -150,7 +150,7 @@ Test(system_pages, request_for_the_jetstream_leader_gets_no_answer)
     cr_expect_not(answer.is_silent);
 }
 
-Test(system_pages, errors_have_the_texts_of_nats_server)
+Test(system_endpoints, errors_have_the_texts_of_nats_server)
 {
     expect_refusal("CONNZ", "", "{\"sort\":\"x\"}", 500, "invalid sorting option: x");
     expect_refusal("ACCOUNTZ", "", "{\"account\":\"X\"}", 500, "Account X does not exist");
@@ -158,7 +158,7 @@ Test(system_pages, errors_have_the_texts_of_nats_server)
     expect_refusal("CONNZ", "", "{\"state\":\"open\"}", 400, "wrong type of state");
 }
 
-Test(system_pages, health_is_that_of_the_node)
+Test(system_endpoints, health_is_that_of_the_node)
 {
     cr_expect_str_eq(request("HEALTHZ", "", "{\"js-enabled\":true}"),
                      "{\"status\":\"ok\",\"status_code\":200}");
