@@ -155,7 +155,7 @@ static void put_program(FILE *page, const struct args_spec *program)
 }
 
 /* Writes the page of <command>, or that of the program if <command> is NULL. */
-static bool write_page(const char *folder, const struct command *command,
+static bool write_page(const char *dir, const struct command *command,
                        const struct args_spec *program)
 {
     char name[PAGE_NAME_SIZE] = "natter";
@@ -165,7 +165,7 @@ static bool write_page(const char *folder, const struct command *command,
 
     if (command != NULL)
         write_page_name(name, command);
-    snprintf(path, sizeof path, "%s/%s.1", folder, name);
+    snprintf(path, sizeof path, "%s/%s.1", dir, name);
     page = fopen(path, "we");
     if (page == NULL)
         return report_error("cannot write %s: %s", path, strerror(errno));
@@ -178,11 +178,11 @@ static bool write_page(const char *folder, const struct command *command,
            report_error("cannot write %s: %s", path, strerror(errno));
 }
 
-bool man_write_pages(const char *folder, const struct args_spec *program)
+bool man_write_pages(const char *dir, const struct args_spec *program)
 {
-    bool is_written = write_page(folder, NULL, program);
+    bool is_written = write_page(dir, NULL, program);
 
     for (const struct command *const *row = command_all; is_written && *row != NULL; row++)
-        is_written = write_page(folder, *row, program);
+        is_written = write_page(dir, *row, program);
     return is_written;
 }

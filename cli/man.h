@@ -6,8 +6,8 @@
 
 #include "cli/base/command.h"
 
-/* Writes natter.1 and a page for each command, such as natter-server-list.1, to <folder>. Returns
+/* Writes natter.1 and a page for each command, such as natter-server-list.1, to <dir>. Returns
  * false on failure, after reporting the error. */
-bool man_write_pages(const char *folder, const struct args_spec *program);
+bool man_write_pages(const char *dir, const struct args_spec *program);
 
 #endif

@@ -24,13 +24,13 @@
 /* --- files ------------------------------------------------------------------------------------ */
 
 /* Writes "<config>/nats/<rest>". False if there is no home folder, or the path is too long. */
-static bool find_in_folder(char path[PATH_MAX], const char *rest)
+static bool find_in_dir(char path[PATH_MAX], const char *rest)
 {
     const char *config = credentials_read_variable("XDG_CONFIG_HOME");
-    const char *folder = config != NULL ? config : credentials_read_variable("HOME");
+    const char *dir = config != NULL ? config : credentials_read_variable("HOME");
 
-    return folder != NULL && snprintf(path, PATH_MAX, "%s%s/nats/%s", folder,
-                                      config != NULL ? "" : "/.config", rest) < PATH_MAX;
+    return dir != NULL && snprintf(path, PATH_MAX, "%s%s/nats/%s", dir,
+                                   config != NULL ? "" : "/.config", rest) < PATH_MAX;
 }
 
 static bool is_name(const char *name)
@@ -44,7 +44,7 @@ static bool find_path(char path[PATH_MAX], const char *name)
     char rest[CONTEXT_NAME_MAX + 32];
 
     snprintf(rest, sizeof rest, "context/%s" SUFFIX, name);
-    return is_name(name) && find_in_folder(path, rest);
+    return is_name(name) && find_in_dir(path, rest);
 }
 
 /* Like find_path(), but reports the error. */
@@ -60,7 +60,7 @@ static bool require_path(char path[PATH_MAX], const char *name)
 }
 
 /* Creates the folders above <path> that are missing, for this user only. */
-static bool make_folders(char *path)
+static bool make_dirs(char *path)
 {
     for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
@@ -125,7 +125,7 @@ static bool replace_file(char *path, struct bytes text)
     bool is_written;
     int fd;
 
-    if (!make_folders(path))
+    if (!make_dirs(path))
         return false;
     if (!find_target(path, target) || asprintf(&temporary, "%s.XXXXXX", target) < 0)
         return report_error("cannot write %s: %s", path, strerror(errno));
@@ -218,19 +218,19 @@ bool context_remove(const char *name)
 json_t *context_names(void)
 {
     char path[PATH_MAX];
-    DIR *folder = find_in_folder(path, "context") ? opendir(path) : NULL;
+    DIR *dir = find_in_dir(path, "context") ? opendir(path) : NULL;
     json_t *names = json_array();
     const struct dirent *entry;
 
-    while (folder != NULL && (entry = readdir(folder)) != NULL) {
+    while (dir != NULL && (entry = readdir(dir)) != NULL) {
         size_t len = strlen(entry->d_name);
 
         if (len > strlen(SUFFIX) && *entry->d_name != '.' &&
             strcmp(entry->d_name + len - strlen(SUFFIX), SUFFIX) == 0)
             json_array_append_new(names, json_stringn(entry->d_name, len - strlen(SUFFIX)));
     }
-    if (folder != NULL)
-        closedir(folder);
+    if (dir != NULL)
+        closedir(dir);
     rows_sort(names, "", false);
     return names;
 }
@@ -241,8 +241,7 @@ const char *context_selected(void)
     char path[PATH_MAX];
     struct bytes text;
 
-    if (!find_in_folder(path, "context.txt") ||
-        !system_file_read(path, name, sizeof name - 1, &text))
+    if (!find_in_dir(path, "context.txt") || !system_file_read(path, name, sizeof name - 1, &text))
         return NULL;
     name[text.len] = '\0';
     name[strcspn(name, "\r\n")] = '\0';
@@ -253,7 +252,7 @@ bool context_select(const char *name)
 {
     char path[PATH_MAX];
 
-    if ((name != NULL && !require_context(name)) || !find_in_folder(path, "context.txt"))
+    if ((name != NULL && !require_context(name)) || !find_in_dir(path, "context.txt"))
         return false;
     if (name != NULL || is_link(path))
         return replace_file(path, bytes_of_str(name != NULL ? name : ""));

@@ -13,7 +13,7 @@ static bool is_wildcard(struct bytes token)
 }
 
 /* Describes what is wrong with one token of a subject. NULL if it is valid. */
-static const char *find_fault(struct bytes token, bool is_last, enum outgoing_subject_use use)
+static const char *find_error(struct bytes token, bool is_last, enum outgoing_subject_use use)
 {
     if (token.len == 0)
         return "contains an empty token";
@@ -30,13 +30,13 @@ bool outgoing_check_subject(const char *what, const char *subject, enum outgoing
 {
     struct bytes rest = bytes_of_str(subject);
     struct bytes token;
-    const char *fault = rest.len == 0 ? "is empty" : NULL;
+    const char *error = rest.len == 0 ? "is empty" : NULL;
 
-    while (fault == NULL && subject_next_token(&rest, &token))
-        fault = find_fault(token, rest.data == NULL, use);
-    if (fault != NULL)
-        report_error("%s '%s' %s", what, subject, fault);
-    return fault == NULL;
+    while (error == NULL && subject_next_token(&rest, &token))
+        error = find_error(token, rest.data == NULL, use);
+    if (error != NULL)
+        report_error("%s '%s' %s", what, subject, error);
+    return error == NULL;
 }
 
 bool outgoing_check_queue(const char *queue)

@@ -135,7 +135,7 @@ CURLcode daemon_transfer(CURL *curl, const char *url, const char *ca_file, int64
         !set_text_option(curl, CURLOPT_PROXY, "") ||
         !set_text_option(curl, CURLOPT_CAINFO,
                          ca_file != NULL ? ca_file : system_file_ca_certificates()) ||
-        !set_text_option(curl, CURLOPT_CAPATH, ca_file != NULL ? NULL : system_file_ca_folders()))
+        !set_text_option(curl, CURLOPT_CAPATH, ca_file != NULL ? NULL : system_file_ca_dirs()))
         return CURLE_OUT_OF_MEMORY;
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);

@@ -15,16 +15,16 @@
 #define CGROUP_NO_LIMIT 0
 
 /* Processor time a second, in thousandths of a processor (1500: one and a half), or CGROUP_NO_LIMIT. */
-uint64_t cgroup_cpu_limit_milli(const struct system_folders *folders);
+uint64_t cgroup_cpu_limit_milli(const struct system_dirs *dirs);
 
 /* Memory in bytes, or CGROUP_NO_LIMIT. */
-uint64_t cgroup_memory_limit_bytes(const struct system_folders *folders);
+uint64_t cgroup_memory_limit_bytes(const struct system_dirs *dirs);
 
 /* Memory that the kernel uses for this group and counts against its limit: mostly data in the buffers of sockets. 0
  * with version 1, which has a separate limit for that. */
-uint64_t cgroup_kernel_memory_bytes(const struct system_folders *folders);
+uint64_t cgroup_kernel_memory_bytes(const struct system_dirs *dirs);
 
 /* The part of that without the buffers. Each socket needs a few kilobytes of it, even if it is idle. */
-uint64_t cgroup_kernel_object_bytes(const struct system_folders *folders);
+uint64_t cgroup_kernel_object_bytes(const struct system_dirs *dirs);
 
 #endif

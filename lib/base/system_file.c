@@ -46,7 +46,7 @@ void system_file_remove(const char *path)
         unlink(path);
 }
 
-const struct system_folders system_folders_usual = {.proc = "/proc", .cgroup = "/sys/fs/cgroup"};
+const struct system_dirs system_dirs_usual = {.proc = "/proc", .cgroup = "/sys/fs/cgroup"};
 
 /* The kernel returns some files in pieces, so one read may not be enough. */
 bool system_file_read_fd(int fd, char *room, size_t size, struct bytes *out)
@@ -113,9 +113,9 @@ const char *system_file_ca_certificates(void)
     return paths[0];
 }
 
-const char *system_file_ca_folders(void)
+const char *system_file_ca_dirs(void)
 {
-    const char *folders = getenv("SSL_CERT_DIR");
+    const char *dirs = getenv("SSL_CERT_DIR");
 
-    return folders != NULL && folders[0] != '\0' ? folders : NULL;
+    return dirs != NULL && dirs[0] != '\0' ? dirs : NULL;
 }

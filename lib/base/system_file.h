@@ -37,15 +37,15 @@ void system_file_remove(const char *path);
 const char *system_file_ca_certificates(void);
 
 /* Folders with further CA certificates, separated by colons: $SSL_CERT_DIR. NULL if that is empty or not set. */
-const char *system_file_ca_folders(void);
+const char *system_file_ca_dirs(void);
 
 /* The folders of the kernel's files. */
-struct system_folders {
+struct system_dirs {
     const char *proc;   /* usually "/proc" */
     const char *cgroup; /* usually "/sys/fs/cgroup" */
 };
 
-extern const struct system_folders system_folders_usual;
+extern const struct system_dirs system_dirs_usual;
 
 /* Reads the file at <path> into <room>, as much as fits and up to the first NUL. *out is a view into
  * <room>, without the last newline. Returns false if the file does not exist or cannot be read. */

@@ -9,7 +9,7 @@
 
 /* On this subject, a node tells its daemons that an instance has left by itself. They do not subscribe to it, so no
  * client can do that. */
-#define MICRO_GOODBYE_SUBJECT "$SYS.LOOKUPD.GOODBYE"
+#define MICRO_DEREGISTRATION_SUBJECT "$SYS.LOOKUPD.GOODBYE"
 
 /* An instance that may be connected to several nodes has this member in its answer to $SRV.STATS. It is
  * the server ID of its first connection. The others are standby connections. */

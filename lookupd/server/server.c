@@ -46,7 +46,7 @@ static void write_advertised_url(const char *advertise, int default_port,
  * is for the parts with fixed limits: the directory, the events, and the answer that is being written. */
 static uint64_t memory_third_bytes(const struct options *options)
 {
-    uint64_t limit = cgroup_memory_limit_bytes(&system_folders_usual);
+    uint64_t limit = cgroup_memory_limit_bytes(&system_dirs_usual);
     uint64_t bytes =
         options->max_memory_bytes > 0 ? (uint64_t)options->max_memory_bytes : limit - limit / 4;
 

@@ -47,7 +47,7 @@ static void read_field(struct auth_reading *r, const struct conf_value *value,
 }
 
 /* Returns what is wrong with a rule, or NULL. */
-static const char *find_fault(const struct key_rule *rule)
+static const char *find_error(const struct key_rule *rule)
 {
     if (rule->pattern.len == 0 || rule->group.len == 0)
         return "an entry needs a subject and a group";
@@ -84,8 +84,8 @@ void key_rules_read(struct auth_reading *r, const struct conf_value *list, struc
             read_field(r, value, &rule);
         if (rule.pattern.len > 0)
             auth_check_spelling(r, entry->place, rule.pattern.data, auth_report);
-        if (r->errors == errors && find_fault(&rule) != NULL)
-            auth_report(r, entry->place, "queue_groups: %s", find_fault(&rule));
+        if (r->errors == errors && find_error(&rule) != NULL)
+            auth_report(r, entry->place, "queue_groups: %s", find_error(&rule));
         if (r->errors == errors)
             rules->items[rules->count++] = rule;
     }

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define TICK_SECONDS LANES_TICK_SECONDS
-#define TICKS_PER_CPU_CHECK 8 /* ticks between two calls of follow_processors() */
+#define TICKS_PER_CPU_CHECK 8 /* ticks between two calls of follow_cpus() */
 /* The most passes that form_groups() makes. Each pass spreads a group by at least one more connection. */
 #define GROUP_ROUNDS 8
 
@@ -169,18 +169,18 @@ static void sample_loads(struct balance *balance, struct placement_load *loads)
 }
 
 /* The affinity or the control group's limit may have changed. */
-static void follow_processors(struct balance *balance)
+static void follow_cpus(struct balance *balance)
 {
-    unsigned usable = processors_usable(&system_folders_usual);
-    struct processor_set allowed;
+    unsigned usable = cpus_usable(&system_dirs_usual);
+    struct cpu_mask allowed;
 
-    processors_allowed(&allowed);
-    if (memcmp(allowed.bits, balance->machine.processors.bits, sizeof allowed.bits) != 0) {
+    cpus_allowed(&allowed);
+    if (memcmp(allowed.bits, balance->machine.cpus.bits, sizeof allowed.bits) != 0) {
         load_machine_close(&balance->machine);
-        load_machine_open(&balance->machine, &allowed, &system_folders_usual);
+        load_machine_open(&balance->machine, &allowed, &system_dirs_usual);
     }
     if (balance->placement.policy == PLACEMENT_FILL && placement_limit(&balance->placement, usable))
-        log_event(LOG_INFO, "processors.changed", "usable=%u shards=%u of=%u", usable,
+        log_event(LOG_INFO, "cpus.changed", "usable=%u shards=%u of=%u", usable,
                   balance->placement.usable, balance->node->worker_count);
 }
 
@@ -193,11 +193,11 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
     (void)loop;
     (void)events;
     if (++balance->ticks % TICKS_PER_CPU_CHECK == 0)
-        follow_processors(balance);
+        follow_cpus(balance);
     lanes_tick(&balance->node->cluster_io.cluster);
     sample_loads(balance, loads);
     current.now_ns = balance->sampled_at_ns;
-    current.idle_processors = load_machine_sample_idle(&balance->machine);
+    current.idle_cpus = load_machine_sample_idle(&balance->machine);
     if (balance->is_planned) {
         balance->is_planned = false;
         stop_the_world(balance->node, move_connections, balance);
@@ -209,22 +209,22 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
 
 bool balance_start(struct balance *balance, struct node *node, enum placement_policy policy)
 {
-    struct processor_set processors;
+    struct cpu_mask cpus;
 
     *balance = (struct balance){.node = node, .sampled_at_ns = clock_now_ns()};
     placement_init(&balance->placement, node->worker_count, policy);
     if (policy == PLACEMENT_FILL)
-        placement_limit(&balance->placement, processors_usable(&system_folders_usual));
+        placement_limit(&balance->placement, cpus_usable(&system_dirs_usual));
     balance->threads = calloc(node->worker_count, sizeof *balance->threads);
     if (balance->threads == NULL)
         return false;
     for (unsigned i = 0; i < node->worker_count; i++) {
         if (!load_thread_open(&balance->threads[i], node->workers[i].thread, node->workers[i].tid,
-                              &system_folders_usual))
+                              &system_dirs_usual))
             return false;
     }
-    processors_allowed(&processors);
-    load_machine_open(&balance->machine, &processors, &system_folders_usual);
+    cpus_allowed(&cpus);
+    load_machine_open(&balance->machine, &cpus, &system_dirs_usual);
     ev_timer_init(&balance->ticker, on_tick, TICK_SECONDS, TICK_SECONDS);
     balance->ticker.data = balance;
     ev_timer_start(node->workers[0].loop, &balance->ticker);

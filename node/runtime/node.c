@@ -12,7 +12,7 @@
 #include "node/runtime/lame_duck.h"
 #include "node/runtime/monitoring.h"
 #include "node/runtime/reload.h"
-#include "node/runtime/system/processors.h"
+#include "node/runtime/system/cpus.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -140,11 +140,11 @@ void node_make_accounts(struct node *node)
 
 static unsigned count_workers(const struct options *options)
 {
-    unsigned usable = processors_usable(&system_folders_usual);
+    unsigned usable = cpus_usable(&system_dirs_usual);
     unsigned count = usable * SPARE_WORKERS_FACTOR;
-    struct processor_set allowed;
+    struct cpu_mask allowed;
 
-    processors_allowed(&allowed);
+    cpus_allowed(&allowed);
     if (options->shards > 0)
         count = (unsigned)options->shards;
     else if (count > allowed.count)
@@ -196,7 +196,7 @@ bool node_init(struct node *node, const struct options *options)
     shared_locks_init(&node->locks);
     password_verifier_init(&node->password_verifier);
     stop_the_world_init(&node->stop_the_world, node->worker_count);
-    meter_init(&node->meter, &system_folders_usual);
+    meter_init(&node->meter, &system_dirs_usual);
     if (!broker_init(&node->broker, options,
                      node->worker_count > 1 ? &node->locks.callbacks : NULL) ||
         !shard_rings_init(&node->shard_rings, node->worker_count))

@@ -23,12 +23,12 @@ void placement_init(struct placement *placement, unsigned shard_count, enum plac
         (struct placement){.shard_count = shard_count, .usable = shard_count, .policy = policy};
 }
 
-bool placement_limit(struct placement *placement, unsigned processors)
+bool placement_limit(struct placement *placement, unsigned cpus)
 {
-    unsigned usable = processors < placement->shard_count ? processors : placement->shard_count;
+    unsigned usable = cpus < placement->shard_count ? cpus : placement->shard_count;
     bool has_changed = usable != placement->usable;
 
-    assert(processors >= 1 && placement->policy == PLACEMENT_FILL);
+    assert(cpus >= 1 && placement->policy == PLACEMENT_FILL);
     placement->usable = usable;
     return has_changed;
 }
@@ -48,7 +48,7 @@ static bool machine_has_room(const struct placement *placement)
         if (placement->shards[i].last.waiting > PLACEMENT_ROOM_WAITING)
             return false;
     }
-    return placement->idle_processors >= PLACEMENT_ROOM_IDLE;
+    return placement->idle_cpus >= PLACEMENT_ROOM_IDLE;
 }
 
 static unsigned lowest_asleep(const struct placement *placement)
@@ -126,7 +126,7 @@ static unsigned find_merge_target(const struct placement *placement, unsigned fr
 static void store_sample(struct placement *placement, const struct placement_sample *sample)
 {
     placement->now_ns = sample->now_ns;
-    placement->idle_processors = sample->idle_processors;
+    placement->idle_cpus = sample->idle_cpus;
     for (unsigned i = 0; i < placement->shard_count; i++) {
         struct placement_shard *state = &placement->shards[i];
         double load = sample->loads[i].busy + sample->loads[i].waiting;

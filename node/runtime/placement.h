@@ -63,7 +63,7 @@ struct placement_load {
 
 struct placement_sample {
     uint64_t now_ns;
-    double idle_processors;             /* of those that this process may use, such as 1.5 */
+    double idle_cpus;                   /* of those that this process may use, such as 1.5 */
     const struct placement_load *loads; /* one for each shard */
 };
 
@@ -81,7 +81,7 @@ struct placement {
     unsigned shard_count;
     unsigned usable; /* 1 to <shard_count> */
     uint64_t now_ns; /* time of the last sample */
-    double idle_processors;
+    double idle_cpus;
     struct placement_shard shards[PLACEMENT_SHARDS_MAX];
 };
 
@@ -109,7 +109,7 @@ void placement_init(struct placement *placement, unsigned shard_count,
 
 /* Sets the number of processors that the shards may use; at least 1. True if the number of usable shards changed. Only
  * for PLACEMENT_FILL. */
-bool placement_limit(struct placement *placement, unsigned processors);
+bool placement_limit(struct placement *placement, unsigned cpus);
 
 /* Returns the shard for a newly accepted connection. */
 unsigned placement_for_new(struct placement *placement);

@@ -236,7 +236,8 @@ static void expect_no_message(struct sim_end *end, struct bytes text)
 
         /* The segment may end within the subject. */
         if ((bytes_skip(&line, "RMSG $G ") || bytes_skip(&line, "HMSG $G ")) &&
-            !bytes_start_with(bytes_of_str(MICRO_GOODBYE_SUBJECT), bytes_take_until(&line, ' ')))
+            !bytes_start_with(bytes_of_str(MICRO_DEREGISTRATION_SUBJECT),
+                              bytes_take_until(&line, ' ')))
             sim_fail("%s receives a message from %s", end->host->name,
                      sim_end_other(end)->host->name);
     }

@@ -29,7 +29,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define BUNDLE_BYTES_MAX ((size_t)1 << 20) /* see read_root_folders() */
+#define BUNDLE_BYTES_MAX ((size_t)1 << 20) /* see read_root_dirs() */
 
 /* One of the context's own certificates. */
 struct identity {
@@ -262,14 +262,14 @@ static bool verifies_peer(const struct tls_context *context, const struct tls_se
     return context->side == TLS_SERVER ? settings->verify : !settings->insecure;
 }
 
-/* Adds the certificates in system_file_ca_folders(), and ignores other files, as Go does. False if there are none.
+/* Adds the certificates in system_file_ca_dirs(), and ignores other files, as Go does. False if there are none.
  * Distributions fill such a folder with the certificates of <bundle_file>, several times. Parsing these would take
  * seconds on a small machine, so files whose text is a part of that file are skipped. */
-static bool read_root_folders(mbedtls_x509_crt *roots, const char *bundle_file)
+static bool read_root_dirs(mbedtls_x509_crt *roots, const char *bundle_file)
 {
-    const char *folders = system_file_ca_folders();
-    struct bytes rest = bytes_of_str(folders == NULL ? "" : folders);
-    char *room = folders == NULL ? NULL : malloc(2 * BUNDLE_BYTES_MAX);
+    const char *dirs = system_file_ca_dirs();
+    struct bytes rest = bytes_of_str(dirs == NULL ? "" : dirs);
+    char *room = dirs == NULL ? NULL : malloc(2 * BUNDLE_BYTES_MAX);
     struct bytes bundle;
     struct bytes text;
 
@@ -278,12 +278,12 @@ static bool read_root_folders(mbedtls_x509_crt *roots, const char *bundle_file)
     if (!system_file_read(bundle_file, room, BUNDLE_BYTES_MAX, &bundle))
         bundle = bytes_of("", 0);
     while (rest.len > 0) {
-        struct bytes folder = bytes_take_until(&rest, ':');
+        struct bytes dir = bytes_take_until(&rest, ':');
         char pattern[PATH_MAX];
         glob_t files;
 
-        snprintf(pattern, sizeof pattern, "%.*s/*", (int)folder.len, folder.data);
-        if (folder.len == 0 || glob(pattern, 0, NULL, &files) != 0)
+        snprintf(pattern, sizeof pattern, "%.*s/*", (int)dir.len, dir.data);
+        if (dir.len == 0 || glob(pattern, 0, NULL, &files) != 0)
             continue;
         for (size_t i = 0; i < files.gl_pathc; i++) {
             if (system_file_read(files.gl_pathv[i], room + BUNDLE_BYTES_MAX, BUNDLE_BYTES_MAX,
@@ -306,7 +306,7 @@ static bool read_roots(struct tls_context *context, const struct tls_settings *s
 
     if (!verifies_peer(context, settings) && is_system)
         return true;
-    if (is_system && read_root_folders(&context->roots, file))
+    if (is_system && read_root_dirs(&context->roots, file))
         (void)tls_trust_read_file(&context->roots, file); /* the system need not have one */
     else if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error))
         return false;

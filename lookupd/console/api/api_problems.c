@@ -224,7 +224,7 @@ static void check_expiry(struct problems *problems, struct problem problem, cons
 static void check_memory(struct problems *problems, const struct member *m)
 {
     unsigned percent = m->condition.memory_percent;
-    struct problem problem = node_problem(m, "memory", m->condition.memory_short_since_ns);
+    struct problem problem = node_problem(m, "memory", m->condition.memory_pressure_since_ns);
 
     if (problem.since_wall_ns == 0)
         return;

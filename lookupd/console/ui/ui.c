@@ -2,7 +2,7 @@
 
 #include "lookupd/console/ui/ui_files.h"
 
-#define FOLDER "/ui/"
+#define DIR "/ui/"
 #define FIRST_FILE "index.html"
 
 static const struct ui_file *find_file(struct bytes name)
@@ -51,7 +51,7 @@ bool ui_find_answer(const struct http_request *request, struct http_answer *answ
     bool is_outside = bytes_equal_str(request->path, "/") || bytes_equal_str(request->path, "/ui");
     const struct ui_file *file;
 
-    if (!is_outside && !bytes_skip(&name, FOLDER))
+    if (!is_outside && !bytes_skip(&name, DIR))
         return false;
     *answer = (struct http_answer){0};
     if (request->method != HTTP_GET && request->method != HTTP_HEAD) {

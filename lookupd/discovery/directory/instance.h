@@ -135,7 +135,7 @@ struct instance {
     enum instance_status counted_as;
     enum instance_status health; /* by its answers alone */
     uint64_t answered_ns;
-    uint64_t goodbye_ns;           /* its last goodbye takes effect */
+    uint64_t deregistered_ns;      /* its last goodbye takes effect */
     uint64_t end_ns;               /* while it is unseen: see unseen.h */
     struct probe *probe;           /* the same; may be NULL */
     uint64_t doubt_end_ns;         /* the same; 0: the daemon is not in doubt about it */

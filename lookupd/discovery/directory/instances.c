@@ -296,8 +296,8 @@ static void place_instance(struct registry *registry, struct instance *instance,
     instance->member = member;
     instance->has_mute_node = false;
     /* The connections of a killed sidecar end one by one, so only an answer cancels its deregistration. */
-    if (instance->stats.first_node == 0 || instance->goodbye_ns > registry->now_ns)
-        instance->goodbye_ns = 0;
+    if (instance->stats.first_node == 0 || instance->deregistered_ns > registry->now_ns)
+        instance->deregistered_ns = 0;
     if (instance->listed_node == NULL || is_first_node(instance, node->id) ||
         !is_first_node(instance, instance->listed_node->id)) {
         node->users++;
@@ -406,8 +406,9 @@ static void lose_instance(struct registry *registry, struct instance *instance)
     instance->is_expired |= may_be_elsewhere(registry, instance);
     if (!instance->has_mute_node || instance->stats.has_check || instance->is_expired)
         instance->end_ns = registry->now_ns + INSTANCES_MOVING_NS;
-    if (instance->goodbye_ns != 0 && registry->now_ns < instance->goodbye_ns + REQUESTS_WAIT_NS)
-        instance->end_ns = instance->goodbye_ns;
+    if (instance->deregistered_ns != 0 &&
+        registry->now_ns < instance->deregistered_ns + REQUESTS_WAIT_NS)
+        instance->end_ns = instance->deregistered_ns;
     if (!(is_node_leaving || instance->client.cid != 0) || !may_move(instance) ||
         instance->end_ns <= registry->now_ns ||
         !timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns)) {
@@ -420,8 +421,8 @@ static void lose_instance(struct registry *registry, struct instance *instance)
 }
 
 /* <text> is "<seconds> $SRV.PING.NAME.ID". */
-static void instances_goodbye(struct registry *registry, const struct member *member,
-                              struct bytes account, struct bytes text)
+static void instances_deregister(struct registry *registry, const struct member *member,
+                                 struct bytes account, struct bytes text)
 {
     struct service_name service = {.account = account, .cluster = bytes_of_str(member->cluster)};
     struct instance *instance = NULL;
@@ -442,7 +443,7 @@ static void instances_goodbye(struct registry *registry, const struct member *me
         (instance->node == member->watcher_state && instance->node->lagged_ns != 0 &&
          registry->now_ns < instance->node->lagged_ns + REQUESTS_WAIT_NS))
         seconds = max_of(seconds, RECONNECT_SECONDS);
-    instance->end_ns = instance->goodbye_ns = registry->now_ns + seconds * CLOCK_NS_PER_SEC;
+    instance->end_ns = instance->deregistered_ns = registry->now_ns + seconds * CLOCK_NS_PER_SEC;
     if (instance->member == NULL)
         (void)timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns);
 }
@@ -693,7 +694,7 @@ static void take_stats(struct registry *registry, struct instance *instance,
     free((char *)(uintptr_t)instance->stats.details.data);
     instance->stats = *stats;
     if (stats->first_node != 0)
-        instance->goodbye_ns = 0;
+        instance->deregistered_ns = 0;
     instance->health = stats->fails_check ? INSTANCE_FAILING : INSTANCE_OK;
     if (instance->needs_info && instance->info_request == NULL && instance->member != NULL)
         instance->info_request =
@@ -809,8 +810,8 @@ static bool has_sidecar_exited(const struct registry *registry, const struct ins
 {
     const struct subject *subject;
 
-    if (instance->stats.first_node == 0 || instance->goodbye_ns == 0 ||
-        registry->now_ns < instance->goodbye_ns + SWEEP_NS)
+    if (instance->stats.first_node == 0 || instance->deregistered_ns == 0 ||
+        registry->now_ns < instance->deregistered_ns + SWEEP_NS)
         return false;
     subject = find_subject(registry, instance);
     return subject != NULL && subject->holdings != NULL && subject->holdings->next == NULL;
@@ -862,11 +863,11 @@ static void sweep(struct registry *registry)
 }
 
 /* Whether the daemon may only be cut off from the instance's node, or from the one to which it has moved. */
-static bool may_be_cut_off(struct registry *registry, const struct instance *instance)
+static bool may_be_partitioned(struct registry *registry, const struct instance *instance)
 {
     return instance->doubt_end_ns != 0 ||
            (may_be_elsewhere(registry, instance) && !instance->node->is_lost &&
-            instance->goodbye_ns == 0) ||
+            instance->deregistered_ns == 0) ||
            (registry->now_ns < instance->answered_ns + UNSEEN_NS_MAX &&
             unseen_find_relay(registry, instance) != NULL);
 }
@@ -882,7 +883,7 @@ static void on_instance_timer(struct registry *registry, struct instance *instan
         return;
     if (wait_ns < SLOT_NS)
         wait_ns += INSTANCES_INTERVAL_NS; /* the two clocks differ a little */
-    if ((instance->member == NULL && !may_be_cut_off(registry, instance)) ||
+    if ((instance->member == NULL && !may_be_partitioned(registry, instance)) ||
         !timers_set(&instances_of(registry)->timers, &instance->timer,
                     registry->now_ns + wait_ns)) {
         remove_instance(registry, instance);
@@ -944,7 +945,7 @@ void instances_init(struct instances *instances, struct registry *registry)
 {
     *instances = (struct instances){.watcher = {.interest = instances_interest,
                                                 .needs = instances_need,
-                                                .goodbye = instances_goodbye,
+                                                .deregistration = instances_deregister,
                                                 .joined = instances_member_joined,
                                                 .left = instances_member_left,
                                                 .changed = instances_member_changed,

@@ -199,7 +199,7 @@ void unseen_review(struct registry *registry, struct instance *instance, struct 
             own.are_half && (node->has_named_cluster || !own.are_all || nodes.are_all);
         node->judged_ns = now_ns;
     }
-    if ((is_unseen && node->is_doubted) || (nodes.are_all && instance->goodbye_ns == 0 &&
+    if ((is_unseen && node->is_doubted) || (nodes.are_all && instance->deregistered_ns == 0 &&
                                             now_ns < instance->answered_ns + UNSEEN_NS_MAX))
         instance->doubt_end_ns = now_ns + DOUBT_LINGERS_NS;
     else if (now_ns >= instance->doubt_end_ns)

@@ -59,7 +59,7 @@ static const struct member *find_largest_cluster(const struct registry *registry
 struct candidate {
     struct member *member;
     bool is_full;
-    bool is_cut_off;
+    bool is_partitioned;
     bool is_near;
     uint64_t load;
     uint64_t chance;
@@ -67,8 +67,8 @@ struct candidate {
 
 static bool is_better(const struct candidate *a, const struct candidate *b)
 {
-    if (a->is_cut_off != b->is_cut_off)
-        return b->is_cut_off;
+    if (a->is_partitioned != b->is_partitioned)
+        return b->is_partitioned;
     if (a->is_full != b->is_full)
         return b->is_full;
     if (a->is_near != b->is_near)
@@ -132,7 +132,7 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
             .is_full = m->condition.is_full ||
                        (m->condition.max_connections != 0 &&
                         member_expected_connections(m) >= m->condition.max_connections),
-            .is_cut_off = m->is_split_off || !member_is_heard(m),
+            .is_partitioned = m->is_split_off || !member_is_heard(m),
             .is_near = wish->zone.len > 0 && bytes_equal_str(wish->zone, m->zone),
             .load = member_expected_connections(m),
             .chance = random_next(&registry->random),
@@ -141,7 +141,7 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
         if (is_eligible(registry, wish, like, m))
             count = insert_candidate(candidates, count, count_max, &candidate);
     }
-    while (count > 0 && candidates[count - 1].is_cut_off && !candidates[0].is_cut_off)
+    while (count > 0 && candidates[count - 1].is_partitioned && !candidates[0].is_partitioned)
         count--;
     for (size_t i = 0; i < count; i++)
         best[i] = candidates[i].member;

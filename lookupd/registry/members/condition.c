@@ -91,7 +91,7 @@ void condition_read(struct condition *condition, const json_t *varz, uint64_t no
         condition->is_full = json_is_true(json_object_get(own, "memory_full"));
         note(&condition->reload_refused_since_ns,
              json_is_true(json_object_get(own, "reload_refused")), now_wall_ns);
-        note(&condition->memory_short_since_ns,
+        note(&condition->memory_pressure_since_ns,
              condition->is_full || condition->memory_percent >= CONDITION_MEMORY_PERCENT,
              now_wall_ns);
         note(&condition->no_route_since_ns, condition->unreachable > 0, now_wall_ns);

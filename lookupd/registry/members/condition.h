@@ -34,7 +34,7 @@ struct condition {
     uint64_t max_connections; /* 0: no limit */
     bool requires_tls;        /* of its clients */
     uint64_t reload_refused_since_ns; /* wall clock, as are the next three; 0: not the case */
-    uint64_t memory_short_since_ns;
+    uint64_t memory_pressure_since_ns;
     uint64_t no_route_since_ns;
     uint64_t no_hub_since_ns;
     bool is_full;            /* it has no memory for new clients */

@@ -98,9 +98,9 @@ struct registry_watcher {
                      const struct subject_name *name);
     /* Whether to keep this subject beyond max_subjects, and up to a quarter beyond max_subject_bytes. */
     bool (*needs)(struct registry *registry, const struct subject_name *name);
-    /* Gets the payload of a message to MICRO_GOODBYE_SUBJECT. */
-    void (*goodbye)(struct registry *registry, const struct member *member, struct bytes account,
-                    struct bytes text);
+    /* Gets the payload of a message to MICRO_DEREGISTRATION_SUBJECT. */
+    void (*deregistration)(struct registry *registry, const struct member *member,
+                           struct bytes account, struct bytes text);
     void (*joined)(struct registry *registry);
     void (*left)(struct registry *registry, struct member *member);
     void (*changed)(struct registry *registry, struct member *member); /* its name, zone or state */

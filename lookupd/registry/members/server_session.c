@@ -343,9 +343,10 @@ static enum status on_message(struct server_session *session, const struct route
 
     if (session->member == NULL)
         return STATUS_PROTOCOL_ORDER;
-    if (bytes_equal_str(subject, MICRO_GOODBYE_SUBJECT) && session->registry->watcher != NULL)
-        session->registry->watcher->goodbye(session->registry, session->member, e->account,
-                                            e->message.payload);
+    if (bytes_equal_str(subject, MICRO_DEREGISTRATION_SUBJECT) &&
+        session->registry->watcher != NULL)
+        session->registry->watcher->deregistration(session->registry, session->member, e->account,
+                                                   e->message.payload);
     if (requests_receive(session, e->account, &e->message) ||
         !bytes_equal_str(e->account, member_system_account(session->member)))
         return STATUS_OK;

@@ -51,7 +51,7 @@ static uint32_t weight_of(const struct local_interest_entry *e, uint32_t count)
 {
     if (count > 0 && count <= e->silent)
         return INTEREST_WEIGHT_SILENT;
-    if (e->queue_len == 0 && count >= INTEREST_CROWD_MIN)
+    if (e->queue_len == 0 && count >= INTEREST_FANOUT_MIN)
         return UINT32_C(1) << (31 - __builtin_clz(count));
     return e->queue_len == 0 ? count > 0 : count;
 }
@@ -87,7 +87,7 @@ void interest_change_write(struct buffer *text, const struct interest_change *ch
     buffer_put(text, change->pattern);
     if (change->queue.len > 0)
         BUFFER_FORMAT(text, " %", change->queue);
-    if (change->weight >= (change->queue.len > 0 ? 1 : INTEREST_CROWD_MIN)) {
+    if (change->weight >= (change->queue.len > 0 ? 1 : INTEREST_FANOUT_MIN)) {
         buffer_put_str(text, " ");
         buffer_put_u64(text, change->weight == INTEREST_WEIGHT_SILENT ? 0 : change->weight);
     }
@@ -312,7 +312,7 @@ bool local_interest_add(struct local_interest *interest, const struct interest_c
             drop_if_unused(interest, sum);
         return false;
     }
-    if (what->role != INTEREST_COVERABLE || sum->total + what->weight >= INTEREST_CROWD_MIN)
+    if (what->role != INTEREST_COVERABLE || sum->total + what->weight >= INTEREST_FANOUT_MIN)
         sum->is_exact = true;
     if (what->role == INTEREST_RULE)
         add_rule(interest, sum);

@@ -15,7 +15,7 @@
  * A node with the last_value rule "user.>" announces that pattern, so announcing "user.bob" would only cost memory on
  * every other node. Such an entry is *covered*, and only nats-servers learn of it. An entry can only become covered
  * when it is created. It becomes exact for the rest of its life when it gets a subscription that is not
- * INTEREST_COVERABLE, or INTEREST_CROWD_MIN subscriptions. The pattern of a removed rule stays announced until it
+ * INTEREST_COVERABLE, or INTEREST_FANOUT_MIN subscriptions. The pattern of a removed rule stays announced until it
  * covers no entry, so a reload neither loses messages nor floods the other nodes with interest.
  *
  * Maintained only on nodes that can have routes.
@@ -46,8 +46,8 @@ struct local_interest_entry;
 #define INTEREST_WEIGHT_SILENT (UINT32_C(1) << 31)
 
 /* So many subscriptions to one pattern are a crowd. Plain interest then has their number as its weight, rounded down to
- * a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_crowds(). */
-#define INTEREST_CROWD_MIN 256
+ * a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_fanout(). */
+#define INTEREST_FANOUT_MIN 256
 
 enum interest_role {
     INTEREST_EXACT,     /* always announced */

@@ -276,7 +276,7 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending, con
         return;
     if (pending > PACE_BEHIND_BYTES) {
         if (to != NULL && to->is_end_user &&
-            (to->blocked_ns != 0 || plan_receiver_count(d->current.plan) <= PACE_CROWD))
+            (to->blocked_ns != 0 || plan_receiver_count(d->current.plan) <= PACE_HIGH_FANOUT))
             return;
         d->pacing.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};
     }

@@ -714,7 +714,7 @@ static void plan_clear(struct plan *p)
     p->member_count = p->candidate_count = p->text_len = 0;
     p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
-    p->copies = p->crowd = p->subscriber_count = 0;
+    p->copies = p->fanout = p->subscriber_count = 0;
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = p->has_importers = false;
     p->is_stored = p->is_only_retained = p->may_wait = p->is_js_blocked = false;
@@ -839,7 +839,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     plan_limit_batches(p, cache);
     p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly;
     if (p->link_count > 0)
-        plan_note_crowds(p, shard, cache);
+        plan_note_fanout(p, shard, cache);
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);
 }
 

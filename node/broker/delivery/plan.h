@@ -168,7 +168,7 @@ struct plan {
     uint64_t plain_shards; /* bit set of other shards with plain subscriptions */
     /* deliveries on all shards, if clients receive very many copies; otherwise 0 */
     uint32_t copies;
-    uint32_t crowd;        /* subscribers behind each link: see plan_note_crowds() */
+    uint32_t fanout;       /* subscribers behind each link: see plan_note_fanout() */
     uint16_t batch_max;    /* messages */
     uint16_t mixed_max;    /* the same for a batch with several subjects, if <is_general> */
     uint16_t batch_visits; /* to count for each batch (step.h); 0: it has few receivers */
@@ -285,16 +285,16 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache);
 /* For plan.c, after each attempt to build <p>: counts that work for the step. */
 void plan_count_build(const struct plan *p, struct shard *shard);
 
-/* A *crowd* is at least INTEREST_CROWD_MIN subscribers of one pattern on another node. A message to a crowd is cheap
+/* A *crowd* is at least INTEREST_FANOUT_MIN subscribers of one pattern on another node. A message to a crowd is cheap
  * here, but much work there, and the messages of other accounts wait behind it on the route. So the publisher's
  * account is charged here in advance: for each plain subscriber with each message, and for each member of a queue
  * group with each new plan. The price is below the real work, and an account that has always been alone (sharing.h)
  * pays nothing.
  *
- * plan_note_crowds() ends the build of a plan with links, and sets <crowd>. plan_charge_crowd() charges for
+ * plan_note_fanout() ends the build of a plan with links, and sets <fanout>. plan_charge_fanout() charges for
  * <receivers>. */
-void plan_note_crowds(struct plan *p, struct shard *shard, const struct plan_cache *cache);
-void plan_charge_crowd(struct shard *shard, uint64_t receivers);
+void plan_note_fanout(struct plan *p, struct shard *shard, const struct plan_cache *cache);
+void plan_charge_fanout(struct shard *shard, uint64_t receivers);
 
 /* For plan.c: whether the filter of a client's format accepts <subject>. Notes in <p> if it cannot decide. */
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,

@@ -17,8 +17,8 @@
 
 #define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
 #define COPIES_SEEN_BITS 65536
-#define CROWD_NS_PER_RECEIVER UINT64_C(10)
-#define CROWD_BATCH_MAX 32768 /* deliveries that are paid at once */
+#define FANOUT_NS_PER_RECEIVER UINT64_C(10)
+#define FANOUT_BATCH_MAX 32768 /* deliveries that are paid at once */
 
 /* Detects clients that multiply each message by many matching subscriptions: on average four or more for each
  * client. Such messages are delivered one by one, and each copy counts as work. Clients are counted by setting one
@@ -101,7 +101,7 @@ void plan_count_build(const struct plan *p, struct shard *shard)
         step_count(shard, visits);
 }
 
-void plan_note_crowds(struct plan *p, struct shard *shard, const struct plan_cache *cache)
+void plan_note_fanout(struct plan *p, struct shard *shard, const struct plan_cache *cache)
 {
     uint64_t subscribers = 0;
     uint64_t members = 0;
@@ -109,21 +109,21 @@ void plan_note_crowds(struct plan *p, struct shard *shard, const struct plan_cac
     for (uint32_t i = 0; i < cache->match_count; i++) {
         const struct subscription *sub = cache->matches[i].sub;
 
-        if (cache->matches[i].place == TO_NODES && subscription_weight(sub) >= INTEREST_CROWD_MIN)
+        if (cache->matches[i].place == TO_NODES && subscription_weight(sub) >= INTEREST_FANOUT_MIN)
             *(subscription_is_plain(sub) ? &subscribers : &members) += subscription_weight(sub);
     }
-    p->crowd = (uint32_t)(subscribers / p->link_count);
-    if ((uint64_t)p->crowd * p->batch_max > CROWD_BATCH_MAX)
-        p->batch_max = (uint16_t)(1 + CROWD_BATCH_MAX / p->crowd);
+    p->fanout = (uint32_t)(subscribers / p->link_count);
+    if ((uint64_t)p->fanout * p->batch_max > FANOUT_BATCH_MAX)
+        p->batch_max = (uint16_t)(1 + FANOUT_BATCH_MAX / p->fanout);
     p->is_general &= members == 0;
-    plan_charge_crowd(shard, members / p->link_count);
+    plan_charge_fanout(shard, members / p->link_count);
 }
 
-void plan_charge_crowd(struct shard *shard, uint64_t receivers)
+void plan_charge_fanout(struct shard *shard, uint64_t receivers)
 {
     if (receivers > 0 && (shard->delivery->current.rule.plain & TO_NODES) != 0 &&
         shard->step.payer != NULL && !sharing_was_always_alone(&shard->broker->sharing))
-        step_charge(shard, shard->step.payer, receivers * CROWD_NS_PER_RECEIVER);
+        step_charge(shard, shard->step.payer, receivers * FANOUT_NS_PER_RECEIVER);
 }
 
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,

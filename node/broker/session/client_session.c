@@ -303,12 +303,12 @@ static bool check_reply_permission(struct client *c, struct bytes reply)
 /* Applies end_user.h. False if the message must not be delivered. */
 static bool check_token_user(struct client *c, struct event *e)
 {
-    const char *fault = end_user_check_message(c->login.user, e);
+    const char *error = end_user_check_message(c->login.user, e);
     enum status st =
-        fault == NULL && c->login.user->names_sender ? end_user_add_sender(c, e) : STATUS_OK;
+        error == NULL && c->login.user->names_sender ? end_user_add_sender(c, e) : STATUS_OK;
 
-    if (fault != NULL)
-        deny_publish(c, "Publish to", e->subject, fault);
+    if (error != NULL)
+        deny_publish(c, "Publish to", e->subject, error);
     if (st != STATUS_OK) {
         delivery_flush(c->peer.shard);
         lost_count_one(&c->peer, st == STATUS_OUT_OF_MEMORY ? LOSS_OUT_OF_MEMORY : LOSS_TOO_LARGE,
@@ -317,7 +317,7 @@ static bool check_token_user(struct client *c, struct event *e)
             !(client_protocols[c->port_kind].repeats_messages || c->is_in_acked_publish))
             peer_close(&c->peer, st);
     }
-    return fault == NULL && st == STATUS_OK;
+    return error == NULL && st == STATUS_OK;
 }
 
 /* See on_publish() in api/module.h. */

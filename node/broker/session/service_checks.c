@@ -262,60 +262,61 @@ void service_checks_end_relays(struct route *route)
 
 /* --- goodbyes --------------------------------------------------------------------------------- */
 
-#define GOODBYE_NS UINT64_C(20000) /* of work for the home shard and the daemons */
+#define DEREGISTRATION_NS UINT64_C(20000) /* of work for the home shard and the daemons */
 
-struct goodbye {
+struct deregistration {
     struct task task; /* first */
     char account[ACCOUNT_NAME_MAX + 1];
     struct buffer payload; /* in <memory> */
     char memory[];
 };
 
-static void free_goodbye(struct task *task)
+static void free_deregistration(struct task *task)
 {
     free(task);
 }
 
-static void send_goodbye(struct task *task, struct shard *home)
+static void send_deregistration(struct task *task, struct shard *home)
 {
     const struct cluster *cluster = home->broker->cluster;
-    const struct goodbye *goodbye = (struct goodbye *)task;
+    const struct deregistration *deregistration = (struct deregistration *)task;
 
     for (struct route *r = cluster == NULL ? NULL : cluster->routes; r != NULL; r = r->next) {
         if (r->is_lookupd && r->link.is_registered && !link_view(&r->link).is_behind)
-            send_report(r, goodbye->account, MICRO_GOODBYE_SUBJECT, bytes_of("", 0),
-                        buffer_bytes(&goodbye->payload));
+            send_report(r, deregistration->account, MICRO_DEREGISTRATION_SUBJECT, bytes_of("", 0),
+                        buffer_bytes(&deregistration->payload));
     }
     free(task);
 }
 
 /* Does nothing, and returns false, unless <sub> registers an instance. <seconds> is one digit. */
-static bool say_goodbye(struct client *c, const struct subscription *sub, int seconds)
+static bool deregister(struct client *c, const struct subscription *sub, int seconds)
 {
     struct bytes subject = subscription_pattern(sub);
     size_t size = subject.len + sizeof "0 ";
-    struct goodbye *goodbye;
+    struct deregistration *deregistration;
 
     if (!c->account->has_cluster || subject.len > INSTANCE_MAX ||
         !subject_matches(bytes_of_str(MICRO_PING_PREFIX "*.*"), subject) ||
-        (goodbye = malloc(sizeof *goodbye + size)) == NULL)
+        (deregistration = malloc(sizeof *deregistration + size)) == NULL)
         return false;
-    goodbye->task = (struct task){.done = send_goodbye, .discard = free_goodbye};
-    snprintf(goodbye->account, sizeof goodbye->account, "%s", c->account->name);
-    goodbye->payload = buffer_over(goodbye->memory, size);
-    buffer_printf(&goodbye->payload, "%d ", seconds);
-    buffer_put(&goodbye->payload, subject);
+    deregistration->task =
+        (struct task){.done = send_deregistration, .discard = free_deregistration};
+    snprintf(deregistration->account, sizeof deregistration->account, "%s", c->account->name);
+    deregistration->payload = buffer_over(deregistration->memory, size);
+    buffer_printf(&deregistration->payload, "%d ", seconds);
+    buffer_put(&deregistration->payload, subject);
     if (c->peer.shard->index == SHARD_HOME)
-        send_goodbye(&goodbye->task, c->peer.shard);
+        send_deregistration(&deregistration->task, c->peer.shard);
     else
-        task_send(c->peer.shard, &goodbye->task, SHARD_HOME);
+        task_send(c->peer.shard, &deregistration->task, SHARD_HOME);
     return true;
 }
 
 void service_checks_unsubscribed(struct client *c, const struct subscription *sub)
 {
-    if (c->has_service && say_goodbye(c, sub, 0))
-        step_charge(c->peer.shard, c->account, GOODBYE_NS);
+    if (c->has_service && deregister(c, sub, 0))
+        step_charge(c->peer.shard, c->account, DEREGISTRATION_NS);
 }
 
 void service_checks_closed(struct client *c)
@@ -330,5 +331,5 @@ void service_checks_closed(struct client *c)
     c->has_service = false;
     was_asked = c->must_move || broker_asks_to_move(c->peer.shard->broker, c->peer.cid);
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
-        say_goodbye(c, sub, was_asked ? 1 : 0);
+        deregister(c, sub, was_asked ? 1 : 0);
 }

@@ -44,7 +44,7 @@ struct shard;
 
 /* People slow down a publisher only if a message has very many receivers. By default one person cannot have this many
  * subscriptions, and so cannot slow down a backend by not reading. */
-#define PACE_CROWD 1000
+#define PACE_HIGH_FANOUT 1000
 
 #define PACE_TICKS_MAX 50 /* for a consumer that is full */
 

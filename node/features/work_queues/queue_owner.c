@@ -331,14 +331,14 @@ static void settle_node(struct work_queue *q, struct queue_node *node)
  * node leaves it out of the choice, as the workers' nodes do. A local worker ends that, since it can serve <node>. */
 static bool must_bypass(struct work_queue *q, struct queue_node *node)
 {
-    bool is_cut_off = false;
+    bool is_partitioned = false;
 
     if ((node->flags & (NODE_ANNOUNCES | NODE_HAS_WORKERS)) == NODE_ANNOUNCES &&
         q->stats.workers == 0) {
         for (const struct queue_node *other = q->nodes; other != NULL; other = other->next)
-            is_cut_off |= (other->flags & NODE_HAS_WORKERS) != 0 && link_to(q, other) != NULL;
+            is_partitioned |= (other->flags & NODE_HAS_WORKERS) != 0 && link_to(q, other) != NULL;
     }
-    if (!is_cut_off) {
+    if (!is_partitioned) {
         node->bypass_ns = 0;
         return false;
     }

@@ -75,7 +75,7 @@ static void read_members(struct auth_reading *r, const struct conf_value *entry,
 }
 
 /* Returns why the rule cannot be added, or NULL. */
-static const char *find_fault(const struct work_queue_option *option,
+static const char *find_error(const struct work_queue_option *option,
                               const struct work_queue_rule *rule)
 {
     if (option != NULL && option->rule_count == WORK_QUEUE_RULES_MAX)
@@ -96,10 +96,10 @@ static void add_rule(struct auth_reading *r, struct conf_place place,
 {
     struct work_queue_option *option = account->of_modules[work_queues_slot];
     uint32_t count = option == NULL ? 0 : option->rule_count;
-    const char *fault = find_fault(option, rule);
+    const char *error = find_error(option, rule);
 
-    if (fault != NULL) {
-        auth_report(r, place, "work_queues: %s", fault);
+    if (error != NULL) {
+        auth_report(r, place, "work_queues: %s", error);
     } else if (key_rules_find(account->key_rules, bytes_of_str(rule->subject),
                               bytes_of_str(rule->group)) != NULL) {
         auth_report(r, place, "the group \"%s\" is in both work_queues and queue_groups for \"%s\"",

@@ -28,7 +28,7 @@
 #define HTTP_NO_WILDCARDS "to publish, name a subject without wildcards, blanks or empty tokens"
 
 extern const unsigned http_slot;
-extern const unsigned char http_script[]; /* script/natter.js, and a NUL */
+extern const unsigned char http_js_client[]; /* script/natter.js, and a NUL */
 
 struct http_options {
     struct port_settings port; /* unused: those of the WebSocket port apply */
@@ -54,7 +54,7 @@ enum http_action {
     HTTP_PUBLISHES,
     HTTP_PUBLISHES_LINES,
     HTTP_REQUESTS,
-    HTTP_GETS_SCRIPT
+    HTTP_GETS_JS_CLIENT
 };
 
 enum http_stream_format { HTTP_FORMAT_JSON, HTTP_FORMAT_RAW, HTTP_FORMAT_NAMED };

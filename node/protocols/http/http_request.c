@@ -91,11 +91,11 @@ static bool open_inbox(struct http_client *h)
 }
 
 /* Serves /natter.js. That needs no login, and a client without a login must not stay, so the connection closes. */
-static bool send_script(struct http_client *h)
+static bool send_js_client(struct http_client *h)
 {
-    h->exchange->action = HTTP_GETS_SCRIPT;
+    h->exchange->action = HTTP_GETS_JS_CLIENT;
     buffer_put_str(&h->exchange->fields, "Cache-Control: max-age=600\r\nVary: Origin\r\n");
-    buffer_put_str(&h->exchange->body, (const char *)http_script);
+    buffer_put_str(&h->exchange->body, (const char *)http_js_client);
     return http_refuse(h, 200, "");
 }
 
@@ -105,7 +105,7 @@ static bool read_action(struct http_client *h, const struct http_request *reques
     struct bytes path = request->path;
 
     if (bytes_equal_str(path, "/natter.js"))
-        return send_script(h);
+        return send_js_client(h);
     if (bytes_equal_str(path, "/subscribe"))
         x->action = HTTP_SUBSCRIBES;
     else if (bytes_equal_str(path, "/publish"))

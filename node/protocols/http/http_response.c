@@ -105,8 +105,8 @@ void http_fail(struct http_client *h, int status, const char *reason)
 void http_respond(struct http_client *h)
 {
     struct http_exchange *x = h->exchange;
-    const char *type = x->action == HTTP_GETS_SCRIPT ? "text/javascript; charset=utf-8"
-                                                     : "application/octet-stream";
+    const char *type = x->action == HTTP_GETS_JS_CLIENT ? "text/javascript; charset=utf-8"
+                                                        : "application/octet-stream";
     struct buffer out = {.max = SIZE_MAX / 2};
 
     if (x->status >= 400) {

@@ -7,5 +7,5 @@ string(REPLACE [[DEFAULT_URL = "/"]] [[DEFAULT_URL = import.meta.url.replace(/[^
 string(HEX "${source}" bytes)
 string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
 file(CONFIGURE OUTPUT http_js_client.c CONTENT
-    "#include \"node/protocols/http/http_client.h\"\n\nconst unsigned char http_script[] = {${bytes}0};\n")
+    "#include \"node/protocols/http/http_client.h\"\n\nconst unsigned char http_js_client[] = {${bytes}0};\n")
 target_sources(natter_broker PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/http_js_client.c)

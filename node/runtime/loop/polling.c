@@ -8,11 +8,10 @@
 #define DEBT_ALLOWED_NS 200000
 #define DEBT_MAX_NS 700000 /* if other programs take the processor, one wait in 1,000 is a poll */
 
-bool polling_is_affordable(struct polling *polling, const struct system_folders *folders,
-                           uint64_t now_ns)
+bool polling_is_affordable(struct polling *polling, const struct system_dirs *dirs, uint64_t now_ns)
 {
     if (now_ns >= polling->cpu_limit_due_ns) {
-        polling->cpu_limit_milli = cgroup_cpu_limit_milli(folders);
+        polling->cpu_limit_milli = cgroup_cpu_limit_milli(dirs);
         polling->cpu_limit_due_ns = now_ns + 10 * CLOCK_NS_PER_SEC;
     }
     return polling->cpu_limit_milli == CGROUP_NO_LIMIT || polling->cpu_limit_milli >= 1000;

@@ -37,8 +37,8 @@ struct polling_turn {
 };
 
 /* False under a limit of less than one processor: polling would use up the time that messages need. It reads the limit
- * from <folders>, at most every ten seconds. */
-bool polling_is_affordable(struct polling *polling, const struct system_folders *folders,
+ * from <dirs>, at most every ten seconds. */
+bool polling_is_affordable(struct polling *polling, const struct system_dirs *dirs,
                            uint64_t now_ns);
 
 /* Call it after each turn. True: begin the next turn without sleeping. */

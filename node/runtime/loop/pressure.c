@@ -73,7 +73,7 @@
 static void follow_cgroup(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct pressure *pressure = timer->data;
-    uint64_t limit = cgroup_memory_limit_bytes(&system_folders_usual);
+    uint64_t limit = cgroup_memory_limit_bytes(&system_dirs_usual);
     uint64_t bytes = memory_budget_default(limit);
 
     (void)loop;
@@ -106,7 +106,7 @@ void pressure_start(struct pressure *pressure)
     /* With an arena for each thread, no shard could use the memory that another one has freed. */
     if (atomic_load(&pressure->budget_bytes) != MEMORY_BUDGET_NONE)
         mallopt(M_ARENA_MAX, 1);
-    if (memory_used_bytes(&system_folders_usual, &resident))
+    if (memory_used_bytes(&system_dirs_usual, &resident))
         pressure->program_bytes = (int64_t)(resident - memory_allocated_bytes());
 }
 
@@ -236,16 +236,16 @@ static void sample_if_due(const struct pressure_end *end, const struct shard *sh
     if (shard->now_ns < sampled_ns + min_of(SAMPLE_NS_MIN + headroom, SAMPLE_NS) ||
         !atomic_compare_exchange_strong(&pressure->sampled_ns, &sampled_ns, shard->now_ns))
         return;
-    if (memory_used_bytes(&system_folders_usual, &used)) {
+    if (memory_used_bytes(&system_dirs_usual, &used)) {
         atomic_store(&pressure->resident_bytes, used);
         atomic_store(&pressure->besides_bytes, used > blocks ? used - blocks : 0);
         sample_base(end, shard, used);
     }
     if (atomic_load(&pressure->follows_cgroup))
-        kernel = cgroup_kernel_memory_bytes(&system_folders_usual);
+        kernel = cgroup_kernel_memory_bytes(&system_dirs_usual);
     atomic_store(&pressure->kernel_bytes, kernel);
     atomic_store(&pressure->kernel_object_bytes,
-                 kernel == 0 ? 0 : cgroup_kernel_object_bytes(&system_folders_usual));
+                 kernel == 0 ? 0 : cgroup_kernel_object_bytes(&system_dirs_usual));
     if (kernel > 0)
         atomic_store(&pressure->counts_kernel, true);
 }
@@ -454,7 +454,7 @@ static uint64_t measuring_interval_ns(const struct shard *shard, uint64_t interv
 static void sample_accounts(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
-    bool is_short = end->level >= MEMORY_SHORT;
+    bool is_short = end->level >= MEMORY_HIGH;
 
     if (is_short ? end->sampled_ns != 0 &&
                        shard->now_ns - end->sampled_ns <
@@ -488,8 +488,8 @@ bool pressure_must_pause(const struct pressure_end *end, struct peer *p, uint64_
          pressure_message_bytes(p->shard) <= bytes_before + HARMLESS_BYTES))
         return false;
     /* A route counts for the account of its last message. During a burst, that is most likely the burst's account. */
-    account = route != NULL && end->level == MEMORY_SHORT ? route_last_account(route)
-                                                          : leaf_or_client_account(p);
+    account = route != NULL && end->level == MEMORY_HIGH ? route_last_account(route)
+                                                         : leaf_or_client_account(p);
     return account == NULL ? end->level == MEMORY_CRITICAL : uses_much_memory(end, account);
 }
 
@@ -821,7 +821,7 @@ static void log_level(struct pressure_end *end, const struct shard *shard)
 {
     static const char *const actions[] = {
         [MEMORY_NORMAL] = "none",
-        [MEMORY_SHORT] = "slow_publishers",
+        [MEMORY_HIGH] = "slow_publishers",
         [MEMORY_CRITICAL] = "close_slowest",
     };
 

@@ -157,8 +157,8 @@ static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events
  * of 0.1 s, the next waits 110 s. The *_SHORT values apply while memory is short. */
 #define TRIM_SECONDS 10
 #define TRIM_SHARE 0.001 /* trimming may take this share of the time */
-#define TRIM_SECONDS_SHORT 0.5
-#define TRIM_SHARE_SHORT 0.05
+#define TRIM_SECONDS_PRESSURE 0.5
+#define TRIM_SHARE_PRESSURE 0.05
 #define TRIM_SLICES 8192 /* in one turn: about a millisecond */
 
 static void trim_after(struct worker *worker, double seconds)
@@ -201,9 +201,9 @@ void worker_trim_soon(struct worker *worker)
 }
 
 /* While memory is short, free memory is urgently needed elsewhere in the control group. */
-static void trim_if_short(struct worker *worker)
+static void trim_under_pressure(struct worker *worker)
 {
-    double seconds = TRIM_SECONDS_SHORT + worker->trim_seconds / TRIM_SHARE_SHORT;
+    double seconds = TRIM_SECONDS_PRESSURE + worker->trim_seconds / TRIM_SHARE_PRESSURE;
 
     if (pressure_wants_trim(&worker->pressure) &&
         (!ev_is_active(&worker->trimmer) ||
@@ -312,7 +312,7 @@ static void trim_after_last_values(struct worker *worker)
 static bool may_poll(struct worker *worker)
 {
     return !worker->shard.options->no_polling &&
-           polling_is_affordable(&worker->polling, &system_folders_usual, worker->shard.now_ns);
+           polling_is_affordable(&worker->polling, &system_dirs_usual, worker->shard.now_ns);
 }
 
 /* Whether to stay awake after a turn that began at <begun_ns>, when the shard had been busy for <busy_ns>. */
@@ -350,7 +350,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     pressure_turn(&worker->pressure, worker);
     if (worker->pressure.level == MEMORY_CRITICAL)
         connection_drop_unsent(worker, false);
-    trim_if_short(worker);
+    trim_under_pressure(worker);
     trim_after_last_values(worker);
     turn_end(shard);
     release_early(worker);

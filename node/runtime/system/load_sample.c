@@ -25,7 +25,7 @@ static uint64_t read_wait_ns(int schedstat_fd)
 }
 
 bool load_thread_open(struct load_thread *watched, pthread_t thread, pid_t tid,
-                      const struct system_folders *folders)
+                      const struct system_dirs *dirs)
 {
     char path[SYSTEM_FILE_PATH_MAX];
     clockid_t clock;
@@ -33,7 +33,7 @@ bool load_thread_open(struct load_thread *watched, pthread_t thread, pid_t tid,
 
     if (pthread_getcpuclockid(thread, &clock) != 0)
         return false;
-    len = snprintf(path, sizeof path, "%s/self/task/%d/schedstat", folders->proc, (int)tid);
+    len = snprintf(path, sizeof path, "%s/self/task/%d/schedstat", dirs->proc, (int)tid);
     assert(len > 0 && (size_t)len < sizeof path);
     *watched = (struct load_thread){
         .clock = clock,
@@ -104,22 +104,21 @@ static bool read_ticks(const struct load_machine *machine, uint64_t *idle, uint6
     while (system_file_take_line(&text, &line) && bytes_take_word(&line, &word) &&
            bytes_skip(&word, "cpu")) {
         /* The line with the total has no number. */
-        if (bytes_to_u64(word, UINT32_MAX, &number) &&
-            processor_set_has(&machine->processors, number))
+        if (bytes_to_u64(word, UINT32_MAX, &number) && cpu_mask_has(&machine->cpus, number))
             add_cpu_ticks(line, idle, all);
     }
     return true;
 }
 
-void load_machine_open(struct load_machine *machine, const struct processor_set *processors,
-                       const struct system_folders *folders)
+void load_machine_open(struct load_machine *machine, const struct cpu_mask *cpus,
+                       const struct system_dirs *dirs)
 {
     char path[SYSTEM_FILE_PATH_MAX];
-    int len = snprintf(path, sizeof path, "%s/stat", folders->proc);
+    int len = snprintf(path, sizeof path, "%s/stat", dirs->proc);
 
     assert(len > 0 && (size_t)len < sizeof path);
     *machine = (struct load_machine){
-        .processors = *processors,
+        .cpus = *cpus,
         .stat_fd = open(path, O_RDONLY | O_CLOEXEC),
     };
     (void)read_ticks(machine, &machine->idle_ticks, &machine->all_ticks);
@@ -134,7 +133,7 @@ double load_machine_sample_idle(struct load_machine *machine)
         machine->all_ticks <= all_before)
         return 0.0;
     return share_of_interval(machine->idle_ticks, idle_before, machine->all_ticks - all_before) *
-           machine->processors.count;
+           machine->cpus.count;
 }
 
 void load_machine_close(struct load_machine *machine)

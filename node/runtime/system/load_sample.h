@@ -10,7 +10,7 @@
 #define NATTER_NODE_RUNTIME_SYSTEM_LOAD_SAMPLE_H
 
 #include "lib/base/system_file.h"
-#include "node/runtime/system/processors.h"
+#include "node/runtime/system/cpus.h"
 
 #include <pthread.h>
 #include <stdbool.h>
@@ -35,7 +35,7 @@ struct load_of_thread {
 /* Starts sampling <thread>, whose kernel thread id is <tid>. The thread must outlive the sampling.
  * False if its clock cannot be read. */
 bool load_thread_open(struct load_thread *watched, pthread_t thread, pid_t tid,
-                      const struct system_folders *folders);
+                      const struct system_dirs *dirs);
 
 /* Returns the load of the last <interval_ns>: the time since the previous sample, or since opening. */
 struct load_of_thread load_thread_sample(struct load_thread *watched, uint64_t interval_ns);
@@ -44,15 +44,15 @@ void load_thread_close(struct load_thread *watched);
 
 /* The processors of the machine. */
 struct load_machine {
-    struct processor_set processors; /* the ones to sample */
-    int stat_fd;                     /* -1 if it cannot be read */
-    uint64_t idle_ticks;             /* sum over these processors at the last sample */
+    struct cpu_mask cpus; /* the ones to sample */
+    int stat_fd;          /* -1 if it cannot be read */
+    uint64_t idle_ticks;  /* sum over these processors at the last sample */
     uint64_t all_ticks;
 };
 
 /* Starts sampling the given processors. */
-void load_machine_open(struct load_machine *machine, const struct processor_set *processors,
-                       const struct system_folders *folders);
+void load_machine_open(struct load_machine *machine, const struct cpu_mask *cpus,
+                       const struct system_dirs *dirs);
 
 /* Returns how many processors were idle since the last sample, such as 1.5 of 4. Returns 0 if the system does not say,
  * or too little time has passed. */

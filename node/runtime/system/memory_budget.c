@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-static_assert(MEMORY_SHORT_LEAVE < MEMORY_SHORT_ENTER, "or the level changes constantly");
+static_assert(MEMORY_HIGH_LEAVE < MEMORY_HIGH_ENTER, "or the level changes constantly");
 static_assert(MEMORY_CRITICAL_LEAVE < MEMORY_CRITICAL_ENTER, "or the level changes constantly");
-static_assert(MEMORY_SHORT_ENTER <= MEMORY_CRITICAL_LEAVE, "SHORT must follow CRITICAL");
+static_assert(MEMORY_HIGH_ENTER <= MEMORY_CRITICAL_LEAVE, "SHORT must follow CRITICAL");
 
 uint64_t memory_budget_default(uint64_t cgroup_limit_bytes)
 {
@@ -27,15 +27,14 @@ enum memory_level memory_budget_update(struct memory_budget *budget, uint64_t us
 {
     unsigned critical_percent =
         budget->level == MEMORY_CRITICAL ? MEMORY_CRITICAL_LEAVE : MEMORY_CRITICAL_ENTER;
-    unsigned short_percent =
-        budget->level == MEMORY_NORMAL ? MEMORY_SHORT_ENTER : MEMORY_SHORT_LEAVE;
+    unsigned short_percent = budget->level == MEMORY_NORMAL ? MEMORY_HIGH_ENTER : MEMORY_HIGH_LEAVE;
 
     if (budget->bytes == MEMORY_BUDGET_NONE)
         budget->level = MEMORY_NORMAL;
     else if (used_bytes >= percent_of(budget->bytes, critical_percent))
         budget->level = MEMORY_CRITICAL;
     else if (used_bytes >= percent_of(budget->bytes, short_percent))
-        budget->level = MEMORY_SHORT;
+        budget->level = MEMORY_HIGH;
     else
         budget->level = MEMORY_NORMAL;
     return budget->level;
@@ -46,7 +45,7 @@ enum memory_level memory_budget_level_for_messages(const struct memory_budget *b
 {
     if (budget->level == MEMORY_NORMAL || message_bytes < budget->bytes / MESSAGES_UNSLOWED_PART)
         return MEMORY_NORMAL;
-    return message_bytes < budget->bytes / MESSAGES_UNCLOSED_PART ? MEMORY_SHORT : budget->level;
+    return message_bytes < budget->bytes / MESSAGES_UNCLOSED_PART ? MEMORY_HIGH : budget->level;
 }
 
 uint64_t memory_allocated_bytes(void)
@@ -57,14 +56,14 @@ uint64_t memory_allocated_bytes(void)
 }
 
 /* The second number in statm is the count of resident pages. */
-bool memory_used_bytes(const struct system_folders *folders, uint64_t *out)
+bool memory_used_bytes(const struct system_dirs *dirs, uint64_t *out)
 {
     char path[SYSTEM_FILE_PATH_MAX];
     char room[256];
     struct bytes text;
     uint64_t size_pages;
     uint64_t resident_pages;
-    int len = snprintf(path, sizeof path, "%s/self/statm", folders->proc);
+    int len = snprintf(path, sizeof path, "%s/self/statm", dirs->proc);
 
     if (len < 0 || (size_t)len >= sizeof path || !system_file_read(path, room, sizeof room, &text))
         return false;

@@ -22,14 +22,14 @@
 #define MEMORY_BUDGET_NONE 0
 
 /* The levels begin and end at these percentages of the budget. */
-#define MEMORY_SHORT_ENTER 85
-#define MEMORY_SHORT_LEAVE 80
+#define MEMORY_HIGH_ENTER 85
+#define MEMORY_HIGH_LEAVE 80
 #define MEMORY_CRITICAL_ENTER 95
 #define MEMORY_CRITICAL_LEAVE 90
 
 enum memory_level {
     MEMORY_NORMAL,
-    MEMORY_SHORT,   /* stop reading from publishers for a while */
+    MEMORY_HIGH,    /* stop reading from publishers for a while */
     MEMORY_CRITICAL /* close the slowest consumers as well */
 };
 
@@ -58,6 +58,6 @@ enum memory_level memory_budget_level_for_messages(const struct memory_budget *b
 uint64_t memory_allocated_bytes(void);
 
 /* The resident memory of this process. False if the system does not say. */
-bool memory_used_bytes(const struct system_folders *folders, uint64_t *out);
+bool memory_used_bytes(const struct system_dirs *dirs, uint64_t *out);
 
 #endif

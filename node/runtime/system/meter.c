@@ -1,15 +1,15 @@
 #include "node/runtime/system/meter.h"
 
 #include "lib/base/clock.h"
-#include "node/runtime/system/processors.h"
+#include "node/runtime/system/cpus.h"
 
 #include <time.h>
 
-void meter_init(struct meter *meter, const struct system_folders *folders)
+void meter_init(struct meter *meter, const struct system_dirs *dirs)
 {
     uint64_t now_ns = clock_now_ns();
 
-    *meter = (struct meter){.folders = folders,
+    *meter = (struct meter){.dirs = dirs,
                             .started_wall_ns = clock_wall_ns(),
                             .started_ns = now_ns,
                             .at_ns = now_ns,
@@ -35,8 +35,8 @@ void meter_read(struct meter *meter, struct usage *out)
     out->wall_ns = clock_wall_ns();
     out->started_wall_ns = meter->started_wall_ns;
     out->uptime_ns = now_ns - meter->started_ns;
-    out->cores = processors_usable(meter->folders);
+    out->cores = cpus_usable(meter->dirs);
     out->cpu_percent = meter_update(meter, clock_read_ns(CLOCK_PROCESS_CPUTIME_ID), now_ns);
-    if (!memory_used_bytes(meter->folders, &out->mem_bytes))
+    if (!memory_used_bytes(meter->dirs, &out->mem_bytes))
         out->mem_bytes = 0;
 }

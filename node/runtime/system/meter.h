@@ -14,7 +14,7 @@
 #define METER_INTERVAL_MIN_NS (UINT64_C(500) * 1000 * 1000)
 
 struct meter {
-    const struct system_folders *folders;
+    const struct system_dirs *dirs;
     uint64_t started_wall_ns;
     uint64_t started_ns;
     uint64_t at_ns; /* time of the last calculation */
@@ -22,7 +22,7 @@ struct meter {
     double cpu_percent;
 };
 
-void meter_init(struct meter *meter, const struct system_folders *folders);
+void meter_init(struct meter *meter, const struct system_dirs *dirs);
 
 /* Fills in <out>, except for the counters of the shards. */
 void meter_read(struct meter *meter, struct usage *out);

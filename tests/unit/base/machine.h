@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 
 static char machine_dir[64];
-static struct system_folders folders;
+static struct system_dirs folders;
 
 static inline void create_machine(void)
 {
@@ -27,7 +27,7 @@ static inline void create_machine(void)
     cr_assert_not_null(mkdtemp(machine_dir));
     snprintf(proc, sizeof proc, "%s/proc", machine_dir);
     snprintf(cgroup, sizeof cgroup, "%s/cgroup", machine_dir);
-    folders = (struct system_folders){.proc = proc, .cgroup = cgroup};
+    folders = (struct system_dirs){.proc = proc, .cgroup = cgroup};
 }
 
 static inline int remove_path(const char *path, const struct stat *info, int type, struct FTW *at)

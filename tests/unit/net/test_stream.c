@@ -247,9 +247,9 @@ static bool scrambler_wants_write(const struct stream *s)
 
 static void scrambler_shutdown_write(struct stream *s)
 {
-    struct iovec goodbye = {(char[]){'.'}, 1};
+    struct iovec deregistration = {(char[]){'.'}, 1};
 
-    stream_plain_write(s, &goodbye, 1);
+    stream_plain_write(s, &deregistration, 1);
     shutdown(s->fd, SHUT_WR);
 }
 

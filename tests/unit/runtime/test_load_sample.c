@@ -11,9 +11,9 @@
 
 TestSuite(load_sample, .init = create_machine, .fini = delete_machine);
 
-static struct processor_set processors_0_and_2(void)
+static struct cpu_mask cpus_0_and_2(void)
 {
-    struct processor_set set = {.count = 2};
+    struct cpu_mask set = {.count = 2};
 
     set.bits[0] = 0x5;
     return set;
@@ -24,9 +24,9 @@ static bool is_about(double value, double expected)
     return fabs(value - expected) < 0.001;
 }
 
-Test(load_sample, counts_idle_time_of_the_given_processors_only)
+Test(load_sample, counts_idle_time_of_the_given_cpus_only)
 {
-    struct processor_set ours = processors_0_and_2();
+    struct cpu_mask ours = cpus_0_and_2();
     struct load_machine machine;
 
     write_machine_file("proc/stat", "cpu  1 1 1 1\n"
@@ -47,7 +47,7 @@ Test(load_sample, counts_idle_time_of_the_given_processors_only)
 
 Test(load_sample, steal_time_is_not_idle)
 {
-    struct processor_set ours = processors_0_and_2();
+    struct cpu_mask ours = cpus_0_and_2();
     struct load_machine machine;
 
     write_machine_file("proc/stat", "cpu0 0 0 0 0 0 0 0 0 0 0\ncpu2 0 0 0 0 0 0 0 0 0 0\n");
@@ -57,9 +57,9 @@ Test(load_sample, steal_time_is_not_idle)
     load_machine_close(&machine);
 }
 
-Test(load_sample, no_processor_is_idle_without_proc_stat)
+Test(load_sample, no_cpu_is_idle_without_proc_stat)
 {
-    struct processor_set ours = processors_0_and_2();
+    struct cpu_mask ours = cpus_0_and_2();
     struct load_machine machine;
 
     load_machine_open(&machine, &ours, &folders);
@@ -69,12 +69,12 @@ Test(load_sample, no_processor_is_idle_without_proc_stat)
 
 Test(load_sample, real_machine_reports_a_plausible_idle_time)
 {
-    struct processor_set ours;
+    struct cpu_mask ours;
     struct load_machine machine;
     double idle;
 
-    processors_allowed(&ours);
-    load_machine_open(&machine, &ours, &system_folders_usual);
+    cpus_allowed(&ours);
+    load_machine_open(&machine, &ours, &system_dirs_usual);
     cr_expect_geq(machine.stat_fd, 0);
     cr_expect_gt(machine.all_ticks, 0);
     idle = load_machine_sample_idle(&machine);
@@ -96,7 +96,7 @@ static pid_t own_tid(void)
     return (pid_t)syscall(SYS_gettid);
 }
 
-Test(load_sample, reports_time_a_thread_waited_for_a_processor)
+Test(load_sample, reports_time_a_thread_waited_for_a_cpu)
 {
     struct load_thread watched;
     struct load_of_thread load;
@@ -173,7 +173,7 @@ Test(load_sample, can_sample_another_thread)
     sem_init(&other.must_end, 0, 0);
     cr_assert_eq(pthread_create(&thread, NULL, run_other_thread, &other), 0);
     sem_wait(&other.has_worked);
-    cr_assert(load_thread_open(&watched, thread, other.tid, &system_folders_usual));
+    cr_assert(load_thread_open(&watched, thread, other.tid, &system_dirs_usual));
     cr_expect_geq(watched.cpu_ns, 20 * CLOCK_NS_PER_MS);
     sem_post(&other.must_end);
     pthread_join(thread, NULL);

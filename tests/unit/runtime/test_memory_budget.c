@@ -22,8 +22,8 @@ Test(memory_budget, without_a_budget_the_level_is_always_normal)
 Test(memory_budget, level_rises_at_85_and_95_percent)
 {
     cr_expect_eq(memory_budget_update(&budget, 849), MEMORY_NORMAL);
-    cr_expect_eq(memory_budget_update(&budget, 850), MEMORY_SHORT);
-    cr_expect_eq(memory_budget_update(&budget, 949), MEMORY_SHORT);
+    cr_expect_eq(memory_budget_update(&budget, 850), MEMORY_HIGH);
+    cr_expect_eq(memory_budget_update(&budget, 949), MEMORY_HIGH);
     cr_expect_eq(memory_budget_update(&budget, 950), MEMORY_CRITICAL);
     cr_expect_eq(memory_budget_update(&budget, 2000), MEMORY_CRITICAL);
 }
@@ -33,9 +33,9 @@ Test(memory_budget, level_falls_at_90_and_80_percent)
     memory_budget_update(&budget, 960);
     cr_expect_eq(memory_budget_update(&budget, 940), MEMORY_CRITICAL);
     cr_expect_eq(memory_budget_update(&budget, 900), MEMORY_CRITICAL);
-    cr_expect_eq(memory_budget_update(&budget, 899), MEMORY_SHORT);
-    cr_expect_eq(memory_budget_update(&budget, 940), MEMORY_SHORT);
-    cr_expect_eq(memory_budget_update(&budget, 800), MEMORY_SHORT);
+    cr_expect_eq(memory_budget_update(&budget, 899), MEMORY_HIGH);
+    cr_expect_eq(memory_budget_update(&budget, 940), MEMORY_HIGH);
+    cr_expect_eq(memory_budget_update(&budget, 800), MEMORY_HIGH);
     cr_expect_eq(memory_budget_update(&budget, 799), MEMORY_NORMAL);
     cr_expect_eq(memory_budget_update(&budget, 840), MEMORY_NORMAL);
 }
@@ -62,9 +62,9 @@ Test(memory_budget, used_memory_grows_with_touched_pages)
     char *memory = mmap(NULL, SIZE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
     cr_assert(memory != MAP_FAILED);
-    cr_assert(memory_used_bytes(&system_folders_usual, &before));
+    cr_assert(memory_used_bytes(&system_dirs_usual, &before));
     memset(memory, 1, SIZE);
-    cr_assert(memory_used_bytes(&system_folders_usual, &after));
+    cr_assert(memory_used_bytes(&system_dirs_usual, &after));
     cr_expect_geq(after - before, SIZE - (1 << 20));
     munmap(memory, SIZE);
 }
@@ -80,7 +80,7 @@ Test(memory_budget, counts_resident_memory_only, .init = create_machine, .fini =
 
 Test(memory_budget, fails_without_proc_statm)
 {
-    struct system_folders nowhere = {.proc = "/no/such/folder", .cgroup = "/no/such/folder"};
+    struct system_dirs nowhere = {.proc = "/no/such/folder", .cgroup = "/no/such/folder"};
     uint64_t used = 7;
 
     cr_expect_not(memory_used_bytes(&nowhere, &used));
@@ -92,7 +92,7 @@ Test(memory_budget, few_messages_are_neither_slowed_nor_closed_in_a_full_node)
     budget.bytes = 1200;
     memory_budget_update(&budget, 1190);
     cr_expect_eq(memory_budget_level_for_messages(&budget, 99), MEMORY_NORMAL);
-    cr_expect_eq(memory_budget_level_for_messages(&budget, 199), MEMORY_SHORT);
+    cr_expect_eq(memory_budget_level_for_messages(&budget, 199), MEMORY_HIGH);
     cr_expect_eq(memory_budget_level_for_messages(&budget, 200), MEMORY_CRITICAL);
     memory_budget_update(&budget, 900);
     cr_expect_eq(memory_budget_level_for_messages(&budget, 800), MEMORY_NORMAL);

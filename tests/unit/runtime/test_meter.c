@@ -4,7 +4,7 @@
 
 #include <criterion/criterion.h>
 
-Test(meter, reports_processor_time_as_a_share_of_elapsed_time)
+Test(meter, reports_cpu_time_as_a_share_of_elapsed_time)
 {
     struct meter meter = {.at_ns = 10 * CLOCK_NS_PER_SEC, .cpu_ns = 3 * CLOCK_NS_PER_SEC};
 
@@ -32,7 +32,7 @@ Test(meter, measures_this_process)
     struct meter meter;
     struct usage usage = {0};
 
-    meter_init(&meter, &system_folders_usual);
+    meter_init(&meter, &system_dirs_usual);
     meter_read(&meter, &usage);
     cr_expect_gt(usage.mem_bytes, 100000);
     cr_expect_geq(usage.cores, 1);
@@ -43,7 +43,7 @@ Test(meter, measures_this_process)
 
 Test(meter, reports_no_memory_without_proc_statm)
 {
-    struct system_folders nowhere = {.proc = "/nonexistent", .cgroup = "/nonexistent"};
+    struct system_dirs nowhere = {.proc = "/nonexistent", .cgroup = "/nonexistent"};
     struct meter meter;
     struct usage usage = {.mem_bytes = 7};
 

@@ -18,7 +18,7 @@ struct connection {
 };
 
 static struct placement placement;
-static double processors;
+static double cpus;
 static double busy_elsewhere; /* processors that other programs need */
 static unsigned shards;
 static uint64_t now_ns;
@@ -27,9 +27,9 @@ static size_t connection_count;
 static unsigned moves; /* number of moves since start_machine() */
 static struct placement_load loads[PLACEMENT_SHARDS_MAX];
 
-static void start_machine(double processor_count, unsigned shard_count)
+static void start_machine(double cpu_count, unsigned shard_count)
 {
-    processors = processor_count;
+    cpus = cpu_count;
     shards = shard_count;
     now_ns = 1000 * CLOCK_NS_PER_SEC;
     placement_init(&placement, shard_count, PLACEMENT_FILL);
@@ -60,14 +60,14 @@ static double at_most_one(double demand)
 
 /* Fills in the load of each shard's thread. If all programs together need more processors than there are, each thread
  * gets its share and waits for the rest. Returns the number of idle processors. */
-static double share_processors(void)
+static double share_cpus(void)
 {
     double wanted = busy_elsewhere;
     double part;
 
     for (unsigned i = 0; i < shards; i++)
         wanted += at_most_one(demand_on(i));
-    part = wanted > processors ? processors / wanted : 1;
+    part = wanted > cpus ? cpus / wanted : 1;
     for (unsigned i = 0; i < shards; i++) {
         double demand = at_most_one(demand_on(i));
 
@@ -77,7 +77,7 @@ static double share_processors(void)
             .connections = count_on(i),
         };
     }
-    return wanted < processors ? processors - wanted : 0;
+    return wanted < cpus ? cpus - wanted : 0;
 }
 
 static void move_connections(const struct placement_move *move)
@@ -122,7 +122,7 @@ static void step(void)
 
     now_ns += STEP_NS;
     sample.now_ns = now_ns;
-    sample.idle_processors = share_processors();
+    sample.idle_cpus = share_cpus();
     if (placement_update(&placement, &sample, &move))
         move_connections(&move);
     placement_check(&placement);
@@ -204,7 +204,7 @@ Test(placement, new_connections_return_to_the_first_shard_when_its_load_drops)
     cr_expect_eq(count_on(0), 9);
 }
 
-Test(placement, no_shard_wakes_without_an_idle_processor)
+Test(placement, no_shard_wakes_without_an_idle_cpu)
 {
     start_machine(2, 2);
     busy_elsewhere = 1.2;
@@ -258,7 +258,7 @@ Test(placement, no_connection_moves_to_a_busy_shard)
 
     start_machine(4, 2);
     for (int i = 0; i < 60; i++) {
-        struct placement_sample sample = {.loads = busy, .now_ns = now_ns, .idle_processors = 2};
+        struct placement_sample sample = {.loads = busy, .now_ns = now_ns, .idle_cpus = 2};
 
         has_moved = placement_update(&placement, &sample, &move) || has_moved;
         now_ns += CLOCK_NS_PER_SEC / 4;
@@ -266,7 +266,7 @@ Test(placement, no_connection_moves_to_a_busy_shard)
     cr_expect_not(has_moved);
     busy[1].busy = 0.0;
     for (int i = 0; i < 60 && !has_moved; i++) {
-        struct placement_sample sample = {.loads = busy, .now_ns = now_ns, .idle_processors = 2};
+        struct placement_sample sample = {.loads = busy, .now_ns = now_ns, .idle_cpus = 2};
 
         has_moved = placement_update(&placement, &sample, &move);
         now_ns += CLOCK_NS_PER_SEC / 4;
@@ -549,7 +549,7 @@ Test(placement, shards_above_the_limit_give_all_their_connections_away)
     cr_expect_gt(count_on(7), 0);
     cr_expect(placement_limit(&placement, 2));
     cr_expect_not(placement_limit(&placement, 2), "nothing changed");
-    processors = 2;
+    cpus = 2;
     run_steps(SECONDS(60));
     cr_expect_eq(count_on(0) + count_on(1), 160);
     connect_clients(40, 0.045);
@@ -563,7 +563,7 @@ Test(placement, load_spreads_when_the_limit_is_raised)
     connect_clients(80, 0.045); /* 3.6 processors */
     run_steps(SECONDS(60));
     cr_expect_eq(count_on(0), 80);
-    processors = 4;
+    cpus = 4;
     cr_expect(placement_limit(&placement, 16));
     run_steps(SECONDS(60));
     for (unsigned i = 0; i < shards; i++)

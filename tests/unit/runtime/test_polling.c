@@ -66,13 +66,13 @@ Test(polling, rests_while_a_service_is_slow)
     cr_expect_gt(exchange(20 * US, 20 * US), ROUNDS - 200);
 }
 
-Test(polling, rests_while_other_programs_take_the_processor)
+Test(polling, rests_while_other_programs_take_the_cpu)
 {
     turn_ns = 4000 * US;
     cr_expect_leq(exchange(20 * US, 20 * US), ROUNDS / 1000 + 1);
 }
 
-Test(polling, needs_a_whole_processor_and_follows_a_changed_limit, .init = create_machine,
+Test(polling, needs_a_whole_cpu_and_follows_a_changed_limit, .init = create_machine,
      .fini = delete_machine)
 {
     cr_expect(polling_is_affordable(&polling, &folders, 0));

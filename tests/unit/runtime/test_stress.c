@@ -245,7 +245,7 @@ static void set_memory_level(struct worker *worker, void *level)
 /* If the machine has a memory limit, the end of the turn resets the level, and this has no effect. */
 static void simulate_low_memory(struct random *random)
 {
-    enum memory_level levels[] = {MEMORY_SHORT, MEMORY_NORMAL};
+    enum memory_level levels[] = {MEMORY_HIGH, MEMORY_NORMAL};
     unsigned worker = random_below(random, WORKERS);
 
     for (int i = 0; i < 2; i++) {

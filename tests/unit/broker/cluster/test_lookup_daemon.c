@@ -518,13 +518,13 @@ Test(lookup_daemon, only_nats_servers_are_announced_while_there_is_a_daemon)
 
 /* --- goodbyes --------------------------------------------------------------------------------- */
 
-#define GOODBYE "RMSG $G $SYS.LOOKUPD.GOODBYE 17\r\n0 $SRV.PING.web.1\r\n"
+#define DEREGISTRATION "RMSG $G $SYS.LOOKUPD.GOODBYE 17\r\n0 $SRV.PING.web.1\r\n"
 
-Test(lookup_daemon, gets_a_goodbye_unless_the_node_has_made_the_instance_move)
+Test(lookup_daemon, gets_a_deregistration_unless_the_node_has_made_the_instance_move)
 {
     static const struct {
         enum status why;
-        size_t goodbyes;
+        size_t deregistrations;
     } ends[] = {{STATUS_PEER_CLOSED, 1}, {STATUS_STALE, 1},    {STATUS_KICKED, 0},
                 {STATUS_MOVED, 0},       {STATUS_SHUTDOWN, 0}, {STATUS_AUTH_EXPIRED, 0}};
     struct fake_route *l = daemon_answers();
@@ -537,11 +537,12 @@ Test(lookup_daemon, gets_a_goodbye_unless_the_node_has_made_the_instance_move)
         say(c, "SUB $SRV.PING.web.1 1\r\n");
         peer_close(&c->peer, ends[i].why);
         leave(c);
-        cr_expect_eq(count_of(fake_route_heard(l), GOODBYE), ends[i].goodbyes, "row %zu", i);
+        cr_expect_eq(count_of(fake_route_heard(l), DEREGISTRATION), ends[i].deregistrations,
+                     "row %zu", i);
     }
 }
 
-Test(lookup_daemon, goodbye_for_a_subject_with_nul_has_the_announced_size)
+Test(lookup_daemon, deregistration_for_a_subject_with_nul_has_the_announced_size)
 {
     struct fake_route *l = daemon_answers();
 

@@ -63,12 +63,12 @@ Test(covered_interest, high_fan_out_makes_it_exact)
 {
     struct client *c = join(0);
 
-    for (int i = 1; i < INTEREST_CROWD_MIN; i++)
+    for (int i = 1; i < INTEREST_FANOUT_MIN; i++)
         sayf(c, "SUB p.a %d\r\n", i);
     expect_interest("", "+p.a;");
     say(c, "SUB p.a 0\r\n");
     expect_interest("+p.a 256;", "");
-    for (int i = 0; i < INTEREST_CROWD_MIN; i++)
+    for (int i = 0; i < INTEREST_FANOUT_MIN; i++)
         sayf(c, "UNSUB %d\r\n", i);
     expect_interest("+p.a;-p.a;", "-p.a;");
 }

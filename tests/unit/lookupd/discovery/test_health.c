@@ -40,7 +40,7 @@ static struct program *starts(struct server *server, unsigned id, const char *me
     return &programs[id];
 }
 
-static void says_goodbye(unsigned id, int seconds)
+static void says_deregistration(unsigned id, int seconds)
 {
     says(programs[id].server, "RMSG $G $SYS.LOOKUPD.GOODBYE 17\r\n%d $SRV.PING.web.%u\r\n", seconds,
          id);
@@ -53,7 +53,7 @@ static void is_closed_by_node(unsigned id)
 
 static void ends(unsigned id)
 {
-    says_goodbye(id, 0);
+    says_deregistration(id, 0);
     is_closed_by_node(id);
 }
 
@@ -448,7 +448,7 @@ Test(health, dismissal_ends_the_doubt)
     expect_doubt(false);
 }
 
-Test(health, failed_check_and_goodbye_count_in_doubt)
+Test(health, failed_check_and_deregistration_count_in_doubt)
 {
     struct program *replica = starts(b, 2, "");
 
@@ -639,7 +639,7 @@ Test(health, only_healthy_instances_move_from_a_draining_node)
     cr_expect_str_eq(list_of(ALL), "1:moving");
 }
 
-Test(health, goodbye_counts_at_once_and_a_move_has_ten_seconds)
+Test(health, deregistration_counts_at_once_and_a_move_has_ten_seconds)
 {
     for (unsigned id = 1; id <= 4; id++)
         starts(a, id, "");
@@ -648,8 +648,8 @@ Test(health, goodbye_counts_at_once_and_a_move_has_ten_seconds)
     registry_drain(&fixture.registry, member_of(a));
     ends(2);
     is_closed_by_node(3);
-    says_goodbye(3, 0);
-    says_goodbye(4, 1);
+    says_deregistration(3, 0);
+    says_deregistration(4, 1);
     is_closed_by_node(4);
     run_for(0.1);
     cr_expect_str_eq(served(), "1:moving 4:moving");
@@ -683,7 +683,7 @@ Test(health, instance_that_leaves_a_vanished_node_is_asked_before_its_check_expi
     cr_expect_str_eq(served(), "1:ok");
 }
 
-Test(health, goodbye_after_a_stall_of_the_node_leaves_two_seconds_to_reconnect)
+Test(health, deregistration_after_a_stall_of_the_node_leaves_two_seconds_to_reconnect)
 {
     starts(a, 1, "");
     run_for(1);

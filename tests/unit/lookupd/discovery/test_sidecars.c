@@ -31,7 +31,7 @@ static struct program *starts(struct server *server, unsigned id, const char *me
     return &programs[id];
 }
 
-static void says_goodbye(unsigned id, int seconds)
+static void says_deregistration(unsigned id, int seconds)
 {
     says(programs[id].server, "RMSG $G $SYS.LOOKUPD.GOODBYE 17\r\n%d $SRV.PING.web.%u\r\n", seconds,
          id);
@@ -44,7 +44,7 @@ static void is_closed_by_node(unsigned id)
 
 static void ends(unsigned id)
 {
-    says_goodbye(id, 0);
+    says_deregistration(id, 0);
     is_closed_by_node(id);
 }
 
@@ -162,7 +162,7 @@ Test(sidecars, killed_sidecar_leaves_at_once_in_any_order)
         struct program *one = sidecar_starts();
 
         one->server = last;
-        says_goodbye(1, 0);
+        says_deregistration(1, 0);
         one->server = order == 0 ? b : a;
         ends(1);
         one->server = last;
@@ -220,7 +220,7 @@ Test(sidecars, sidecar_that_replaces_a_standby_with_its_first_connection_stays_l
 {
     sidecar_starts();
     a->is_silent = true;
-    says_goodbye(1, 0);
+    says_deregistration(1, 0);
     for (int i = 0; i < 100; i++) {
         run_for(0.1);
         cr_assert_str_eq(list_of(PASSING), "1:ok");

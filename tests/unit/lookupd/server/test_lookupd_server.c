@@ -129,7 +129,7 @@ Test(lookupd_server, subjects_take_a_third_of_max_memory)
 Test(lookupd_server, subjects_take_a_quarter_of_the_memory_limit_by_default)
 {
     const struct options *options = config("listen: \"127.0.0.1:-1\"\nhttp { port: 0 }\n");
-    uint64_t limit = cgroup_memory_limit_bytes(&system_folders_usual);
+    uint64_t limit = cgroup_memory_limit_bytes(&system_dirs_usual);
     struct ev_loop *loop = ev_loop_new(0);
     struct server server;
 

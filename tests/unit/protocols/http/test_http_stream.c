@@ -71,7 +71,7 @@ Test(http_stream, script_is_served_as_javascript)
     const char *text = heard(get("/natter.js"));
 
     expect_in(text, "Content-Type: text/javascript");
-    cr_expect_str_eq(strstr(text, "\r\n\r\n") + 4, (const char *)http_script);
+    cr_expect_str_eq(strstr(text, "\r\n\r\n") + 4, (const char *)http_js_client);
 }
 
 Test(http_stream, typing_errors_are_refused_and_foreign_parameters_are_not)

@@ -1,4 +1,4 @@
-#include "node/runtime/system/processors.h"
+#include "node/runtime/system/cpus.h"
 
 #include "lib/base/cgroup.h"
 
@@ -7,17 +7,17 @@
 
 static_assert(sizeof(unsigned long) == sizeof(uint64_t), "the kernel's masks are words of 64 bits");
 
-bool processor_set_has(const struct processor_set *set, uint64_t number)
+bool cpu_mask_has(const struct cpu_mask *set, uint64_t number)
 {
-    return number < PROCESSORS_MAX && (set->bits[number / 64] >> (number % 64) & 1) != 0;
+    return number < CPUS_MAX && (set->bits[number / 64] >> (number % 64) & 1) != 0;
 }
 
 /* If the system does not say, assume one processor. */
-void processors_allowed(struct processor_set *out)
+void cpus_allowed(struct cpu_mask *out)
 {
-    *out = (struct processor_set){0};
+    *out = (struct cpu_mask){0};
     if (sched_getaffinity(0, sizeof out->bits, (cpu_set_t *)(void *)out->bits) == 0) {
-        for (size_t i = 0; i < PROCESSORS_MAX / 64; i++)
+        for (size_t i = 0; i < CPUS_MAX / 64; i++)
             out->count += (unsigned)__builtin_popcountll(out->bits[i]);
     }
     if (out->count == 0) {
@@ -26,7 +26,7 @@ void processors_allowed(struct processor_set *out)
     }
 }
 
-unsigned processors_usable_of(unsigned allowed, uint64_t quota_milli)
+unsigned cpus_usable_of(unsigned allowed, uint64_t quota_milli)
 {
     uint64_t by_quota = quota_milli / 1000 + (quota_milli % 1000 != 0);
 
@@ -36,10 +36,10 @@ unsigned processors_usable_of(unsigned allowed, uint64_t quota_milli)
     return (unsigned)by_quota;
 }
 
-unsigned processors_usable(const struct system_folders *folders)
+unsigned cpus_usable(const struct system_dirs *dirs)
 {
-    struct processor_set allowed;
+    struct cpu_mask allowed;
 
-    processors_allowed(&allowed);
-    return processors_usable_of(allowed.count, cgroup_cpu_limit_milli(folders));
+    cpus_allowed(&allowed);
+    return cpus_usable_of(allowed.count, cgroup_cpu_limit_milli(dirs));
 }
