@@ -37,7 +37,7 @@
      "use this saved context; see 'natter context'"}
 #define WIDE_ROW \
     {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(is_wide), \
-     "show all columns and whole values, however wide"}
+     "show all columns, and do not truncate values"}
 #define QUIET_ROW \
     {0, "quiet", NULL, ARGS_FLAG, 0, FIELD(is_quiet), "print errors only, no notices"}
 #define HELP_ROW \
@@ -70,7 +70,7 @@ static const struct args_option discovery_options[] = {
 const struct args_group command_discovery_group = ARGS_GROUP("Discovery", discovery_options);
 
 static const struct args_option output_options[] = {
-    {'r', "raw", NULL, ARGS_FLAG, 0, FIELD(is_raw), "print only payloads, one on each line"},
+    {'r', "raw", NULL, ARGS_FLAG, 0, FIELD(is_raw), "print only payloads, one per line"},
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(is_json),
      "print each message as one line of JSON: subject,\n"
      "reply, headers, payload (payload_base64 if binary)"},
@@ -80,12 +80,12 @@ const struct args_group command_output_group = ARGS_GROUP("Output", output_optio
 
 static const struct args_option daemon_rows[] = {
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(is_json),
-     "print the daemon's answer as one line of JSON"},
+     "print the daemon's response as one line of JSON"},
     WIDE_ROW,
     DAEMON_LOOKUPD_ROW,
     CONTEXT_ROW,
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, DAEMON_FIELD(timeout_ms),
-     "wait this long for each answer"},
+     "timeout for each response"},
     {0, "user", "NAME", ARGS_SECRET, 0, FIELD(user),
      "user of the lookup daemon, or a token if there is no\npassword"},
     {0, "password", "PASSWORD", ARGS_SECRET, 0, FIELD(password),

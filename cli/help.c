@@ -21,8 +21,8 @@ const struct help_variable help_variables[] = {
     {"NATS_CERT, NATS_KEY", "defaults of --tlscert and --tlskey for servers"},
     {DAEMON_URL_VARIABLE, "default of --lookupd; otherwise\n" DAEMON_URL_DEFAULT},
     {DAEMON_USER_VARIABLE, "default of --user for lookup daemons"},
-    {DAEMON_PASSWORD_VARIABLE, "default of --password for them"},
-    {DAEMON_TOKEN_VARIABLE, "default of --token for them"},
+    {DAEMON_PASSWORD_VARIABLE, "default of --password for lookup daemons"},
+    {DAEMON_TOKEN_VARIABLE, "default of --token for lookup daemons"},
     {"NO_COLOR", "if set, no colour on terminals"},
     {NULL, NULL},
 };

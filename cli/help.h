@@ -19,7 +19,7 @@ extern const struct help_variable help_variables[];
 void help_write_option(char out[HELP_OPTION_SIZE], const struct args_option *row,
                        const void *defaults);
 
-/* Help for the program: commands, common options, environment, exit statuses. */
+/* Top-level help: commands, common options, environment, exit statuses. */
 void help_print_program(const struct args_spec *spec);
 
 /* Help for a group: its commands. */

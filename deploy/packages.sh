@@ -18,9 +18,9 @@ packages_build=(
     libsodium-dev        # fast TLS encryption; signatures
     zlib1g-dev           # compression for WebSocket
     libcrypt-dev         # password hashes
-    libnats-dev          # NATS client of the command line
-    libcurl4-openssl-dev # HTTP client of the command line
-    libsmartcols-dev     # tables of the command line
+    libnats-dev          # NATS client of the CLI
+    libcurl4-openssl-dev # HTTP client of the CLI
+    libsmartcols-dev     # tables of the CLI
     libssl-dev           # fast encryption; TLS of the load generator
     file                 # for Debian packages of natter
     curl openssl         # for the commands in docs/: HTTP requests, keys and certificates
@@ -54,8 +54,8 @@ packages_full=(
     netavark aardvark-dns iptables # their networks
     podman-compose        # deploy/compose/compose.yaml
     debootstrap           # clean Debian systems
-    chromium fonts-inter pngquant # the web page in a real browser, and its pictures
-    tmux                  # recordings of the command line for the documentation
+    chromium fonts-inter pngquant # the web UI in a real browser, and its screenshots
+    tmux                  # recordings of the CLI for the documentation
     prometheus            # promtool, and a real Prometheus
     python3               # the web servers of deploy/examples/discovery and deploy/examples/chat
     python3-jwt python3-cryptography # tokens of another library
@@ -70,8 +70,8 @@ packages_full=(
     python3-paho-mqtt     # an MQTT client
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system
-    qemu-user-static      # programs for arm64
-    zsh fish groff-base   # completion and manual pages of the command line
+    qemu-user-static      # arm64 binaries
+    zsh fish groff-base   # completion and manual pages of the CLI
 )
 
 # Each of these packages starts a service of the same name, which deploy/install-deps disables.

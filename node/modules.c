@@ -1,7 +1,7 @@
 /* The only list of protocols and features. broker/api/module.h says what a module is. */
 #include "node/broker/api/module.h"
 
-/* Each row has the module's folder, then its options and its flags, which a node without the module refuses. A block
+/* Each row has the module's directory, then its options and its flags, which a node without the module refuses. A block
  * stands for all options in it. Features come first: see FEATURES_MAX. */
 /* clang-format off */
 #define MODULES(X) \

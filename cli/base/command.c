@@ -14,14 +14,14 @@ const struct command *const command_all[] = {
 
 const struct command_group command_groups[] = {
     {"service", "micro", COMMAND_OF_SERVER, "list services with their health, and inspect them"},
-    {"bench", NULL, COMMAND_OF_SERVER, "measure the speed of a server"},
+    {"bench", NULL, COMMAND_OF_SERVER, "benchmark a server"},
     {"server", "srv", COMMAND_OF_SYSTEM, "list, check, report on and reload servers"},
     {"server report", "rep", COMMAND_OF_SYSTEM, "connections, accounts, routes, traffic, lost ..."},
     {"server check", NULL, COMMAND_OF_SYSTEM, "health of a server, for Nagios, Icinga and others"},
     {"account", NULL, COMMAND_OF_SYSTEM, "your user and permissions; disconnect a user"},
     {"context", "ctx", COMMAND_OF_USER, "save servers and credentials, and select them"},
-    {"nkey", "nk", COMMAND_OF_USER, "make the NKey of a user, or show its public key"},
-    {"token", NULL, COMMAND_OF_USER, "make a JWT for trying things out, or explain one"},
+    {"nkey", "nk", COMMAND_OF_USER, "generate a user NKey, or show its public key"},
+    {"token", NULL, COMMAND_OF_USER, "sign a JWT for testing, or inspect one"},
     {.name = NULL},
 };
 
@@ -139,7 +139,7 @@ bool command_report_substitute(int argc, char **argv)
         report_error(
             "there are no commands for JetStream; use 'nats %s', which has the same contexts",
             row->name);
-        report_error("natter-nodes store nothing, but pass on requests to nats-servers with "
+        report_error("natter-nodes store no streams, but forward requests to nats-servers with "
                      "JetStream in their cluster; see docs/guides/jetstream.md");
         return true;
     }

@@ -1,7 +1,7 @@
-/* command: describes the commands of the `natter` program.
+/* command: describes the commands of the `natter` CLI.
  *
  * Each command is one file that defines `const struct command command_<name>`, and one row in
- * COMMANDS. The program uses the struct for parsing, --help, man pages, completion and dispatch.
+ * COMMANDS. The CLI uses the struct for parsing, --help, man pages, completion and dispatch.
  * A name may have several words, such as "server list"; command_groups describes the first ones.
  *
  * Threads   Commands run on the main thread. libnats has threads of its own. */
@@ -73,7 +73,7 @@
     X(COMMAND_OF_SERVER, "Messages (natter or any NATS server)")                                   \
     X(COMMAND_OF_LOOKUPD, "Cluster (needs a lookup daemon)")                                       \
     X(COMMAND_OF_SYSTEM, "Servers (natter-node or nats-server)")                                   \
-    X(COMMAND_OF_USER, "This command line")
+    X(COMMAND_OF_USER, "Local (needs no server)")
 
 enum command_peer {
 #define COMMAND_PEER_NAME(name, title) name,
@@ -84,8 +84,8 @@ enum command_peer {
 /* X(name, number, meaning): the exit statuses, the same for all commands. */
 #define COMMAND_STATUSES(X)                                                                        \
     X(COMMAND_DONE, 0, "success")                                                                  \
-    X(COMMAND_FAILED, 1, "the request failed, or its answer is incomplete")                        \
-    X(COMMAND_USAGE, 2, "wrong arguments; nothing was sent")                                       \
+    X(COMMAND_FAILED, 1, "the request failed, or its result is incomplete")                        \
+    X(COMMAND_USAGE, 2, "invalid arguments; nothing was sent")                                     \
     X(COMMAND_NO_SERVER, 3, "cannot connect to a server or lookup daemon")                         \
     X(COMMAND_NO_RESPONDERS, 4, "no subscribers for the request")                                  \
     X(COMMAND_TIMED_OUT, 5, "timeout before everything arrived")                                   \

@@ -1,4 +1,4 @@
-/* quantity: formats times and sizes for people, such as "3m5s" and "12.4 MB".
+/* quantity: formats human-readable times and sizes, such as "3m5s" and "12.4 MB".
  *
  * Threads   Any. */
 #ifndef NATTER_CLI_BASE_QUANTITY_H

@@ -79,11 +79,11 @@ enum command_status answers_collect(struct connection *c, const struct answers_r
     }
     answers_close(&a);
     if (a.bytes > ANSWERS_BYTES_MAX)
-        report_notice("there are too many answers; showing only the first ones");
+        report_notice("there are too many replies; showing only the first ones");
     if (a.status == NATS_NO_RESPONDERS)
         return COMMAND_NO_RESPONDERS;
     if (a.status != NATS_OK && a.status != NATS_TIMEOUT)
-        return connection_failed(c, a.status, "wait for answers");
+        return connection_failed(c, a.status, "wait for replies");
     return is_denied                    ? COMMAND_FAILED
            : json_array_size(*list) > 0 ? COMMAND_DONE
                                         : COMMAND_TIMED_OUT;

@@ -279,10 +279,10 @@ static const char *find_advice(const char *why)
         {"loading trusted certificates", "; --tlsca takes a file of certificates in PEM format"},
         {"hostname mismatch", "; use a name in --server that the certificate contains"},
         {"IP address mismatch", "; use a name in --server that the certificate contains"},
-        {"instead of 'INFO'", "; that port is not for clients, who use 4222 by default"},
+        {"instead of 'INFO'", "; that port is not for clients, which use 4222 by default"},
         {"aximum control line",
          "; the JWT of --creds may be too long: raise max_control_line on the server"},
-        {"aximum account active", "; the account's limit of connections is reached"},
+        {"aximum account active", "; the account has reached its connection limit"},
         {"handshake error: (null)", "; the server may require --tlscert and --tlskey"},
     };
 

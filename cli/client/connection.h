@@ -48,7 +48,7 @@ const char *connection_urls(const struct command_common *common);
 /* Connects to one of connection_urls(). Servers list the connection as <name>, unless --name gives another one.
  * Returns COMMAND_DONE if it is open. Otherwise the error has been reported, and there is nothing to close.
  *
- * Ends the whole program if connecting, with DNS and TLS, takes longer than <limit_ms> or CONNECTION_OPEN_MS, except
+ * Ends the whole process if connecting, with DNS and TLS, takes longer than <limit_ms> or CONNECTION_OPEN_MS, except
  * for CONNECTION_TO_REGISTER; see time_limit.h. A connection that does not reconnect has the same <limit_ms> for a
  * blocked write. 0 sets no limit. */
 enum command_status connection_open(struct connection *c, const struct command_common *common,
@@ -88,7 +88,7 @@ bool connection_is_lost(void);
  * user any more. */
 bool connection_has_ended(void);
 
-/* True if connection_close() left a lost connection open. Then end the program without waiting
+/* True if connection_close() left a lost connection open. Then end the process without waiting
  * for libnats. */
 bool connection_is_left_open(void);
 

@@ -23,7 +23,7 @@
 
 /* --- files ------------------------------------------------------------------------------------ */
 
-/* Writes "<config>/nats/<rest>". False if there is no home folder, or the path is too long. */
+/* Writes "<config>/nats/<rest>". False if there is no home directory, or the path is too long. */
 static bool find_in_dir(char path[PATH_MAX], const char *rest)
 {
     const char *config = credentials_read_variable("XDG_CONFIG_HOME");
@@ -53,13 +53,13 @@ static bool require_path(char path[PATH_MAX], const char *name)
     if (find_path(path, name))
         return true;
     if (is_name(name))
-        report_error("there is no folder for contexts: set HOME or XDG_CONFIG_HOME");
+        report_error("there is no directory for contexts: set HOME or XDG_CONFIG_HOME");
     else
         report_error("'%.60s' cannot be the name of a context", name);
     return false;
 }
 
-/* Creates the folders above <path> that are missing, for this user only. */
+/* Creates the directories above <path> that are missing, for this user only. */
 static bool make_dirs(char *path)
 {
     for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
@@ -108,7 +108,7 @@ static bool is_link(const char *path)
     return lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
 }
 
-/* Reports a device, a pipe or a folder, and returns false. */
+/* Reports a device, a pipe or a directory, and returns false. */
 static bool may_remove(const char *path)
 {
     if (!system_file_is_special(path) || is_link(path))
@@ -325,7 +325,7 @@ json_t *context_without_secrets(const json_t *context)
 
 /* --- using a context -------------------------------------------------------------------------- */
 
-/* Like text_of(), but replaces "~/" with the home folder. */
+/* Like text_of(), but replaces "~/" with the home directory. */
 static const char *file_of(json_t *context, const char *member)
 {
     const char *name = text_of(context, member);

@@ -1,6 +1,6 @@
 /* context: servers and credentials that the user has saved under a name.
  *
- * The files are those of the `nats` command, so both programs have the same contexts:
+ * The files are those of the `nats` command, so both CLIs have the same contexts:
  *
  *     ~/.config/nats/context/shop.json    {"url": "nats://nats.example", "user": "ali", ...}
  *     ~/.config/nats/context.txt          the name of the selected context

@@ -200,7 +200,7 @@ enum command_status listen_run(struct connection *c, const struct listen_options
 
     status = subscribe_and_confirm(&l);
     if (status == COMMAND_DONE) {
-        interrupt_catch(); /* until now Ctrl-C ends the program at once */
+        interrupt_catch(); /* until now Ctrl-C ends the process at once */
         report_subjects(options);
         l.deadline_ns = time_after(options->timeout_ms);
         l.silent_ns = time_after(options->silence_ms);

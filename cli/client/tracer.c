@@ -78,8 +78,9 @@ static enum command_status report_no_trace(const struct tracer *t, natsStatus s,
     case NATS_NOT_PERMITTED:
         if (t->connection->is_pod) {
             return report_failure(
-                COMMAND_FAILED, "the message was not sent: a pod may not trace; 'natter req' tells "
-                                "whether anybody subscribes, and a user with a password can trace");
+                COMMAND_FAILED,
+                "the message was not sent: a pod may not trace; 'natter req' tells whether there "
+                "are subscribers, and a user with a password can trace");
         }
         report_error("the message was not sent: this user may not %s to its inbox, which a trace "
                      "needs",
@@ -96,7 +97,7 @@ static enum command_status report_no_trace(const struct tracer *t, natsStatus s,
         return COMMAND_FAILED;
     case NATS_TIMEOUT:
         report_error("the message was not sent: the server at %s did not answer a test in time; a "
-                     "rate limit may hold this user back",
+                     "rate limit may be throttling this user",
                      t->connection->servers);
         return COMMAND_TIMED_OUT;
     default:
@@ -183,7 +184,7 @@ static enum command_status collect(struct answers *a, struct trace *trace)
     if (connection_was_denied(a->connection))
         return COMMAND_FAILED;
     report_error("the message was sent, but its trace did not arrive within %s; a rate limit may "
-                 "hold this user back",
+                 "be throttling this user",
                  quantity_duration(a->timeout_ms).text);
     return COMMAND_TIMED_OUT;
 }

@@ -18,7 +18,7 @@ struct load_broker {
         struct sockaddr_in v4;
         struct sockaddr_in6 v6;
     } at;
-    pid_t pid;                            /* to measure its processor time; 0: unknown */
+    pid_t pid;                            /* to measure its CPU time; 0: unknown */
     const struct load_protocol *protocol; /* NULL: NATS */
     enum tls_suite tls;
     const struct tls_trust *trust; /* for TLS_VERIFIED */

@@ -220,7 +220,8 @@ struct exchange *exchange_open(const struct exchange_options *options)
 
     if (options->requesters == 0 || options->outstanding == 0 ||
         options->outstanding > EXCHANGE_OUTSTANDING_MAX)
-        fail("an exchange needs a requester, and 1 to %d open requests", EXCHANGE_OUTSTANDING_MAX);
+        fail("an exchange needs a requester, and 1 to %d requests in flight",
+             EXCHANGE_OUTSTANDING_MAX);
     x->options = *options;
     x->end_count = options->requesters + options->responders;
     x->ends = must_alloc(x->end_count, sizeof *x->ends);

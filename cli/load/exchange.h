@@ -30,7 +30,7 @@ struct exchange_options {
     /* All responders are one queue group. NULL: each requester has its own subject and its own responder. */
     const char *subject;
     const char *inbox_prefix; /* at most 72 bytes; NULL: "_INBOX" */
-    uint64_t rate;            /* requests a second of all requesters; 0: as many as possible */
+    uint64_t rate;            /* requests per second of all requesters; 0: as many as possible */
     /* Called every EXCHANGE_PROGRESS_MS. Returns false to end the run. May be NULL. */
     bool (*on_progress)(const struct exchange *exchange, void *arg);
     void *progress_arg;

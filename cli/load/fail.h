@@ -1,4 +1,4 @@
-/* fail: ends the program when a measurement is invalid.
+/* fail: ends the process when a measurement is invalid.
  *
  * A disconnected subscriber, a lost message or a broker that does not answer makes figures meaningless, so the program
  * prints the reason to stderr and exits with status 1.

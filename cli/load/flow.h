@@ -3,7 +3,7 @@
  * The connections are opened once and can be used for several runs. Each run ends after a time or a number of messages,
  * and checks that each subscriber received every message exactly once.
  *
- * One thread does everything, or one publishes and one counts. With two processors one thread is better: the broker
+ * One thread does everything, or one publishes and one counts. With two CPUs one thread is better: the broker
  * needs the other.
  *
  * With a rate, each publisher sends its share of the messages at regular intervals, to within a millisecond.
@@ -34,7 +34,7 @@ struct flow_options {
     bool is_own;
     bool is_queue; /* the subscribers are one queue group */
     bool is_relay; /* the broker is natter-relay */
-    uint64_t rate; /* messages a second of all publishers; 0: as many as possible */
+    uint64_t rate; /* messages per second of all publishers; 0: as many as possible */
     /* Payloads begin with a stamp, at full speed only some of them. <size> is at least STAMP_LEN. */
     bool has_stamps;
     /* Called every FLOW_PROGRESS_MS. Returns false to end the run. May be NULL. */

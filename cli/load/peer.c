@@ -57,7 +57,7 @@ static int connect_with_retries(const struct load_broker *broker)
     return fd;
 }
 
-/* With timeouts, so that a broker that stops answering ends the program. */
+/* With timeouts, so that a broker that stops answering ends the process. */
 static void set_socket_options(int fd)
 {
     struct timeval timeout = {.tv_sec = PEER_WAIT_S};

@@ -4,7 +4,7 @@
  * same length. So it jumps from frame to frame, and parses lines only where a frame does not begin with "MSG": PING,
  * PONG, INFO and -ERR.
  *
- * Setup calls block, with a timeout of PEER_WAIT_S. Reads during a measurement never block. Errors end the program:
+ * Setup calls block, with a timeout of PEER_WAIT_S. Reads during a measurement never block. Errors end the process:
  * -ERR, a closed connection, or bytes that are no frame.
  *
  * Ownership  Owns its socket from peer_open() to peer_close().

@@ -1,4 +1,4 @@
-/* output: writes to standard output, for people or for scripts. Messages look like this:
+/* output: writes to standard output, in human-readable or machine-readable form. Messages look like this:
  *
  *   default  [#1] orders.paid, reply to _INBOX.x    then headers, the payload, an empty line
  *   --raw    the payload's bytes and a line break
@@ -57,7 +57,7 @@ void output_json(const json_t *document);
  * texts. */
 void output_json_part(const char *before, const json_t *container, const char *after);
 
-/* With --json, prints <document> and returns true. Otherwise the caller prints it for people. */
+/* With --json, prints <document> and returns true. Otherwise the caller prints it as text. */
 bool output_if_json(const json_t *document);
 
 /* True if colour may be used. */

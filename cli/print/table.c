@@ -203,7 +203,7 @@ static bool fits(struct libscols_table *table)
     return width <= scols_table_get_termwidth(table);
 }
 
-/* Names are shortened only if nothing else helps, because people copy them into other commands. */
+/* Names are shortened only if nothing else helps, because users copy them into other commands. */
 static bool may_shorten(enum table_kind kind, bool with_names)
 {
     return kind == TABLE_LONG ||

@@ -67,10 +67,9 @@ static void find_account(const struct command_common *common, char out[ACCOUNT_S
     if (*out == '\0' && *json_read_text(context, "url") != '\0') {
         ask_in_child(name, out);
         if (*out == '\0') {
-            report_notice(
-                "using the account $G, since the server does not name that of the context; "
-                "'natter context add %s --account NAME' saves it",
-                name);
+            report_notice("using the account $G, since the server does not report the context's "
+                          "account; 'natter context add %s --account NAME' saves it",
+                          name);
         }
     }
 }

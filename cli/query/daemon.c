@@ -22,10 +22,10 @@ static const struct reason {
     {CURLE_OUT_OF_MEMORY, COMMAND_FAILED, "out of memory"},
     {CURLE_OPERATION_TIMEDOUT, COMMAND_NO_SERVER, "cannot connect within --timeout"},
     {CURLE_COULDNT_RESOLVE_HOST, COMMAND_NO_SERVER, "cannot resolve its name"},
-    {CURLE_GOT_NOTHING, COMMAND_FAILED, "it closed the connection without an answer"},
-    {CURLE_PARTIAL_FILE, COMMAND_FAILED, "its answer was cut off"},
-    {CURLE_RECV_ERROR, COMMAND_FAILED, "its answer was cut off"},
-    {CURLE_SEND_ERROR, COMMAND_FAILED, "it closed the connection without an answer"},
+    {CURLE_GOT_NOTHING, COMMAND_FAILED, "it closed the connection without a response"},
+    {CURLE_PARTIAL_FILE, COMMAND_FAILED, "its response was truncated"},
+    {CURLE_RECV_ERROR, COMMAND_FAILED, "its response was truncated"},
+    {CURLE_SEND_ERROR, COMMAND_FAILED, "it closed the connection without a response"},
     {CURLE_PEER_FAILED_VERIFICATION, COMMAND_NO_SERVER,
      "cannot verify its certificate; --tlsca names a file with its CA certificates"},
     {CURLE_SSL_CONNECT_ERROR, COMMAND_NO_SERVER,
@@ -251,14 +251,14 @@ static const char *find_advice(const char *message)
         const char *message;
         const char *advice;
     } all[] = {
-        {"LOGIN_REQUIRED",
-         "needs a login: set --user and --password, or --token, or write them in the "
-         "address: --lookupd http://USER:PASSWORD@HOST"},
+        {"LOGIN_REQUIRED", "needs credentials: set --user and --password, or --token, or write "
+                           "them in the address: --lookupd http://USER:PASSWORD@HOST"},
         {"WRONG_CREDENTIALS", "does not accept this user, password or token"},
         {"TOO_MANY_FAILED_LOGINS", "has seen too many failed logins; try again in a minute"},
-        {"NOT_AN_OPERATOR", "lets this user only read; log in as a user with role: operator"},
+        {"NOT_AN_OPERATOR",
+         "gives this user read-only access; log in as a user with role: operator"},
         {"LIMITED_TO_ACCOUNTS",
-         "limits this user to accounts, and this command concerns all accounts"},
+         "limits this user to specific accounts, and this command concerns all accounts"},
         {"FOREIGN_ACCOUNT", "does not let this user see this account"},
         {"MISSING_ARG_ACCOUNT", "needs to know the account: set --account"},
         {"UNKNOWN_ACCOUNT", "knows no account of this name; 'natter accounts' lists them"},
@@ -266,11 +266,10 @@ static const char *find_advice(const char *message)
          "knows several accounts of this name; use the key that 'natter accounts NAME' shows"},
         {"UNTRUSTED_ACCOUNT_NAME", "accepts names of accounts only with trust_account_names; use "
                                    "the key that 'natter accounts NAME' shows"},
-        {"UNKNOWN_HOST", "does not answer at this host name without a login; add the name to "
+        {"UNKNOWN_HOST", "rejects this host name without authentication; add the name to "
                          "http.allowed_hosts in its configuration, or use its IP address"},
-        {"NO_USERS",
-         "only answers reads, because it has no users; add an operator to http.users in "
-         "its configuration, and log in with --user and --password"},
+        {"NO_USERS", "is read-only, because it has no users; add an operator to http.users in its "
+                     "configuration, and log in with --user and --password"},
     };
 
     for (size_t i = 0; message != NULL && i < sizeof all / sizeof all[0]; i++) {
@@ -285,7 +284,7 @@ static enum command_status report_http_error(const struct daemon *d, const struc
                                              long http_status, const char *message)
 {
     if (d->is_finding_nodes && text_equal(message, "LOGIN_REQUIRED")) {
-        report_error("the lookup daemon at %s needs a login of its own: set %s and %s, or %s",
+        report_error("the lookup daemon at %s needs its own credentials: set %s and %s, or %s",
                      display_url(d), DAEMON_USER_VARIABLE, DAEMON_PASSWORD_VARIABLE,
                      DAEMON_TOKEN_VARIABLE);
     } else if (find_advice(message) != NULL) {
@@ -323,14 +322,15 @@ static enum command_status read_answer(struct daemon *d, const struct daemon_req
         failure->status = COMMAND_NO_SERVER;
         failure->is_not_ready = text_equal(message, "NOT_KNOWN_YET");
         snprintf(failure->text, sizeof failure->text, "it has %s (503)",
-                 failure->is_not_ready ? "just started, or misses nodes" : "too many connections");
+                 failure->is_not_ready ? "just started, or is missing nodes"
+                                       : "too many connections");
         return failure->status;
     }
     snprintf(d->index, sizeof d->index, "%.*s", (int)strspn(index, "0123456789"), index);
     if (http_status != 200)
         return report_http_error(d, q, http_status, message);
     if (!json_is_object(document)) {
-        report_error("cannot read the answer of %s: %s; is it a lookup daemon?", display_url(d),
+        report_error("cannot read the response from %s: %s; is it a lookup daemon?", display_url(d),
                      document == NULL ? error.text : "not a JSON object");
         return COMMAND_FAILED;
     }
@@ -351,7 +351,7 @@ static enum command_status request_from_current(struct daemon *d, const struct d
     buffer_init(&body, DAEMON_ANSWERS_BYTES_MAX - d->taken_bytes);
     code = send_request(d, q, &body, &http_status);
     if (body.has_failed) {
-        report_error("the answer of %s is larger than %zu MiB; use --limit to request less",
+        report_error("the response from %s is larger than %zu MiB; use --limit to request less",
                      display_url(d), DAEMON_ANSWERS_BYTES_MAX >> 20);
     } else if (code == CURLE_OK) {
         status = read_answer(d, q, http_status, buffer_bytes(&body), out, failure);

@@ -62,7 +62,7 @@ extern const struct args_group daemon_group;          /* --json, --lookupd, --us
 extern const struct args_group daemon_list_group;     /* --cluster, --limit, --offset */
 extern const struct args_group daemon_subjects_group; /* the same and --account */
 
-/* Why a daemon failed, and the program's exit status if no other daemon answers. */
+/* Why a daemon failed, and the process's exit status if no other daemon answers. */
 struct daemon_failure {
     char text[256];
     enum command_status status;

@@ -146,9 +146,9 @@ static enum command_status fetch_pages(struct printing *p, size_t offset, size_t
         if (status != COMMAND_DONE)
             return status;
         if (d->at != asked && p->count > 0) {
-            report_error("the list ends after %zu rows, because that of another daemon may differ; "
-                         "try again",
-                         p->count);
+            report_error(
+                "the list ends after %zu rows, because another daemon's list may differ; try again",
+                p->count);
             return COMMAND_FAILED;
         }
         if (d->at != asked && *document != NULL) {

@@ -23,11 +23,11 @@
 static const struct args_option source_rows[] = {
     {'j', "json", NULL, ARGS_FLAG, 0, COMMON(is_json), "print JSON"},
     {'w', "wide", NULL, ARGS_FLAG, 0, COMMON(is_wide),
-     "show all columns and whole values, however wide"},
+     "show all columns, and do not truncate values"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
-     "limit for the answers of all servers"},
+     "timeout for all servers to respond"},
     {0, "http", "URL", ARGS_URL, 0, FIELD(http),
-     "ask these monitoring ports instead: host, host:port\nor a URL; separate several with commas"},
+     "use these monitoring ports instead: host, host:port\nor a URL; separate several with commas"},
 };
 const struct args_group server_source_group = ARGS_GROUP("Output and source", source_rows);
 

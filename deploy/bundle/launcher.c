@@ -1,6 +1,6 @@
-/* launcher: the static program bin/natter, which starts the command line with its bundled loader and libraries.
+/* launcher: the static binary bin/natter, which starts the CLI with its bundled loader and libraries.
  *
- * A shared program names its loader by an absolute path, but users unpack an archive anywhere. README.md has the
+ * A dynamic binary names its loader by an absolute path, but users unpack an archive anywhere. README.md has the
  * layout. */
 #include "lib/base/system_file.h"
 
@@ -14,7 +14,7 @@
 
 #define CANNOT_START 127 /* as in a shell */
 
-/* Finds the folder of the launcher, behind all symbolic links. Also works without /proc. */
+/* Finds the launcher's directory, resolving all symbolic links. Also works without /proc. */
 static bool find_own_folder(char folder[PATH_MAX])
 {
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes the path as a number */
@@ -29,7 +29,7 @@ static bool find_own_folder(char folder[PATH_MAX])
 int main(int argc, char **argv)
 {
     char folder[PATH_MAX], loader[PATH_MAX + 32], program[PATH_MAX + 32];
-    /* $ORIGIN is the folder of <program>. A real path would be split at each ':'. */
+    /* $ORIGIN is the directory of <program>. A real path would be split at each ':'. */
     char *first[] = {loader, "--library-path", "$ORIGIN/..", program};
     size_t first_count = sizeof first / sizeof first[0];
     char **arguments = calloc(first_count + (size_t)argc + 1, sizeof *arguments);

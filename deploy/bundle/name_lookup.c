@@ -1,4 +1,4 @@
-/* name_lookup: bundled programs look up host names in /etc/hosts and DNS only.
+/* name_lookup: bundled binaries look up host names in /etc/hosts and DNS only.
  *
  * For other sources in /etc/nsswitch.conf, glibc would load modules of the system. Those belong to another version of
  * glibc, and can crash the program. */

@@ -1,4 +1,4 @@
-# Rendered from the chart by deploy/helm/generate, with values.yaml of this folder.
+# Rendered from the chart by deploy/helm/generate, with values.yaml in this directory.
 # README.md explains how to use it.
 ---
 apiVersion: networking.k8s.io/v1
@@ -335,7 +335,7 @@ spec:
   replicas: 2
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
-  # A new daemon becomes unready again if nodes find it late, and cannot log in. The name service may delay them.
+  # A new daemon becomes unready again if nodes find it late, and cannot authenticate. DNS may delay them.
   minReadySeconds: 10
   selector:
     matchLabels:

@@ -16,7 +16,7 @@ scrape_configs:
     static_configs:
       - targets: ["127.0.0.1:8222"]
 
-  # Each lookup daemon: its HTTP port. If it has users, log in as a viewer.
+  # Each lookup daemon: its HTTP port. If it has users, authenticate as a viewer.
   - job_name: natter-lookupd
     # authorization: { credentials_file: /run/secrets/metrics-token }
     static_configs:

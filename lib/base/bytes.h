@@ -18,7 +18,7 @@ struct bytes {
     size_t len;
 };
 
-/* For printf's "%.*s", which stops at a NUL. Use it only in texts for people; see BUFFER_FORMAT(). */
+/* For printf's "%.*s", which stops at a NUL. Use it only in human-readable text; see BUFFER_FORMAT(). */
 #define BYTES_ARG(b) (int)(b).len, (b).data
 
 static inline struct bytes bytes_of(const char *data, size_t len)

@@ -14,7 +14,7 @@
 
 #define CGROUP_NO_LIMIT 0
 
-/* Processor time a second, in thousandths of a processor (1500: one and a half), or CGROUP_NO_LIMIT. */
+/* CPU quota in millicores (1500: one and a half), or CGROUP_NO_LIMIT. */
 uint64_t cgroup_cpu_limit_milli(const struct system_dirs *dirs);
 
 /* Memory in bytes, or CGROUP_NO_LIMIT. */

@@ -1,6 +1,6 @@
 /* clock: monotonic time and wall-clock time, in nanoseconds.
  *
- * Use monotonic time for deadlines and intervals, and wall-clock time for what people read. The
+ * Use monotonic time for deadlines and intervals, and wall-clock time for displayed timestamps. The
  * broker calls neither: it receives the time as an argument.
  *
  * Threads    Any. */
@@ -17,7 +17,7 @@
 uint64_t clock_now_ns(void);  /* monotonic, from an arbitrary start */
 uint64_t clock_wall_ns(void); /* since 1970-01-01 UTC */
 
-/* The processor time that this thread has used. It takes a system call. */
+/* The CPU time that this thread has used. It takes a system call. */
 uint64_t clock_thread_ns(void);
 
 /* Reads any clock of the system; 0 if it does not exist. */

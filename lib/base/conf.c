@@ -115,7 +115,7 @@ static bool read_environment_value(struct source *s, const char *text, struct co
     conf_lexer_skip_space(&inner.lx);
     if (conf_lexer_peek(&inner.lx) != CONF_LEXER_END)
         return conf_lexer_fail_here(
-            &inner.lx, "expected a single value; put it in quotes if it contains blanks");
+            &inner.lx, "expected a single value; put it in quotes if it contains spaces");
     return true;
 }
 
@@ -139,8 +139,8 @@ static bool find_in_environment(struct source *s, const char *name, struct conf_
             &s->lx, place,
             looks_like_password_hash(name)
                 ? "this looks like a password hash but was read as a variable; put it in quotes"
-                : "this variable is set neither above nor in the environment; if it is a text that "
-                  "begins with $, put it in quotes");
+                : "this variable is set neither above nor in the environment; if it is a string "
+                  "that begins with $, put it in quotes");
     }
     if (!enter_level(s))
         return false;
@@ -381,7 +381,7 @@ static bool read_value(struct source *s, const struct scope *scope, struct conf_
 
     if (conf_lexer_has_bare_function(&s->lx)) {
         return conf_lexer_fail(&s->lx, conf_lexer_place(&s->lx),
-                               "a text with {{...}} needs quotes: \"orders.{{wildcard(1)}}\"");
+                               "a string with {{...}} needs quotes: \"orders.{{wildcard(1)}}\"");
     }
     if (c != '{' && c != '[')
         return read_scalar(s, scope, out);

@@ -82,7 +82,7 @@ static inline bool conf_is_text(const struct conf_value *value)
 struct conf_error {
     struct conf_place place; /* <file> points to <file_name>; line 0: the file as a whole */
     char file_name[256];
-    char message[512]; /* for people; contains no place and no newline */
+    char message[512]; /* human-readable; contains no place and no newline */
 };
 
 struct conf; /* the tree and its memory */
@@ -117,7 +117,7 @@ const char *conf_shown_key(const struct conf_value *value);
 
 /* Options of conf_merge(). */
 struct conf_merge_rules {
-    /* The keys, separated by blanks, of maps in which the operator chooses the names, such as
+    /* The keys, separated by spaces, of maps in which the operator chooses the names, such as
      * "accounts". These names are case-sensitive. NULL: there are none. */
     const char *free_names;
     /* Called when <by> replaced the earlier value <before> and <loss> is not in <by>. <loss> is

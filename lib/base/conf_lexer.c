@@ -297,7 +297,7 @@ static bool parse_float(struct bytes text, double *out)
     fraction = strspn(text.data + whole + 1, digits);
     if (fraction == 0 || text.data[whole + 1 + fraction] != '\0')
         return false;
-    /* strtod() depends on the locale, but no natter program sets one. */
+    /* strtod() depends on the locale, but no natter binary sets one. */
     *out = strtod(copy, NULL);
     return true;
 }

@@ -5,7 +5,7 @@
  *
  *     libcrypto.ERR_clear_error();
  *
- * Static programs (NATTER_STATIC) cannot open libraries. They contain it.
+ * Static binaries (NATTER_STATIC) cannot open libraries. They contain it.
  *
  * Threads  Any. */
 #ifndef NATTER_LIB_BASE_LIBCRYPTO_H

@@ -321,7 +321,7 @@ void log_start_writer(void)
     pthread_t thread;
     int error;
 
-    sigfillset(&all); /* other threads handle signals; SIGTTOU must not stop the program */
+    sigfillset(&all); /* other threads handle signals; SIGTTOU must not stop the process */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     error = pthread_create(&thread, NULL, writer_thread, NULL);
     pthread_sigmask(SIG_SETMASK, &before, NULL);

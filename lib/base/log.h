@@ -1,4 +1,4 @@
-/* log: one line for each event, for people to read and for tools to search.
+/* log: one line for each event, human-readable and easy to search.
  *
  *     [1234] 2026/11/20 23:52:26.123456 [INF] client.closed cid=12 reason="Slow Consumer"
  *
@@ -45,14 +45,14 @@ struct log_options {
 bool log_open(const struct log_options *options);
 
 /* If the log is a file, also writes errors to standard error from now on, or no longer. While a program starts, the
- * person who started it looks there. */
+ * operator who started it looks there. */
 void log_show_errors(bool is_on);
 
 /* Starts the thread that writes the log. Call it once, after the first log_open(). If the thread
  * cannot be started, callers keep writing their lines themselves. */
 void log_start_writer(void);
 
-/* Number of lines lost since the program started. */
+/* Number of lines lost since the process started. */
 uint64_t log_lost_lines(void);
 
 /* True if lines of this level are written. Cheap enough to call for each message. */
@@ -77,7 +77,7 @@ __attribute__((format(printf, 1, 2))) void log_nats_line(const char *format, ...
 struct log_window {
     const char *event;
     struct log_window *next;
-    _Atomic uint64_t count;     /* since the program started */
+    _Atomic uint64_t count;     /* since the process started */
     _Atomic uint64_t left_out;  /* events not logged since the last line */
     _Atomic uint64_t closes_ns; /* end of the window; 0: none yet */
 };

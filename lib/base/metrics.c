@@ -18,7 +18,7 @@ void metrics_put_label(struct buffer *out, const char *lead, const char *text)
         uint32_t point;
         size_t len = utf8_read(rest, &point);
 
-        if (len == 0) {                          /* Prometheus rejects pages with invalid UTF-8 */
+        if (len == 0) {                          /* Prometheus rejects scrapes with invalid UTF-8 */
             buffer_put_str(out, "\xef\xbf\xbd"); /* U+FFFD */
             len = 1;
         } else if (point == '\n') {

@@ -13,7 +13,7 @@
 /* A file whose path is NULL or empty is not written. */
 struct process_files {
     const char *pid_file;
-    const char *ports_dir; /* the folder of the ports file */
+    const char *ports_dir; /* the directory of the ports file */
 };
 
 enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };

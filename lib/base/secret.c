@@ -9,7 +9,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-/* Bit mask of core(5): only the first pages of programs and libraries, which identify them. */
+/* Bit mask of core(5): only the first pages of executables and libraries, which identify them. */
 #define CORE_FILTER "0x10"
 
 static bool is_equal(const char *expected, size_t expected_len, const char *given, size_t given_len)

@@ -1,6 +1,6 @@
 /* system_file: reads the small files in /proc and /sys, prepares the file descriptors, and removes files.
  *
- * Functions take the paths of these folders as arguments, so that tests can imitate a machine.
+ * Functions take the paths of these directories as arguments, so that tests can imitate a machine.
  *
  * Threads    Any. Allocates nothing. */
 #ifndef NATTER_LIB_BASE_SYSTEM_FILE_H
@@ -14,7 +14,7 @@
 
 /* Opens /dev/null for each of standard input, output and error that is closed. Call it first in
  * main(): otherwise the next file or connection would get such a descriptor, and output would be
- * written to it. Returns false if /dev/null is needed and cannot be opened; then end the program. */
+ * written to it. Returns false if /dev/null is needed and cannot be opened; then end the process. */
 bool system_file_open_standard(void);
 
 /* The kernel takes 8 bytes for each. */
@@ -25,7 +25,7 @@ bool system_file_open_standard(void);
  * that table stops accept() for 10 to 20 ms. */
 void system_file_raise_limit(void);
 
-/* Whether something other than a regular file has this name: a device, a pipe, a folder or a symbolic link. natter
+/* Whether something other than a regular file has this name: a device, a pipe, a directory or a symbolic link. natter
  * makes none of these, so it must not remove them or rename a file over them. Root could destroy /dev/null. */
 bool system_file_is_special(const char *path);
 
@@ -36,10 +36,10 @@ void system_file_remove(const char *path);
  * returns Debian's path, so that the caller's error can name a file. */
 const char *system_file_ca_certificates(void);
 
-/* Folders with further CA certificates, separated by colons: $SSL_CERT_DIR. NULL if that is empty or not set. */
+/* Directories with further CA certificates, separated by colons: $SSL_CERT_DIR. NULL if that is empty or not set. */
 const char *system_file_ca_dirs(void);
 
-/* The folders of the kernel's files. */
+/* The directories of the kernel's files. */
 struct system_dirs {
     const char *proc;   /* usually "/proc" */
     const char *cgroup; /* usually "/sys/fs/cgroup" */

@@ -14,7 +14,7 @@
  *
  * Threads    Any, without locks. Their clocks may differ a little.
  * Limits     TOKEN_RATE_MAX. The cost of a request is rounded up to whole nanoseconds, so a million
- *            requests a second get at most 0.1% less than the rate. No request costs more than an hour.
+ *            requests per second get at most 0.1% less than the rate. No request costs more than an hour.
  * Cost       One compare-and-swap; nothing without a limit. Allocates nothing. */
 #ifndef NATTER_LIB_BASE_TOKEN_BUCKET_H
 #define NATTER_LIB_BASE_TOKEN_BUCKET_H

@@ -1,4 +1,4 @@
-/* doc: a monitoring page, which is the JSON of lib/json/put.h with indentation.
+/* doc: a monitoring document, which is the JSON of lib/json/put.h with indentation.
  *
  *     doc_open(doc, NULL, '{');                          {
  *     doc_str(doc, "name", "a node");                      "name": "a node",
@@ -26,11 +26,11 @@ struct doc {
     uint64_t wall_offset_ns; /* add this to get wall time */
 };
 
-/* <name> is NULL inside a list and for the page itself. <bracket> is '{' or '[' to open, '}' or ']' to close. */
+/* <name> is NULL inside a list and for the root. <bracket> is '{' or '[' to open, '}' or ']' to close. */
 void doc_open(struct doc *doc, const char *name, char bracket);
 void doc_close(struct doc *doc, char bracket);
 
-/* A place on the page. doc_cut() removes everything after it. */
+/* A position in the document. doc_cut() removes everything after it. */
 struct doc_mark {
     size_t len;
     unsigned depth;

@@ -1,6 +1,6 @@
 /* json_scan: finds the parts of a JSON text without building a tree.
  *
- * A tree of jansson takes up to 80 times the size of its text. Use this module for long texts of untrusted programs. It
+ * A tree of jansson takes up to 80 times the size of its text. Use this module for long texts from untrusted peers. It
  * follows only strings and brackets, so it accepts some texts that are not JSON. Any bytes are safe.
  *
  * Threads   Any.

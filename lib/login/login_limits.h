@@ -11,7 +11,7 @@
  *            forgotten.
  * Threads    One at a time.
  * Limits     LOGIN_LIMITS_PAIRS pairs. Beyond that, further pairs are not limited, so that nobody can be locked out. A
- *            failure is remembered for six seconds, so this takes 11,000 wrong passwords a second, from as many
+ *            failure is remembered for six seconds, so this takes 11,000 wrong passwords per second, from as many
  *            networks. Somebody who has these gains nothing by it. */
 #ifndef NATTER_LIB_LOGIN_LOGIN_LIMITS_H
 #define NATTER_LIB_LOGIN_LOGIN_LIMITS_H

@@ -55,8 +55,8 @@ struct password_thread {
     pthread_t thread;
 };
 
-/* After a wrong password, the thread rests for <rest> times the processor time of the check. With 3, wrong passwords
- * use at most a quarter of one processor. */
+/* After a wrong password, the thread rests for <rest> times the CPU time of the check. With 3, wrong passwords
+ * use at most a quarter of one core. */
 void password_thread_init(struct password_thread *thread, uint32_t queue_max, uint32_t rest);
 
 /* Queues a check for a client from <network> (address_network() in lib/net/address.h). False if the thread cannot be

@@ -24,7 +24,7 @@
 #define LAST_VALUE_AGE_HEADER "Nats-Last-Value-Age"
 #define LAST_VALUE_SUBJECT_HEADER "Nats-Subject"
 
-/* As in JetStream: with the value "sub", a message removes the earlier kept messages of its subject. */
+/* As in JetStream: with the value "sub", a message removes the earlier stored messages of its subject. */
 #define ROLLUP_HEADER "Nats-Rollup"
 
 /* natter only: how long a job may wait in a work queue, such as "1500ms". JetStream would refuse "Nats-TTL". */

@@ -1,6 +1,6 @@
 /* loss: the reasons why a node can lose a message.
  *
- * One table serves the log, the metrics, the monitoring pages, message traces and docs/guides/missing-messages.md.
+ * One table serves the log, the metrics, the monitoring endpoints, message traces and docs/guides/missing-messages.md.
  * lost_count() in node/broker/shard/lost.h counts a loss. Each row needs a test in tests/unit/broker/test_lost.c.
  *
  * Threads   any. */
@@ -17,64 +17,63 @@
       "the sender's user or account has exceeded a rate limit, which all its connections share",   \
       "Publish less, or raise max_messages_per_second or max_bytes_per_second.")                   \
     X(LOSS_MAPPING, "mapping", "a subject mapping drops it",                                       \
-      "Let the weights of the mapping add up to 100, and check its destination.")                  \
+      "Make sure that the mapping's weights add up to 100, and check its destination.")            \
     X(LOSS_TOO_LARGE, "too_large", "its payload or its names are too long",                        \
       "Send smaller messages and shorter names, or raise max_payload on all nodes.")               \
-    X(LOSS_SLOW_CONSUMER, "slow_consumer",                                                         \
-      "the subscriber has read too slowly and was disconnected",                                   \
+    X(LOSS_SLOW_CONSUMER, "slow_consumer", "the subscriber was disconnected as a slow consumer",   \
       "Make the subscriber faster, or share its work in a queue group.")                           \
     X(LOSS_REPLACED, "replaced",                                                                   \
-      "a newer message of its subject has taken its place, by a rule of slow_subscribers",         \
+      "a slow_subscribers rule replaced it with a newer message on the same subject",              \
       "Remove the rule if the subscriber needs every message.")                                    \
     X(LOSS_DROPPED_OLDEST, "dropped_oldest",                                                       \
-      "too much has waited for the subscriber, and a rule of slow_subscribers drops the oldest",   \
+      "the subscriber's buffer was full, and a slow_subscribers rule drops the oldest messages",   \
       "Make the subscriber faster, or raise max_pending of the rule.")                             \
-    X(LOSS_CONNECTION_CLOSED, "connection_closed", "the connection to the subscriber has ended",   \
-      "Let the subscriber drain before it exits, and check its network.")                          \
+    X(LOSS_CONNECTION_CLOSED, "connection_closed", "the subscriber's connection was closed",       \
+      "Drain the subscriber before it exits, and check its network.")                              \
     X(LOSS_NO_QUEUE_MEMBER, "no_queue_member",                                                     \
       "the member of the queue group has left or may not receive it, and there is no other",       \
       "Keep a member of the queue group running that may receive the subject.")                    \
-    X(LOSS_WORK_QUEUE_FULL, "work_queue_full", "too many jobs wait in its work queue",             \
+    X(LOSS_WORK_QUEUE_FULL, "work_queue_full", "its work queue is full",                           \
       "Start more workers, or raise max_pending of the work queue.")                               \
-    X(LOSS_JOB_EXPIRED, "job_expired", "no worker has had room for the job in time",               \
+    X(LOSS_JOB_EXPIRED, "job_expired", "the job expired before a worker was free",                 \
       "Start more workers that may receive the subject, or raise max_wait.")                       \
-    X(LOSS_REQUESTER_GONE, "requester_gone", "the job has waited, and its requester has left",     \
-      "Start more workers, or publish without a reply subject if nobody needs the response.")      \
-    X(LOSS_WORKER_GONE, "worker_gone", "its worker has disconnected without a response",           \
-      "Let workers unsubscribe and finish their jobs before they exit.")                           \
+    X(LOSS_REQUESTER_GONE, "requester_gone", "the requester left while the job was queued",        \
+      "Start more workers, or publish without a reply subject if you do not need the reply.")      \
+    X(LOSS_WORKER_GONE, "worker_gone", "its worker disconnected without replying",                 \
+      "Have workers unsubscribe and finish their jobs before they exit.")                          \
     X(LOSS_TOO_MANY_QUEUE_GROUPS, "too_many_queue_groups",                                         \
       "it is for too many queue groups on another node",                                           \
       "Use fewer queue groups for the subject, or shorter names.")                                 \
     X(LOSS_TOO_MANY_WILDCARDS, "too_many_wildcards",                                               \
       "matching its subject with the wildcards takes too long",                                    \
       "Use fewer tokens in the subject, or fewer different wildcard subscriptions.")               \
-    X(LOSS_IMPORT_FAILED, "import_failed", "a service import cannot pass it on",                   \
-      "Check the service imports for a circle and for invalid subjects and user names.")           \
+    X(LOSS_IMPORT_FAILED, "import_failed", "a service import cannot forward it",                   \
+      "Check the service imports for a cycle and for invalid subjects and user names.")            \
     X(LOSS_LATE_RESPONSE, "late_response",                                                         \
       "its request from another account was answered or has expired",                              \
       "Respond once and sooner, or set response_type and response_threshold of the export.")       \
-    X(LOSS_ROUTE_FULL, "route_full", "too much waits for another node",                            \
+    X(LOSS_ROUTE_FULL, "route_full", "the route's send buffer is full",                            \
       "Check the other node ('natter server report routes' names it) and the network, or raise "   \
       "cluster.max_pending.")                                                                      \
-    X(LOSS_LEAFNODE_FULL, "leafnode_full", "too much waits for a leaf node or hub",                \
+    X(LOSS_LEAFNODE_FULL, "leafnode_full", "the leaf connection's send buffer is full",            \
       "Check the leaf node or hub and the network to it, or raise max_pending.")                   \
     X(LOSS_ROUTE_CLOSED, "route_closed",                                                           \
       "the connection to another node, a leaf node or a hub has ended",                            \
-      "Look for cluster.left and leafnode.disconnected in the log: they say why.")                 \
+      "Find the cause in the log events cluster.left and leafnode.disconnected.")                  \
     X(LOSS_ROUTE_DENIED, "route_denied",                                                           \
       "the node may not import the subject from another node or a hub",                            \
       "Allow the subject in cluster.permissions.import, or remove it from deny_imports.")          \
     X(LOSS_JETSTREAM_DOMAIN, "jetstream_domain",                                                   \
       "it is for JetStream and names no domain, so it may not cross a leaf connection",            \
-      "Let the client name the domain of the streams, or set default_js_domain.")                  \
-    X(LOSS_SYSTEM_BUSY, "system_busy", "too many requests wait in the system account",             \
+      "Set the JetStream domain in the client, or set default_js_domain.")                         \
+    X(LOSS_SYSTEM_BUSY, "system_busy", "too many system account requests are pending",             \
       "Send fewer monitoring requests at once.")                                                   \
     X(LOSS_ABANDONED, "abandoned",                                                                 \
       "the node has stalled, and the sender of the POST has disconnected meanwhile",               \
-      "Let senders wait for the answer and retry, and find out why the node stalled.")             \
+      "Have senders wait for the response and retry, and find out why the node stalled.")          \
     X(LOSS_OUT_OF_MEMORY, "out_of_memory", "the node has run out of memory",                       \
       "Give the node more memory.")                                                                \
-    X(LOSS_SHUTDOWN, "shutdown", "the node has stopped before the receiver took it",               \
+    X(LOSS_SHUTDOWN, "shutdown", "the node shut down before it was delivered",                     \
       "Set drain_timeout, so that clients move to other nodes first.")
 
 enum loss {
@@ -90,7 +89,7 @@ const char *loss_name(enum loss reason);
 const char *loss_text(enum loss reason);
 const char *loss_advice(enum loss reason);
 
-/* Whether the configuration asks for such losses, or clients cause them all the time. They raise no alarm. The alert
+/* Whether the configuration asks for such losses, or clients cause them all the time. They fire no alert. The alert
  * NatterMessagesLost has the same list. */
 bool loss_is_routine(enum loss reason);
 

@@ -1,4 +1,4 @@
-/* micro: what nodes, lookup daemons and `natter register` agree on about micro services (NATS ADR-32). */
+/* micro: what nodes, lookup daemons and `natter register` agree on about microservices (NATS ADR-32). */
 #ifndef NATTER_LIB_NATS_MICRO_H
 #define NATTER_LIB_NATS_MICRO_H
 

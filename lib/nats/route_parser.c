@@ -116,7 +116,7 @@ static enum status read_interest(struct line *line, void *out)
         return STATUS_BAD_ARGUMENTS;
     event->account = words[0];
     if (has_weight && count == 3 && line_read_size(words[2], &event->weight))
-        count--; /* natter nodes give the size of a crowd: "account subject weight" */
+        count--; /* natter nodes report the size of a high fan-out: "account subject weight" */
     return read_pattern(words + 1, count - 1, has_weight, event);
 }
 

@@ -25,7 +25,7 @@ struct event_source {
     const char *id;
     const char *cluster; /* NULL or empty: none */
     const char *version;
-    const char *tags; /* separated by blanks; NULL or empty: none */
+    const char *tags; /* separated by spaces; NULL or empty: none */
     uint64_t seq;     /* increases with each event */
     uint64_t wall_ns;
 };
@@ -48,7 +48,7 @@ struct event_statsz {
     uint64_t started_wall_ns;
     uint64_t mem_bytes;
     unsigned cores;
-    double cpu_percent; /* 100: one whole processor */
+    double cpu_percent; /* 100: one core */
     uint64_t connections;
     uint64_t total_connections;
     uint64_t active_accounts;

@@ -29,13 +29,13 @@
 #define SERVER_INFO_NAME_MAX 255
 #define SERVER_INFO_ZONE_MAX 63
 
-/* A lookup daemon receives the answers of micro-services at "_INBOX.<its id>.lookupd.<token>". The inboxes of
+/* A lookup daemon receives the answers of microservices at "_INBOX.<its id>.lookupd.<token>". The inboxes of
  * clients have one token less. So a false daemon cannot read a client's replies by choosing that client's inbox as
  * its id. */
 #define SERVER_INFO_LOOKUPD_INBOX "lookupd."
 #define SERVER_INFO_LOOKUPD_INBOXES "_INBOX.*." SERVER_INFO_LOOKUPD_INBOX "*"
 
-/* On this subject, a node tells a lookup daemon about the client that runs a micro-service. The daemon does not
+/* On this subject, a node tells a lookup daemon about the client that runs a microservice. The daemon does not
  * subscribe to the subject, so a forged message from a client is never forwarded to it. */
 #define SERVER_INFO_CLIENT_SUBJECT "$SYS.LOOKUPD.CLIENT"
 #define SERVER_INFO_CLIENT_NAME_MAX 128 /* bytes */

@@ -94,7 +94,7 @@ enum option_type { OPTION_TEXT, OPTION_NUMBER, OPTION_FLAG, OPTION_STATE, OPTION
 static const struct option {
     const char *member;
     enum option_type type;
-    const char *parameter; /* of the monitoring page */
+    const char *parameter; /* of the monitoring endpoint */
     const char *set;       /* for a flag: its value when it is true */
 } options[] = {
     {"subscriptions_detail", OPTION_FLAG, "subs", "detail"},
@@ -134,7 +134,7 @@ static void put_escaped(struct buffer *query, const char *name, const char *text
     put_value(query, text);
 }
 
-/* Writes the texts in one parameter, separated by blanks. */
+/* Writes the texts in one parameter, separated by spaces. */
 static bool put_texts(struct buffer *query, const char *parameter, const json_t *list)
 {
     if (json_array_size(list) > 0)

@@ -28,8 +28,8 @@ enum server_request_fit {
 enum server_request_fit server_request_check(struct bytes payload,
                                              const struct event_source *source);
 
-/* Appends the options as the query of a monitoring page: "sort=subs&limit=100". Returns NULL, or the name of an option
- * that has the wrong type. */
+/* Appends the options as the query of a monitoring endpoint: "sort=subs&limit=100". Returns NULL, or the name of an
+ * option that has the wrong type. */
 const char *server_request_put_query(struct bytes payload, struct buffer *query);
 
 /* Reads a number, such as "cid". False if it is missing, negative or something else. */

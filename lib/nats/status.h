@@ -95,7 +95,7 @@ enum status_fate {
     X(STATUS_SLOW_PENDING, NULL, CLOSES_SLOW, "Slow Consumer (Pending Bytes)")                     \
     X(STATUS_SLOW_DEADLINE, NULL, CLOSES_SLOW, "Slow Consumer (Write Deadline)")                   \
     X(STATUS_OUT_OF_MEMORY, NULL, CLOSES_AT_ONCE, "Out Of Memory")                                 \
-    X(STATUS_UNFINISHED_MESSAGE, NULL, CLOSES, "Unfinished Message") /* while memory is short */   \
+    X(STATUS_UNFINISHED_MESSAGE, NULL, CLOSES, "Unfinished Message") /* under memory pressure */   \
     X(STATUS_UNFINISHED_LOGIN, NULL, CLOSES_AND_LOGS, "Too Many Unfinished Logins")                \
     X(STATUS_BAD_SUBJECT, "Invalid Subject", STAYS_OPEN, "")                                       \
     X(STATUS_BAD_PUBLISH_SUBJECT, "Invalid Publish Subject", STAYS_OPEN, "")                       \

@@ -31,8 +31,8 @@ static inline size_t traffic_sum_node_limit(size_t limit)
     return limit < TRAFFIC_SUM_ROWS_MAX - 100 ? limit + 100 : TRAFFIC_SUM_ROWS_MAX;
 }
 
-/* Adds the page of a node. False if it is no such page. Unknown members are ignored, and invalid values count as 0 or
- * "". <answer> is {"server":{"id"},"data":PAGE}. */
+/* Adds a node's traffic report. False if it is not one. Unknown members are ignored, and invalid values count as 0 or
+ * "". <answer> is {"server":{"id"},"data":REPORT}. */
 bool traffic_sum_add(struct traffic_sum *sum, const json_t *answer, const char *node);
 
 /* Returns {"seconds","disabled_nodes","accounts","subjects","clients","no_subscribers"} with at most <limit> rows in

@@ -14,7 +14,7 @@
 #define NATTER_VERSION "2.11.0-natter." NATTER_RELEASE
 
 /* The version of all lines that only natter's servers exchange: "natter_proto" in INFO, and in the CONNECT of a leaf
- * node. A node treats a server with another number like a nats-server, so an update across two numbers loses stored
+ * node. A node treats a server with another number like a nats-server, so an upgrade across two numbers loses stored
  * messages and waiting jobs. The number therefore stays the same within 1.x. "Later versions" in
  * docs/internals/cluster-protocol.md says how to extend the protocol instead. */
 #define NATTER_PROTOCOL 1

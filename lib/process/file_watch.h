@@ -1,8 +1,9 @@
 /* file_watch: notices when files change, such as certificates and the configuration.
  *
  * Files change while a program runs: they are overwritten, replaced by a rename, or, in Kubernetes, through a symbolic
- * link to another folder. Each way changes the result of stat(): inode, size or times. The watch checks that regularly.
- * It reports a change once two checks in a row give the same result, so that nobody reads a half-written file.
+ * link to another directory. Each way changes the result of stat(): inode, size or times. The watch checks that
+ * regularly. It reports a change once two checks in a row give the same result, so that nobody reads a half-written
+ * file.
  *
  *     file_watch_clear(watch);
  *     file_watch_add(watch, "node.conf");

@@ -128,7 +128,7 @@ static bool write_ports(const struct process_files *files, const struct process_
     }
     json_put_close(&text, '}');
     format_ports_path(files, path);
-    /* Other users may know the name and share the folder, so never write through a link. */
+    /* Other users may know the name and share the directory, so never write through a link. */
     system_file_remove(path);
     is_written = text.has_failed ? log_write_failure(path, strerror(ENOMEM))
                                  : write_file(path, O_EXCL, buffer_bytes(&text));

@@ -48,8 +48,8 @@ bool health_check_run(const struct health_check *check, struct net_error *reason
 
     if (check->port <= 0) {
         net_error_set(reason, check->port == 0
-                                  ? "there is no HTTP port to ask: set one"
-                                  : "the system chose the HTTP port (-1): set one to ask");
+                                  ? "there is no HTTP port to check: set one"
+                                  : "the system chose the HTTP port (-1): set a fixed port");
         return false;
     }
     if (strlen(check->host) > ADDRESS_HOST_MAX) {

@@ -64,9 +64,10 @@ void check_authorization(struct reading *reading, const char *block, const char 
                        block, block);
     }
     if (user[0] != '\0' && password[0] == '\0') {
-        reading_report(reading, false, place,
-                       "%s.authorization: this user has no password: the name is enough to log in",
-                       block);
+        reading_report(
+            reading, false, place,
+            "%s.authorization: this user has no password: the name is enough to authenticate",
+            block);
     }
     if (!utf8_is_valid(bytes_of_str(user)) || !utf8_is_valid(bytes_of_str(password)))
         reading_report(reading, true, place,
@@ -161,8 +162,8 @@ void check_non_tls(struct reading *reading, struct non_tls_options wanted,
         return;
     if ((wanted.is_allowed || running.is_allowed) && !wanted.has_password) {
         reading_report(reading, true, place,
-                       "cluster.allow_non_tls: servers without TLS show no certificate, so anybody "
-                       "could join; set a user and a password in cluster.authorization");
+                       "cluster.allow_non_tls: servers without TLS present no certificate, so "
+                       "anybody could join; set a user and a password in cluster.authorization");
     } else if (wanted.is_allowed && !running.is_allowed && !running.has_tls) {
         reading_report(reading, true, place,
                        "cluster.allow_non_tls needs a restart: a reload would switch on only "

@@ -1,4 +1,4 @@
-/* checks: checks of option values that several programs share.
+/* checks: checks of option values that several binaries share.
  *
  * Each reports what is wrong with reading_report(), and returns nothing. Call them from the check function of a
  * settings_program.

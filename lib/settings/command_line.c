@@ -156,7 +156,7 @@ static bool take_word(struct parser *p, bool is_first)
 {
     struct command_line *out = p->out;
 
-    /* Commands for the image of nats-server may begin with the program, as in Testcontainers. */
+    /* Commands for the image of nats-server may begin with the binary's name, as in Testcontainers. */
     if (strcmp(p->argument, "nats-server") == 0)
         return true;
     if (is_first && strcmp(p->argument, "help") == 0)

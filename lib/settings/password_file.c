@@ -86,9 +86,10 @@ static void check_passwords(struct reading *reading, const struct option *option
                        option->name, count, PASSWORD_FILE_MAX);
     }
     if (has_outer_blank(passwords)) {
-        reading_report(reading, false, place,
-                       "%s: a password begins or ends with a blank, which belongs to it",
-                       option->name);
+        reading_report(
+            reading, false, place,
+            "%s: a password begins or ends with whitespace, which is part of the password",
+            option->name);
     }
     if (count > 1 && count <= PASSWORD_FILE_MAX) {
         reading_report(reading, false, place,

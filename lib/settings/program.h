@@ -9,7 +9,7 @@
  *     natter-node --cluster_name east      on the command line
  *
  * To add an option, add a row to the program's table and a field to its struct options. The rest follows from the
- * row: the configuration file, the flag, --help, the page in docs/, and what a reload reports.
+ * row: the configuration file, the flag, --help, the options reference in docs/, and what a reload reports.
  *
  * A dot in a name separates a block from a key in it. Blocks need no rows of their own.
  *
@@ -69,7 +69,7 @@ struct option {
     const char *aliases;  /* more keys for it in the same block, separated by spaces; or NULL */
     const char *flags;    /* without dashes, separated by spaces; or NULL */
     const char *argument; /* the flag's value in --help, "<port>"; NULL for OPTION_BOOL */
-    int section;          /* index of its heading in --help and in the page */
+    int section;          /* index of its heading in --help and in the reference */
     enum option_type type;
     size_t offset; /* of its field in struct options */
 
@@ -154,7 +154,7 @@ struct settings_program {
     const char *version;
     const char *noun;     /* "node", as in "a running node" */
     const char *purpose;  /* a sentence for --help: what the program does */
-    const char *document; /* file name of the page of its options, in docs/reference/ */
+    const char *document; /* file name of its options reference, in docs/reference/ */
     const char *rows;     /* source file of its tables */
     const char *signals;  /* names that --signal accepts, separated by spaces */
     const char *const *sections;

@@ -1,4 +1,4 @@
-/* settings_help: writes --help, the page of options in docs/, and the manual page.
+/* settings_help: writes --help, the options reference in docs/, and the manual page.
  *
  * Threads   any. */
 #ifndef NATTER_LIB_SETTINGS_SETTINGS_HELP_H
@@ -11,7 +11,7 @@
 /* Writes --help: all flags, for a terminal of 80 columns. */
 void settings_write_help(const struct settings_program *program, FILE *out);
 
-/* Writes the page: all options, as Markdown. */
+/* Writes the reference: all options, as Markdown. */
 void settings_write_markdown(const struct settings_program *program, FILE *out);
 
 /* Writes the manual page, for section 8: all options. */

@@ -41,7 +41,7 @@ static int check_health(const struct settings_program *program, struct settings 
     return is_ready ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-/* A failed write must not end the program, only return an error: to a closed pipe (SIGPIPE), or to a log file that has
+/* A failed write must not end the process, only return an error: to a closed pipe (SIGPIPE), or to a log file that has
  * reached its size limit, ulimit -f (SIGXFSZ). */
 static void ignore_write_signals(void)
 {

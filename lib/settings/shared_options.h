@@ -1,4 +1,4 @@
-/* shared_options: rows that the tables of several programs have in common.
+/* shared_options: rows that the tables of several binaries have in common.
  *
  *     struct options {
  *         struct process_settings process;
@@ -50,26 +50,26 @@
 #define FILE_OPTIONS(in_section)                                                                   \
     {"reload_on_change", NULL, "reload_on_change", NULL, in_section, OPTION_BOOL,                  \
      FIELD(process.reload_on_change), .is_reloadable = true,                                       \
-     .help = "Reload the configuration when its file changes, or a file that it includes, or its " \
-             "password file. An invalid file changes nothing, and is logged"},                     \
+     .help = "Reload automatically when the configuration file, an included file or the "          \
+             "password file changes. An invalid configuration is logged and not applied"},         \
     {"pid_file", "pidfile", "P pid", "<file>", in_section, OPTION_TEXT,                            \
      FIELD(process.files.pid_file), .default_label = "none", .is_reloadable = true,                \
      .help = "Write the process ID to this file"},                                                 \
     {"ports_file_dir", NULL, "ports_file_dir", "<dir>", in_section, OPTION_TEXT,                   \
      FIELD(process.files.ports_dir), .default_label = "none", .is_reloadable = true,               \
-     .help = "Write a JSON file with the URLs of all ports to this directory. It is called "       \
-             "PROGRAM_PID.ports, with the name under which the program was started"}
+     .help = "Write a JSON file with the URLs of all ports to this directory. The file is named "  \
+             "NAME_PID.ports, where NAME is the name under which the binary was started"}
 
 #define LOG_LEVEL_OPTIONS(in_section)                                                              \
     {"debug", NULL, "D debug", NULL, in_section, OPTION_BOOL, FIELD(process.debug),                \
      .is_reloadable = true, .help = "Enable debug logging"},                                       \
     {"trace", NULL, "V trace", NULL, in_section, OPTION_BOOL, FIELD(process.trace),                \
      .is_reloadable = true,                                                                        \
-     .help = "Log every line of the protocol. Payloads are not logged"}
+     .help = "Log every protocol line. Payloads are not logged"}
 
 #define LOG_FILE_OPTIONS(in_section)                                                               \
     {"logtime", NULL, "T logtime", NULL, in_section, OPTION_BOOL, FIELD(process.logtime),          \
-     .default_number = 1, .is_reloadable = true, .help = "Start each log line with the time"},     \
+     .default_number = 1, .is_reloadable = true, .help = "Add a timestamp to each log line"},  \
     {"logtime_utc", NULL, NULL, NULL, in_section, OPTION_BOOL, FIELD(process.logtime_utc),         \
      .is_reloadable = true, .help = "Log the time in UTC instead of local time"},                  \
     {"log_file", "logfile", "l log", "<file>", in_section, OPTION_TEXT, FIELD(process.log_file),   \
@@ -77,9 +77,9 @@
      .help = "Append the log to this file"},                                                       \
     {"log_format", NULL, "log_format", "<text|json>", in_section, OPTION_CHOICE,                   \
      FIELD(process.log_format), .choices = "text json", .is_reloadable = true,                     \
-     .help = "Write the log as text, or each line as a JSON object"},                              \
+     .help = "Log format: plain text, or one JSON object per line"},                               \
     {"core_memory", NULL, NULL, NULL, in_section, OPTION_BOOL, FIELD(process.core_memory),         \
-     .help = "Include the memory of the process in core dumps. It contains keys and passwords"}
+     .help = "Include process memory in core dumps. The dumps then contain keys and passwords"}
 
 /* --- connections -------------------------------------------------------------------------------- */
 
@@ -108,41 +108,42 @@
     {block "cert_file", NULL, flag("tlscert"), flag("<file>"), in_section, OPTION_TEXT,            \
      FIELD(field.cert_file), .default_label = "none", .is_never_empty = true,                      \
      .is_reloadable = true,                                                                        \
-     .help = "Require TLS, with this certificate (PEM). The file also contains the intermediate "  \
-             "certificates"},                                                                      \
+     .help = "Require TLS, with this certificate (PEM). Put any intermediate certificates in "     \
+             "the same file"},                                                                     \
     {block "key_file", NULL, flag("tlskey"), flag("<file>"), in_section, OPTION_TEXT,              \
      FIELD(field.key_file), .default_label = "none", .is_reloadable = true,                        \
      .help = "Private key of the certificate (PEM)"},                                              \
     {block "certs", "certificates", NULL, NULL, in_section, OPTION_TREE, FIELD(field.certs),       \
      .default_label = "none", .is_reloadable = true,                                               \
-     .help = "In place of cert_file and key_file: a list of blocks with these two. A client gets " \
-             "the certificate for the host name that it asks for, or else the first"},             \
+     .help = "Multiple certificates, as a list of blocks with cert_file and key_file; replaces "   \
+             "those two options. The certificate is selected by SNI, and the first one is the "    \
+             "default"},                                                                           \
     {block "ca_file", NULL, flag("tlscacert"), flag("<file>"), in_section, OPTION_TEXT,            \
      FIELD(field.ca_file), .default_label = "the system's CAs",                                    \
      .is_reloadable = true, .help = "CA certificates used to verify the peer (PEM)"},              \
     {block "verify", NULL, flag("tlsverify"), NULL, in_section, OPTION_BOOL,                       \
      FIELD(field.verify), .is_reloadable = true,                                                   \
-     .help = "Require client certificates signed by one of these CAs. Between the servers of a "   \
-             "cluster this is always on"},                                                         \
+     .help = "Require client certificates signed by a trusted CA (mutual TLS). Always enabled "    \
+             "between the servers of a cluster"},                                                  \
     {block "cipher_suites", NULL, NULL, NULL, in_section, OPTION_WORDS,                            \
      FIELD(field.cipher_suites), .default_label = "all supported ones, fastest first",             \
      .check_word = tls_check_suite, .skips_unsupported_words = true, .is_reloadable = true,        \
-     .help = "Allowed cipher suites of TLS 1.2 by their IANA names, preferred ones first. TLS 1.3 " \
-             "always has all of its suites"},                                                      \
+     .help = "Allowed TLS 1.2 cipher suites (IANA names), in order of preference. TLS 1.3 "        \
+             "suites are always enabled"},                                                         \
     {block "curve_preferences", NULL, NULL, NULL, in_section, OPTION_WORDS,                        \
      FIELD(field.curve_preferences), .check_word = tls_check_curve,                                \
      .skips_unsupported_words = true, .is_reloadable = true,                                       \
      .default_label = "X25519, CurveP256, CurveP384, CurveP521",                                   \
-     .help = "Allowed elliptic curves, preferred ones first. This includes the curve of the "      \
+     .help = "Allowed elliptic curves, in order of preference. Also applies to the curve of the "  \
              "peer's certificate"},                                                                \
     {block "min_version", NULL, NULL, NULL, in_section, OPTION_CHOICE,                             \
      FIELD(field.min_version), .choices = "1.2 1.3", .is_reloadable = true,                        \
-     .help = "Oldest TLS version to accept. 1.3 needs mbedTLS 3.6"},                               \
+     .help = "Minimum TLS version. 1.3 requires mbedTLS 3.6"},                                     \
     {block "pinned_certs", NULL, NULL, NULL, in_section, OPTION_WORDS,                             \
      FIELD(field.pinned_certs), .default_label = "any certificate",                                \
      .check_word = tls_check_pin, .is_reloadable = true,                                           \
      .help = "Accept only peers whose certificate has one of these public keys. Each is written "  \
-             "as the SHA-256 of the key, in hexadecimal. Needs verify"},                           \
+             "as the SHA-256 of the key, in hexadecimal. Requires verify"},                        \
     {block "connection_rate_limit", NULL, NULL, NULL, in_section, OPTION_INTEGER,                  \
      FIELD(field.connection_rate_limit), .max = INT32_MAX, .default_label = "unlimited",           \
      .is_reloadable = true,                                                                        \
@@ -151,7 +152,7 @@
     {block "timeout", NULL, NULL, NULL, in_section, OPTION_DURATION, FIELD(field.timeout_ns),      \
      .default_number = (default_ns), .min = MILLISECONDS,                                          \
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,                    \
-     .is_reloadable = true, .help = "Time limit for the TLS handshake. A number means seconds"}
+     .is_reloadable = true, .help = "TLS handshake timeout. A number means seconds"}
 
 /* --- flags that are not options: struct command_flag -------------------------------------------- */
 
@@ -161,8 +162,8 @@
      "Check the configuration file and exit. The exit status is 0 if it is valid, without "        \
      "warnings"},                                                                                  \
     {"healthcheck", NULL, COMMAND_HEALTHCHECK, NULL,                                               \
-     "Ask the server that runs with these flags whether it is ready, and exit with 0 or 1. For "   \
-     "health checks of containers"}
+     "Check whether the server running with these flags is ready, and exit with 0 or 1. "          \
+     "Intended for container health checks"}
 
 #define HELP_COMMANDS                                                                              \
     {"h help", NULL, COMMAND_HELP, NULL, "Show this help and exit"},                               \

@@ -100,13 +100,13 @@ static bool is_called(const struct process *process, const char *name)
     return bytes_equal(process->name, bytes_of(name, strnlen(name, NAME_BYTES_MAX)));
 }
 
-/* The program may run under another name, through a link such as "nats-server". */
+/* The binary may run under another name, through a link such as "nats-server". */
 static bool is_our_program(const struct process *process, const char *program)
 {
     return is_called(process, program) || is_called(process, program_invocation_short_name);
 }
 
-/* Finds the only other process that runs our program. */
+/* Finds the only other process that runs our binary. */
 static bool find_running_process(const char *program, pid_t *pid, char *problem)
 {
     struct process process;

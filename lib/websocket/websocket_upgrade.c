@@ -156,7 +156,7 @@ static struct refusal check_request(const struct http_request *request,
     if (!origin_is_allowed(policy, request)) {
         log_refused_origin(request);
         return (struct refusal){
-            403, "pages of this origin may not connect (websocket.same_origin, allowed_origins)"};
+            403, "this origin may not connect (websocket.same_origin, allowed_origins)"};
     }
     return (struct refusal){0};
 }
@@ -308,7 +308,7 @@ const char *websocket_check_response(struct bytes response, const char *key)
     char accept[ACCEPT_SIZE];
 
     if (!bytes_start_with(line, bytes_of_str("HTTP/1.1 101")))
-        return "it is no WebSocket port for leaf nodes";
+        return "it is not a WebSocket port for leaf nodes";
     compute_accept(bytes_of_str(key), accept);
     while (response.len > 0) {
         struct bytes value = bytes_take_until(&response, '\n');
@@ -318,7 +318,7 @@ const char *websocket_check_response(struct bytes response, const char *key)
             value.len--;
         if (bytes_equal_nocase(name, "Sec-WebSocket-Accept"))
             return bytes_equal_str(bytes_trim(value), accept) ? NULL
-                                                              : "its WebSocket response is wrong";
+                                                              : "its WebSocket response is invalid";
     }
-    return "its WebSocket response is wrong";
+    return "its WebSocket response is invalid";
 }

@@ -36,7 +36,7 @@ enum websocket_upgrade_result {
     WEBSOCKET_UPGRADE_REFUSED /* <out> has the response: send it, then close. Do not call again */
 };
 
-/* Copies <policy>; NULL allows all pages. Returns false if out of memory; then no websocket_upgrade_fini() is
+/* Copies <policy>; NULL allows all origins. Returns false if out of memory; then no websocket_upgrade_fini() is
  * needed. */
 bool websocket_upgrade_init(struct websocket_upgrade *upgrade, const struct origin_policy *policy);
 void websocket_upgrade_fini(struct websocket_upgrade *upgrade); /* can be called again */

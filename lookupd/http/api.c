@@ -85,8 +85,8 @@ static bool check_host(struct api_call *call, enum api_role needed)
         origin_host_is_known(call->request, call->facts->allowed_hosts))
         return true;
     call_explain(call, 403, "UNKNOWN_HOST",
-                 "Without a login, this lookup daemon answers only at IP addresses and private "
-                 "names. Add the host name of this request to http.allowed_hosts in its "
+                 "This lookup daemon accepts unauthenticated requests only at IP addresses and "
+                 "private names. Add the host name of this request to http.allowed_hosts in its "
                  "configuration, or use its IP address.");
     return false;
 }

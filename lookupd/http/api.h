@@ -58,7 +58,7 @@ struct api_route {
     const char *path;        /* '*' matches one component, which becomes the call's name */
     api_function *answer;
     enum reach reach;
-    const char *parameters; /* their names, separated by blanks; others get 400 */
+    const char *parameters; /* their names, separated by spaces; others get 400 */
 };
 
 /* A module's part of the HTTP API. All members but the first may be NULL. */
@@ -94,7 +94,7 @@ struct event_filter {
     char account[256]; /* "*" for all; events that concern all accounts are always included */
 };
 
-/* An answer that has to wait for nodes or micro-services. Belongs to the runtime until api_later_free(). */
+/* An answer that has to wait for nodes or microservices. Belongs to the runtime until api_later_free(). */
 struct api_later;
 
 /* The answer that a blocking request knows. Belongs to the runtime, which calls free() on it. */

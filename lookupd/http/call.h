@@ -31,7 +31,7 @@ struct api_call {
 /* Replaces the answer by an error: this status and {"message":<message>}. */
 void call_refuse(struct api_call *call, int status, const char *message);
 
-/* The same with a "text" for people. */
+/* The same with a human-readable "text". */
 void call_explain(struct api_call *call, int status, const char *message, const char *text);
 
 /* Like call_refuse() with status 401, which makes browsers ask for a login. */
@@ -81,7 +81,7 @@ void later_begin_answer(const struct api_later *later, struct buffer *out);
 
 /* --- parameters: on a bad one, these functions write the error answer and return false -------- */
 
-/* Checks that each parameter is one of <known>: names that are separated by blanks. NULL allows all. */
+/* Checks that each parameter is one of <known>: names that are separated by spaces. NULL allows all. */
 bool call_check_names(struct api_call *call, const char *known);
 
 /* Reads "account". If it is missing, <out> is the only account of a limited user, otherwise "". A name becomes its

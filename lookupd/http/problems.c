@@ -5,7 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define TEXT_MAX 8192 /* bytes; the rest is cut off */
+#define TEXT_MAX 8192 /* bytes; the rest is truncated */
 
 static void put_clients(struct buffer *out, const struct problem *problem)
 {

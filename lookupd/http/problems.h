@@ -28,7 +28,7 @@ struct problem {
     struct bytes cluster;
 };
 
-/* Adds a problem with a text for people. Ignores those beyond API_LIMIT_MAX. */
+/* Adds a problem with a human-readable text. Ignores those beyond API_LIMIT_MAX. */
 __attribute__((format(printf, 3, 4))) void
 problems_add(struct problems *problems, struct problem problem, const char *format, ...);
 

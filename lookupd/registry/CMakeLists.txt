@@ -1,5 +1,5 @@
 # The registry does no I/O, so it must not link lib/net or libev.
-# Each folder links only those above it in this list.
+# Each directory links only those above it in this list.
 add_subdirectory(catalog)
 add_subdirectory(members)
 add_subdirectory(choice)

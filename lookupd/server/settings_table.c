@@ -27,9 +27,8 @@ enum section {
 };
 
 static const char *const sections[SECTION_COUNT] = {
-    [SECTION_SERVER] = "Server",   [SECTION_NODES] = "Nodes",
-    [SECTION_CLIENTS] = "Clients", [SECTION_HTTP] = "HTTP API",
-    [SECTION_DNS] = "DNS",         [SECTION_TLS] = "Encryption of the HTTP API",
+    [SECTION_SERVER] = "Server", [SECTION_NODES] = "Nodes", [SECTION_CLIENTS] = "Clients",
+    [SECTION_HTTP] = "HTTP API", [SECTION_DNS] = "DNS",     [SECTION_TLS] = "TLS for the HTTP API",
     [SECTION_LOG] = "Logging",
 };
 
@@ -58,9 +57,9 @@ static const struct option options_table[] = {
     FILE_OPTIONS(SECTION_SERVER),
     {"drain_timeout", NULL, "drain_timeout", "<duration>", SECTION_SERVER, OPTION_DURATION,
      FIELD(drain_timeout_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_WARNED,
-     .is_reloadable = true, .default_label = "stop at once",
-     .help = "After SIGTERM, continue for this long while /readyz fails, so that load balancers "
-             "can choose another daemon. A second SIGTERM stops the daemon at once"},
+     .is_reloadable = true, .default_label = "stop immediately",
+     .help = "After SIGTERM, keep serving for this long while /readyz fails, so that load "
+             "balancers can choose another daemon. A second SIGTERM stops the daemon immediately"},
 
     /* nodes */
     {"cluster.name", NULL, "cluster_name", "<name>", SECTION_NODES, OPTION_TEXT,
@@ -70,32 +69,30 @@ static const struct option options_table[] = {
              "each only sees its own nodes"},
     {"cluster.authorization.user", "username", NULL, NULL, SECTION_NODES, OPTION_TEXT,
      FIELD(cluster_user), .default_label = "none", .is_never_empty = true, .is_reloadable = true,
-     .help = "Require nodes to log in as this user"},
+     .help = "Require nodes to authenticate as this user"},
     {"cluster.authorization.password", "pass", NULL, NULL, SECTION_NODES, OPTION_TEXT,
      FIELD(cluster_password), .is_secret = true, .default_label = "none", .is_reloadable = true,
-     .help = "Password of that user"},
+     .help = "Password that nodes must present"},
     {"cluster.authorization.password_file", NULL, NULL, NULL, SECTION_NODES, OPTION_TEXT,
      FIELD(cluster_password_file), .passwords_for = "password", .is_secret = true,
      .default_label = "none", .is_reloadable = true,
-     .help =
-         "Read that password from this file, which may contain up to 8, one on each line. Nodes "
-         "may log in with any of them. So [the password can change]"
-         "(../guides/cluster.md#change-the-password) while the cluster runs"},
+     .help = "File with up to 8 passwords, one per line. Nodes may authenticate with any of them, "
+             "so you can [rotate the password](../guides/cluster.md#change-the-password) without "
+             "downtime"},
     {"cluster.authorization.timeout", NULL, NULL, NULL, SECTION_NODES, OPTION_DURATION,
      FIELD(auth_timeout_ns), .default_number = 2 * SECONDS, .min = MILLISECONDS, .max = DAYS,
      .zero_is_default = true, .seconds = SECONDS_ACCEPTED, .is_reloadable = true,
-     .help = "Time limit for a node to log in. A number means seconds"},
+     .help = "Authentication timeout for nodes. A number means seconds"},
     TLS_OPTIONS("cluster.tls.", SECTION_NODES, cluster_tls, TLS_NO_FLAG),
     {"cluster.allow_non_tls", NULL, NULL, NULL, SECTION_NODES, OPTION_BOOL,
      FIELD(cluster_allow_non_tls),
-     .help = "With cluster.tls: accept nodes without TLS, too. They need the password. Set it only "
-             "while you [switch TLS on or off]"
-             "(../guides/cluster.md#switch-tls-on-or-off)"},
+     .help = "Accept plaintext connections from nodes even though cluster.tls is set. These nodes "
+             "must present the password. Set it only while you [enable or disable "
+             "TLS](../guides/cluster.md#switch-tls-on-or-off)"},
     {"system_account", "system", NULL, NULL, SECTION_NODES, OPTION_TEXT, FIELD(system_account),
      .default_text = "$SYS",
-     .help =
-         "The system account of the nats-servers that register; in operator mode its public key. "
-         "natter nodes name theirs"},
+     .help = "The system account of the nats-servers that register; in operator mode its public "
+             "key. natter nodes report their own"},
     {"trust_account_names", NULL, NULL, NULL, SECTION_NODES, OPTION_BOOL,
      FIELD(trust_account_names), .is_reloadable = true,
      .help = "In [operator mode](../guides/operator-mode.md#names-and-keys): the API and DNS also "
@@ -115,18 +112,18 @@ static const struct option options_table[] = {
      .default_number = 1000000, .min = 1, .max = INT32_MAX, .zero_is_default = true,
      .is_reloadable = true,
      .help = "Maximum number of subjects per node, counted once for each queue group. Further "
-             "subjects are ignored and counted, except a tenth more for small accounts"},
+             "subjects are ignored and counted, but small accounts may exceed the limit by 10%"},
     {"max_memory", NULL, "max_memory", "<size>", SECTION_NODES, OPTION_SIZE,
      FIELD(max_memory_bytes), .min = 0, .max = INT64_MAX,
      .default_label = "3/4 of the cgroup's limit, if there is one", .is_reloadable = true,
-     .help = "Memory of the daemon, such as 1gb. Subjects take up to a third of it. Further ones "
-             "are ignored until there is room, and answers about subjects are incomplete. 0 means "
-             "the default"},
+     .help = "Memory limit of the daemon, such as 1gb. Subjects may use up to a third of it. "
+             "Further subjects are ignored until there is room, which makes subject lookups "
+             "incomplete. 0 means the default"},
     SERVER_PING_OPTIONS("", SECTION_NODES, ping_interval_ns, ping_max),
     {"tombstone_for", NULL, NULL, NULL, SECTION_NODES, OPTION_DURATION, FIELD(tombstone_for_ns),
      .default_number = MINUTES, .min = SECONDS, .max = DURATION_MAX, .zero_is_default = true,
      .seconds = SECONDS_WARNED, .is_reloadable = true,
-     .help = "How long to show nodes that have left in order, and to hide nodes after 'natter "
+     .help = "How long to show nodes that shut down gracefully, and to hide nodes after 'natter "
              "tombstone'. Lost nodes are shown for a day"},
 
     /* clients of the nodes */
@@ -152,7 +149,7 @@ static const struct option options_table[] = {
     /* HTTP API */
     {"http.listen", NULL, "http", "<host:port>", SECTION_HTTP, OPTION_LISTEN, 0,
      .default_label = "port 4161 of host",
-     .help = "Serve the HTTP API here. The flag also takes \"\" to disable it"},
+     .help = "Host and port of the HTTP API. The flag also takes \"\" to disable it"},
     {"http.host", "net", NULL, NULL, SECTION_HTTP, OPTION_TEXT, FIELD(http_host),
      .follows_host = true, .default_text = "0.0.0.0", .default_label = "the value of host",
      .help = "Serve the HTTP API on this address or host name"},
@@ -167,25 +164,26 @@ static const struct option options_table[] = {
      .help = "An array of users, such as { user: admin, password: $ADMIN_PASSWORD, role: "
              "operator }, or with a token instead of the password. A viewer can read, an operator "
              "can also drain nodes. With accounts: [SHOP], a viewer sees only these accounts. See "
-             "[the guide](../guides/lookup-daemons.md#add-users)"},
+             "[the guide](../guides/lookup-daemons.md#http-users-and-roles)"},
     {"http.trusted_proxies", NULL, NULL, NULL, SECTION_HTTP, OPTION_WORDS,
      FIELD(http_trusted_proxies), .default_label = "none", .check_word = ip_network_check,
      .is_reloadable = true,
      .help = "Take the address of a client from X-Forwarded-For, if the request comes from one of "
              "these addresses and networks"},
     {"http.public_reads", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL, FIELD(http_public_reads),
-     .is_reloadable = true, .help = "Let everybody read without a login, even if there are users"},
+     .is_reloadable = true,
+     .help = "Allow unauthenticated read access, even if users are configured"},
     {"http.public_discovery", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL,
      FIELD(http_public_discovery), .is_reloadable = true,
-     .help = "Let everybody find the services of all accounts and read the metrics, but see no "
-             "users or subjects"},
+     .help = "Allow unauthenticated access to the services of all accounts and to the metrics, but "
+             "not to users or subjects"},
     {"datacenter", NULL, NULL, NULL, SECTION_HTTP, OPTION_TEXT, FIELD(datacenter),
      .default_text = "dc1", .is_reloadable = true,
-     .help = "The name by which programs that know Consul ask for the services of all clusters"},
+     .help = "Datacenter name that Consul clients use to query the services of all clusters"},
     {"http.allowed_hosts", NULL, NULL, NULL, SECTION_HTTP, OPTION_WORDS, FIELD(http_allowed_hosts),
      .default_label = "only IP addresses and private names", .is_reloadable = true,
-     .help = "More host names at which the API answers without a login, such as lookup.example.com "
-             "or \"*.example.com\". \"*\" allows all. See [the "
+     .help = "Additional host names at which the API accepts unauthenticated requests, such as "
+             "lookup.example.com or \"*.example.com\". \"*\" allows all. See [the "
              "guide](../guides/lookup-daemons.md#host-names)"},
     {"relay_requires_tls", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL, FIELD(relay_requires_tls),
      .is_reloadable = true,
@@ -194,7 +192,7 @@ static const struct option options_table[] = {
 
     /* DNS */
     {"dns.listen", NULL, NULL, NULL, SECTION_DNS, OPTION_LISTEN, 0, .default_label = "disabled",
-     .help = "Answer DNS queries here. Sets dns.host and dns.port"},
+     .help = "Host and port of the DNS server. Sets dns.host and dns.port"},
     {"dns.host", "net", NULL, NULL, SECTION_DNS, OPTION_TEXT, FIELD(dns_host),
      .default_text = "0.0.0.0", .help = "Answer DNS queries on this address or host name"},
     {"dns.port", NULL, NULL, NULL, SECTION_DNS, OPTION_INTEGER, FIELD(dns_port), .min = -1,
@@ -203,16 +201,16 @@ static const struct option options_table[] = {
              "this port, over UDP and TCP. -1 picks a free port, 0 disables it"},
     {"dns.accounts", NULL, NULL, NULL, SECTION_DNS, OPTION_WORDS, FIELD(dns_accounts),
      .default_label = "none", .is_reloadable = true,
-     .help = "The accounts whose services everybody may look up: DNS has no login. Required with "
-             "dns.port. Without accounts of your own, write \"$G\" in quotes"},
+     .help = "Accounts whose services are published in DNS, which has no authentication. Required "
+             "with dns.port. If you have not defined accounts, use \"$G\" in quotes"},
     {"dns.domain", NULL, NULL, NULL, SECTION_DNS, OPTION_TEXT, FIELD(dns_domain),
      .default_text = "natter", .is_reloadable = true,
-     .help = "The end of all names. Queries for other domains are refused"},
+     .help = "Domain suffix of all DNS names. Queries for other domains are refused"},
     {"dns.ttl", NULL, NULL, NULL, SECTION_DNS, OPTION_DURATION, FIELD(dns_ttl_ns),
      .default_number = SECONDS, .min = 0, .max = DAYS, .seconds = SECONDS_ACCEPTED,
      .is_reloadable = true,
-     .help = "How long resolvers may keep an answer, rounded down to seconds. They keep answers "
-             "without records for at most 5 seconds. A number means seconds"},
+     .help = "TTL of DNS records, rounded down to seconds. Negative responses are cached for at "
+             "most 5 seconds. A number means seconds"},
 
     /* encryption */
     TLS_OPTIONS("tls.", SECTION_TLS, tls, TLS_FLAG),
@@ -262,7 +260,7 @@ static void check_zones(struct reading *reading, const struct conf_value *map)
         const char *why;
 
         if (zone.len == 0 || zone.len > SERVER_INFO_ZONE_MAX || !bytes_is_word(zone))
-            why = "the name of a zone must have 1 to 63 bytes, without spaces";
+            why = "a zone name must be 1 to 63 bytes long, without spaces";
         else if (zones.count == 4096)
             why = "too many entries: the limit is 4096";
         else if (zones_add(&zones, bytes_of_str(pair->key), pair->text, &why))
@@ -350,7 +348,7 @@ static void derive(struct reading *reading, struct options *options)
             continue;
         reading_report(reading, true, reading_place(reading, "http.public_reads", NULL),
                        "http.public_reads: a user with accounts could read all accounts without "
-                       "its login; set public_reads: false");
+                       "authenticating; set public_reads: false");
         break;
     }
 }

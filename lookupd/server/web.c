@@ -15,7 +15,7 @@
 
 const struct api_module *const web_modules[] = {&console_api, &discovery_api, NULL};
 
-/* A request whose answer needs those of nodes or micro-services. */
+/* A request whose answer needs those of nodes or microservices. */
 struct waiting {
     struct waiting *next;
     struct waiting **back; /* see list.h */
@@ -226,7 +226,7 @@ static void answer_request(void *arg, const struct api_caller *caller,
     buffer_fini(&reply.body);
 }
 
-/* Files of the web page need no login; everything else goes to answer_request(). */
+/* Files of the web UI need no login; everything else goes to answer_request(). */
 static void serve_request(void *arg, const struct http_request *request,
                           struct http_exchange *exchange)
 {

@@ -254,7 +254,7 @@ static void check_not_empty(struct auth_reading *r, const char *what, const char
 {
     if (value != NULL && value[0] == '\0') {
         auth_report(r, r->place,
-                    "authorization: the %s is empty; set one, or remove it to let everybody in",
+                    "authorization: the %s is empty; set one, or remove it to allow all clients",
                     what);
     }
 }
@@ -381,7 +381,7 @@ static void warn_if_open(struct auth_reading *r, const struct auth_sources *sour
 
     if (r->auth->kind == AUTH_OPEN && block != NULL &&
         (r->has_users || (sources->authorization != NULL && !only_confirms(block))))
-        auth_warn(r, block->place, "%s: there are no users, so everybody can log in", block->key);
+        auth_warn(r, block->place, "%s: there are no users, so anyone can connect", block->key);
 }
 
 /* Gives the top-level slow_subscribers to all users, except those of the system account. These rules drop messages,
@@ -449,8 +449,7 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
     else
         auth_choose_system_account(r, sources);
     if (r->callout != NULL && r->auth->authority == NULL) {
-        auth_report(r, r->callout->key_place,
-                    "%s: this build has no module that asks a service about logins",
+        auth_report(r, r->callout->key_place, "%s: this build has no auth callout module",
                     r->callout->key);
     }
     warn_if_open(r, sources);

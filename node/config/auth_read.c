@@ -131,7 +131,7 @@ const char *auth_text(struct auth_reading *r, const struct conf_value *value, co
         return NULL;
     }
     if (strlen(value->text) != value->text_len) {
-        auth_report(r, value->place, "%s: expected a text without NUL bytes", what);
+        auth_report(r, value->place, "%s: expected a string without NUL bytes", what);
         return NULL;
     }
     return auth_keep(r, value->text);
@@ -151,8 +151,7 @@ static void read_permissions(struct auth_reading *r, const struct conf_value *va
                              const struct permissions **out)
 {
     if (*out != NULL) {
-        auth_report(r, value->key_place, "%s: they are given already, under another name",
-                    value->key);
+        auth_report(r, value->key_place, "%s: already set under another name", value->key);
     } else {
         *out = permissions_read(r, value);
     }
@@ -240,7 +239,7 @@ void auth_check_hash(struct auth_reading *r, struct conf_place place, const char
 
 void auth_warn_of_open_user(struct auth_reading *r, struct conf_place place)
 {
-    auth_warn(r, place, "this user has no password: the name is enough to log in");
+    auth_warn(r, place, "this user has no password: the name is enough to connect");
 }
 
 static void check_user(struct auth_reading *r, struct user *user)
@@ -259,11 +258,11 @@ static void check_user(struct auth_reading *r, struct user *user)
         auth_warn_of_open_user(r, user->place);
     if (user->connection_types == CONNECTION_OTHER) {
         auth_warn(r, user->place,
-                  "this user cannot log in: natter-node has only the connection types STANDARD, "
+                  "this user cannot connect: natter-node has only the connection types STANDARD, "
                   "WEBSOCKET, HTTP, REDIS, MQTT, MQTT_WS, LEAFNODE and LEAFNODE_WS");
     }
     if (strlen(user->name) > AUTH_USER_NAME_MAX)
-        auth_report(r, user->place, "expected a user's name of up to %d bytes", AUTH_USER_NAME_MAX);
+        auth_report(r, user->place, "expected a user name of up to %d bytes", AUTH_USER_NAME_MAX);
     auth_check_hash(r, user->place, user->password);
 }
 
@@ -376,7 +375,7 @@ static void read_timeout(struct auth_reading *r, const struct conf_value *value)
     }
     if (seconds > TIMEOUT_ADVISED_SECONDS) {
         auth_warn(r, value->place,
-                  "timeout: %.0f seconds are long; a duration needs quotes, such as \"1m\"",
+                  "timeout: %.0f seconds is very long; a duration needs quotes, such as \"1m\"",
                   seconds);
     }
     if (seconds > 0) {

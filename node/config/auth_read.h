@@ -104,7 +104,7 @@ void tokens_read(struct auth_reading *r, const struct conf_value *list);
 /* Sets r->auth->system_account to one of the configured accounts, or reports an error. */
 void auth_choose_system_account(struct auth_reading *r, const struct auth_sources *sources);
 
-/* Frees the people of <first> and of the issuers that follow it. */
+/* Frees the end users of <first> and of the issuers that follow it. */
 void tokens_free(struct token_issuer *first);
 
 /* Add the users and accounts of a block to r->auth, or report errors. <has_flags>: ignore the

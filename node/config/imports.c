@@ -53,7 +53,7 @@ static bool make_transforms(const struct wanted_import *wanted, struct import *i
 {
     const char *prefix = wanted->prefix == NULL ? "" : wanted->prefix;
     size_t len = strlen(prefix);
-    char here[TRANSFORM_TEXT_MAX + 2]; /* if it is cut off, it is too long for a transform */
+    char here[TRANSFORM_TEXT_MAX + 2]; /* if it is truncated, it is too long for a transform */
 
     snprintf(here, sizeof here, "%s%s%s", prefix, len > 0 && prefix[len - 1] != '.' ? "." : "",
              wanted->to != NULL ? wanted->to : wanted->subject);

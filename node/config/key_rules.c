@@ -13,7 +13,7 @@ static struct bytes read_word(struct auth_reading *r, const struct conf_value *v
     if (text != NULL && text[0] != '\0' && bytes_is_word(bytes_of_str(text)))
         return bytes_of_str(text);
     if (text != NULL)
-        auth_report(r, value->place, "%s: expected a text without spaces", value->key);
+        auth_report(r, value->place, "%s: expected a string without spaces", value->key);
     return bytes_of("", 0);
 }
 

@@ -148,7 +148,7 @@ struct options {
     bool no_traffic_stats; /* see shard/traffic.h */
 
     /* threads and memory */
-    int64_t shards;           /* 0: one for each available processor */
+    int64_t shards;           /* 0: one for each available CPU */
     int64_t max_memory_bytes; /* for the whole node; 0: 3/4 of the cgroup's limit, or none */
     bool no_polling;          /* see runtime/loop/polling.h */
 

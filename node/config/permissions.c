@@ -22,7 +22,7 @@ static bool is_special(struct bytes subject)
 
 bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject)
 {
-    return p != NULL && p->is_personal &&
+    return p != NULL && p->is_strict &&
            subject_covers(bytes_of_str("_INBOX.*" HTTP_INBOX_SUFFIX), subject) &&
            !subject_has_wildcard(subject);
 }
@@ -31,7 +31,7 @@ bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject
 static bool may_apply(const struct permissions *p, const struct permission_entry *entry,
                       struct bytes subject)
 {
-    return !p->is_personal || !is_special(subject) || is_special(entry->subject);
+    return !p->is_strict || !is_special(subject) || is_special(entry->subject);
 }
 
 const struct permission_entry *permissions_find_publish_denial(const struct permissions *p,
@@ -109,14 +109,14 @@ static bool is_allowed(const struct permissions *p, struct bytes pattern, struct
 
         if (!subject_covers(entry->subject, pattern) || !may_apply(p, entry, pattern))
             continue;
-        if (p->is_personal && is_user_inbox(pattern) && !is_user_inbox(entry->subject))
+        if (p->is_strict && is_user_inbox(pattern) && !is_user_inbox(entry->subject))
             continue;
         if (matches_queue(entry, queue))
             return true;
         has_plain |= entry->queue.len == 0;
         has_queue |= entry->queue.len > 0;
     }
-    return has_plain && (queue.len == 0 || (!has_queue && !p->is_personal));
+    return has_plain && (queue.len == 0 || (!has_queue && !p->is_strict));
 }
 
 /* An entry without a queue group applies to all groups. Queue names with an empty token match no
@@ -145,7 +145,7 @@ static enum subscribe_verdict check_denied(const struct permission_list *list, s
     return verdict;
 }
 
-/* The inbox of a lookup daemon has the daemon's id as its second token. That id is no secret, so people are kept out
+/* The inbox of a lookup daemon has the daemon's id as its second token. That id is no secret, so end users are kept out
  * of these inboxes explicitly. */
 static bool is_inbox_of_lookupd(struct bytes pattern)
 {
@@ -171,7 +171,7 @@ bool permissions_name_inbox(struct bytes pattern)
 
 struct bytes permissions_reply_prefix(const struct permissions *p)
 {
-    for (size_t i = 0; p != NULL && p->is_personal && i < p->subscribe_allow.count; i++) {
+    for (size_t i = 0; p != NULL && p->is_strict && i < p->subscribe_allow.count; i++) {
         struct bytes pattern = p->subscribe_allow.entries[i].subject;
         struct bytes prefix = subject_literal_prefix(pattern);
 
@@ -186,8 +186,8 @@ struct bytes permissions_reply_prefix(const struct permissions *p)
 enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, struct bytes pattern,
                                                  struct bytes queue)
 {
-    if (p->is_personal ? !is_allowed_for_end_user(p, pattern, queue)
-                       : p->subscribe_allow.count > 0 && !is_allowed(p, pattern, queue))
+    if (p->is_strict ? !is_allowed_for_end_user(p, pattern, queue)
+                     : p->subscribe_allow.count > 0 && !is_allowed(p, pattern, queue))
         return SUBSCRIBE_DENIED;
     return check_denied(&p->subscribe_deny, pattern, queue);
 }
@@ -208,7 +208,7 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
 {
     return permissions_find_receive_denial(p, subject_without_gateway(subject), queue) == NULL &&
-           (!p->is_personal || !is_special(subject) || is_allowed_for_end_user(p, subject, queue));
+           (!p->is_strict || !is_special(subject) || is_allowed_for_end_user(p, subject, queue));
 }
 
 bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
@@ -217,7 +217,7 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
     if (permissions_reserve_inbox(p, subject) && !bytes_equal(pattern, subject))
         return false;
     return permissions_may_receive(p, subject, queue) &&
-           (!p->is_personal || !is_inbox(subject) || is_inbox(pattern));
+           (!p->is_strict || !is_inbox(subject) || is_inbox(pattern));
 }
 
 bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue)
@@ -225,7 +225,7 @@ bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, 
     if (p == NULL)
         return true;
     if (is_special(pattern) || pattern.data[0] == '*' || pattern.data[0] == '>')
-        return !p->is_personal && p->subscribe_deny.count == 0;
+        return !p->is_strict && p->subscribe_deny.count == 0;
     return check_denied(&p->subscribe_deny, pattern, queue) == SUBSCRIBE_ALLOWED;
 }
 
@@ -247,7 +247,7 @@ bool permissions_have_same_lists(const struct permissions *a, const struct permi
         return true;
     a = a == NULL ? &none : a;
     b = b == NULL ? &none : b;
-    return a->answers_only == b->answers_only && a->is_personal == b->is_personal &&
+    return a->answers_only == b->answers_only && a->is_strict == b->is_strict &&
            permissions_hide_replies(a) == permissions_hide_replies(b) &&
            is_same_list(&a->publish_allow, &b->publish_allow) &&
            is_same_list(&a->publish_deny, &b->publish_deny) &&

@@ -9,11 +9,11 @@
  *
  * A message whose subject has the prefix of a gateway is judged without it: see subject_without_gateway().
  *
- * A person with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
+ * An end user with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
  *   - An empty "allow" list allows nothing.
  *   - *Special* subjects, which begin with '$' or '_', need an entry that begins so, too. For example, "allow: >"
  *     does not allow "$JS.API.INFO".
- *   - A queue group needs an entry that names it. Otherwise a person could take the messages of a service.
+ *   - A queue group needs an entry that names it. Otherwise an end user could take the messages of a service.
  *   - An inbox needs an entry, and a subscription with a literal second token: "_INBOX.x7Kq.*" can be allowed, but
  *     never "_INBOX.>". The inboxes below USER_INBOX need an entry that begins with USER_INBOX, too.
  *   - Only a user with allow_responses sees reply subjects.
@@ -50,7 +50,7 @@ struct permissions {
     struct permission_list subscribe_allow;
     struct permission_list subscribe_deny;
     bool answers_only; /* may only publish responses: <publish_allow> is ignored */
-    bool is_personal;  /* the stricter rules apply */
+    bool is_strict;    /* the stricter rules apply */
 
     /* allow_responses: the user may publish to the reply subject of a message it has received, unless
      * permissions_deny_by_name() is true for it. */
@@ -84,7 +84,7 @@ enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, st
 /* Whether a message to <subject> may be delivered to an allowed subscription in <queue>. */
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue);
 
-/* The same for a subscription to <pattern>. A person gets messages to inboxes only through a pattern that begins
+/* The same for a subscription to <pattern>. An end user gets messages to inboxes only through a pattern that begins
  * with "_INBOX.". Otherwise a subscription to ">" would receive the replies of everybody. */
 bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
                              struct bytes subject, struct bytes queue);
@@ -105,7 +105,7 @@ bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject
 /* Whether messages arrive without their reply subjects. <p> may be NULL. */
 static inline bool permissions_hide_replies(const struct permissions *p)
 {
-    return p != NULL && p->is_personal && !p->has_responses;
+    return p != NULL && p->is_strict && !p->has_responses;
 }
 
 /* Whether <pattern> is below "_INBOX.", and has a literal second token. */

@@ -1,4 +1,4 @@
-/* rate_limit: how many messages and bytes an account or a user may publish in a second.
+/* rate_limit: how many messages and bytes an account or a user may publish in one second.
  *
  * Two token buckets, one for messages and one for bytes. Messages above the limit wait or are dropped.
  * rate_limit_take() takes from both buckets or from neither. If the second bucket refuses, another thread may

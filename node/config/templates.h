@@ -1,11 +1,11 @@
-/* templates: makes the permissions of one person from the templates of an issuer and the claims of a token.
+/* templates: makes the permissions of one end user from the templates of an issuer and the claims of a token.
  *
  *     "team.{{teams}}.>"  with  {"teams":["red","a.b"]}  -->  "team.red.>", "team.a~2Eb.>"
  *
  * A claim is a text, an integer, or a list of these. It never becomes more than a part of one token of a subject.
- * Otherwise a person named ">" would get the subjects of everybody. So all ASCII characters but letters, digits, '-',
- * '@' and '_' are written as ~XX. So is '_' at the start of a subject, directly after "_INBOX.", and in the first claim
- * of "{{a}}_{{b}}". A claim that is missing or empty gives no entry of "allow", and is an error in "deny".
+ * Otherwise an end user named ">" would get the subjects of everybody. So all ASCII characters but letters, digits,
+ * '-', '@' and '_' are written as ~XX. So is '_' at the start of a subject, directly after "_INBOX.", and in the first
+ * claim of "{{a}}_{{b}}". A claim that is missing or empty gives no entry of "allow", and is an error in "deny".
  * Internal to node/config.
  *
  * Threads    Any.

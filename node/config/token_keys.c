@@ -69,7 +69,7 @@ struct bytes token_keys_read_own_token(const struct token_keys *keys, char *room
                : bytes_of("", 0);
 }
 
-/* For the option kubernetes, whose value (in keys->file) is the folder of a ServiceAccount. Sets <keys> up to be
+/* For the option kubernetes, whose value (in keys->file) is the directory of a ServiceAccount. Sets <keys> up to be
  * fetched from the API server, with the node's own token. The URL comes from the pod's environment, so a
  * configuration cannot send that token to another server. Returns NULL, or the error. */
 static const char *use_api_server(struct auth_reading *r, struct token_keys *keys)
@@ -96,7 +96,7 @@ static const char *use_api_server(struct auth_reading *r, struct token_keys *key
         json_is_string(json_object_get(own.claims, "iss")))
         keys->issuer = auth_keep(r, json_string_value(json_object_get(own.claims, "iss")));
     jwt_fini(&own);
-    return keys->issuer == NULL ? "expected a folder with the token of a ServiceAccount" : NULL;
+    return keys->issuer == NULL ? "expected a directory with a ServiceAccount token" : NULL;
 }
 
 struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_value *entry)

@@ -24,7 +24,7 @@ struct token_user {
     struct permissions permissions;
     struct token_issuer *issuer;
     struct end_user *end_user; /* NULL: it has not entered yet */
-    uint32_t subscriptions;    /* this connection's part of person->usage.subscriptions */
+    uint32_t subscriptions;    /* this connection's part of end_user->usage.subscriptions */
     enum connection_type type;
     uint64_t expires_wall_ns;          /* of the token */
     json_t *pod;                       /* see tokens_pod_of() */
@@ -37,7 +37,7 @@ static struct token_user *token_user_of(const struct user *user)
     return user != NULL && user->kind == AUTH_JWT ? (struct token_user *)user->owner : NULL;
 }
 
-/* --- people ---------------------------------------------------------------------------------- */
+/* --- end users ------------------------------------------------------------------------------- */
 
 static int32_t limit_for(const struct user *user, int64_t configured, int32_t of_end_users)
 {
@@ -51,7 +51,7 @@ static bool has_name(const void *item, const void *name)
     return strcmp(((const struct end_user *)item)->name, name) == 0;
 }
 
-/* Frees people without connections. A person stays until its rate limit has recovered, because reconnecting would
+/* Frees end users without connections. An end user stays until its rate limit has recovered, because reconnecting would
  * otherwise reset that limit. If a removal resizes the table, the walk starts again. */
 static void sweep_end_users(struct end_users *end_users, uint64_t now_ns)
 {
@@ -105,7 +105,7 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
     if (end_user == NULL && (end_user = add_end_user(t->issuer, name, now_ns)) == NULL)
         return STATUS_OUT_OF_MEMORY;
     /* Closed connections that only wait to publish an MQTT will do not count against the limit. A connection that
-     * already belongs to this person, and only renews its login, is never refused. */
+     * already belongs to this end user, and only renews its login, is never refused. */
     if (max >= 0 &&
         atomic_load(&end_user->usage.connections) >=
             max + takes_over + atomic_load(&end_user->usage.held) &&
@@ -186,14 +186,14 @@ static void restrict_permissions(struct token_user *t)
     struct permissions *p = &t->permissions;
 
     p->answers_only = p->publish_allow.count == 0;
-    p->is_personal = is_client_type(t->type);
-    if (!p->is_personal && p->subscribe_allow.count == 0)
+    p->is_strict = is_client_type(t->type);
+    if (!p->is_strict && p->subscribe_allow.count == 0)
         p->subscribe_deny = (struct permission_list){.entries = &everything, .count = 1};
 }
 
 static void set_limits(struct user *user, const struct token_limits *limits)
 {
-    user->is_end_user &= user->permissions->is_personal;
+    user->is_end_user &= user->permissions->is_strict;
     user->has_limits = true;
     user->max_subscriptions = limit_for(user, limits->subscriptions, END_USER_SUBSCRIPTIONS);
     user->max_payload = limit_for(user, limits->payload_bytes, END_USER_PAYLOAD_BYTES);
@@ -201,7 +201,7 @@ static void set_limits(struct user *user, const struct token_limits *limits)
 }
 
 /* True if sender_header can carry the name unchanged. Client libraries strip the blanks around a header's value,
- * including those of Unicode. So a person named "admin " would appear to receivers as "admin". */
+ * including those of Unicode. So an end user named "admin " would appear to receivers as "admin". */
 static bool fits_header(const char *name)
 {
     struct bytes rest = bytes_of_str(name);
@@ -270,7 +270,7 @@ static struct token_user *issue_user(const struct token_login *login, const json
     }
     json_object_del(e.used, login->issuer->name_claim); /* it is kept as the name */
     if (login->issuer->user.names_sender && !fits_header(name))
-        e.error = "sender_header: the name has control characters, or blanks at an end";
+        e.error = "sender_header: the name has control characters, or outer spaces";
     if (e.error == NULL)
         t = new_user(login, &e, name);
     if (t == NULL)
@@ -472,7 +472,7 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
     if (result != JWT_OK)
         *reason = jwt_result_text(result);
     else if (name[0] == '\0' || strlen(name) > AUTH_USER_NAME_MAX)
-        *reason = "the claim sub (or name_claim) is missing, too long, or no text or integer";
+        *reason = "the claim sub (or name_claim) is missing, too long, or not a string or integer";
     else if (!user_allows_connection(&issuer->user, login->type))
         *reason = "connection type is not allowed";
     else

@@ -3,10 +3,10 @@
  *     tokens_find_issuer()  -->  tokens_log_in()  -->  tokens_enter()  <--  tokens_renew(), after a reload
  *
  * Each connection gets a user, named by a claim. It keeps only the claims that its permissions come from
- * (templates.h), never the token. The users with one issuer and one name are a person, and share its limits.
+ * (templates.h), never the token. The users with one issuer and one name are an end user, and share its limits.
  * docs/guides/tokens.md explains the settings.
  *
- * Ownership  struct auth owns the issuers, and these own their people. A user has a reference to its struct auth.
+ * Ownership  struct auth owns the issuers, and these own their end users. A user has a reference to its struct auth.
  * Threads    Any, but one at a time in tokens_enter(): the caller does the locking.
  * Memory     About 500 bytes for a user with five permissions. */
 #ifndef NATTER_NODE_CONFIG_TOKENS_H
@@ -20,11 +20,11 @@ struct auth;
 
 struct end_users {
     struct table by_name;
-    uint32_t swept_count; /* the number of people after the last sweep_end_users() */
+    uint32_t swept_count; /* the number of end users after the last sweep_end_users() */
 };
 
-/* The limits of one person at this node. -1: none. */
-/* The value below for people, and none for backends and leaf nodes. */
+/* The limits of one end user at this node. -1: none. */
+/* The value below for end users, and none for backends and leaf nodes. */
 #define TOKEN_LIMIT_DEFAULT (-2)
 #define END_USER_CONNECTIONS 50
 #define END_USER_SUBSCRIPTIONS 1000
@@ -53,7 +53,7 @@ struct token_issuer {
     const struct required_claim *required; /* all of them; NULL: none */
     const char *name_claim;
     struct token_keys *keys; /* token_keys.h */
-    /* The account and limits of each person. Its permissions, which may be NULL, are templates. */
+    /* The account and limits of each end user. Its permissions, which may be NULL, are templates. */
     struct user user;
     const char *permissions_claim; /* NULL: tokens cannot bring permissions */
     struct token_limits limits;
@@ -92,8 +92,8 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
  * only in the name that they require. */
 const struct user *tokens_renew(const struct auth *auth, const struct user *user);
 
-/* Lets a user of AUTH_JWT share the limits of its person, until it is freed. Call it before the connection takes the
- * user. <replaced> is the connection's user so far, or NULL: the same person may always go on. A connection that
+/* Lets a user of AUTH_JWT share the limits of its end user, until it is freed. Call it before the connection takes the
+ * user. <replaced> is the connection's user so far, or NULL: the same end user may always go on. A connection that
  * <takes_over> from another one may exceed the limit by one.
  *   STATUS_TOO_MANY_CONNECTIONS, STATUS_OUT_OF_MEMORY */
 enum status tokens_enter(const struct user *user, const struct user *replaced, bool takes_over,

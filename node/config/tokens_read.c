@@ -50,7 +50,7 @@ static void read_required_claims(struct auth_reading *r, const struct conf_value
                                                         : "false";
 
             if (text == NULL || text[0] == '\0') {
-                auth_error(r, value, "require", "a text with content, an integer, true or false");
+                auth_error(r, value, "require", "a non-empty string, an integer, true or false");
             } else if (required != NULL) {
                 *required = (struct required_claim){issuer->required, auth_keep(r, claim->key),
                                                     auth_keep(r, text)};
@@ -101,8 +101,8 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
         auth_report(r, place, "tokens: expected permissions or permissions_claim");
     if (invalid != NULL) {
         auth_report(r, place,
-                    "tokens: \"%.200s\": expected at most one {{claim}} between two dots, "
-                    "without blanks or other braces",
+                    "tokens: \"%.200s\": expected at most one {{claim}} between two dots, without "
+                    "spaces or other braces",
                     invalid->subject.data);
     }
     if (issuer->user.names_sender && (issuer->user.connection_types & LEAF_TYPES) != 0)
@@ -177,7 +177,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
         if (tokens_is_same_issuer(*end, issuer) ||
             ((*end)->required == NULL && text_equal((*end)->issuer, issuer->issuer) &&
              text_equal((*end)->audience, issuer->audience)))
-            auth_report(r, map->place, "tokens: another entry before this one takes its tokens");
+            auth_report(r, map->place, "tokens: an earlier entry already matches these tokens");
         issuer->previous = *end;
     }
     choose_inboxes(r, issuer);

@@ -49,7 +49,7 @@ struct user_owner {
     void (*free)(struct user_owner *owner); /* called on the thread that drops the last reference */
 };
 
-/* The connections of one person at this node share it: see tokens.h. */
+/* The connections of one end user at this node share it: see tokens.h. */
 struct end_user_usage {
     _Atomic uint32_t connections; /* grows only in tokens_enter() */
     _Atomic uint32_t held; /* those of them that have ended, and only wait to publish a will */

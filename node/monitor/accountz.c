@@ -5,7 +5,7 @@
  *
  *     accstatz_write() --> add_traffic() on each shard --> begin_accounts() --> put_accounts() --> end_accounts()
  *
- * This file also has some helpers that other pages share. handlers.h describes them. */
+ * This file also has some helpers that other endpoints share. handlers.h describes them. */
 #include "lib/base/clock.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
@@ -30,7 +30,7 @@ void put_last_values(struct doc *doc, const struct accounts *accounts,
 
 /* --- /accountz --------------------------------------------------------------------------------- */
 
-/* <name>: NULL if the details are the whole page. */
+/* <name>: NULL if the details are the whole document. */
 static void put_account_detail(struct request *request, const char *name, struct account *account)
 {
     const struct broker *broker = request->facts.broker;

@@ -1,17 +1,17 @@
 /* /connz: the connected clients, and those that have disconnected recently.
  *
  * It visits the shards twice. The first time it collects the matching connections, with one number each to sort them
- * by. The second time it writes the ones that the page shows. Clients that disconnect or move in between may be
+ * by. The second time it writes the ones that the document shows. Clients that disconnect or move in between may be
  * missing.
  *
- * If they do not fit on a page, it shows fewer: see write_fewer().
+ * If they do not fit on a document, it shows fewer: see write_fewer().
  *
  * The functions run in this order. Those on the right are steps, which request_visit() repeats until they are done:
  *
  *     connz_write()      add_matching()   each shard: collects the matching connections
  *     sort_matching()    sort()           home shard
  *     write_details()    write_shown()    each shard: writes the JSON of its connections to <texts>
- *     begin_doc()       put_shown()      home shard: copies these texts to the page, in sorted order */
+ *     begin_doc()       put_shown()      home shard: copies these texts to the document, in sorted order */
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
@@ -57,12 +57,12 @@ struct connz_query {
     /* the second visit */
     size_t shown_count;
     struct entry *entries; /* one for each item shown; its length is 0 until it is written */
-    size_t written;        /* entries that are done on this shard, or on the page */
+    size_t written;        /* entries that are done on this shard, or on the document */
     struct doc row;        /* writes to <texts> */
     bool is_row_open;      /* a step has ended within the subscriptions of a client */
     struct subscription_list list;
     struct buffer texts;
-    size_t copied; /* bytes of the next entry that are on the page */
+    size_t copied; /* bytes of the next entry that are on the document */
 };
 
 /* --- parameters -------------------------------------------------------------------------------- */
@@ -320,7 +320,7 @@ static bool begin_row(struct connz_query *query, const struct shard *shard,
         return false;
     query->row = query->request->doc;
     query->row.out = &query->texts;
-    query->row.depth = 2; /* inside the list inside the page */
+    query->row.depth = 2; /* inside the list inside the document */
     query->row.is_apart = true;
     query->list = (struct subscription_list){0};
     begin_connection(query, &query->row, facts);
@@ -373,9 +373,9 @@ static bool write_shown(struct request *request)
     return true;
 }
 
-/* --- the page ---------------------------------------------------------------------------------- */
+/* --- the endpoint ------------------------------------------------------------------------------ */
 
-/* Copies the next piece of a text to the page: it has megabytes if the client has very many subscriptions. */
+/* Copies the next piece of a text to the document: it has megabytes if the client has very many subscriptions. */
 static void put_piece(struct connz_query *query, struct doc *doc, const struct entry *entry)
 {
     size_t left = entry->len - query->copied;
@@ -419,8 +419,8 @@ static size_t count_written(const struct connz_query *query)
 static void begin_doc(struct request *request);
 
 /* The connections do not fit into a response. Repeats the second visit with fewer, so that tools still get some, and
- * the total. The page then reports the lower "limit", because tools calculate from it where the next page begins. If
- * not even one connection fits, the page leaves out the lists of subscriptions instead. */
+ * the total. The document then reports the lower "limit", because tools calculate from it where the next page begins.
+ * If not even one connection fits, the document leaves out the lists of subscriptions instead. */
 static void write_fewer(struct request *request)
 {
     struct connz_query *query = request->state;
@@ -470,7 +470,7 @@ static void write_details(struct request *request)
         request_visit(request, ALL_SHARDS, write_shown, begin_doc);
 }
 
-/* Sorts the connections up to the last one that the page shows. */
+/* Sorts the connections up to the last one that the document shows. */
 static bool sort(struct request *request)
 {
     struct connz_query *query = request->state;

@@ -16,7 +16,7 @@ static const struct endpoint {
     const char *path;
     const char *title; /* on the index page; NULL: not listed there */
     endpoint_fn *write;
-    bool is_plain; /* ignores "callback", because it is not one of nats-server's JSON pages */
+    bool is_plain; /* ignores "callback", because it is not one of nats-server's JSON endpoints */
 } endpoints[] = {
     {"/", NULL, index_write, true},
     {"/varz", "The node", varz_write, false},
@@ -42,7 +42,7 @@ static const struct endpoint {
 
 static_assert(ENDPOINT_COUNT <= MONITOR_REQUESTS_MAX, "each endpoint needs a request counter");
 
-/* The pages of the modules follow the table, by their slots. A slot without a page has the path "". */
+/* The endpoints of the modules follow the table, by their slots. A slot without an endpoint has the path "". */
 static struct endpoint endpoint_at(size_t i)
 {
     MODULES_WITH (entry, put_endpoint) {
@@ -64,7 +64,7 @@ static struct bytes base_path_of(const struct monitor_facts *facts)
     return base;
 }
 
-/* --- pages that natter defines itself ---------------------------------------------------------- */
+/* --- endpoints that natter defines itself ------------------------------------------------------ */
 
 /* <problem>: NULL if there is none. */
 static void write_health(struct request *request, const char *problem)
@@ -170,8 +170,8 @@ static struct bytes skip_slashes(struct bytes path)
     return path;
 }
 
-/* Returns the index of the page, or ENDPOINT_COUNT. An alias such as /subscriptionsz gives the index of the row
- * before it, so that both share a request counter. So an alias must follow its page in the table. */
+/* Returns the index of the endpoint, or ENDPOINT_COUNT. An alias such as /subscriptionsz gives the index of the row
+ * before it, so that both share a request counter. So an alias must follow its endpoint in the table. */
 static size_t find_endpoint(struct bytes base, struct bytes path)
 {
     size_t i = 0;

@@ -1,10 +1,10 @@
-/* endpoints: the monitoring pages of a node.
+/* endpoints: the monitoring endpoints of a node.
  *
  *     GET /healthz    {"status":"ok"}, or 503 if clients should connect to another node
  *     GET /metrics    metrics for Prometheus
- *     GET /varz ...   the pages of nats-server: see handlers.h; GET / lists all of them
+ *     GET /varz ...   the endpoints of nats-server: see handlers.h; GET / lists all of them
  *
- * As in nats-server, every method works like GET, and unknown paths get 404. No page contains a secret.
+ * As in nats-server, every method works like GET, and unknown paths get 404. No endpoint contains a secret.
  *
  * Threads   main thread
  * Limits    A response has at most MONITOR_ANSWER_MAX bytes. Beyond that it is a 503 that suggests a smaller limit. */
@@ -25,12 +25,12 @@ struct monitor_reply {
     struct buffer body;
 };
 
-/* Starts to answer any request, including invalid ones. Small pages are complete at once: request.h says how to
+/* Starts to answer any request, including invalid ones. Small documents are complete at once: request.h says how to
  * continue and free the others. Returns NULL when out of memory. */
 struct request *monitor_begin(const struct monitor_callbacks *callbacks,
                               const struct http_request *http);
 
-/* The same for one of the pages in handlers.h, on one line, for the system account. Only the query of <http> is
+/* The same for one of the endpoints in handlers.h, on one line, for the system account. Only the query of <http> is
  * used. */
 struct request *monitor_begin_compact(const struct monitor_callbacks *callbacks,
                                       const struct http_request *http,

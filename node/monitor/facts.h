@@ -1,7 +1,7 @@
-/* facts: the data behind the monitoring pages.
+/* facts: the data behind the monitoring endpoints.
  *
- * The runtime fills in struct monitor_facts for each request. Counters start at zero when the node starts. Pages read
- * details, such as the list of clients, directly from the broker and its shards (monitor_callbacks.visit).
+ * The runtime fills in struct monitor_facts for each request. Counters start at zero when the node starts. Endpoints
+ * read details, such as the list of clients, directly from the broker and its shards (monitor_callbacks.visit).
  *
  * Threads   main thread, which also owns the broker's routes */
 #ifndef NATTER_NODE_MONITOR_FACTS_H

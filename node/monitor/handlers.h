@@ -1,4 +1,4 @@
-/* handlers: one function for each page.
+/* handlers: one function for each endpoint.
  *
  * Names, types and meanings of the fields are those of nats-server, so that its tools can read them.
  * docs/reference/differences.md lists the differences.
@@ -18,10 +18,10 @@ endpoint_fn accountz_write; /* /accountz */
 endpoint_fn accstatz_write; /* /accstatz */
 endpoint_fn leafz_write;    /* /leafz */
 
-/* nats-server has no such pages. */
+/* nats-server has no such endpoints. */
 endpoint_fn metrics_write;         /* /metrics */
 endpoint_fn trafficz_write;        /* /trafficz */
-endpoint_fn module_endpoint_write; /* the page of request->module */
+endpoint_fn module_endpoint_write; /* the endpoint of request->module */
 
 endpoint_fn account_info_write; /* the details of the account "acc"; only in the system account */
 
@@ -41,10 +41,10 @@ void put_outages(struct doc *doc, const struct broker *broker);
 void put_last_values(struct doc *doc, const struct accounts *accounts,
                      const struct account *account);
 
-/* Writes the request counters of all pages, for /varz. */
+/* Writes the request counters of all endpoints, for /varz. */
 void put_requests(struct request *request);
 
-/* natter does not have these features. The pages say so to tools that request them from every server. */
+/* natter does not have these features. The endpoints say so to tools that request them from every server. */
 endpoint_fn gatewayz_write; /* /gatewayz */
 endpoint_fn jsz_write;      /* /jsz */
 

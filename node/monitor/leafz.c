@@ -16,7 +16,7 @@ struct leafz {
     char account[ACCOUNT_NAME_MAX + 1]; /* "": all */
 };
 
-/* Returns the newest connection that has logged in, matches "acc", and is not on the page yet. The list begins with
+/* Returns the newest connection that has logged in, matches "acc", and is not on the document yet. The list begins with
  * the newest connection, which has the highest peer.number. */
 static struct peer *find_leaf(const struct link_list *list, const struct broker *broker)
 {

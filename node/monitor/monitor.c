@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* As in nats-server, scripts of any web page may read the JSON pages. */
+/* As in nats-server, scripts of any web page may read the JSON endpoints. */
 static void send_reply(const struct monitor_reply *reply, struct http_exchange *exchange)
 {
     bool is_json = strcmp(reply->content_type, "application/json") == 0;
@@ -19,9 +19,9 @@ static void send_reply(const struct monitor_reply *reply, struct http_exchange *
                                                          .body = buffer_bytes(&reply->body)});
 }
 
-/* --- pages that take several steps ------------------------------------------------------------- */
+/* --- documents that take several steps --------------------------------------------------------- */
 
-/* An HTTP request whose page needs steps. These wait in a queue, and only the oldest one makes progress. */
+/* An HTTP request whose document needs steps. These wait in a queue, and only the oldest one makes progress. */
 struct slow_request {
     struct slow_request *older;
     struct slow_request *newer;
@@ -32,7 +32,7 @@ struct slow_request {
 
 static void continue_oldest(struct slow_requests *list);
 
-/* Frees a slow page that was answered, or whose client has gone. If it was the oldest, starts the next one. */
+/* Frees a slow document that was answered, or whose client has gone. If it was the oldest, starts the next one. */
 static void free_slow_request(void *arg)
 {
     struct slow_request *slow = arg;

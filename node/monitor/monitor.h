@@ -1,10 +1,10 @@
-/* monitor: the monitoring port of a node, HTTP or HTTPS. endpoints.h has the pages.
+/* monitor: the monitoring port of a node, HTTP or HTTPS. endpoints.h has the endpoints.
  *
  * Ownership  It owns its port, its connections and a reference to the TLS context.
  * Threads    the loop's thread
  * Limits     See lib/net/http/server.h.
- * Cost       Some ten microseconds for a small page. Large pages are written in steps of a millisecond, one page after
- *            another, so many requests do not stop the node. */
+ * Cost       Some ten microseconds for a small document. Large documents are written in steps of a millisecond, one
+ *            document after another, so many requests do not stop the node. */
 #ifndef NATTER_NODE_MONITOR_MONITOR_H
 #define NATTER_NODE_MONITOR_MONITOR_H
 
@@ -21,7 +21,7 @@ struct slow_requests {
 struct monitor {
     struct http_server *http; /* NULL: closed */
     struct slow_requests slow_requests;
-    struct slow_requests slow_checks; /* health checks do not wait for pages */
+    struct slow_requests slow_checks; /* health checks do not wait for documents */
     struct monitor_callbacks callbacks;
     uint64_t requests[MONITOR_REQUESTS_MAX];
 };

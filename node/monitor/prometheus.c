@@ -1,6 +1,6 @@
 /* /metrics: counters in Prometheus's text format.
  *
- * metrics_write() writes the whole page at once, on the main thread. A plain uint64_t of struct monitor_facts needs
+ * metrics_write() writes the whole document at once, on the main thread. A plain uint64_t of struct monitor_facts needs
  * only a row in <metrics>. Each metric with labels has a function. */
 #include "lib/base/metrics.h"
 #include "lib/nats/version.h"
@@ -21,11 +21,11 @@ static const struct metric metrics[] = {
     METRIC("reloads_refused_total", "counter", reloads_refused,
            "Reloads that changed nothing because the configuration was invalid."),
     METRIC("token_key_failures_total", "counter", token_key_failures,
-           "Failed attempts to read or fetch the keys of tokens."),
+           "Failed attempts to read or fetch JWT verification keys."),
     METRIC("token_keys_failing", "gauge", token_keys_failing,
-           "Files and URLs with keys of tokens whose last attempt has failed."),
+           "JWT key files and URLs whose last read failed."),
     METRIC("logins_not_judged_total", "counter", logins_not_judged,
-           "Logins that ended because a service, a resolver or keys were missing."),
+           "Logins that failed because a service, a resolver or keys were unavailable."),
     METRIC("connections", "gauge", connections, "Connected clients."),
     METRIC("connections_total", "counter", total_connections, "Clients that have connected."),
     METRIC("subscriptions", "gauge", subscriptions, "Subscriptions of clients."),
@@ -43,9 +43,9 @@ static const struct metric metrics[] = {
     METRIC("memory_used_bytes", "gauge", memory_used_bytes,
            "Memory that counts against natter_memory_limit_bytes."),
     METRIC("memory_refused_clients_total", "counter", refused_for_memory,
-           "New clients that were refused for lack of memory."),
+           "New clients rejected under memory pressure."),
     METRIC("memory_closed_connections_total", "counter", closed_for_memory,
-           "Connections that were closed for lack of memory."),
+           "Connections closed under memory pressure."),
     METRIC("cluster_members", "gauge", members, "Nodes of the cluster, this one included."),
     METRIC("cluster_members_unreachable", "gauge", members_unreachable,
            "Nodes of the cluster that this node has no route to."),
@@ -88,8 +88,9 @@ static void put_heavy_work(const struct accounts *accounts, struct buffer *out)
 {
     static const char name[] = "natter_account_heavy_work_seconds_total";
 
-    metrics_put_head(out, name, "counter",
-                     "Time for work that delays other accounts, by the account that caused it.");
+    metrics_put_head(
+        out, name, "counter",
+        "Time spent on work that delays other accounts, by the account that caused it.");
     for (const struct account *a = accounts->first; a != NULL;
          a = accounts_next_in(a, ACCOUNTS_TROUBLED)) {
         uint64_t heavy_ns = atomic_load(&a->work_budget.heavy_ns);
@@ -116,7 +117,7 @@ static void put_lock_waits(const struct monitor_facts *facts, struct buffer *out
  * Prometheus would miss these five losses. */
 static void put_lost(const struct losses *losses, struct buffer *out)
 {
-    metrics_put_head(out, "natter_messages_lost_total", "counter", "Lost messages, by the reason.");
+    metrics_put_head(out, "natter_messages_lost_total", "counter", "Lost messages, by reason.");
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
         metrics_put_label(out, "natter_messages_lost_total{reason=", loss_name(reason));
         buffer_printf(out, "} %llu\n", (unsigned long long)atomic_load(&losses->by_reason[reason]));
@@ -133,7 +134,7 @@ static void put_lost_by_account(const struct accounts *accounts, struct buffer *
     unsigned left = ACCOUNT_LOST_SERIES_MAX;
 
     metrics_put_head(out, "natter_account_messages_lost_total", "counter",
-                     "Lost messages, by their account and the reason.");
+                     "Lost messages, by account and reason.");
     for (const struct account *a = accounts->first; a != NULL && left > 0;
          a = accounts_next_in(a, ACCOUNTS_TROUBLED)) {
         for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT && left > 0; reason++) {
@@ -155,7 +156,7 @@ static void put_alone(enum admission_state state, struct buffer *out)
     static const char name[] = "natter_cluster_alone";
 
     metrics_put_head(out, name, "gauge",
-                     "1 if this node has to do without other nodes of its cluster, by the reason.");
+                     "1 if this node is isolated from other nodes of its cluster, by reason.");
     for (int i = ADMISSION_REFUSED; i <= ADMISSION_UNREACHABLE; i++) {
         metrics_put_label(
             out, "natter_cluster_alone{reason=", admission_reason((enum admission_state)i));
@@ -163,7 +164,7 @@ static void put_alone(enum admission_state state, struct buffer *out)
     }
 }
 
-/* Whether an earlier remote has the same labels. Prometheus would refuse the whole page. */
+/* Whether an earlier remote has the same labels. Prometheus would refuse the whole document. */
 static bool is_repeated(const struct options *options, size_t i)
 {
     const struct leaf_remote *remotes = options->leaf_remotes;
@@ -231,9 +232,10 @@ static uint64_t count_protocol_mismatches(const struct broker *broker)
 static void put_protocols(const struct broker *broker, struct buffer *out)
 {
     static const struct metric counts[PORT_COUNTS] = {
-        {"natter_protocol_clients", "gauge", "Clients that are logged in.", 0},
-        {"natter_protocol_logins_total", "counter", "Clients that have logged in.", 0},
-        {"natter_protocol_cut_offs_total", "counter", "Clients closed for a fault or a limit.", 0}};
+        {"natter_protocol_clients", "gauge", "Authenticated clients.", 0},
+        {"natter_protocol_logins_total", "counter", "Clients that have authenticated.", 0},
+        {"natter_protocol_cut_offs_total", "counter", "Clients closed for an error or a limit.",
+         0}};
 
     for (unsigned i = 0; i < PORT_COUNTS; i++) {
         metrics_put_head(out, counts[i].name, counts[i].type, counts[i].help);
@@ -281,7 +283,7 @@ void metrics_write(struct request *request)
     metrics_put_single(out, "natter_protocol_mismatches", "gauge",
                        "Connected natter servers with another protocol version.",
                        count_protocol_mismatches(facts->broker));
-    metrics_put_head(out, "natter_cpu_percent", "gauge", "Processor use; 100 is one processor.");
+    metrics_put_head(out, "natter_cpu_percent", "gauge", "CPU usage in percent of one core.");
     buffer_printf(out, "natter_cpu_percent %g\n", facts->usage.cpu_percent);
     metrics_put_struct(out, metrics, sizeof metrics / sizeof metrics[0], facts);
     metrics_put_struct(out, client_metrics, sizeof client_metrics / sizeof client_metrics[0],
@@ -296,10 +298,10 @@ void metrics_write(struct request *request)
     metrics_put_single(out, "natter_memory_full", "gauge",
                        "1 while the node has no memory for new clients.", facts->is_full);
     if (facts->memory_limit_bytes != 0) {
-        metrics_put_single(out, "natter_memory_limit_bytes", "gauge",
-                           "The node slows publishers down from 85% of this, and closes slow "
-                           "consumers from 95%.",
-                           facts->memory_limit_bytes);
+        metrics_put_single(
+            out, "natter_memory_limit_bytes", "gauge",
+            "Memory limit. Backpressure starts at 85%, and slow consumers are closed from 95%.",
+            facts->memory_limit_bytes);
     }
     put_remotes(facts, out);
     put_lost(&facts->broker->losses, out);

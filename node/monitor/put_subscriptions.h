@@ -1,4 +1,4 @@
-/* put_subscriptions: writes subscriptions, for several pages.
+/* put_subscriptions: writes subscriptions, for several endpoints.
  *
  * Threads   That of the shard they belong to, or any thread while the shard is stopped. */
 #ifndef NATTER_NODE_MONITOR_PUT_SUBSCRIPTIONS_H
@@ -30,7 +30,7 @@ struct subscription_list {
     bool is_open;
     size_t table; /* the current one */
     struct subscription_walk walk;
-    struct doc_mark mark; /* where its subscriptions begin on the page */
+    struct doc_mark mark; /* where its subscriptions begin on the document */
 };
 
 /* Writes the subscriptions of the peer <cid>, which are in <count> tables, as a list of subjects or of objects, or

@@ -37,7 +37,7 @@ bool request_refuse(struct request *request, const char *format, ...)
 void request_give_up(struct request *request)
 {
     replace_response(request, 503,
-                     "the response is too large, or memory is short: request less with limit=\n");
+                     "the response is too large, or memory is low: request less with limit=\n");
 }
 
 /* --- parameters -------------------------------------------------------------------------------- */
@@ -114,7 +114,7 @@ bool request_extent(struct request *request, struct extent *out)
     return true;
 }
 
-/* --- pages ------------------------------------------------------------------------------------- */
+/* --- documents --------------------------------------------------------------------------------- */
 
 void request_begin(struct request *request)
 {
@@ -173,8 +173,8 @@ static struct request *request_of(struct monitor_visit *visit)
     return (struct request *)((char *)visit - offsetof(struct request, visit));
 }
 
-/* Runs on the shard's thread. The two calls of step_end() separate the page's work from the shard's other work, so
- * that the page gets a whole step. */
+/* Runs on the shard's thread. The two calls of step_end() separate the document's work from the shard's other work, so
+ * that the document gets a whole step. */
 static void do_step(struct monitor_visit *visit, struct shard *shard)
 {
     struct request *request = request_of(visit);

@@ -1,16 +1,16 @@
-/* request: one request to a monitoring page, and helpers for all pages.
+/* request: one request to a monitoring endpoint, and helpers for all endpoints.
  *
  * Functions that read a parameter return false if it is invalid. The response is then already an error 400, as in
- * nats-server, and the page returns at once.
+ * nats-server, and the handler returns at once.
  *
- * A page that may take longer than a millisecond is written in steps. Between two steps the shards serve their
+ * A document that may take longer than a millisecond is written in steps. Between two steps the shards serve their
  * connections:
  *
  *     connz_write()              reads the parameters, and calls request_visit(request, ALL_SHARDS, collect, select)
  *     collect(), collect() ...   on each shard, until it returns true there
- *     select()                   continues the page, perhaps by further steps
+ *     select()                   continues the document, perhaps by further steps
  *
- * So clients and subscriptions come and go while a page is written. walk.h finds them nevertheless.
+ * So clients and subscriptions come and go while a document is written. walk.h finds them nevertheless.
  *
  * Ownership  monitor_begin() creates a request, and its caller frees it. It owns its response and its state.
  * Threads    main thread, except request_step_fn
@@ -26,7 +26,7 @@
 
 struct request;
 
-/* Writes a page, or what follows after some steps. */
+/* Writes a document, or what follows after some steps. */
 typedef void endpoint_fn(struct request *request);
 
 /* Does a part of the work on request->visited. Runs on that shard's thread, between two turns of its loop. Returns true
@@ -37,7 +37,7 @@ struct request {
     const struct monitor_callbacks *callbacks;
     struct monitor_facts facts; /* without <options> once there are steps: a reload frees them */
     const struct http_request *http; /* NULL once there are steps, so read all parameters first */
-    const struct module *module;     /* that has the page; or NULL */
+    const struct module *module;     /* that has the endpoint; or NULL */
     struct monitor_reply reply;
     struct doc doc;     /* writes to the body of <reply> */
     bool is_script;     /* the response calls a function (JSONP) */
@@ -46,7 +46,7 @@ struct request {
 
     void *state; /* for steps: request_make_state() */
     void (*fini_state)(void *state);
-    request_step_fn *step; /* NULL: the page is complete */
+    request_step_fn *step; /* NULL: the document is complete */
     endpoint_fn *next;
     unsigned shard; /* where the next step runs */
     unsigned shard_count;
@@ -77,7 +77,7 @@ bool request_flag(struct request *request, const char *name, bool *out);
 /* "" if it is missing. */
 bool request_text(struct request *request, const char *name, char *out, size_t size);
 
-/* --- pages -------------------------------------------------------------------------------------- */
+/* --- documents ---------------------------------------------------------------------------------- */
 
 /* The default and highest number of items on a page. */
 #define REQUEST_LIMIT_MAX 1024
@@ -95,11 +95,11 @@ bool request_extent(struct request *request, struct extent *out);
 enum subscription_detail { SUBSCRIPTIONS_COUNTED, SUBSCRIPTIONS_NAMED, SUBSCRIPTIONS_DETAILED };
 bool request_detail(struct request *request, enum subscription_detail *out);
 
-/* Opens the page and writes the server id and the time. */
+/* Opens the document and writes the server id and the time. */
 void request_begin(struct request *request);
 void request_end(struct request *request);
 
-/* Closes the open list, and then the page. */
+/* Closes the open list, and then the document. */
 void request_end_list(struct request *request);
 
 /* --- steps -------------------------------------------------------------------------------------- */
@@ -108,11 +108,11 @@ void request_end_list(struct request *request);
  * freed. NULL when out of memory; the response is then an error. */
 void *request_make_state(struct request *request, size_t size, void (*fini)(void *state));
 
-/* The shards on which a stage of a page runs. */
+/* The shards on which a stage of a document runs. */
 enum request_shards { HOME_SHARD, ALL_SHARDS };
-/* Schedules the next stage of the page, which begins after the caller has returned. It calls step() on the home
+/* Schedules the next stage of the document, which begins after the caller has returned. It calls step() on the home
  * shard, or on one shard after another, until step() returns true there. Then it calls next() on the main thread. If
- * the response becomes too large, the page ends early. */
+ * the response becomes too large, the document ends early. */
 void request_visit(struct request *request, enum request_shards shards, request_step_fn *step,
                    endpoint_fn *next);
 
@@ -136,7 +136,7 @@ static inline bool request_is_complete(const struct request *request)
     return request->step == NULL;
 }
 
-/* Does the next step of an incomplete page soon, and then calls stepped(). */
+/* Does the next step of an incomplete document soon, and then calls stepped(). */
 void request_continue(struct request *request, void (*stepped)(void *arg), void *arg);
 
 /* Completes the response if all steps are done. */

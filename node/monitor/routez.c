@@ -101,10 +101,10 @@ static void put_routes_down(struct doc *doc, const struct cluster *cluster)
     doc_number(doc, "num_seeds", seeds);
 }
 
-/* --- the page ---------------------------------------------------------------------------------- */
+/* --- the endpoint ------------------------------------------------------------------------------ */
 
-/* Returns the newest route that is not on the page yet. The list begins with the newest route, which has the highest
- * peer.number. */
+/* Returns the newest route that is not on the document yet. The list begins with the newest route, which has the
+ * highest peer.number. */
 static struct peer *find_route(const struct link_list *list, const struct broker *broker)
 {
     struct route *r = cluster_first_node(broker->cluster);

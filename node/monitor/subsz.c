@@ -1,6 +1,6 @@
 /* /subsz: the subscriptions of all clients, or those that match a subject.
  *
- * Without "subs" or "test", the page has only counters, and is complete at once. Otherwise list_shard() walks
+ * Without "subs" or "test", the document has only counters, and is complete at once. Otherwise list_shard() walks
  * through the clients of each shard in steps (walk.h). It counts all matches, and writes those within "offset" and
  * "limit". */
 #include "lib/base/table.h"
@@ -21,7 +21,7 @@ struct listing {
     struct subscription_walk subscriptions; /* of the next client */
     uint64_t found;
 
-    /* <found> and the end of the page before the current client, in case its walk has to start again. */
+    /* <found> and the end of the document before the current client, in case its walk has to start again. */
     uint64_t found_before;
     struct doc_mark mark;
 };
@@ -97,7 +97,7 @@ static bool list_shard(struct request *request)
     return false;
 }
 
-/* --- the page ---------------------------------------------------------------------------------- */
+/* --- the endpoint ------------------------------------------------------------------------------ */
 
 static bool read_parameters(struct request *request, struct listing *listing)
 {

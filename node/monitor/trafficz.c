@@ -145,7 +145,7 @@ static void put_rate(struct doc *doc, const char *name, uint64_t count, double s
     doc_real(doc, name, (double)(uint64_t)((double)count * 1000 / seconds + 0.5) / 1000);
 }
 
-/* Many programs refuse JSON with a NUL in a text. So it is shown like invalid UTF-8. */
+/* Many parsers refuse JSON with a NUL in a text. So it is shown like invalid UTF-8. */
 static void put_subject(struct doc *doc, struct traffic_subject subject)
 {
     for (size_t i = 0; i < subject.len; i++) {

@@ -1,4 +1,4 @@
-/* /gatewayz and /jsz: natter has no gateways or JetStream. Some tools request these pages from every
+/* /gatewayz and /jsz: natter has no gateways or JetStream. Some tools request these endpoints from every
  * server, so they say that there is nothing. */
 #include "node/monitor/handlers.h"
 

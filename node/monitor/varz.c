@@ -1,6 +1,6 @@
 /* /varz: the node's identity, options and counters.
  *
- * varz_write(), at the end of this file, writes the whole page at once from request->facts. The fields are those of
+ * varz_write(), at the end of this file, writes the whole document at once from request->facts. The fields are those of
  * nats-server, because its tools read them: "gomaxprocs", for example, is the number of shards. New fields that only
  * natter has belong in put_condition(). */
 #include "lib/base/clock.h"
@@ -313,7 +313,7 @@ static void put_condition(struct doc *doc, const struct monitor_facts *facts)
     doc_close(doc, '}');
 }
 
-/* --- the page ---------------------------------------------------------------------------------- */
+/* --- the endpoint ------------------------------------------------------------------------------ */
 
 void varz_write(struct request *request)
 {

@@ -1,4 +1,4 @@
-/* walk: a position among the clients of a shard, or among subscriptions, for pages that are written in steps.
+/* walk: a position among the clients of a shard, or among subscriptions, for documents that are written in steps.
  *
  * Between two steps, clients and subscriptions come and go:
  * - A client that stays connected is found exactly once, unless it moves to another shard: then it can be missing or

@@ -156,7 +156,7 @@ static void sample_loads(struct balance *balance, struct placement_load *loads)
     balance->sampled_at_ns = now_ns;
     for (unsigned i = 0; i < node->worker_count; i++) {
         struct load_of_thread load = load_thread_sample(&balance->threads[i], interval_ns);
-        /* A worker that polls for a response (loop/polling.h) uses the processor, but is not busy. */
+        /* A worker that polls for a response (loop/polling.h) uses the CPU, but is not busy. */
         double polling =
             (double)atomic_exchange(&node->workers[i].polling.spent_ns, 0) / (double)interval_ns;
 

@@ -1,9 +1,10 @@
 /* balance: moves connections between workers, so that none is overloaded while others are idle.
  *
- * A few times a second it measures how busy the workers are, and asks placement.h what to do. New connections go to the
- * chosen worker. Existing ones move from a busy worker to an idle one while all workers are stopped (stop_the_world.h).
+ * A few times per second it measures how busy the workers are, and asks placement.h what to do. New connections go to
+ * the chosen worker. Existing ones move from a busy worker to an idle one while all workers are stopped
+ * (stop_the_world.h).
  *
- * It also follows changes of the processors that the process may use (cpus.h), and keeps the other workers idle.
+ * It also follows changes of the CPUs that the process may use (cpus.h), and keeps the other workers idle.
  *
  * A move takes two ticks. The first records how much work each connection has caused so far. The second compares, and
  * moves connections that were busy in between. With a single worker, balance does nothing.

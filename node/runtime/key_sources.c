@@ -225,7 +225,7 @@ const char *key_sources_find_problem(struct key_sources *sources, bool has_keys)
             "The node %s keys for tokens of the issuer '%.100s' (%s). %s Check the issuer's %s.",
             has_keys ? "cannot renew the" : "has no",
             entry != NULL && entry->issuer != NULL ? entry->issuer : "*", source->error,
-            has_keys ? "It uses the old ones." : "Nobody can log in with these tokens.",
+            has_keys ? "It uses the old ones." : "These tokens are rejected.",
             source->keys->token_file != NULL ? "API server"
             : source->keys->url != NULL      ? "jwks_url"
                                              : "file");

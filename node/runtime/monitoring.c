@@ -5,7 +5,7 @@
 #include "node/runtime/node.h"
 #include "node/runtime/settings/settings_table.h"
 
-/* --- data for the pages ------------------------------------------------------------------------ */
+/* --- data for the endpoints -------------------------------------------------------------------- */
 
 /* For /startupz: true once the node has tried to reach the servers that it knows, even if they have refused it.
  * Otherwise Kubernetes would kill a node with a wrong cluster password, although a reload can repair that. */
@@ -41,7 +41,7 @@ static const char *find_unreadiness(struct node *node)
 }
 
 /* A login is *unjudged* if the node could not check it, for example because too many checks were queued. The node
- * reports that as a problem for this long, so that lookup daemons, which ask once a minute, cannot miss it. */
+ * reports that as a problem for this long, so that lookup daemons, which ask once per minute, cannot miss it. */
 #define UNJUDGED_NS (90 * CLOCK_NS_PER_SEC)
 
 static const char *find_login_problem(struct node *node)
@@ -183,7 +183,7 @@ static void end_visit(struct task *task, struct shard *shard)
     visit->done(visit);
 }
 
-/* A *visit* lets a page such as /connz read a shard's data: look() runs on the shard's thread, and done() runs on
+/* A *visit* lets an endpoint such as /connz read a shard's data: look() runs on the shard's thread, and done() runs on
  * the main thread afterwards. A worker without a thread of its own is on the main thread already. That is worker 0,
  * and every worker once the node stops. */
 static void visit_shard(struct task *task, struct shard *shard)

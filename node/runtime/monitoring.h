@@ -1,7 +1,7 @@
 /* monitoring: the node's HTTP port for monitoring.
  *
- * node/monitor renders the pages and knows nothing about struct node. This module collects the data for it: each value
- * on a page comes from a field of struct monitor_facts.
+ * node/monitor renders the endpoints and knows nothing about struct node. This module collects the data for it: each
+ * value on a document comes from a field of struct monitor_facts.
  *
  * Threads   main thread */
 #ifndef NATTER_NODE_RUNTIME_MONITORING_H

@@ -134,7 +134,7 @@ void node_make_accounts(struct node *node)
 /* --- start and stop -------------------------------------------------------------------------- */
 
 /* The CPU limit of a container can be raised while the node runs, but the number of workers is fixed. So the node
- * starts spare workers, which sleep until then. With a limit of 2 processors on a machine with 64, it starts 8. It
+ * starts spare workers, which sleep until then. With a limit of 2 CPUs on a machine with 64, it starts 8. It
  * does not start all 64, because each worker has rings to all others. */
 #define SPARE_WORKERS_FACTOR 4
 
@@ -258,7 +258,7 @@ static void stop_workers(struct node *node)
     }
 }
 
-/* By default there is one worker for each processor, and those that are not needed sleep. If the operator has set the
+/* By default there is one worker for each CPU, and those that are not needed sleep. If the operator has set the
  * number of shards, all of them are used. */
 static bool start_workers(struct node *node)
 {
@@ -392,7 +392,8 @@ static void continue_leaving(struct ev_loop *loop, ev_timer *timer, int events)
     if (keepalive_was_stopped(&node->workers[0].shard, node->leaves_by_ns, now_ns))
         node->leaves_by_ns = now_ns + LEAVE_NS_MAX;
     if (now_ns >= node->leaves_by_ns) {
-        log_event(LOG_WARN, "node.stop_timeout", "reason=\"some clients or nodes do not read\"");
+        log_event(LOG_WARN, "node.stop_timeout",
+                  "reason=\"some clients or nodes are not reading\"");
         worker_stop(&node->workers[0]);
         return;
     }

@@ -41,7 +41,7 @@ bool placement_is_awake(const struct placement *placement, unsigned shard)
     return shard == 0 || state->last.connections > 0 || placement->now_ns < state->expects_until_ns;
 }
 
-/* True if another thread, or more work for an existing one, would find an idle processor. */
+/* True if another thread, or more work for an existing one, would find an idle CPU. */
 static bool machine_has_room(const struct placement *placement)
 {
     for (unsigned i = 0; i < placement->shard_count; i++) {

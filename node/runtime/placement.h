@@ -1,14 +1,14 @@
 /* placement: decides which shard a connection belongs to.
  *
- * Waking a sleeping thread on another processor costs far more than delivering a message. So a node with little load
- * uses only shard 0. The next shard is used when all active ones are busy and the machine has an idle processor. At
+ * Waking a sleeping thread on another CPU costs far more than delivering a message. So a node with little load
+ * uses only shard 0. The next shard is used when all active ones are busy and the machine has an idle CPU. At
  * full load every shard works. When the load drops, connections move back to fewer shards.
  *
  *     placement_for_new()   for each new connection: which shard gets it?
  *     placement_update()    for each sample: must a shard give work away, and to which one?
  *     placement_pick()      for that shard: which connections move?
  *
- * A container can have fewer processors than shards, and their number can change. Only the first <usable> shards get
+ * A container can have fewer CPUs than shards, and their number can change. Only the first <usable> shards get
  * connections then, and the others give theirs away.
  *
  * Connections do not move back and forth. A shard must be busy for a second before it gives work away. It gives half of
@@ -28,19 +28,19 @@
 
 #define PLACEMENT_SHARDS_MAX 128
 
-/* A load is a share of one processor, 0 to 1: how much of the last interval a shard's thread ran or was ready to
+/* A load is a share of one CPU, 0 to 1: how much of the last interval a shard's thread ran or was ready to
  * run. */
 #define PLACEMENT_FULL 0.70  /* new connections go elsewhere if another shard has less */
 #define PLACEMENT_HOT 0.85   /* the shard gives connections away if this lasts */
 #define PLACEMENT_COOL 0.50  /* below this a shard may receive connections */
 #define PLACEMENT_LIGHT 0.35 /* two shards with less than this together are merged */
 
-/* The machine has room for another busy thread if at least this many processors are idle, and no thread waits for a
- * processor longer than this share of the time. */
+/* The machine has room for another busy thread if at least this many CPUs are idle, and no thread waits for a
+ * CPU longer than this share of the time. */
 #define PLACEMENT_ROOM_IDLE 0.40
 #define PLACEMENT_ROOM_WAITING 0.20
 
-/* In samples; there are about four a second. */
+/* In samples; there are about four per second. */
 #define PLACEMENT_HOT_SAMPLES 4 /* a shard must be hot for one second before it gives work away */
 #define PLACEMENT_LIGHT_SAMPLES 40 /* and light for ten seconds before it is merged */
 
@@ -57,7 +57,7 @@ enum placement_policy {
 /* The load of one shard in the last interval. */
 struct placement_load {
     double busy;          /* its thread ran */
-    double waiting;       /* its thread was ready but had no processor */
+    double waiting;       /* its thread was ready but had no CPU */
     uint32_t connections; /* the current number */
 };
 
@@ -107,7 +107,7 @@ struct placement_candidate {
 void placement_init(struct placement *placement, unsigned shard_count,
                     enum placement_policy policy);
 
-/* Sets the number of processors that the shards may use; at least 1. True if the number of usable shards changed. Only
+/* Sets the number of CPUs that the shards may use; at least 1. True if the number of usable shards changed. Only
  * for PLACEMENT_FILL. */
 bool placement_limit(struct placement *placement, unsigned cpus);
 

@@ -1,4 +1,4 @@
-# One program for each tests/unit/<folder>/test_<name>.c, linked only with that folder's library.
+# One program for each tests/unit/<folder>/test_<name>.c, linked only with that directory's library.
 #
 #   natter_unit_tests(<folder> <libraries>...)
 #
@@ -9,7 +9,7 @@ set(threaded # patterns for <folder>/test_<name>
 
 add_custom_target(natter_threaded_tests) # everything that the tsan build needs, besides the programs
 
-# Builds one test program.
+# Builds one test binary.
 function(natter_unit_program name file)
     add_executable(${name} ${file})
     target_link_libraries(${name} PRIVATE ${ARGN} natter_flags PkgConfig::CRITERION)
@@ -41,7 +41,7 @@ add_library(natter_out_of_memory OBJECT support/out_of_memory.c)
 target_link_libraries(natter_out_of_memory PRIVATE natter_flags)
 target_link_options(natter_out_of_memory INTERFACE LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc)
 
-# Keys and certificates, created when a test program starts.
+# Keys and certificates, created when a test binary starts.
 add_library(natter_tls_keys OBJECT support/tls_keys.c)
 target_link_libraries(natter_tls_keys PRIVATE natter_flags PkgConfig::CRITERION)
 target_compile_definitions(natter_tls_keys PRIVATE
@@ -123,12 +123,12 @@ target_sources(test_dns PRIVATE lookupd/discovery/services.c)
 target_sources(test_health PRIVATE lookupd/discovery/programs.c)
 target_sources(test_silence PRIVATE lookupd/discovery/programs.c)
 target_sources(test_sidecars PRIVATE lookupd/discovery/programs.c)
-# These check pages generated from the tables of options.
+# These check documents generated from the tables of options.
 foreach(name test_settings_table test_lookupd_settings)
     target_compile_definitions(${name} PRIVATE NATTER_DOCS="${CMAKE_SOURCE_DIR}/docs/reference")
 endforeach()
 
-# A folder that is not named above, such as that of a new feature, gets the libraries and the fixture of its server.
+# A directory that is not named above, such as that of a new feature, gets the libraries and the fixture of its server.
 file(GLOB_RECURSE folders CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.c)
 list(TRANSFORM folders REPLACE "/[^/]*$" "")
 list(REMOVE_DUPLICATES folders)

@@ -286,27 +286,27 @@ static enum command_status run_request(const void *options)
 
 #define CLIENTS_ROW {'c', "clients", "N", ARGS_NUMBER, 1, FIELD(clients), "number of connections"}
 #define DURATION_ROW                                                                               \
-    {'d', "duration", "DURATION", ARGS_DURATION, 0, FIELD(duration_ms), "measure for this time"}
+    {'d', "duration", "DURATION", ARGS_DURATION, 0, FIELD(duration_ms), "duration of the benchmark"}
 #define SIZE_ROW                                                                                   \
     {0, "size", "BYTES", ARGS_SIZE, 0, FIELD(payload_bytes), "size of each payload, such as 64kb"}
 
 static const struct args_option pub_rows[] = {
     CLIENTS_ROW,
     {'n', "msgs", "N", ARGS_NUMBER, 1, FIELD(messages),
-     "messages of all clients together; by default 100,000"},
+     "total messages across all clients (default 100,000)"},
     DURATION_ROW,
     SIZE_ROW,
     {'r', "rate", "N", ARGS_NUMBER, 1, FIELD(rate),
-     "messages a second of all clients together; by\ndefault as many as possible"},
+     "total messages per second across all clients\n(default: unlimited)"},
 };
 static const struct args_group pub_group = ARGS_GROUP("Load", pub_rows);
 
 static const struct args_option sub_rows[] = {
     CLIENTS_ROW,
     {'n', "msgs", "N", ARGS_NUMBER, 1, FIELD(messages),
-     "messages for each client, with --queue for all\ntogether; by default 100,000"},
+     "messages per client, or in total with --queue\n(default 100,000)"},
     {'d', "duration", "DURATION", ARGS_DURATION, 0, FIELD(duration_ms),
-     "measure for this time after the first message"},
+     "duration, counted from the first message"},
     {'q', "queue", "NAME", ARGS_TEXT, 0, FIELD(queue), "all clients join this queue group"},
 };
 static const struct args_group sub_group = ARGS_GROUP("Load", sub_rows);
@@ -314,14 +314,14 @@ static const struct args_group sub_group = ARGS_GROUP("Load", sub_rows);
 static const struct args_option request_rows[] = {
     CLIENTS_ROW,
     {'n', "msgs", "N", ARGS_NUMBER, 1, FIELD(messages),
-     "requests of all clients together; by default 100,000"},
+     "total requests across all clients (default 100,000)"},
     DURATION_ROW,
     SIZE_ROW,
     {'r', "rate", "N", ARGS_NUMBER, 1, FIELD(rate),
-     "requests a second of all clients together; by\ndefault as many as possible"},
-    {0, "outstanding", "N", ARGS_NUMBER, 1, FIELD(outstanding), "open requests of each client"},
+     "total requests per second across all clients\n(default: unlimited)"},
+    {0, "outstanding", "N", ARGS_NUMBER, 1, FIELD(outstanding), "requests in flight per client"},
     {0, "responders", "N", ARGS_NUMBER, 1, FIELD(responders),
-     "also start clients that answer; by default, other\nprograms must do that"},
+     "also start N responders; by default, a service\nmust already be running"},
 };
 static const struct args_group request_group = ARGS_GROUP("Load", request_rows);
 
@@ -330,7 +330,7 @@ static const struct args_option result_rows[] = {
      "print the result as one line of JSON"},
     {0, "compare", "FILE", ARGS_TEXT, 0, FIELD(earlier),
      "show the change since an earlier result; FILE is the\noutput of --json"},
-    {0, "no-progress", NULL, ARGS_FLAG, 0, FIELD(has_no_progress), "do not draw bars"},
+    {0, "no-progress", NULL, ARGS_FLAG, 0, FIELD(has_no_progress), "do not show progress bars"},
 };
 static const struct args_group result_group = ARGS_GROUP("Result", result_rows);
 
@@ -341,8 +341,8 @@ const struct command command_bench_pub = {
     .name = "bench pub",
     .peer = COMMAND_OF_SERVER,
     .summary = "publish as fast as the server reads",
-    .details = "The time ends when the server has read everything. Without subscribers it only\n"
-               "reads: start 'natter bench sub SUBJECT' first to measure delivery and latency.\n",
+    .details = "The measurement ends when the server has read all messages. To measure delivery\n"
+               "and latency too, start 'natter bench sub SUBJECT' first.\n",
     .examples = "  natter bench pub orders --clients 4 --size 1kb\n"
                 "  natter bench pub orders --duration 10s --rate 50000\n"
                 "  natter bench pub orders --json >before.json\n"
@@ -358,9 +358,9 @@ const struct command command_bench_sub = {
     .name = "bench sub",
     .peer = COMMAND_OF_SERVER,
     .summary = "receive as fast as the server delivers",
-    .details = "The time begins with the first message and ends with the last one. Latencies are\n"
-               "those of messages from 'natter bench pub' on the same machine. At full speed,\n"
-               "messages wait in queues; use its option --rate to see how fast they can be.\n",
+    .details = "Measures from the first message to the last. Latency is reported for messages\n"
+               "from 'natter bench pub' on the same machine. At full speed it is dominated by\n"
+               "queueing, so limit the publisher with --rate to measure it.\n",
     .examples = "  natter bench sub orders --clients 10\n"
                 "  natter bench sub 'orders.>' --clients 4 --queue workers --duration 10s\n",
     .groups = {&sub_group, &result_group, &command_common_group},
@@ -374,7 +374,7 @@ const struct command command_bench_request = {
     .name = "bench request",
     .alias = "req",
     .peer = COMMAND_OF_SERVER,
-    .summary = "send requests and measure the time to each reply",
+    .summary = "measure request-reply throughput and latency",
     .details = "Measures a service that answers SUBJECT or, with --responders, the server alone.\n",
     .examples = "  natter bench request orders.total --clients 10\n"
                 "  natter bench request test --responders 2 --rate 1000 --duration 10s\n",

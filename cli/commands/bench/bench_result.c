@@ -78,7 +78,7 @@ json_t *bench_result_read(const char *file)
     return document;
 }
 
-/* --- for people ------------------------------------------------------------------------------- */
+/* --- as text ---------------------------------------------------------------------------------- */
 
 static struct quantity format(enum unit unit, double value)
 {
@@ -119,7 +119,7 @@ static void note_differences(const json_t *now, const json_t *earlier)
         const json_t *b = json_object_get(earlier, members[i]);
 
         if (a != NULL && b != NULL && !json_equal(a, b))
-            report_notice("the earlier result has another value of \"%s\"", members[i]);
+            report_notice("the earlier result has a different value for \"%s\"", members[i]);
     }
 }
 
@@ -128,14 +128,14 @@ static void print_text(const struct bench_result *r, const json_t *document, con
     const json_t *latency = json_object_get(document, "latency_us");
     char rate[32];
 
-    snprintf(rate, sizeof rate, "%ss a second", r->noun);
+    snprintf(rate, sizeof rate, "%ss/s", r->noun);
     printf("%s %s %s%s, %s, in %.2f seconds\n\n", r->verb, quantity_count(r->messages).text,
            r->noun, REPORT_PLURAL(r->messages), quantity_bytes(r->bytes).text,
            (double)r->ns / (double)CLOCK_NS_PER_SEC);
     if (earlier != NULL)
         printf("%-18s %14s %14s %10s\n", "", "NOW", "EARLIER", "CHANGE");
     print_row(rate, COUNT, "messages_per_second", document, earlier);
-    print_row("data a second", BYTES, "bytes_per_second", document, earlier);
+    print_row("data/s", BYTES, "bytes_per_second", document, earlier);
     for (const struct quantile *q = quantiles; latency != NULL && q->member != NULL; q++)
         print_row(q->label, MICROSECONDS, q->member, latency,
                   json_object_get(earlier, "latency_us"));
@@ -148,7 +148,7 @@ void bench_result_print(const struct bench_result *result, const struct load_tar
 
     note_differences(document, earlier);
     if (result->ns < STEADY_NS)
-        report_notice("this was short; --duration 10s gives a steadier result");
+        report_notice("the run was short; --duration 10s gives a steadier result");
     if (!output_if_json(document))
         print_text(result, document, earlier);
 }

@@ -1,4 +1,4 @@
-/* bench_result: the result of `natter bench`, for people and as JSON.
+/* bench_result: the result of `natter bench`, as text and as JSON.
  *
  *     {"benchmark": "request", "messages": 100000, "messages_per_second": 48211.3, ...,
  *      "latency_us": {"p50": 61.4, "p90": 80.9, "p99": 131.1, "p999": 401.4}}

@@ -28,7 +28,7 @@ struct load_target {
 /* <name> is shown in the server's list of connections. Returns COMMAND_DONE. Otherwise the error
  * has been reported, and there is nothing to close.
  *
- * From then on, errors of the load generator are reported like others. They end the program with
+ * From then on, errors of the load generator are reported like others. They end the process with
  * COMMAND_FAILED. */
 enum command_status load_target_open(struct load_target *t, const struct command_common *common,
                                      const char *name);

@@ -38,7 +38,7 @@ const struct command command_accounts = {
                 "  natter accounts --json | jq -r '.accounts[].name'\n",
     .groups = {&daemon_list_group, &daemon_group},
     .operands = {{"TEXT", false, offsetof(struct accounts_options, search),
-                  "a part of the name, or the beginning of the key"}},
+                  "part of the name, or a prefix of the key"}},
     .defaults = &(const struct accounts_options){.list = DAEMON_LIST_OPTIONS_DEFAULT},
     .options_bytes = sizeof(struct accounts_options),
     .run = run_accounts,

@@ -118,7 +118,7 @@ const struct command command_lookup = {
     .summary = "find the subscribers of a subject",
     .details = "Prints one line for each subscribed subject, queue group and node. A SUBJECT\n"
                "with wildcards finds every subscription that overlaps it. Exits with status 6 if\n"
-               "there are no subscribers, and with status 1 if the daemon does not know all.\n"
+               "there are no subscribers, and with status 1 if the daemon has incomplete data.\n"
                "\n"
                "A node lists a last_value rule, such as user.>, instead of the subscriptions\n"
                "that it covers, such as user.bob.>. To find those clients, use\n"

@@ -8,7 +8,7 @@ struct action_options {
     const char *node;
 };
 
-#define NODE_HELP "the node's name, its id, or the beginning of its id"
+#define NODE_HELP "the node's name, id or id prefix"
 
 static const struct action_options defaults = {.daemon = DAEMON_OPTIONS_DEFAULT};
 
@@ -24,9 +24,10 @@ const struct command command_drain = {
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "move the clients of a node to others",
     .details = "Lookup daemons and other nodes stop sending clients to the node. Its clients\n"
-               "move to other nodes, a few each second; 'natter nodes' shows how many are left.\n"
-               "Clients that come back for half a minute, because they cannot reach another\n"
-               "node, may stay. Then stop the node, or take it back with 'natter undrain'.\n"
+               "move to other nodes, a few per second; 'natter nodes' shows how many are left.\n"
+               "Clients that keep returning for 30 seconds, because they cannot reach another\n"
+               "node, may stay. Then stop the node, or return it to service with\n"
+               "'natter undrain'.\n"
                "\n"
                "A nats-server does not support this: only the daemon that you ask stops sending\n"
                "clients to it. Prints the node's new state.\n",
@@ -69,7 +70,7 @@ static enum command_status run_tombstone(const void *options)
 const struct command command_tombstone = {
     .name = "tombstone",
     .peer = COMMAND_OF_LOOKUPD,
-    .summary = "hide a node from clients for a while",
+    .summary = "temporarily hide a node from clients",
     .details = "The lookup daemon that you ask leaves the node out of its answers for a minute\n"
                "(tombstone_for), or until the node registers again. It does not notify the node,\n"
                "and other daemons still show it. Prints the node's new state.\n",
@@ -102,8 +103,8 @@ const struct command command_dismiss = {
     .name = "dismiss",
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "forget a lost node that will not come back",
-    .details = "The daemon no longer lists the node. Tell each daemon, to end the alert.\n"
-               "`natter events --since 1h` still shows what happened.\n",
+    .details = "Removes the node from one daemon's list. To clear the alert, run it against each\n"
+               "daemon. `natter events --since 1h` still shows what happened.\n",
     .examples = "  natter dismiss n1\n",
     .groups = {&daemon_group},
     .operands = {{"NODE", true, offsetof(struct action_options, node), NODE_HELP}},

@@ -97,7 +97,7 @@ static enum command_status search_node(const struct daemon_options *options,
         return daemon_fetch(options->opened, &q, out);
     if (count == 0)
         return report_failure(COMMAND_NOT_FOUND, "%s", unknown);
-    report_error("'%.100s' matches %zu nodes; write more of the id:%.*s", text, count,
+    report_error("'%.100s' matches %zu nodes; use a longer id prefix:%.*s", text, count,
                  BYTES_ARG(buffer_bytes(&ids)));
     return COMMAND_NOT_FOUND;
 }

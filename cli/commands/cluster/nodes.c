@@ -85,7 +85,7 @@ const struct command command_nodes = {
                 "  natter nodes --zone eu --json | jq -r '.nodes[].client_urls[0]'\n"
                 "  natter nodes --lookupd 10.0.0.1,10.0.0.2\n",
     .groups = {&own_group, &daemon_list_group, &daemon_group},
-    .operands = {{"NODE", false, FIELD(node), "a name, an id, or the beginning of an id"}},
+    .operands = {{"NODE", false, FIELD(node), "a name, an id, or an id prefix"}},
     .defaults = &(const struct nodes_options){.list = DAEMON_LIST_OPTIONS_DEFAULT},
     .options_bytes = sizeof(struct nodes_options),
     .run = run_nodes,

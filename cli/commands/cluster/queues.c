@@ -44,11 +44,11 @@ const struct command command_queues = {
     .name = "queues",
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "list the work queues",
-    .details = "Shows how many jobs wait (DEPTH), how long the oldest has waited, and how many\n"
-               "are with workers (IN FLIGHT). FINISHED, TIMED OUT and LOST count since the\n"
-               "nodes started. LOST includes the last known depth of a lost node.\n"
-               "PERHAPS LOST counts the jobs that were on their way to such a node.\n"
-               "--json also has the reasons of the losses.\n",
+    .details = "Shows the number of queued jobs (DEPTH), the age of the oldest, and the number\n"
+               "being processed (IN FLIGHT). FINISHED, TIMED OUT and LOST are totals since the\n"
+               "nodes started. LOST includes the last known depth of a lost node, and PERHAPS\n"
+               "LOST counts the jobs that were in transit to it. --json also shows why jobs were\n"
+               "lost.\n",
     .examples = "  natter queues\n"
                 "  natter queues --account SHOP --json | jq '.queues[].depth'\n",
     .groups = {&daemon_subjects_group, &daemon_group},

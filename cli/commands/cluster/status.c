@@ -86,7 +86,7 @@ const struct command command_status = {
     .name = "status",
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "show the cluster and its problems",
-    .details = "Shows the same problems as the web page. The worst one sets the exit status.\n",
+    .details = "Shows the same problems as the web UI. The worst one sets the exit status.\n",
     .examples = "  natter status\n"
                 "  natter status --json | jq -r '.problems[].text'\n",
     .groups = {&daemon_group},

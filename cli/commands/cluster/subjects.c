@@ -41,7 +41,7 @@ static enum command_status run_subjects(const void *options)
     struct listing listing = {
         .request = {"/subjects", .filters = {{"prefix", o->prefix}}},
         .list = "subjects",
-        .none = o->prefix != NULL ? "no subscribed subjects begin with this" : "no subscriptions",
+        .none = o->prefix != NULL ? "no subscribed subjects have this prefix" : "no subscriptions",
         .is_of_account = true,
         .may_be_long = true,
         .table = &columns,
@@ -63,7 +63,7 @@ const struct command command_subjects = {
                 "  natter subjects orders. --cluster shop\n"
                 "  natter subjects _INBOX. --limit 20\n",
     .groups = {&daemon_subjects_group, &daemon_group},
-    .operands = {{"PREFIX", false, FIELD(prefix), "the beginning of the subjects"}},
+    .operands = {{"PREFIX", false, FIELD(prefix), "only subjects with this prefix"}},
     .defaults = &(const struct subjects_options){.list = DAEMON_LIST_OPTIONS_DEFAULT},
     .options_bytes = sizeof(struct subjects_options),
     .run = run_subjects,

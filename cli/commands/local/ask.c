@@ -31,7 +31,7 @@ bool ask_yes(const char *question)
 
 static struct termios shown; /* the terminal before ask_secret() */
 
-/* Restores the terminal, and lets the signal end the program. */
+/* Restores the terminal, and lets the signal end the process. */
 static void on_interrupt(int number)
 {
     tcsetattr(STDIN_FILENO, TCSAFLUSH, &shown);

@@ -225,7 +225,7 @@ static enum command_status run_completion(const void *options)
 const struct command command_completion = {
     .name = "completion",
     .peer = COMMAND_OF_USER,
-    .summary = "complete commands and options in your shell",
+    .summary = "generate a shell completion script",
     .details = "Prints a script for the shell. Debian's package installs these scripts, so you\n"
                "need this command only if you have built natter yourself.\n",
     .examples = "  echo 'source <(natter completion bash)' >>~/.bashrc\n"

@@ -27,7 +27,7 @@ static_assert(offsetof(struct context_options, common) == 0, "common comes first
 
 static const struct args_option print_rows[] = {
     {'j', "json", NULL, ARGS_FLAG, 0, COMMON(is_json), "print JSON, without passwords and tokens"},
-    {'w', "wide", NULL, ARGS_FLAG, 0, COMMON(is_wide), "show whole values, however wide"},
+    {'w', "wide", NULL, ARGS_FLAG, 0, COMMON(is_wide), "do not truncate values"},
     {'h', "help", NULL, ARGS_FLAG, 0, COMMON(wants_help), "print this help"},
 };
 static const struct args_group print_group = {"Options", print_rows, 3};
@@ -41,7 +41,7 @@ static void store(json_t *context, const char *member, const char *value)
         json_object_set_new(context, member, json_string(value));
 }
 
-/* Stores the absolute path of a file, so that the context works in every folder. */
+/* Stores the absolute path of a file, so that the context works in every directory. */
 static bool store_file(json_t *context, const char *member, const char *name)
 {
     char *path = name != NULL ? realpath(name, NULL) : NULL;
@@ -97,12 +97,12 @@ static enum command_status run_add(const void *options)
     if (o->common.creds != NULL &&
         (o->common.user != NULL || o->common.password != NULL || o->common.token != NULL)) {
         report_error(
-            "a context has one way to log in; use only one of --user, --token and --creds");
+            "a context has one authentication method; use only one of --user, --token and --creds");
         return COMMAND_USAGE;
     }
     if (o->common.token_file != NULL)
         return report_failure(COMMAND_USAGE,
-                              "a context cannot keep --token-file; set NATS_TOKEN_FILE instead");
+                              "a context cannot store --token-file; set NATS_TOKEN_FILE instead");
     context = copied != NULL ? context_load(copied) : json_object();
     is_saved = context != NULL && fill_context(context, o) && context_save(o->name, context);
     json_decref(context);
@@ -118,8 +118,7 @@ static const struct args_option add_rows[] = {
     {0, "select", NULL, ARGS_FLAG, 0, FIELD(is_selected), "use this context from now on"},
     {'l', "lookupd", "URL", ARGS_URL, 0, COMMON(lookupd), "a lookup daemon of the cluster"},
     {'a', "account", "NAME", ARGS_TEXT, 0, FIELD(account),
-     "the account to ask lookup daemons about; without it,\nthe server is asked for that of the "
-     "user"},
+     "account for lookup daemon queries (default: the\nuser's account, as reported by the server)"},
 };
 static const struct args_group add_group = ARGS_GROUP("Options", add_rows);
 
@@ -128,11 +127,11 @@ const struct command command_context_add = {
     .alias = "save, create",
     .peer = COMMAND_OF_USER,
     .summary = "save servers and credentials under a name",
-    .details = "Changes a context that exists: options that you do not give stay as they are.\n"
-               "--context OTHER begins with a copy of another context. On a terminal, it asks\n"
-               "for the password of --user.\n"
+    .details = "If the context exists, only the options that you specify are changed. --context\n"
+               "OTHER begins with a copy of another context. On a terminal, natter prompts for\n"
+               "the password of --user.\n"
                "\n"
-               "The `nats` command and natter have the same contexts, in ~/.config/nats/context.\n"
+               "The `nats` command and natter share their contexts, in ~/.config/nats/context.\n"
                "Only you can read these files.\n",
     .examples = "  natter context add shop --server nats.example --user ali --select\n"
                 "  natter context add admin --context shop --creds admin.creds\n"
@@ -227,8 +226,8 @@ const struct command command_context_info = {
     .peer = COMMAND_OF_USER,
     .summary = "show the selected context, or another one",
     .details = "`saved secrets` says whether a password or token is saved, but never shows it.\n"
-               "`url` and `lookupd` there mean a login in the URL of the server or the lookup\n"
-               "daemon. `user` means a user without a password, which is a token.\n",
+               "`url` and `lookupd` there mean credentials in the URL of the server or the\n"
+               "lookup daemon. `user` means a user without a password, which is a token.\n",
     .examples = "  natter context info\n"
                 "  natter context info shop\n",
     .groups = {&print_group},
@@ -253,7 +252,7 @@ const struct command command_context_select = {
     .name = "context select",
     .alias = "switch, set",
     .peer = COMMAND_OF_USER,
-    .summary = "use a context from now on",
+    .summary = "set the default context",
     .details = "All commands of `natter` and `nats` use it, unless an option or NATS_URL names a\n"
                "server. --context NAME uses another one for a single command.\n",
     .examples = "  natter context select shop\n",
@@ -275,8 +274,8 @@ static enum command_status run_unselect(const void *options)
 const struct command command_context_unselect = {
     .name = "context unselect",
     .peer = COMMAND_OF_USER,
-    .summary = "use no context from now on",
-    .details = "The contexts stay; `natter context select` selects one again.\n",
+    .summary = "clear the default context",
+    .details = "No context is removed; `natter context select` selects one again.\n",
     .examples = "  natter context unselect\n",
     .groups = {&command_help_group},
     .options_bytes = sizeof(struct context_options),
@@ -294,7 +293,8 @@ static enum command_status run_remove(const void *options)
     }
     snprintf(question, sizeof question, "Remove the context '%s' with its credentials?", o->name);
     if (!o->is_forced && !ask_yes(question))
-        return report_failure(COMMAND_FAILED, "not removed; --force removes it without a question");
+        return report_failure(COMMAND_FAILED,
+                              "not removed; --force removes it without confirmation");
     if (!context_remove(o->name))
         return COMMAND_FAILED;
     report_notice("removed the context '%s'", o->name);
@@ -302,7 +302,7 @@ static enum command_status run_remove(const void *options)
 }
 
 static const struct args_option remove_rows[] = {
-    {'f', "force", NULL, ARGS_FLAG, 0, FIELD(is_forced), "do not ask"},
+    {'f', "force", NULL, ARGS_FLAG, 0, FIELD(is_forced), "do not ask for confirmation"},
     {'h', "help", NULL, ARGS_FLAG, 0, COMMON(wants_help), "print this help"},
 };
 static const struct args_group remove_group = {"Options", remove_rows, 2};
@@ -312,7 +312,7 @@ const struct command command_context_remove = {
     .alias = "rm",
     .peer = COMMAND_OF_USER,
     .summary = "remove a context with its credentials",
-    .details = "Files that the context refers to, such as --creds, stay.\n",
+    .details = "Files that the context refers to, such as --creds, are not removed.\n",
     .examples = "  natter context remove shop\n",
     .groups = {&remove_group},
     .operands = {{"NAME", true, FIELD(name), "the context's name"}},

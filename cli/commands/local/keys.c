@@ -45,7 +45,7 @@ static bool read_password(const struct keys_options *o, char password[ASK_SECRET
     else if (!ask_secret("Password", password))
         ask_read_line(password, ASK_SECRET_SIZE);
     else if (*password != '\0')
-        is_same = ask_secret("The same again", again) && strcmp(password, again) == 0;
+        is_same = ask_secret("Repeat the password", again) && strcmp(password, again) == 0;
     explicit_bzero(again, sizeof again);
     password[strcspn(password, "\r")] = '\0';
     if (!is_same || *password == '\0')
@@ -80,7 +80,7 @@ static enum command_status run_passwd(const void *options)
 static const struct args_option passwd_rows[] = {
     {'c', "cost", "N", ARGS_NUMBER, 0, FIELD(cost), "each step doubles the time of a check"},
     {'p', "pass", "PASSWORD", ARGS_SECRET, 0, FIELD(password),
-     "the password; typing it when asked is safer"},
+     "the password; the interactive prompt is safer"},
     {'h', "help", NULL, ARGS_FLAG, 0, FIELD(common.wants_help), "print this help"},
 };
 static const struct args_group passwd_group = ARGS_GROUP("Options", passwd_rows);
@@ -88,7 +88,7 @@ static const struct args_group passwd_group = ARGS_GROUP("Options", passwd_rows)
 const struct command command_passwd = {
     .name = "passwd",
     .peer = COMMAND_OF_USER,
-    .summary = "make the bcrypt hash of a password or token",
+    .summary = "generate a bcrypt hash of a password or token",
     .details = "On a terminal it asks for the password twice, and does not show it. Otherwise it\n"
                "reads one line of standard input. Put the hash into the configuration of a\n"
                "natter-node, natter-lookupd or nats-server, in place of the password; clients\n"
@@ -134,7 +134,7 @@ static enum command_status run_gen(const void *options)
 
     if (strcmp(o->type, "user") != 0) {
         report_error(
-            "natter makes only keys of the TYPE user, not '%.40s'; --output names the file",
+            "natter generates only keys of TYPE user, not '%.40s'; --output names the file",
             o->type);
         return COMMAND_USAGE;
     }
@@ -167,10 +167,10 @@ static const struct args_group gen_group = ARGS_GROUP("Options", gen_rows);
 const struct command command_nkey_gen = {
     .name = "nkey gen",
     .peer = COMMAND_OF_USER,
-    .summary = "make a user's NKey",
+    .summary = "generate a user NKey",
     .details = "Writes the secret seed to a file that only you can read, and prints the public\n"
-               "key. Clients log in with the file (--nkey). The configuration of the server has\n"
-               "the public key: users: [{ nkey: U... }].\n"
+               "key. Clients authenticate with the file (--nkey). The configuration of the\n"
+               "server has the public key: users: [{ nkey: U... }].\n"
                "\n"
                "Without --output the seed goes to standard output, unless that is a terminal,\n"
                "and the public key to standard error.\n",

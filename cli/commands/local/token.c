@@ -180,12 +180,12 @@ static const struct args_option make_rows[] = {
      "sign with its first line (HS256)"},
     {'\0', "key-file", "FILE", ARGS_TEXT, 0, FIELD(files[JWT_KEYS_PEM]),
      "sign with this private key (PEM)"},
-    {'\0', "kid", "ID", ARGS_TEXT, 0, FIELD(key_id), "the id of the key"},
-    {'\0', "issuer", "TEXT", ARGS_TEXT, 0, FIELD(issuer), "the claim iss"},
-    {'\0', "audience", "TEXT", ARGS_TEXT, 0, FIELD(audience), "the claim aud"},
+    {'\0', "kid", "ID", ARGS_TEXT, 0, FIELD(key_id), "the key id (kid)"},
+    {'\0', "issuer", "TEXT", ARGS_TEXT, 0, FIELD(issuer), "the iss claim"},
+    {'\0', "audience", "TEXT", ARGS_TEXT, 0, FIELD(audience), "the aud claim"},
     {'c', "claim", "NAME=VALUE", ARGS_LIST, 0, FIELD(claims),
-     "another claim: JSON, or else a text"},
-    {'\0', "lifetime", "DURATION", ARGS_DURATION, 0, FIELD(lifetime_ms), "until it expires"},
+     "another claim; VALUE is JSON or a string"},
+    {'\0', "lifetime", "DURATION", ARGS_DURATION, 0, FIELD(lifetime_ms), "lifetime of the token"},
     {'h', "help", NULL, ARGS_FLAG, 0, FIELD(common.wants_help), "print this help"},
 };
 static const struct args_group make_group = ARGS_GROUP("Options", make_rows);
@@ -193,13 +193,14 @@ static const struct args_group make_group = ARGS_GROUP("Options", make_rows);
 const struct command command_token_make = {
     .name = "token make",
     .peer = COMMAND_OF_USER,
-    .summary = "sign a token, for trying things out",
-    .details = "Prints a JWT for a node with authorization.tokens. The type of the key decides\n"
-               "the algorithm: RS256, ES256 or EdDSA. Clients log in with it by --token.\n",
+    .summary = "sign a token for testing",
+    .details = "Prints a JWT for a node with authorization.tokens. The type of the key\n"
+               "determines the algorithm: RS256, ES256 or EdDSA. Clients pass the JWT with\n"
+               "--token.\n",
     .examples = "  natter token make ali --secret-file secret --issuer shop --audience natter\n"
                 "  natter token make ali --key-file private.pem --claim 'teams=[\"red\"]'\n",
     .groups = {&make_group},
-    .operands = {{"PERSON", true, FIELD(operand), "the claim sub"}},
+    .operands = {{"USER", true, FIELD(operand), "the end user's id (the sub claim)"}},
     .defaults = &defaults,
     .options_bytes = sizeof(struct token_options),
     .run = run_make,
@@ -269,12 +270,12 @@ static const struct args_group show_group = ARGS_GROUP("Options", show_rows);
 const struct command command_token_show = {
     .name = "token show",
     .peer = COMMAND_OF_USER,
-    .summary = "explain a token, and check it",
+    .summary = "decode and verify a token",
     .details = "Prints the header, claims and expiry, and checks the token as a node does. If a\n"
                "check fails, the exit status is 1. The signature is checked only with a key.\n",
     .examples = "  natter token show --jwks-file keys.json --audience natter <token.txt\n",
     .groups = {&show_group},
-    .operands = {{"TOKEN", false, FIELD(operand), "without it: a line of standard input"}},
+    .operands = {{"TOKEN", false, FIELD(operand), "the JWT (default: one line of standard input)"}},
     .defaults = &defaults,
     .options_bytes = sizeof(struct token_options),
     .run = run_show,

@@ -1,4 +1,4 @@
-/* micro_service: makes a responder a NATS micro-service, as described in ADR-32.
+/* micro_service: makes a responder a NATS microservice, as described in ADR-32.
  *
  * It answers $SRV.PING, $SRV.INFO and $SRV.STATS, so `natter service`, `nats micro` and others
  * find it. It has one endpoint.

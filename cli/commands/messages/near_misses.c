@@ -108,9 +108,9 @@ static const char *find_mistake(const char *pattern, const char *subject)
 
         subject_next_token(&given, &other);
         if (subject_is_tail(token) && count < wanted_count)
-            return ": > stands for at least one token";
+            return ": > matches at least one token";
         if (subject_is_star(token) && count != wanted_count && strchr(pattern, '>') == NULL)
-            return ": * stands for exactly one token, > for several";
+            return ": * matches exactly one token, > one or more";
         if (!is_wildcard && strcspn(token.data, FALSE_WILDCARDS) < token.len)
             return ": only * and > are wildcards, and only as a whole token between dots";
         if (is_wildcard || bytes_equal(token, other))
@@ -147,8 +147,8 @@ static void describe_client(char out[TEXT_SIZE / 3], const json_t *client, const
 
 static void compare(struct search *s, const char *pattern, const char *client)
 {
-    const char *why = ": it matches, but permissions of the client or of the servers keep the "
-                      "message from it, or it is new";
+    const char *why = ": it matches, but client or server permissions block the message, or the "
+                      "subscription is new";
     int score = SCORE_MATCH;
     struct candidate *place;
 

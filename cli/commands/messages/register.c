@@ -1,4 +1,4 @@
-/* natter register: makes a program without NATS an instance of a service. */
+/* natter register: a sidecar that registers a non-NATS application as a service instance. */
 #include "cli/base/interrupt.h"
 #include "cli/base/report.h"
 #include "cli/base/supervisor.h"
@@ -160,7 +160,7 @@ static bool is_refused(const struct registration *r, struct connection *c, bool 
         return true;
     }
     if (!*has_warned)
-        report_error("some requests about %s will get no answer: %s", name, text);
+        report_error("some requests about %s will get no reply: %s", name, text);
     *has_warned = true;
     return false;
 }
@@ -365,7 +365,7 @@ static const struct args_option instance_options[] = {
     {0, "version", "VERSION", ARGS_TEXT, 0, FIELD(version), "the program's version"},
     {0, "description", "TEXT", ARGS_TEXT, 0, FIELD(description), "description of the service"},
     {0, "stop-delay", "DURATION", ARGS_DURATION, 0, FIELD(stop_delay_ms),
-     "time from leaving to stopping COMMAND"},
+     "delay before signalling COMMAND"},
     {0, "connections", "N", ARGS_NUMBER, 1, FIELD(connections), "stay connected to up to N nodes"},
 };
 
@@ -377,11 +377,11 @@ static const struct args_option check_rows[] = {
     {0, "check-ca", "FILE", ARGS_TEXT, 0, FIELD(check_ca), "CA certificates for --check-http"},
     {0, "check", "COMMAND", ARGS_TEXT, 0, FIELD(check_command), "this shell command must succeed"},
     {0, "check-failures", "N", ARGS_NUMBER, 1, FIELD(check_failures),
-     "so many failures in a row count"},
+     "consecutive failures until failing"},
     {0, "check-interval", "DURATION", ARGS_DURATION, 0, FIELD(check_interval_ms),
-     "time between two checks"},
+     "interval between checks"},
     {0, "check-timeout", "DURATION", ARGS_DURATION, 0, FIELD(check_timeout_ms),
-     "a check fails after this time"},
+     "timeout for each check"},
 };
 
 static const struct args_group instance_group = ARGS_GROUP("Options", instance_options);
@@ -389,16 +389,16 @@ static const struct args_group check_group = ARGS_GROUP("Health check", check_ro
 
 const struct command command_register = {
     .name = "register",
-    .summary = "make any program an instance of a service",
-    .details = "Registers an instance of the service NAME for as long as it runs. Lookup daemons\n"
-               "then tell others its address and its health; see 'natter service'. It keeps\n"
-               "trying if no server answers. It is an ordinary NATS micro-service, and exits\n"
-               "with status 1 if its user may not register NAME.\n"
+    .summary = "register any application as a service instance",
+    .details = "Runs as a sidecar that keeps an instance of the service NAME registered. Lookup\n"
+               "daemons then serve its address and health; see 'natter service'. The sidecar\n"
+               "retries while no server is reachable. It is an ordinary NATS microservice, and\n"
+               "exits with status 1 if its user may not register NAME.\n"
                "\n"
-               "After --, it runs COMMAND, passes signals on, and ends with its exit status.\n"
+               "After --, it runs COMMAND, forwards signals, and exits with COMMAND's status.\n"
                "COMMAND runs even if registering fails, and is killed if natter is killed. On\n"
-               "SIGTERM or Ctrl-C the instance leaves first, and COMMAND gets the signal after\n"
-               "--stop-delay, so that load balancers have stopped sending requests.\n",
+               "SIGTERM or Ctrl-C the instance is deregistered first, and COMMAND gets the\n"
+               "signal after --stop-delay, so that load balancers have stopped sending requests.\n",
     .examples = "  natter register postgres --port 5432 --tag primary --check-tcp\n"
                 "  natter register redis --port 6379 --check 'redis-cli ping'\n"
                 "  natter register web --port 8080 --check-http http://localhost:8080/ \\\n"

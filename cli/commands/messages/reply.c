@@ -99,7 +99,7 @@ static void take_no_more(void *connection)
         inbox_drain(connection);
 }
 
-/* Publishes the output of the command or, if it fails, the reason in the headers that micro-services
+/* Publishes the output of the command or, if it fails, the reason in the headers that microservices
  * use. */
 static natsStatus answer_with_command(struct responder *r, natsMsg *request, struct outgoing reply)
 {
@@ -303,7 +303,7 @@ static const struct args_option own_options[] = {
      "run this for each request, and reply with its output"},
     {0, "command-timeout", "DURATION", ARGS_DURATION, 0, FIELD(command_timeout_ms),
      "kill the command after this time"},
-    {0, "service", "NAME", ARGS_TEXT, 0, FIELD(service), "be a micro-service with this name"},
+    {0, "service", "NAME", ARGS_TEXT, 0, FIELD(service), "run as a microservice with this name"},
     {0, "description", "TEXT", ARGS_TEXT, 0, FIELD(description), "description of the service"},
     {'H', "header", "KEY:VALUE", ARGS_LIST, 0, FIELD(headers),
      "add a header to each reply; may be repeated"},
@@ -320,7 +320,7 @@ static const struct args_group own_group = ARGS_GROUP("Options", own_options);
 
 const struct command command_reply = {
     .name = "reply",
-    .summary = "answer requests",
+    .summary = "reply to requests",
     .details =
         "Prints and answers requests until Ctrl-C, --count or --timeout. It misses no\n"
         "request after it has printed \"listening on SUBJECT\" on standard error. If the\n"
@@ -351,7 +351,7 @@ const struct command command_reply = {
     .groups = {&own_group, &command_output_group, &command_connection_group,
                &command_discovery_group, &command_common_group},
     .operands = {{"SUBJECT", true, FIELD(subject), "for example time.now, or 'echo.>'"},
-                 {"PAYLOAD", false, FIELD(payload), "the reply; without it, standard input"}},
+                 {"PAYLOAD", false, FIELD(payload), "the reply (default: standard input)"}},
     .defaults = &defaults,
     .options_bytes = sizeof(struct reply_options),
     .run = run_reply,

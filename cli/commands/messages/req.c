@@ -255,7 +255,7 @@ static enum command_status run_req(const void *options)
 static const struct args_option own_options[] = {
     {'H', "header", "KEY:VALUE", ARGS_LIST, 0, FIELD(headers), "add a header; may be repeated"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
-     "limit to connect and for each request"},
+     "timeout to connect and per request"},
     {0, "replies", "N", ARGS_NUMBER, 0, FIELD(replies), "wait for N replies; 0: until timeout"},
     {'n', "count", "N", ARGS_NUMBER, 1, FIELD(count), "send N requests, one after another"},
     {'i', "interval", "DURATION", ARGS_DURATION, 0, FIELD(interval_ms), "wait between requests"},
@@ -271,10 +271,10 @@ const struct command command_req = {
     .summary = "send a request and print the reply",
     .details = "Exits with status 0 if all replies arrived (with --replies 0: at least one).\n"
                "With --count, the first request that fails ends the command.\n"
-               "Status 4 means that no worker has received the request, so you can repeat it.\n"
+               "Status 4 means that no worker has received the request, so you can retry it.\n"
                "After a timeout, a worker may have received it.\n"
                "A request to $SYS.REQ.LAST_VALUE prints all stored messages that match its\n"
-               "payload, whatever --replies says. A refusal ends it with status 1.\n"
+               "payload, regardless of --replies. If it is rejected, the exit status is 1.\n"
                "\n"
                "SUBJECT, headers and PAYLOAD may contain templates. Standard input is sent as\n"
                "it is, unless you add --templates.\n"
@@ -287,7 +287,7 @@ const struct command command_req = {
     .groups = {&own_group, &command_output_group, &command_connection_group,
                &command_discovery_group, &command_common_group},
     .operands = {{"SUBJECT", true, FIELD(subject), "the subject to send to"},
-                 {"PAYLOAD", false, FIELD(payload), "the request; without it, standard input"}},
+                 {"PAYLOAD", false, FIELD(payload), "the request (default: standard input)"}},
     .defaults = &(const struct req_options){.timeout_ms = 5000, .count = 1, .replies = 1},
     .options_bytes = sizeof(struct req_options),
     .run = run_req,

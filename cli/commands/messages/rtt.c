@@ -139,7 +139,7 @@ static enum command_status run_rtt(const void *options)
     if (o->iterations != NULL &&
         (!bytes_to_u64(bytes_of_str(o->iterations), ARGS_NUMBER_MAX, &m.iterations) ||
          m.iterations == 0))
-        return report_failure(COMMAND_USAGE, "COUNT is a number from 1, not '%.40s'",
+        return report_failure(COMMAND_USAGE, "COUNT must be a positive number, not '%.40s'",
                               o->iterations);
     urls = strdup(connection_urls(&o->common));
     if (urls == NULL)
@@ -168,22 +168,22 @@ static enum command_status run_rtt(const void *options)
 static const struct args_option own_options[] = {
     {'j', "json", NULL, ARGS_FLAG, 0, offsetof(struct command_common, is_json),
      "print one line of JSON"},
-    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms), "limit for each address"},
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms), "timeout for each address"},
 };
 
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);
 
 const struct command command_rtt = {
     .name = "rtt",
-    .summary = "measure the round trip to a server",
-    .details = "Connects to each address of each server, sends PINGs and prints the average time\n"
-               "until the answer. Addresses that do not answer are reported. The exit status is\n"
-               "not 0 if no address of a server answers.\n",
+    .summary = "measure the round-trip time to a server",
+    .details = "Connects to each address of each server, sends PINGs and prints the average\n"
+               "round-trip time. Addresses that do not respond are reported. The exit status is\n"
+               "nonzero if no address of a server responds.\n",
     .examples = "  natter rtt\n"
                 "  natter rtt 100 --server nats.example\n"
                 "  natter rtt --server east.example,west.example --json\n",
     .groups = {&own_group, &command_common_group},
-    .operands = {{"COUNT", false, FIELD(iterations), "PINGs for each address; by default 5"}},
+    .operands = {{"COUNT", false, FIELD(iterations), "PINGs per address (default 5)"}},
     .defaults = &(const struct rtt_options){.timeout_ms = 5000},
     .options_bytes = sizeof(struct rtt_options),
     .run = run_rtt,

@@ -1,4 +1,4 @@
-/* natter service list, info, stats: asks micro-services with the $SRV requests of ADR-32. */
+/* natter service list, info, stats: asks microservices with the $SRV requests of ADR-32. */
 #include "cli/base/report.h"
 #include "cli/client/answers.h"
 #include "cli/client/outgoing.h"
@@ -176,7 +176,7 @@ static enum command_status run_stats(const void *options)
 
 #define FIELD(field) offsetof(struct service_options, field)
 #define DETAILS                                                                                    \
-    "Asks the services in your account, until none has answered for 0.3 seconds.\n"                \
+    "Queries the services in your account, until no reply arrives for 0.3 seconds.\n"              \
     "Exits with status 6 if NAME has no instances.\n"
 
 static const struct service_options defaults = {.list = DAEMON_LIST_OPTIONS_DEFAULT,
@@ -184,11 +184,11 @@ static const struct service_options defaults = {.list = DAEMON_LIST_OPTIONS_DEFA
 
 static const struct args_option own_options[] = {
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(list.daemon.common.is_json),
-     "print the answers as JSON"},
+     "print the replies as JSON"},
     {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(list.daemon.common.is_wide),
-     "show all columns and whole values, however wide"},
+     "show all columns, and do not truncate values"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(list.daemon.timeout_ms),
-     "limit to connect and for all answers"},
+     "timeout to connect and for replies"},
 };
 
 static const struct args_option health_options[] = {
@@ -201,8 +201,7 @@ static const struct args_option health_options[] = {
     {0, "watch", NULL, ARGS_FLAG, 0, FIELD(watches),
      "print again after each change, until Ctrl-C; with\n--addresses, one line with all of them"},
     {0, "wait", NULL, ARGS_FLAG, 0, FIELD(waits), "first wait until an instance is healthy"},
-    {0, "wait-timeout", "DURATION", ARGS_DURATION, 0, FIELD(wait_timeout_ms),
-     "give up --wait after this time"},
+    {0, "wait-timeout", "DURATION", ARGS_DURATION, 0, FIELD(wait_timeout_ms), "timeout for --wait"},
     DAEMON_LOOKUPD_ROW,
 };
 
@@ -215,14 +214,15 @@ const struct command command_service_list = {
     .summary = "list services, their health and addresses",
     .details =
         DETAILS "\n"
-                "With --health, another option of its group or a filter, it asks a lookup daemon\n"
-                "instead, and --user logs in there. The daemon says that an instance is:\n"
+                "With --health, another option of its group or a filter, it queries a lookup\n"
+                "daemon instead, and --user applies to the daemon. An instance has one of these\n"
+                "statuses:\n"
                 "\n"
-                "  ok        it answers, and works\n"
+                "  ok        it responds and works\n"
                 "  moving    its node is gone or draining; it may come back elsewhere\n"
                 "  failing   its check fails\n"
-                "  silent    it does not answer\n"
-                "  new       it has not answered yet\n"
+                "  silent    it does not respond\n"
+                "  new       it has not responded yet\n"
                 "\n"
                 "The first two are healthy, and passing. TIME is the average for one request.\n"
                 "\n"

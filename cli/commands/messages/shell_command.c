@@ -231,9 +231,9 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
     if (out->has_failed)
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command's output is too large for a reply");
     else if (!is_complete || (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL))
-        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command did not end in time");
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command timed out");
     else if (!WIFEXITED(status))
-        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "signal %d ended the command", WTERMSIG(status));
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "signal %d killed the command", WTERMSIG(status));
     else if (code != 0)
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command failed with status %d", code);
     else

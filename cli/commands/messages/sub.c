@@ -100,7 +100,7 @@ static bool check_filters(const struct sub_options *o)
 
 /* --- printing --------------------------------------------------------------------------------- */
 
-/* "21:04:05.123" for people, in local time; RFC 3339 for scripts. */
+/* "21:04:05.123" for display, in local time; RFC 3339 for scripts. */
 static void write_time(const struct sub_options *o, uint64_t wall_ns, char out[CLOCK_TEXT_SIZE])
 {
     time_t seconds = (time_t)(wall_ns / CLOCK_NS_PER_SEC);
@@ -191,7 +191,7 @@ static const struct args_option own_options[] = {
     {'H', "header", "KEY[:VALUE]", ARGS_LIST, 0, FIELD(headers),
      "only messages with this header; VALUE may contain\n* and ?; may be repeated"},
     {'I', "ignore-subject", "SUBJECT", ARGS_LIST, 0, FIELD(ignored),
-     "no messages to this subject; may be repeated"},
+     "skip messages on this subject; may be repeated"},
 };
 
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);

@@ -45,7 +45,7 @@ static const struct args_option own_options[] = {
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(common.is_json),
      "print the result and the events of all servers as\none line of JSON"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
-     "limit to connect and for the trace"},
+     "timeout to connect and for the trace"},
     {0, "inbox-prefix", "SUBJECT", ARGS_TEXT, 0, FIELD(inbox_prefix),
      "receive the trace below this subject, not _INBOX"},
 };
@@ -55,15 +55,15 @@ static const struct args_group own_group = ARGS_GROUP("Options", own_options);
 const struct command command_trace = {
     .name = "trace",
     .summary = "show who receives a message, and why others do not",
-    .details = "Nobody receives the message, unless you add --deliver. Log in as the publisher\n"
+    .details = "The message is not delivered unless you add --deliver. Connect as the publisher\n"
                "whose messages are missing. Exits with status 4 if the message reaches nobody,\n"
-               "and with 1 if the server refuses it. Needs natter-node or nats-server 2.11.\n",
+               "and with 1 if the server rejects it. Needs natter-node or nats-server 2.11.\n",
     .examples = "  natter trace orders.paid\n"
                 "  natter trace orders.paid '{\"id\":7}' --deliver --user ann\n"
                 "  natter trace orders.paid --json | jq .reached\n",
     .groups = {&own_group, &command_common_group},
-    .operands = {{"SUBJECT", true, FIELD(subject), "the subject to follow"},
-                 {"PAYLOAD", false, FIELD(payload), "the message; without it, an empty one"}},
+    .operands = {{"SUBJECT", true, FIELD(subject), "the subject to trace"},
+                 {"PAYLOAD", false, FIELD(payload), "the message (default: empty)"}},
     .defaults = &(const struct trace_options){.timeout_ms = 5000},
     .options_bytes = sizeof(struct trace_options),
     .run = run_trace,

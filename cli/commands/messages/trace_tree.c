@@ -140,7 +140,7 @@ static const struct {
 } other_reasons[] = {
     {"receive_denied", "subscription denies", "it may not receive this subject",
      "Allow the subject in the subscribe permissions of the receiver."},
-    {"no_echo", "no echo", "it is the sender, and has switched echo off", NULL},
+    {"no_echo", "no echo", "it is the sender, and has disabled echo", NULL},
     {"closed", " is closed", "it has just unsubscribed or disconnected", NULL},
 };
 
@@ -225,7 +225,7 @@ static void advise_on_jam(struct tree *t)
 
 static void append_pending(struct tree *t, char text[TEXT_SIZE], const json_t *entry)
 {
-    append(text, "; it is behind: %s wait for it",
+    append(text, "; it is behind: %s pending",
            quantity_bytes(json_read_number(entry, "pending")).text);
     if (json_read_signed(entry, "kind") != KIND_CLIENT) {
         advise_on_jam(t);
@@ -305,7 +305,7 @@ static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
     if (has(entry, "queue"))
         append(text, ", for queue group %.200s", json_read_text(entry, "queue"));
     if (strstr(json_read_text(entry, "error"), "not support message tracing") != NULL) {
-        append(text, ": that server wants the subject, but does not trace");
+        append(text, ": that server has interest, but does not trace");
         mark = MARK_UNKNOWN;
     } else if (mark == MARK_MISSED) {
         append(text, ": ");
@@ -455,7 +455,7 @@ static void add_import(struct tree *t, const struct visit *v, size_t at)
              ends ? "; the trace ends here" : "");
     if (ends) {
         advise(t, is_service ? "A trace follows a service import if the export has 'allow_trace: "
-                               "true', and somebody subscribes there."
+                               "true', and the service has a subscriber."
                              : "A trace follows a stream import that has 'allow_trace: true'.");
     }
 }

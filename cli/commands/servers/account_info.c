@@ -84,7 +84,7 @@ static enum command_status run_account_info(const void *options)
 static const struct args_option own_options[] = {
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(common.is_json), "print JSON"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms),
-     "limit to connect and for the answer"},
+     "timeout to connect and for the reply"},
 };
 
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);

@@ -9,7 +9,7 @@
 
 static const char *current_name;
 
-/* Ends the program: without a connection there is nothing else to check. */
+/* Ends the process: without a connection there is nothing else to check. */
 static void end_as_critical(const char *text)
 {
     printf("%s CRITICAL: %s\n", current_name, text);

@@ -3,7 +3,7 @@
  *     CONNECTION OK: connected in 1.4 ms | connect_time=0.0014s;0.5;1
  *
  * The line is on standard output. The exit status is one of COMMAND_CHECKS. Errors that other
- * modules report end the program as CRITICAL.
+ * modules report end the process as CRITICAL.
  *
  * Threads   The main thread. */
 #ifndef NATTER_CLI_COMMANDS_SERVERS_CHECK_H

@@ -362,19 +362,19 @@ static const struct args_option own_options[] = {
     {'w', "wide", NULL, ARGS_FLAG, 0, FIELD(list.daemon.common.is_wide),
      "show whole names, and addresses"},
     {'j', "json", NULL, ARGS_FLAG, 0, FIELD(list.daemon.common.is_json),
-     "print each event as one line of JSON, as the server\nsends it, with the member \"event\""},
+     "print each event as one line of JSON, as the server\nsends it, with the field \"event\""},
 };
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);
 
 static const struct args_option past_options[] = {
     {0, "since", "DURATION", ARGS_DURATION, 0, FIELD(since_ms),
-     "all of this time before now, such as 1h\n(default: the latest 100)"},
+     "how far back to look, such as 1h\n(default: the latest 100)"},
     {0, "kind", "KINDS", ARGS_TEXT, 0, FIELD(kind), "only these kinds, separated by commas"},
     {0, "node", "NODE", ARGS_TEXT, 0, FIELD(node), "only the node with this name or id"},
     {'c', "cluster", "NAME", ARGS_TEXT, 0, FIELD(list.cluster), "only this cluster"},
     DAEMON_LOOKUPD_ROW,
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(list.daemon.timeout_ms),
-     "limit for each answer of a daemon"},
+     "timeout for each daemon request"},
 };
 static const struct args_group past_group = ARGS_GROUP("Past events", past_options);
 
@@ -382,7 +382,7 @@ const struct command command_events = {
     .name = "events",
     .alias = "event",
     .peer = COMMAND_OF_SYSTEM,
-    .summary = "what happens to clients and servers, live or past",
+    .summary = "show live or past client and server events",
     .details = "Needs a user of the system account. Runs until Ctrl-C or --count. Events:\n"
                "\n"
                "  client.connected, client.disconnected\n"
@@ -392,8 +392,8 @@ const struct command command_events = {
                "  server.lost      silent for 35 seconds\n"
                "\n"
                "With TEXT or an option for past events, it lists the incidents that a lookup\n"
-               "daemon remembers instead, the latest first. --user then logs in there, and\n"
-               "--json prints one document. Kinds:\n"
+               "daemon remembers instead, the latest first. --user then applies to the daemon,\n"
+               "and --json prints one document. Kinds:\n"
                "\n"
                "  node     joined, left, lost, returned, replaced, dismissed,\n"
                "           drained, undrained\n"
@@ -404,7 +404,8 @@ const struct command command_events = {
                 "  natter events --since 1h --kind lost,drained\n"
                 "  natter events --json | jq -r 'select(.event == \"client.slow\").client.name'\n",
     .groups = {&own_group, &past_group, &command_common_group},
-    .operands = {{"TEXT", false, FIELD(search), "only past events that contain this, in any case"}},
+    .operands = {{"TEXT", false, FIELD(search),
+                  "only past events with this text (case-insensitive)"}},
     .defaults = &(const struct events_options){.list = DAEMON_LIST_OPTIONS_DEFAULT},
     .options_bytes = sizeof(struct events_options),
     .run = run_events,

@@ -13,7 +13,7 @@ static const char *explain(const char *error)
         const char *text;
     } errors[] = {
         {"connecting", "it is connecting"},
-        {"not_resolved", "the name has no address. Check the name and the name service"},
+        {"not_resolved", "the name does not resolve. Check the name and your DNS server"},
         {"not_listening", "nothing listens there. Start that server, or correct the port"},
         {"no_answer", "no answer. Check the address, the network and firewalls"},
         {"rejected", "the other side rejects it. Compare cluster name, user, password and "

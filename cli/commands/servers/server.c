@@ -78,8 +78,8 @@ const struct command command_server_list = {
     .peer = COMMAND_OF_SYSTEM,
     .summary = "list the servers with their load",
     .details = "A user of the system account sees the whole cluster, any other user only the\n"
-               "server that it is connected to, through its monitoring port. SLOW counts clients\n"
-               "and routes that were closed because they did not read fast enough.\n",
+               "server that it is connected to, through its monitoring port. SLOW counts the\n"
+               "clients and routes that were disconnected as slow consumers.\n",
     .examples = "  natter server list --user admin\n"
                 "  natter server list --sort cpu\n"
                 "  natter server list --http 10.0.0.1,10.0.0.2:8222\n"
@@ -106,11 +106,11 @@ static const struct table info_columns = {{
     {"requires TLS", "data.tls_required", TABLE_FLAG, 0},
     {"certificate valid for", "data.tls_cert_not_after", TABLE_LEFT, 0},
     {"clients", "data.connections", TABLE_NUMBER, 0},
-    {"clients at most", "data.max_connections", TABLE_NUMBER, 0},
+    {"max clients", "data.max_connections", TABLE_NUMBER, 0},
     {"subscriptions", "data.subscriptions", TABLE_NUMBER, 0},
     {"routes", "data.routes", TABLE_NUMBER, 0},
     {"largest payload", "data.max_payload", TABLE_BYTES, 0},
-    {"pending at most", "data.max_pending", TABLE_BYTES, 0},
+    {"max pending", "data.max_pending", TABLE_BYTES, 0},
     {"slow consumers", "data.slow_consumers", TABLE_ALARM, 0},
     {"cpu", "data.cpu", TABLE_PERCENT, 0},
     {"memory", "data.mem", TABLE_BYTES, 0},
@@ -141,7 +141,7 @@ const struct command command_server_info = {
                 "  natter server info --http 10.0.0.1 --json | jq .data.connect_urls\n",
     .groups = {&server_source_group, &command_common_group},
     .operands = {{"SERVER", false, offsetof(struct server_options, host),
-                  "a name or id; without it, the connected server"}},
+                  "a name or id (default: the connected server)"}},
     .defaults = &(const struct server_options){.timeout_ms = SERVER_SOURCE_TIMEOUT_MS},
     .options_bytes = sizeof(struct server_options),
     .run = run_info,

@@ -90,9 +90,9 @@ static const struct args_option connection_rows[] = {
     TIME_ROW("connect-critical", connect.critical_ms, "the same: CRITICAL"),
     TIME_ROW("rtt-warn", rtt.warning_ms, "round trip: WARNING"),
     TIME_ROW("rtt-critical", rtt.critical_ms, "the same: CRITICAL"),
-    TIME_ROW("req-warn", request.warning_ms, "message to ourselves: WARNING"),
+    TIME_ROW("req-warn", request.warning_ms, "message round trip: WARNING"),
     TIME_ROW("req-critical", request.critical_ms, "the same: CRITICAL"),
-    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms), "limit for each step"},
+    {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(timeout_ms), "timeout for each step"},
 };
 static const struct args_group connection_group = ARGS_GROUP("Limits", connection_rows);
 
@@ -101,7 +101,7 @@ const struct command command_server_check_connection = {
     .alias = "conn",
     .peer = COMMAND_OF_SYSTEM,
     .is_check = true,
-    .summary = "connect, and send a message to ourselves",
+    .summary = "connect, and check a message round trip",
     .details = "Works for every user that may use _INBOX.>. Prints one line:\n"
                "\n"
                "  CONNECTION OK: connected in 1.40 ms, ... | connect_time=0.0014s;0.5;1 ...\n",
@@ -187,9 +187,9 @@ static void check_varz(struct check *check, const struct check_options *o, const
                 slow_count);
     check_value(check, "mem", mem_bytes, "B", no_limits, "memory %.1f MB", mem_bytes / 1e6);
     if (o->wants_auth && !json_is_true(json_object_get(varz, "auth_required")))
-        check_add(check, COMMAND_CHECK_CRITICAL, "clients need no login");
+        check_add(check, COMMAND_CHECK_CRITICAL, "authentication not required");
     if (o->wants_tls && !json_is_true(json_object_get(varz, "tls_required")))
-        check_add(check, COMMAND_CHECK_CRITICAL, "clients need no TLS");
+        check_add(check, COMMAND_CHECK_CRITICAL, "TLS not required");
 }
 
 static enum command_status run_server(const void *options)
@@ -212,8 +212,8 @@ static enum command_status run_server(const void *options)
 
 static const struct args_option server_rows[] = {
     {0, "name", "NAME", ARGS_TEXT, 0, FIELD(server.host),
-     "the server's name; without it, the connected server"},
-    NUMBER_ROW("cpu-warn", cpu.warning, "percent of one processor: WARNING"),
+     "the server's name (default: the connected server)"},
+    NUMBER_ROW("cpu-warn", cpu.warning, "percent of one CPU core: WARNING"),
     NUMBER_ROW("cpu-critical", cpu.critical, "the same: CRITICAL"),
     NUMBER_ROW("conn-warn", connections.warning, "clients: WARNING"),
     NUMBER_ROW("conn-critical", connections.critical, "the same: CRITICAL"),
@@ -225,12 +225,12 @@ static const struct args_option server_rows[] = {
              "certificate valid for less than this: WARNING"),
     TIME_ROW("tls-expire-critical", certificate.critical_ms, "the same: CRITICAL"),
     {0, "auth-required", NULL, ARGS_FLAG, 0, FIELD(wants_auth),
-     "CRITICAL if clients need no login"},
-    {0, "tls-required", NULL, ARGS_FLAG, 0, FIELD(wants_tls), "CRITICAL if clients need no TLS"},
+     "CRITICAL if authentication is not required"},
+    {0, "tls-required", NULL, ARGS_FLAG, 0, FIELD(wants_tls), "CRITICAL if TLS is not required"},
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(server.timeout_ms),
-     "wait this long for the answer"},
+     "timeout for the response"},
     {0, "http", "URL", ARGS_URL, 0, FIELD(server.http),
-     "ask this monitoring port instead: host, host:port or\na URL"},
+     "query this monitoring port instead: host, host:port\nor a URL"},
 };
 static const struct args_group server_group = ARGS_GROUP("Limits", server_rows);
 
@@ -240,8 +240,8 @@ const struct command command_server_check_server = {
     .is_check = true,
     .summary = "load, uptime and certificate of a server",
     .details = "Needs a user of the system account, or the server's monitoring port. If\n"
-               "--conn-warn or --subs-warn is larger than its critical value, too few are a\n"
-               "problem.\n",
+               "--conn-warn or --subs-warn is larger than its critical value, both are treated\n"
+               "as lower bounds.\n",
     .examples = "  natter server check server --http 10.0.0.1 --cpu-warn 150 --cpu-critical 190\n"
                 "  natter server check server --user admin --name n1 --tls-expire-warn 336h\n",
     .groups = {&server_group, &command_common_group},

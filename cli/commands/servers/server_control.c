@@ -97,7 +97,7 @@ static enum command_status choose_and_send(struct server_source *source, const c
     if (name == NULL && (count > 1 || source->server_count > 1))
         report_error("SERVER is missing, and there are several; see 'natter server list'");
     else if (count > 1)
-        report_error("'%s' fits %zu servers; use an id from 'natter server list'", name, count);
+        report_error("'%s' matches %zu servers; use an id from 'natter server list'", name, count);
     else if (count == 0)
         report_error("no server is called '%s'; see 'natter server list'", name);
     else
@@ -195,16 +195,16 @@ static enum command_status run_reload(const void *options)
 }
 
 #define FIELD(field) offsetof(struct control_options, field)
-#define SERVER_HELP "a name, an id or its beginning; needed if there are\nseveral servers"
+#define SERVER_HELP "a name, id or id prefix; required if there are\nseveral servers"
 
 static const struct control_options defaults = {
     .server = {.timeout_ms = CONNECTION_TIMEOUT_MS, .needs_system_user = true}};
 
 static const struct args_option own_options[] = {
     {'t', "timeout", "DURATION", ARGS_DURATION, 0, FIELD(server.timeout_ms),
-     "limit for each answer"},
+     "timeout for each reply"},
     {'f', "force", NULL, ARGS_FLAG, 0, FIELD(is_forced),
-     "no effect: unlike `nats`, natter never asks"},
+     "no effect: unlike `nats`, natter never prompts"},
 };
 
 static const struct args_group own_group = ARGS_GROUP("Options", own_options);
@@ -221,7 +221,7 @@ const struct command command_server_kick = {
                "also 'natter server request kick'.\n",
     .examples = "  natter server kick 17 east-1 --user admin\n",
     .groups = {&own_group, &command_common_group},
-    .operands = {{"CID", true, FIELD(client), "the number of a client or leaf node"},
+    .operands = {{"CID", true, FIELD(client), "the connection id of a client or leaf node"},
                  {"SERVER", false, FIELD(name), SERVER_HELP}},
     .defaults = &defaults,
     .options_bytes = sizeof(struct control_options),
@@ -231,7 +231,7 @@ const struct command command_server_kick = {
 const struct command command_server_reload = {
     .name = "server reload",
     .peer = COMMAND_OF_SYSTEM,
-    .summary = "make a server read its configuration file again",
+    .summary = "reload a server's configuration file",
     .details = "Needs a user of the system account. If the file is invalid, the server keeps its\n"
                "configuration, and the exit status is 1. As in `nats`, this is also\n"
                "'natter server config reload'.\n",
@@ -247,13 +247,13 @@ const struct command command_account_kick = {
     .name = "account kick",
     .peer = COMMAND_OF_SYSTEM,
     .summary = "close all connections of one user, at all nodes",
-    .details = "Needs a user of the system account. This is no ban: a person can log in again\n"
+    .details = "Needs a user of the system account. This is not a ban: an end user can reconnect\n"
                "with the same token until it expires.\n",
     .examples = "  natter account kick WEB ann@example.com --user admin\n",
     .groups = {&own_group, &command_common_group},
     .operands = {{"ACCOUNT", true, FIELD(account),
                   "'$G' is the global one; in operator mode its key"},
-                 {"USER", true, FIELD(client), "a name, or the claim sub of a token"}},
+                 {"USER", true, FIELD(client), "a user name, or the sub claim of a token"}},
     .defaults = &defaults,
     .options_bytes = sizeof(struct control_options),
     .run = run_user_kick,

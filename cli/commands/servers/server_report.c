@@ -325,12 +325,12 @@ const struct command command_server_report_connections = {
     .alias = "conns, conn, connz",
     .peer = COMMAND_OF_SYSTEM,
     .summary = "clients, their traffic and pending data",
-    .details = "PENDING data waits for a client that does not read fast enough. MSGS IN counts\n"
-               "messages that the client has published. With --state closed, REASON says why a\n"
-               "connection ended; with --state all, CLOSED does. --subject looks in all\n"
-               "accounts, but a message stays in its own unless another one imports it.\n"
-               "SLOW RULE is a client's rule of slow_subscribers, if it has one. WAITING data\n"
-               "can still be replaced or dropped by it; DROPPED counts such messages.\n",
+    .details = "PENDING is the data buffered for a client that does not read fast enough. MSGS\n"
+               "IN counts messages that the client has published. With --state closed, REASON\n"
+               "says why a connection ended; with --state all, CLOSED does. --subject looks in\n"
+               "all accounts, but a message stays in its own unless another one imports it. SLOW\n"
+               "RULE is a client's slow_subscribers rule, if it has one. WAITING data can still\n"
+               "be replaced or dropped by it; DROPPED counts such messages.\n",
     .examples = "  natter server report connections --sort pending --top 10\n"
                 "  natter server report connections --subject orders.paid\n"
                 "  natter server report connections --state closed\n",
@@ -454,7 +454,7 @@ const struct command command_server_report_accounts = {
     .alias = "acct",
     .peer = COMMAND_OF_SYSTEM,
     .summary = "clients and traffic of each account",
-    .details = "Adds up all servers. Accounts without clients are left out.\n",
+    .details = "Shows totals across all servers. Accounts without clients are omitted.\n",
     .examples = "  natter server report accounts --user admin\n"
                 "  natter server report accounts SHOP --user admin\n"
                 "  natter server report accounts --sort out-bytes --top 10\n",
@@ -543,9 +543,10 @@ const struct command command_server_report_routes = {
     .alias = "route",
     .peer = COMMAND_OF_SYSTEM,
     .summary = "connections between servers",
-    .details = "Each server should have a route to each other server of its cluster. PENDING\n"
-               "data waits for a server that does not read fast enough, and DROPPED messages\n"
-               "could not be sent in time. natter-nodes also say why a route is missing.\n",
+    .details = "Each server should have a route to each other server of its cluster. PENDING is\n"
+               "the data buffered for a server that does not read fast enough, and DROPPED\n"
+               "messages could not be sent in time. natter-nodes also say why a route is\n"
+               "missing.\n",
     .examples = "  natter server report routes --user admin\n"
                 "  natter server report routes --sort pending\n",
     .groups = {&route_group, &server_filter_group, &server_source_group, &command_common_group},
@@ -657,7 +658,7 @@ static const struct rows_key lost_keys[] = {
     {"reason", "reason"},     {NULL, NULL},
 };
 
-/* A newer node may have reasons that this program cannot explain. */
+/* A newer node may have reasons that this CLI cannot explain. */
 static void add_loss(json_t *rows, const json_t *answer, const json_t *account, const char *name,
                      json_t *count)
 {
@@ -669,7 +670,7 @@ static void add_loss(json_t *rows, const json_t *answer, const json_t *account, 
         return;
     if (strcmp(name, PERHAPS_LOST) == 0) {
         text = "it was written to a connection that broke";
-        advice = "Nobody knows which of these were read. Find out why the connection broke.";
+        advice = "Some of these may have arrived. Find out why the connection broke.";
     }
     json_array_append_new(rows, json_pack("{s:O?, s:O?, s:s, s:O, s:s, s:s}", "server",
                                           rows_find(answer, "server.name"), "account",
@@ -713,12 +714,12 @@ static json_t *list_outages(const json_t *answers, size_t top)
 
         total += (size_t)json_integer_value(rows_find(answer, "data.no_account.total_outages"));
         for (size_t k = 0; k < json_array_size(list) && json_array_size(rows) < top; k++) {
-            json_t *row = json_pack(
-                "{s:O?, s:s, s:s, s:s}", "server", rows_find(answer, "server.name"), "reason",
-                "node_unreachable", "text",
-                "without a route, a server does not know the node's subscribers, so nobody can "
-                "count the messages that they have missed",
-                "advice", "Check the node and the network to it.");
+            json_t *row =
+                json_pack("{s:O?, s:s, s:s, s:s}", "server", rows_find(answer, "server.name"),
+                          "reason", "node_unreachable", "text",
+                          "without a route, a server does not know the node's subscribers, so it "
+                          "cannot count the messages that they missed",
+                          "advice", "Check the node and the network to it.");
 
             json_object_update_missing(row, json_array_get(list, k));
             json_array_append_new(rows, row);
@@ -788,11 +789,12 @@ const struct command command_server_report_lost = {
     .name = "server report lost",
     .peer = COMMAND_OF_SYSTEM,
     .summary = "lost messages, why, and what to do",
-    .details = "Each node counts since it started. A message without subscribers is not lost.\n"
-               "perhaps_lost counts what was written to a connection since its last PONG, if\n"
-               "it broke. ACCOUNT is the one of the messages; it is - if the node cannot tell.\n"
-               "A second table shows when a node was unreachable. Nobody can count the messages\n"
-               "that were missed then. Users of ordinary accounts do not see that table.\n",
+    .details = "Counts are totals since each node started. A message without subscribers does\n"
+               "not count as lost. perhaps_lost counts the messages written to a broken\n"
+               "connection since its last PONG. ACCOUNT is the messages' account, or - if it is\n"
+               "unknown. A second table shows when a node was unreachable, because messages\n"
+               "missed during an outage cannot be counted. Users of ordinary accounts do not see\n"
+               "that table.\n",
     .examples = "  natter server report lost\n"
                 "  natter server report lost SHOP --user admin\n",
     .groups = {&lost_group, &server_filter_group, &server_source_group, &command_common_group},

@@ -389,7 +389,7 @@ static enum command_status run_live(const void *options)
     bool is_running;
 
     screen_begin();
-    fputs("Asking the servers...", stdout);
+    fputs("Querying the servers...", stdout);
     output_flush();
     status = begin(&t, options);
     is_running = status == COMMAND_DONE;
@@ -456,7 +456,7 @@ static const struct args_option own_rows[] = {
     {0, "servers", NULL, ARGS_FLAG, 0, FIELD(shows_servers), "show servers"},
     {0, "subjects", NULL, ARGS_FLAG, 0, FIELD(shows_subjects), "show the busiest subjects"},
     {0, "publishers", NULL, ARGS_FLAG, 0, FIELD(shows_publishers),
-     "show who publishes most, also if it has left"},
+     "show the busiest publishers, even if disconnected"},
     {0, "no-subscribers", NULL, ARGS_FLAG, 0, FIELD(shows_no_subscribers),
      "show messages without subscribers"},
     {0, "account", "NAME", ARGS_TEXT, 0, FIELD(account), "only this account in these three tables"},
@@ -466,7 +466,7 @@ static const struct args_option own_rows[] = {
      "slow;\nclients also pending, uptime, cid;\nthe other tables only msgs (default), bytes"},
     {'R', "reverse", NULL, ARGS_FLAG, 0, FIELD(is_reversed), "reverse the order"},
     {'n', "limit", "N", ARGS_NUMBER, 1, FIELD(limit), "show at most N rows"},
-    {'d', "delay", "DURATION", ARGS_DURATION, 0, FIELD(delay_ms), "time between two answers"},
+    {'d', "delay", "DURATION", ARGS_DURATION, 0, FIELD(delay_ms), "refresh interval"},
 };
 static const struct args_group own_group = {"Options", own_rows,
                                             sizeof own_rows / sizeof *own_rows};
@@ -485,10 +485,10 @@ const struct command command_top = {
                "IN and OUT of a server include its routes and leaf nodes. The sum in the first\n"
                "line counts only what clients send and receive.\n"
                "\n"
-               "SLOW RULE is a client's rule of slow_subscribers, if it has one. WAITING data\n"
+               "SLOW RULE is a client's slow_subscribers rule, if it has one. WAITING data\n"
                "can still be replaced or dropped by it; DROPPED counts such messages.\n"
                "\n"
-               "If the output is no terminal, it prints one table.\n",
+               "If the output is not a terminal, it prints one table.\n",
     .examples = "  natter top\n"
                 "  natter top east-1 --sort pending\n"
                 "  natter top --subjects --account SHOP --sort bytes\n"

@@ -170,7 +170,7 @@ static enum command_status run_traffic(const void *options)
 
 static const struct args_option own_rows[] = {
     {0, "sort", "KEY", ARGS_TEXT, 0, FIELD(sort), "msgs (default) or bytes"},
-    {0, "top", "N", ARGS_NUMBER, 1, FIELD(limit), "rows of each list, up to 1000"},
+    {0, "top", "N", ARGS_NUMBER, 1, FIELD(limit), "rows per list, up to 1000"},
     {0, "recent", NULL, ARGS_FLAG, 0, FIELD(is_recent),
      "the last 5 to 10 seconds, not 1 to 2 minutes"},
 };
@@ -180,9 +180,9 @@ const struct command command_server_report_traffic = {
     .name = "server report traffic",
     .peer = COMMAND_OF_SYSTEM,
     .summary = "the busiest subjects and publishers",
-    .details = "Adds up all natter-nodes; nats-servers do not count subjects. NO SUBS is the\n"
-               "number of messages without subscribers. Busy nodes count samples: MARGIN then\n"
-               "says how far a number may be off. Any user sees its own account.\n",
+    .details = "Shows totals across all natter-nodes; nats-servers do not count subjects. NO\n"
+               "SUBS is the number of messages without subscribers. Busy nodes sample their\n"
+               "traffic, and MARGIN is the margin of error. Any user sees its own account.\n",
     .examples = "  natter server report traffic\n"
                 "  natter server report traffic SHOP --user admin --sort bytes\n"
                 "  natter server report traffic --json | jq .no_subscribers\n",

@@ -1,4 +1,4 @@
-// An auth callout service: it decides about each login. README.md explains how to run it.
+// An auth callout service: it authenticates each client. README.md explains how to run it.
 import { connect } from '@nats-io/transport-node';
 import { decode, encodeAuthorizationResponse, encodeUser } from '@nats-io/jwt';
 import { fromCurveSeed, fromSeed } from '@nats-io/nkeys';
@@ -7,20 +7,20 @@ const { NATS_URL = '127.0.0.1:4222', AUTH_PASSWORD, ISSUER_SEED, XKEY_SEED } = p
 const issuer = fromSeed(Buffer.from(ISSUER_SEED));
 const xkey = XKEY_SEED && fromCurveSeed(Buffer.from(XKEY_SEED));
 
-// Ask your database or identity provider here.
-const people = new Map([
-    ['alice', { pass: 'wonderland', account: 'APP', rights: {} }],
-    ['bob', { pass: 'builder', account: 'APP', rights: { pub: { allow: ['bob.>'] } } }],
+// Query your database or identity provider here.
+const users = new Map([
+    ['alice', { pass: 'wonderland', account: 'APP', permissions: {} }],
+    ['bob', { pass: 'builder', account: 'APP', permissions: { pub: { allow: ['bob.>'] } } }],
 ]);
 
 async function decide({ user_nkey, connect_opts: { user, pass } }) {
-    const person = people.get(user);
-    if (!person || person.pass !== pass) return { error: 'wrong user or password' };
-    const exp = Math.floor(Date.now() / 1000) + 3600; // the client then logs in again
-    return { jwt: await encodeUser(user, user_nkey, issuer, { ...person.rights }, { aud: person.account, exp }) };
+    const entry = users.get(user);
+    if (!entry || entry.pass !== pass) return { error: 'wrong user or password' };
+    const exp = Math.floor(Date.now() / 1000) + 3600; // the client then authenticates again
+    return { jwt: await encodeUser(user, user_nkey, issuer, { ...entry.permissions }, { aud: entry.account, exp }) };
 }
 
-async function answer(message) {
+async function reply(message) {
     const serverKey = message.headers?.get('Nats-Server-Xkey');
     const plain = serverKey ? xkey && xkey.open(message.data, serverKey) : message.data;
     if (!plain) throw new Error('the request is encrypted; set XKEY_SEED to the seed of the option xkey');
@@ -33,7 +33,7 @@ async function answer(message) {
 const nc = await connect({ servers: NATS_URL, user: 'auth', pass: AUTH_PASSWORD, maxReconnectAttempts: -1 });
 nc.subscribe('$SYS.REQ.USER.AUTH', {
     queue: 'auth', // several instances share the work
-    callback: (_, message) => answer(message).catch((error) => console.error(`cannot answer: ${error.message}`)),
+    callback: (_, message) => reply(message).catch((error) => console.error(`cannot reply: ${error.message}`)),
 });
 await nc.flush();
 console.log('ready');

@@ -19,10 +19,10 @@ function newItem(name, text = '', ageMs = 0) {
   return item;
 }
 
-// --- Log in. The script fetches a new token whenever it needs one.
+// --- Log in. The client fetches a new token whenever it needs one.
 
-const me = sessionStorage.person ??= await new Promise((resolve) => {
-  $('#login').onsubmit = (event) => resolve(event.target.person.value);
+const me = sessionStorage.username ??= await new Promise((resolve) => {
+  $('#login').onsubmit = (event) => resolve(event.target.username.value);
   $('dialog').oncancel = (event) => event.preventDefault();
   $('dialog').showModal();
 });
@@ -31,8 +31,8 @@ const natter = connect({
   onstate: (state) => { $('#state').value = state === 'live' ? `Logged in as ${me}` : `${state}…`; },
 });
 
-natter.presence('online.*', { as: `online.${me}` }, (people) => {
-  $('#online').replaceChildren(...[...people.keys()].sort().map((subject) => newItem(subject.split('.')[1])));
+natter.presence('online.*', { as: `online.${me}` }, (members) => {
+  $('#online').replaceChildren(...[...members.keys()].sort().map((subject) => newItem(subject.split('.')[1])));
 });
 natter.subscribe(`notify.${me}.*`, ({ subject, data, ageMs }) => {
   $('#notifications').prepend(newItem(subject.split('.')[2], data, ageMs));
@@ -74,7 +74,7 @@ function showMessage({ subject, data, ageMs }) {
 addEventListener('hashchange', enterRoom);
 enterRoom();
 
-// --- Write
+// --- Sending messages
 
 $('#say').onsubmit = async (event) => {
   event.preventDefault();

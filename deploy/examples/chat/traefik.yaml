@@ -1,4 +1,4 @@
-# `run` replaces the words between two @.
+# `run` replaces the @NAME@ placeholders.
 http:
   routers:
     natter: { service: natter, rule: 'PathRegexp(`^/(natter\.js|subscribe|publish)(/|$)`)', middlewares: [ retry ] }

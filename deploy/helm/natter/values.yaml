@@ -4,12 +4,12 @@
 
 # Number of nodes. Nothing else has to change when you scale.
 replicas: 3
-# Options of natter-node, in YAML: see docs/reference/options.md. `authorization` and `accounts` go into a Secret, the
-# rest into a ConfigMap. Write `<< $NAME >>` for a variable of `env`. `include` names a file with more options, from
-# `extraVolumes`.
+# natter-node options in YAML: see docs/reference/options.md. `authorization` and `accounts` are stored in a Secret, and
+# the rest in a ConfigMap. Write `<< $NAME >>` to use a variable from `env`. `include` loads additional options from a
+# file in `extraVolumes`.
 config: {}
-# When a Job checks the configuration before Helm changes anything: `upgrade`, `never`, or `always` for Argo CD, which
-# cannot tell upgrades from installations.
+# When a Job validates the configuration before Helm applies it: `upgrade`, `never`, or `always` for Argo CD, which
+# cannot distinguish upgrades from installations.
 checkConfig: upgrade
 # Existing Secret with the key `access.conf`, which contains `authorization` or `accounts`. Use it to keep users out of
 # your values.
@@ -17,50 +17,50 @@ accessSecret: ""
 # Existing Secret with the key `operator.conf`, for operator mode. It contains `operator`, `system_account`, `resolver`
 # and `resolver_preload`, as `nsc generate config` writes them.
 operatorSecret: ""
-# Time in seconds that a stopping node takes to move its clients to the others.
+# Maximum time in seconds for a terminating node to drain its clients to the other nodes.
 drainSeconds: 25
-# Zone of the nodes. Without it, Kubernetes 1.35 and later tells each node the zone of its machine.
+# Availability zone of the nodes. If empty, Kubernetes 1.35 and later gives each node the zone of its machine.
 zone: ""
-# More environment variables of the nodes, for `config`.
+# Additional environment variables of the nodes, for `config`.
 env: []
-# ConfigMaps and Secrets with more variables, such as `[{secretRef: {name: shop}}]`.
+# ConfigMaps and Secrets with additional variables, such as `[{secretRef: {name: shop}}]`.
 envFrom: []
-# Processor and memory of a node. It uses at most 3/4 of the memory limit for messages and connections.
+# CPU and memory per node. A node uses at most 3/4 of the memory limit for messages and connections.
 resources:
   requests: {cpu: 250m, memory: 512Mi}
   limits: {memory: 512Mi}
 
 autoscaling:
-  # Change the number of nodes with the load. `replicas` then has no effect.
+  # Scale the nodes with a HorizontalPodAutoscaler. `replicas` is then ignored.
   enabled: false
-  # Smallest number of nodes.
+  # Minimum number of nodes.
   minReplicas: 3
-  # Largest number of nodes.
+  # Maximum number of nodes.
   maxReplicas: 9
-  # Add nodes above this use of the requested processor time, in percent. 0: ignore it.
+  # Target CPU utilization, as a percentage of the request. 0 disables this target.
   cpuPercent: 70
-  # Add nodes above this number of clients per node. 0: ignore it. This needs the metric `natter_connections` in the
-  # custom metrics API, for example from prometheus-adapter.
+  # Target number of clients per node. 0 disables this target. Requires the metric `natter_connections` in the custom
+  # metrics API, for example from prometheus-adapter.
   connectionsPerNode: 0
 
-## Logins of pods
+## Pod authentication
 
 serviceAccounts:
-  # Pods log in with a token of their ServiceAccount, for the audience `natter`, and get the subjects `NAMESPACE.>`.
-  # Their clients need the inbox prefix `_REPLY.NAMESPACE`.
+  # Authenticate pods with ServiceAccount tokens for the audience `natter`, and allow them the subjects `NAMESPACE.>`.
+  # Their clients must use the inbox prefix `_REPLY.NAMESPACE`.
   enabled: false
-  # A connection outlasts its token, even a stolen one. `false` closes each pod once an hour, which nats-py does not
-  # survive.
+  # Keep a connection open after its token expires, even if the token was stolen. `false` disconnects each pod once per
+  # hour, from which nats-py does not recover.
   checkOnlyAtLogin: true
-  # Subscriptions that all pods of one ServiceAccount together may have at each node. -1: no limit.
+  # Maximum number of subscriptions per node, shared by all pods of a ServiceAccount. -1: no limit.
   maxSubscriptions: 50000
   # Maximum length of a pod's subjects and queue groups, which must also be printable UTF-8. -1: no restriction.
   maxSubjectBytes: 512
   # Account of the pods, from `config.accounts` or `accessSecret`. Empty: the global one.
   account: ""
-  # Further subjects and names of services for a ServiceAccount, such as
-  # `{web/front: {publish: [billing.ask], subscribe: [news.>], services: [www]}}`.
-  # A queue group needs an entry of `subscribe` that names it, such as `billing.jobs workers`.
+  # Additional subjects and service names per ServiceAccount, such as
+  # `{web/front: {publish: [billing.ask], subscribe: [news.>], services: [www]}}`. To allow a queue group, name it in
+  # `subscribe`, as in `billing.jobs workers`.
   grants: {}
 
 ## Cluster
@@ -69,43 +69,42 @@ serviceAccounts:
 # the names of the hub and its other leaf nodes.
 clusterName: ""
 # Existing Secret with the keys `cluster-password`, for nodes and lookup daemons, and `operator-password`, for the
-# daemons' HTTP API. Without it, the first installation generates one. Required where Helm cannot ask Kubernetes for it,
-# as with Argo CD. The password of the operator may not contain single quotes.
+# daemons' HTTP API. If empty, the first installation generates one. Required if Helm cannot query Kubernetes, as with
+# Argo CD. The operator's password must not contain single quotes.
 existingSecret: ""
 
 lookupd:
   # Number of lookup daemons.
   replicas: 2
-  # Options of natter-lookupd, in YAML: see docs/reference/lookupd-options.md.
+  # natter-lookupd options in YAML: see docs/reference/lookupd-options.md.
   config: {}
-  # More environment variables of the lookup daemons, for `lookupd.config`.
+  # Additional environment variables of the lookup daemons, for `lookupd.config`.
   env: []
-  # ConfigMaps and Secrets with more variables.
+  # ConfigMaps and Secrets with additional variables.
   envFrom: []
-  # Processor and memory of a lookup daemon.
+  # CPU and memory per lookup daemon.
   resources:
     requests: {cpu: 50m, memory: 256Mi}
     limits: {memory: 256Mi}
 
-## Clients outside the cluster
+## External access
 
 external:
   # `LoadBalancer` or `NodePort`: create another Service, for clients outside the Kubernetes cluster.
   type: ""
-  # Ports of this Service: `nats` for clients, `leafnodes`, `websocket`, `redis`, `mqtt`. Empty: `[nats]`, but a hub
-  # has to choose.
+  # Ports to expose: `nats` for clients, `leafnodes`, `websocket`, `redis`, `mqtt`. Defaults to `[nats]`, except on a
+  # hub, where it is required.
   publish: []
-  # Ports that this Service or an Ingress may publish although anybody can log in there, such as `[websocket]`.
+  # Ports that this Service or an Ingress may expose without authentication, such as `[websocket]`.
   allowAnonymous: []
-  # Host name or address that leads to the Service from outside. Nodes tell it to their clients. Without it, clients
-  # behind a LoadBalancer only know the address that they connected to, and those of a NodePort are told the addresses
-  # of the machines.
+  # External host name or address of the Service, which nodes advertise to their clients. If empty, LoadBalancer clients
+  # know only the address that they connected to, and NodePort clients receive the addresses of the machines.
   host: ""
-  # Port of the load balancer for `nats`. The other ports have the same number as inside.
+  # Load balancer port for `nats`. The other ports keep their internal numbers.
   port: 4222
   # Port on each machine for `nats`, 30000 to 32767. Required for the type `NodePort`.
   nodePort: 0
-  # The same for the other ports, such as `{leafnodes: 30742}`.
+  # NodePorts for the other ports, such as `{leafnodes: 30742}`.
   nodePorts: {}
   # Annotations of the Service, for the cloud's load balancer.
   annotations: {}
@@ -113,7 +112,7 @@ external:
   loadBalancerClass: ""
   # Networks that may connect to the load balancer. Empty: all.
   sourceRanges: []
-  # `Local` keeps the addresses of clients, but only machines with a node accept them.
+  # `Local` preserves client IP addresses, but only machines that run a natter node accept connections.
   trafficPolicy: Cluster
 
 websocket:
@@ -121,10 +120,10 @@ websocket:
   enabled: false
   # Host name of an Ingress for WebSocket clients. Empty: no Ingress.
   host: ""
-  # More host names of the Ingress.
+  # Additional host names of the Ingress.
   hosts: []
-  # Paths that lead to the nodes. To share the host with your application: `[/natter.js, /subscribe, /publish,
-  # /request]`.
+  # Paths to route to the nodes. To share the host with your application, use
+  # `[/natter.js, /subscribe, /publish, /request]`.
   paths: [/]
   # Gateways that serve `host` by HTTPS, such as `[{name: public, namespace: gateways}]`. An HTTPRoute then replaces the
   # Ingress.
@@ -152,9 +151,9 @@ mqtt:
 ## Service discovery
 
 dns:
-  # The lookup daemons answer DNS queries for services and nodes, at port 53 of another Service.
+  # Serve DNS for services and nodes from the lookup daemons, on port 53 of a separate Service.
   enabled: false
-  # Accounts whose services DNS shows, such as `["$G", SHOP]`. DNS has no login.
+  # Accounts whose services are visible in DNS, such as `["$G", SHOP]`. DNS has no authentication.
   accounts: []
   # Fixed address of that Service, because CoreDNS forwards only to addresses. Empty: Kubernetes chooses one.
   clusterIP: ""
@@ -167,32 +166,32 @@ leafnodes:
   remotes: []
   # Port for leaf nodes of other clusters, usually 7422. `external.publish` opens it to the outside. 0: none.
   port: 0
-  # Who may connect there, as in the option `leafnodes.authorization`, such as
+  # Credentials that leaf nodes must present, as in the option `leafnodes.authorization`, such as
   # `{user: site, password: << $SITE_PASSWORD >>}`.
   authorization: {}
-  # Existing Secret for both. Its keys are variables, such as `HUB_URL`, and files in `/etc/natter/leafnodes`.
+  # Existing Secret for `remotes` and `authorization`. Its keys become variables, such as `HUB_URL`, and files in
+  # `/etc/natter/leafnodes`.
   secretName: ""
 
-## Encryption
+## TLS
 
 tls:
-  # Issuer of cert-manager, such as `{name: ca, kind: ClusterIssuer}`. It creates the certificates below that have no
-  # `secretName`.
+  # cert-manager issuer for the certificates below that have no `secretName`, such as `{name: ca, kind: ClusterIssuer}`.
   issuerRef: {}
   clients:
     # Use TLS for clients.
     enabled: false
     # Existing Secret with `tls.crt`, `tls.key` and, for `verify`, `ca.crt`.
     secretName: ""
-    # More host names for the certificate from cert-manager.
+    # Additional host names for the certificate from cert-manager.
     hosts: []
     # Require client certificates signed by `ca.crt`.
     verify: false
   cluster:
     # Use TLS between nodes and lookup daemons.
     enabled: false
-    # Accept servers without TLS, too. A running release needs this step to switch TLS on or off: see
-    # docs/guides/kubernetes-upgrades.md.
+    # Also accept servers without TLS. This is the intermediate step for enabling or disabling TLS on a running release:
+    # see docs/guides/kubernetes-upgrades.md.
     allowNonTLS: false
     # Existing Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate has to contain the name of the lookup
     # daemons' Service.
@@ -202,31 +201,31 @@ tls:
     enabled: false
     # Existing Secret. A hub needs `tls.crt` and `tls.key`, and a leaf node `ca.crt`. With `verify`, both need all.
     secretName: ""
-    # More host names for the certificate from cert-manager.
+    # Additional host names for the certificate from cert-manager.
     hosts: []
-    # A hub requires certificates signed by `ca.crt`, and a leaf node shows its certificate.
+    # Use mutual TLS: a hub requires certificates signed by `ca.crt`, and a leaf node presents its certificate.
     verify: false
 
 ## Network policies
 
 networkPolicy:
-  # Restrict who can connect to each port, and where nodes can connect to. This needs a network plugin that supports it.
+  # Restrict ingress to each port, and the nodes' egress. Requires a network plugin that supports NetworkPolicies.
   enabled: true
-  # Namespaces whose pods may connect as clients, such as `[shop, web]`, or sources as in a NetworkPolicy. Empty: only
-  # the namespace of natter. This also holds for leaf nodes. With `serviceAccounts`, empty opens port 4222 to all pods.
+  # Namespaces, such as `[shop, web]`, or NetworkPolicy peers that may connect as clients or leaf nodes. Empty: only
+  # natter's namespace, except that `serviceAccounts` then opens port 4222 to all pods.
   clients: []
-  # More sources for the ports that `external` or an Ingress publishes, such as `[{ipBlock: {cidr: 0.0.0.0/0}}]`. If
-  # both lists are empty, everybody may connect to these ports.
+  # Additional sources for the ports that `external` or an Ingress exposes, such as `[{ipBlock: {cidr: 0.0.0.0/0}}]`. If
+  # this list and `clients` are both empty, anybody may connect to these ports.
   published: []
-  # The same for the monitoring ports: the namespace of your Prometheus. Empty: nobody.
+  # Sources for the monitoring ports, usually the namespace of your Prometheus. Empty: none.
   monitoring: []
-  # The same for applications that find services by HTTP. They reach port 4161 of the lookup daemons, but not `/connz`.
+  # Sources for service discovery over HTTP. They can reach port 4161 of the lookup daemons, but not `/connz`.
   discovery: []
-  # The same for other nodes, such as nats-servers. Nodes may connect to their port 6222, too.
+  # Sources for other cluster members, such as nats-servers. Nodes may also connect to their port 6222.
   cluster: []
-  # The same for DNS queries: the namespace of CoreDNS, and those of load balancers. That of natter is always allowed.
+  # Sources for DNS queries: the namespaces of CoreDNS and of load balancers. natter's namespace is always allowed.
   dns: [kube-system]
-  # More allowed destinations of nodes: rules of `egress`.
+  # Additional `egress` rules for the nodes.
   egress: []
 
 ## Monitoring
@@ -239,7 +238,7 @@ monitoring:
     enabled: false
     # Labels by which your Prometheus selects it.
     labels: {}
-    # Time between two scrapes.
+    # Scrape interval.
     interval: 30s
   alerts:
     # Create a PrometheusRule with the alerts of docs/guides/alerts.md.
@@ -259,16 +258,16 @@ monitoring:
 image:
   # Name of the image, with its registry.
   repository: natter
-  # Version of the image. The default is the version of the chart's application.
+  # Image tag. Defaults to the chart's `appVersion`.
   tag: ""
   # Digest of the image, such as `sha256:...`. It replaces the tag.
   digest: ""
   # `Always`, `IfNotPresent` or `Never`.
   pullPolicy: IfNotPresent
 cliImage:
-  # Image with the command line, for the toolbox and `helm test`. The default is `image.repository` and `-cli`.
+  # CLI image for the toolbox and `helm test`. Defaults to `image.repository` with the suffix `-cli`.
   repository: ""
-  # Version of this image. The default is `image.tag`.
+  # Tag of the CLI image. Defaults to `image.tag`.
   tag: ""
   # Digest of this image.
   digest: ""
@@ -276,24 +275,24 @@ global:
   image:
     # Registry of all images whose `repository` has none.
     registry: ""
-    # Names of more Secrets like those in `imagePullSecrets`.
+    # Names of pull secrets to use in addition to `imagePullSecrets`.
     pullSecretNames: []
-# Secrets with the registry's passwords, such as `[{name: registry}]`.
+# Secrets with registry credentials, such as `[{name: registry}]`.
 imagePullSecrets: []
 
 ## Tools
 
-# Run a pod with the command line and the rights of the operator: `kubectl exec deployment/shop-natter-toolbox --
-# /natter nodes`.
+# Run a pod with the CLI and the operator's credentials: `kubectl exec deployment/shop-natter-toolbox -- /natter nodes`.
 toolbox: false
 # Secret with the environment variables NATS_USER and NATS_PASSWORD, or NATS_TOKEN, for the toolbox and `helm test`.
-# With `operatorSecret`, it has the file `user.creds` instead. Required for logins other than `serviceAccounts`.
+# With `operatorSecret`, it contains the file `user.creds` instead. Required for any authentication other than
+# `serviceAccounts`.
 testSecret: ""
 
 ## Pods
 
 podDisruptionBudget:
-  # Number of nodes, and of lookup daemons, that may be away while machines are drained.
+  # Number of nodes, and of lookup daemons, that may be unavailable while machines are drained.
   # `merge: {PodDisruptionBudget/node: null}` removes this limit.
   maxUnavailable: 1
 # Spread of nodes and lookup daemons over machines. The default spreads them over zones and hosts as evenly as possible.
@@ -310,13 +309,13 @@ priorityClassName: ""
 serviceAccount:
   # Create a ServiceAccount for the pods of natter. They get its token only with `serviceAccounts`.
   create: false
-  # Its name, or that of an existing one. Empty: the name of the nodes with `create`, and otherwise `default`.
+  # Name of the new or existing ServiceAccount. Empty: the name of the nodes with `create`, and otherwise `default`.
   name: ""
-  # Its annotations.
+  # Annotations of the ServiceAccount.
   annotations: {}
-# More labels of the pods.
+# Additional labels of the pods.
 podLabels: {}
-# More annotations of the pods, except that of `helm test`.
+# Additional annotations of the pods, except that of `helm test`.
 podAnnotations: {}
 # Security context of the pods. The default satisfies the *restricted* Pod Security Standard. On OpenShift, set
 # `runAsUser` and `runAsGroup` to null.
@@ -325,12 +324,12 @@ podSecurityContext:
   runAsUser: 10001
   runAsGroup: 10001
   seccompProfile: {type: RuntimeDefault}
-# More volumes of nodes and lookup daemons.
+# Additional volumes of nodes and lookup daemons.
 extraVolumes: []
-# Where to mount them.
+# Mounts for `extraVolumes`.
 extraVolumeMounts: []
 
-## Any object
+## Manifest overrides
 
 # Fields that replace those of an object, such as `{Deployment/lookupd: {spec: {minReadySeconds: 10}}}`. null removes a
 # field, or a whole object.
@@ -339,17 +338,17 @@ merge: {}
 # targetPort: nats}}]}`.
 patch: {}
 
-## Others
+## Miscellaneous
 
 # Labels of all objects.
 labels: {}
-# More manifests to install. They may contain templates.
+# Additional manifests to install. They may contain templates.
 extraObjects: []
 # Replaces the namespace of the release.
 namespaceOverride: ""
 # Replaces `natter`, or the alias of the chart, in names and labels. Set it only at the installation.
 nameOverride: ""
-# Replaces the first part of the names of all objects.
+# Replaces the name prefix of all objects.
 fullnameOverride: ""
 # Domain of the Kubernetes cluster, for certificates.
 clusterDomain: cluster.local

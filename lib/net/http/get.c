@@ -38,7 +38,7 @@ void http_get_cancel(struct http_get *get)
 static void on_end(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct http_get *get = timer->data;
-    const char *error = get->has_result ? get->error.text : "no complete answer in time";
+    const char *error = get->has_result ? get->error.text : "no complete response in time";
 
     (void)loop;
     (void)events;
@@ -62,7 +62,7 @@ static int on_body(http_library_parser *parser, const char *at, size_t len)
 
     get->framing_bytes = 0;
     buffer_put(&get->body, bytes_of(at, len));
-    return get->body.has_failed ? set_result(get, "the answer is too large") : 0;
+    return get->body.has_failed ? set_result(get, "the response is too large") : 0;
 }
 
 static int on_complete(http_library_parser *parser)
@@ -88,7 +88,7 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
     get->framing_bytes += in.len;
     if (http_library_run(&get->parser, &parser_settings, in) != in.len ||
         http_library_error(&get->parser) != HPE_OK || get->framing_bytes > FRAMING_BYTES_MAX)
-        set_result(get, "the answer is not HTTP");
+        set_result(get, "the response is not HTTP");
     return in.len;
 }
 
@@ -100,7 +100,7 @@ static void on_closed(void *arg, struct channel *channel, enum channel_end end)
     if (end == CHANNEL_PEER_CLOSED) /* this ends a body without a length */
         (void)http_library_finish(&get->parser, &parser_settings);
     set_result(get, end == CHANNEL_TLS_FAILED ? "TLS failed: see channel.handshake_failed"
-                                              : "the connection ended before the answer");
+                                              : "the connection ended before the response");
 }
 
 static void on_dialled(void *arg, const struct dialler_result *result)

@@ -23,7 +23,7 @@ struct http_login {
 enum http_login_result {
     HTTP_LOGIN_READ,   /* also if there are no credentials */
     HTTP_LOGIN_BAD,    /* the Authorization header is invalid */
-    HTTP_LOGIN_FOREIGN /* it has such cookies or a password, but its page may not use them */
+    HTTP_LOGIN_FOREIGN /* it has such cookies or a password, but its origin may not use them */
 };
 
 /* Whether the page that sent the request may use cookies. */

@@ -29,7 +29,7 @@ bool origin_is_own(const struct http_request *request);
  * point it at any address (DNS rebinding), and the browser then lets the owner's page read this server's answers.
  *
  * Known are IP addresses, names without a dot, domains that nobody can register (such as .local, .internal and .svc),
- * and <allowed>: names that are separated by blanks, in which "*.example.com" means all below that domain, and "*" all.
+ * and <allowed>: names that are separated by spaces, in which "*.example.com" means all below that domain, and "*" all.
  * <allowed> may be NULL. The port, case and a final dot do not matter. A request without Host is not from a browser. */
 bool origin_host_is_known(const struct http_request *request, const char *allowed);
 

@@ -9,10 +9,10 @@
 
 #include <stdbool.h>
 
-/* If neither of the first two is set, all pages are allowed. */
+/* If neither of the first two is set, all origins are allowed. */
 struct origin_policy {
     bool is_same; /* only pages from the host and port in the request's Host header */
-    /* Only pages of these origins, separated by blanks: "https://app.example:8443". NULL or empty: any. */
+    /* Only pages of these origins, separated by spaces: "https://app.example:8443". NULL or empty: any. */
     const char *allowed;
     bool is_encrypted; /* the port uses TLS: a Host header without a port means 443 instead of 80 */
 };

@@ -30,11 +30,11 @@ static unsigned status_of(const struct http_tunnel_answer *answer)
 static bool check_status(unsigned status, struct net_error *error)
 {
     if (status == 407)
-        net_error_set(error, "the proxy requires another username and password (status 407)");
+        net_error_set(error, "the proxy requires a different username and password (status 407)");
     else if (status >= 300)
         net_error_set(error, "the proxy refuses to connect there (status %u)", status);
     else if (status < 100)
-        net_error_set(error, "the proxy's answer is not HTTP");
+        net_error_set(error, "the proxy's response is not HTTP");
     return status >= 100 && status < 300;
 }
 
@@ -42,7 +42,8 @@ enum http_tunnel_verdict http_tunnel_read(struct http_tunnel_answer *answer, cha
                                           struct net_error *error)
 {
     if (++answer->total > HTTP_TUNNEL_ANSWER_MAX) {
-        net_error_set(error, "the proxy's answer is longer than %d bytes", HTTP_TUNNEL_ANSWER_MAX);
+        net_error_set(error, "the proxy's response is longer than %d bytes",
+                      HTTP_TUNNEL_ANSWER_MAX);
         return HTTP_TUNNEL_REFUSED;
     }
     if (answer->len < sizeof answer->begin)

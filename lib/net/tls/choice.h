@@ -1,6 +1,6 @@
 /* tls_choice: cipher suites, curves and pinned keys, by the names that NATS uses in its configuration.
  *
- * Lists are words separated by blanks. An empty list selects the defaults for this machine.
+ * Lists are words separated by spaces. An empty list selects the defaults for this machine.
  *
  * Threads  Any.
  * Memory   Allocates nothing. */

@@ -263,7 +263,7 @@ static bool verifies_peer(const struct tls_context *context, const struct tls_se
 }
 
 /* Adds the certificates in system_file_ca_dirs(), and ignores other files, as Go does. False if there are none.
- * Distributions fill such a folder with the certificates of <bundle_file>, several times. Parsing these would take
+ * Distributions fill such a directory with the certificates of <bundle_file>, several times. Parsing these would take
  * seconds on a small machine, so files whose text is a part of that file are skipped. */
 static bool read_root_dirs(mbedtls_x509_crt *roots, const char *bundle_file)
 {

@@ -11,7 +11,7 @@
 
 typedef int random_fn(void *arg, unsigned char *out, size_t len);
 
-/* Declared like the functions that they replace, so the build fails if an update of mbedTLS changes these. */
+/* Declared like the functions that they replace, so the build fails if an upgrade of mbedTLS changes these. */
 __typeof__(mbedtls_ecp_mul) __wrap_mbedtls_ecp_mul;
 __typeof__(mbedtls_ecp_mul_restartable) __real_mbedtls_ecp_mul_restartable,
     __wrap_mbedtls_ecp_mul_restartable;

@@ -1,4 +1,4 @@
-/* tls_cost: limits and reduces the processor time of TLS handshakes.
+/* tls_cost: limits and reduces the CPU time of TLS handshakes.
  *
  * mbedTLS checks everything that a peer sends before it knows whether to trust it. An RSA key with an exponent of 8192
  * bits (17 are usual) could block the loop for seconds. Such certificates are rejected here; no legitimate one looks

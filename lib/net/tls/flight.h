@@ -2,7 +2,7 @@
  *
  * mbedTLS sends up to seven records one after the other, and reads the head and the rest of each record separately.
  * Here, records wait until the other side has its turn, and one read takes all that has arrived. This saves a dozen
- * system calls, and a tenth of a connection's processor time.
+ * system calls, and a tenth of a connection's CPU time.
  *
  * Threads  One at a time. */
 #ifndef NATTER_LIB_NET_TLS_FLIGHT_H

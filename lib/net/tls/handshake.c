@@ -359,9 +359,9 @@ void tls_alert_explain(unsigned char alert, char *out, size_t size)
     };
 
     if (meanings[alert] != NULL)
-        snprintf(out, size, "the other side refused: %s", meanings[alert]);
+        snprintf(out, size, "the peer rejected the handshake: %s", meanings[alert]);
     else
-        snprintf(out, size, "the other side refused: TLS alert %d", alert);
+        snprintf(out, size, "the peer rejected the handshake: TLS alert %d", alert);
 }
 
 /* False if the peer's certificate was not the reason. */
@@ -382,7 +382,7 @@ void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t si
     if (tls->failure == MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE)
         tls_alert_explain(tls->alert, out, size);
     else if (is_clean_end(tls->failure))
-        snprintf(out, size, "the other side closed the connection");
+        snprintf(out, size, "the peer closed the connection");
     else if (tls->error != 0)
         snprintf(out, size, "%s", strerror(tls->error));
     else if (tls->failure == TLS_NOT_PINNED)
@@ -390,9 +390,9 @@ void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t si
     else if (tls->failure == TLS_TOO_MANY)
         snprintf(out, size, "too many handshakes in this second: see connection_rate_limit");
     else if (tls->failure == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE)
-        snprintf(out, size, "the other side sent no certificate, and verify requires one");
+        snprintf(out, size, "the peer sent no certificate, and verify requires one");
     else if (tls_handshake_met_plaintext(tls))
-        snprintf(out, size, "the other side does not speak TLS");
+        snprintf(out, size, "the peer does not speak TLS");
     else if (!explain_certificate(tls, out, size))
         mbedtls_strerror(tls->failure, out, size);
 }

@@ -39,15 +39,14 @@ void tls_report_write(const struct tls_report *report, const char *prefix, struc
 
     snprintf(name, sizeof name, "%scertificates_refused_total", prefix);
     metrics_put_single(out, name, "counter",
-                       "Reloads of certificates that failed; the old ones stay in use.",
-                       report->refused);
+                       "Failed certificate reloads; the old ones stay in use.", report->refused);
     snprintf(name, sizeof name, "%scertificates_stale", prefix);
     metrics_put_single(out, name, "gauge",
                        "1 while old certificates are in use because the last reload failed.",
                        report->is_stale);
     snprintf(name, sizeof name, "%scertificate_expiry_time_seconds", prefix);
     metrics_put_head(out, name, "gauge",
-                     "When the first certificate in the chain of a port expires, since 1970.");
+                     "Earliest expiry in the certificate chain of a port, as Unix time.");
     for (size_t i = 0; i < report->count; i++) {
         buffer_put_str(out, name);
         metrics_put_label(out, "{port=", report->certificates[i].port);

@@ -23,7 +23,7 @@ enum tls_cipher { TLS_CIPHER_AES_256, TLS_CIPHER_CHACHA, TLS_CIPHER_AES_128, TLS
 /* Call this before anything else. False if a library cannot be initialized. */
 bool tls_seal_init(void);
 
-/* Whether the processor has AES instructions. With them AES-256-GCM is the fastest cipher, otherwise
+/* Whether the CPU has AES instructions. With them AES-256-GCM is the fastest cipher, otherwise
  * ChaCha20-Poly1305. */
 bool tls_seal_has_fast_aes(void);
 

@@ -18,7 +18,7 @@
 
 enum tls_version { TLS_1_2, TLS_1_3 };
 
-/* Files are PEM or DER. Texts can be NULL or empty if not set. Lists are words separated by blanks. */
+/* Files are PEM or DER. Texts can be NULL or empty if not set. Lists are words separated by spaces. */
 struct tls_settings {
     char *cert_file; /* with the CA certificates that signed it; required for servers */
     char *key_file;

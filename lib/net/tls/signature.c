@@ -12,7 +12,7 @@
 
 typedef int random_fn(void *arg, unsigned char *out, size_t len);
 
-/* Declared like the functions that they replace, so the build fails if an update of mbedTLS changes these. */
+/* Declared like the functions that they replace, so the build fails if an upgrade of mbedTLS changes these. */
 __typeof__(mbedtls_pk_sign) __real_mbedtls_pk_sign, __wrap_mbedtls_pk_sign;
 __typeof__(mbedtls_ecdsa_read_signature) __real_mbedtls_ecdsa_read_signature,
     __wrap_mbedtls_ecdsa_read_signature;

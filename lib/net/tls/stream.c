@@ -120,10 +120,9 @@ void tls_stream_explain(const struct stream *stream, char *out, size_t size)
     } else if (tls->records.peer_alert != 0) {
         tls_alert_explain(tls->records.peer_alert, out, size);
     } else if (tls->records.refusal != 0) {
-        snprintf(out, size, "the other side violated the TLS protocol: alert %d",
-                 tls->records.refusal);
+        snprintf(out, size, "the peer violated the TLS protocol: alert %d", tls->records.refusal);
     } else if (tls->end != STREAM_FAILED) {
-        snprintf(out, size, "the other side closed the connection");
+        snprintf(out, size, "the peer closed the connection");
     } else {
         snprintf(out, size, "%s", strerror(tls->error));
     }
@@ -732,7 +731,7 @@ ssize_t tls_stream_accept(struct stream *stream, struct tls_context *context, bo
         return 0;
     if (hello != TLS_HELLO_WHOLE) {
         snprintf(reason, TLS_REASON_SIZE, "%s",
-                 hello == TLS_HELLO_OTHER ? "the client does not encrypt" : strerror(errno));
+                 hello == TLS_HELLO_OTHER ? "the client does not use TLS" : strerror(errno));
         return STREAM_FAILED;
     }
     if (stream->transport == NULL && !tls_stream_begin(stream, context, NULL)) {

@@ -10,7 +10,7 @@
  * STREAM_FAILED, and so is every later call.
  *
  * stream_shutdown_write() sends close_notify. stream_close() sends it only in reply to the peer's, so that the peer can
- * tell a complete stream from one that was cut off.
+ * tell a complete stream from a truncated one.
  *
  * Ownership  The stream owns the TLS state, which holds a reference to its context, until stream_close().
  * Threads    One at a time, as for the stream. See tls_stream_leave_thread().

@@ -21,7 +21,7 @@
 #define SECURITY_LEVEL 2 /* of libcrypto: 112 bits */
 #define HOST_BYTES_MAX 255
 
-/* Declared like the functions that they replace, so the build fails if an update of mbedTLS changes these. */
+/* Declared like the functions that they replace, so the build fails if an upgrade of mbedTLS changes these. */
 __typeof__(mbedtls_x509_crt_parse_der) __wrap_mbedtls_x509_crt_parse_der;
 __typeof__(mbedtls_x509_crt_verify_restartable) __real_mbedtls_x509_crt_verify_restartable,
     __wrap_mbedtls_x509_crt_verify_restartable;
@@ -437,7 +437,7 @@ bool tls_check_explain(const struct tls_check *check, char *out, size_t size)
         snprintf(out, size, "the certificate is not valid: %s", check->reason);
     } else if (flags == MBEDTLS_X509_BADCERT_CN_MISMATCH) {
         snprintf(out, size, "the certificate is not valid for %s",
-                 name != NULL && !tls_is_address(name) ? name : "the address that was dialled");
+                 name != NULL && !tls_is_address(name) ? name : "the target address");
     } else {
         if (mbedtls_x509_crt_verify_info(out, size, "", flags) <= 0)
             return false;

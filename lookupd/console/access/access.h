@@ -8,7 +8,7 @@
  * with each request costs one check. A wrong password always costs one.
  *
  * Guessing    Wrong passwords are limited (lib/login/login_limits.h), and checking their hashes uses at most a quarter
- *             of one processor. Unknown names take as long as those of users. But they share one limit, so after twenty
+ *             of one core. Unknown names take as long as those of users. But they share one limit, so after twenty
  *             of them the status shows which names exist.
  * Ownership   Owns the thread. The users belong to the caller.
  * Threads     The loop's thread.

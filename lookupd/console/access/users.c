@@ -108,7 +108,7 @@ static const char *check_user(const struct users *users, const struct user *user
     if (has_password && user->name[0] == '\0')
         return "a password needs a user";
     if (strchr(user->name, ':') != NULL || strlen(user->name) > NAME_BYTES_MAX)
-        return "the name of a user must have up to 255 bytes, without a colon";
+        return "a user name must be at most 255 bytes long, without a colon";
     if (has_password && users_find_name(users, user->name) != NULL)
         return "there are two users with this name";
     if (password_is_hash(user->password) && password_is_damaged(user->password))

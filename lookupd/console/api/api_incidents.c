@@ -99,9 +99,9 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
         [INCIDENT_RETURNED] = "is back",
         [INCIDENT_REPLACED] = "was replaced: the cluster is complete again",
         [INCIDENT_DISMISSED] = "was dismissed",
-        [INCIDENT_DRAINED] = "began to drain",
+        [INCIDENT_DRAINED] = "started draining",
         [INCIDENT_UNDRAINED] = "was put back into service",
-        [INCIDENT_CUT_OFF] = "was cut off",
+        [INCIDENT_CUT_OFF] = "was disconnected",
         [INCIDENT_SERVICE_DOWN] = "lost its last healthy instance",
         [INCIDENT_SERVICE_UP] = "has a healthy instance again",
         [INCIDENT_INSTANCE_BROKEN] = "has a broken instance",
@@ -111,12 +111,13 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
     const char *by = incident->texts[INCIDENT_BY];
 
     if (incident->kind == INCIDENT_LOST)
-        reason = strcmp(reason, "silent") == 0 ? "it stopped answering"
+        reason = strcmp(reason, "silent") == 0 ? "it stopped responding"
                                                : "it disconnected without notice";
     if (incident->kind == INCIDENT_LOST && incident_is_of_leaf(incident))
         snprintf(out, WORDS_SIZE, "was lost as a leaf node: %s", reason);
     else if (incident->kind == INCIDENT_DRAINED) /* also by a signal, when it stops */
-        snprintf(out, WORDS_SIZE, "%s%s%s", words[incident->kind], by[0] ? ", asked by " : "", by);
+        snprintf(out, WORDS_SIZE, "%s%s%s", words[incident->kind], by[0] ? ", requested by " : "",
+                 by);
     else if (by[0] != '\0')
         snprintf(out, WORDS_SIZE, "%s by %s", words[incident->kind], by);
     else

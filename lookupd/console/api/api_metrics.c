@@ -22,27 +22,27 @@ static const struct metric counters[] = {
     COUNTER("nodes_left_total", left, "Servers that left after an announced shutdown."),
     COUNTER("nodes_lost_total", lost, "Servers that left without notice."),
     COUNTER("registrations_refused_total", refused, "Connections rejected before they registered."),
-    COUNTER("interest_total", interest, "Interest changes read."),
+    COUNTER("interest_total", interest, "Interest changes received."),
     COUNTER("interest_over_total", interest_over,
             "Interest changes ignored: invalid, or beyond max_subjects or max_memory."),
-    COUNTER("loads_total", loads, "Load reports read."),
-    COUNTER("dns_answers_total", dns_answers, "DNS queries answered, also with an error."),
+    COUNTER("loads_total", loads, "Load reports received."),
+    COUNTER("dns_answers_total", dns_answers, "DNS queries answered, including errors."),
     COUNTER("dns_not_found_total", dns_not_found, "DNS queries for names that do not exist."),
     COUNTER("dns_failed_total", dns_failed,
             "DNS queries that failed because the daemon did not know the answer."),
     COUNTER("dns_refused_total", dns_refused,
             "DNS queries refused: invalid, unsupported, or for another domain."),
-    COUNTER("dns_truncated_total", dns_truncated, "DNS answers that were truncated."),
+    COUNTER("dns_truncated_total", dns_truncated, "Truncated DNS responses."),
     COUNTER("dns_limited_total", dns_limited,
-            "DNS answers truncated because their source got too many large ones."),
-    COUNTER("dns_ignored_total", dns_ignored, "Messages to the DNS port that were no queries."),
+            "DNS responses truncated by the per-source rate limit on large responses."),
+    COUNTER("dns_ignored_total", dns_ignored, "Messages to the DNS port that were not queries."),
 #undef COUNTER
 };
 
 static void put_http_answers(struct buffer *out, const struct api_facts *facts)
 {
     metrics_put_head(out, DAEMON "http_answers_total", "counter",
-                     "HTTP responses by class of status.");
+                     "HTTP responses by status class.");
     for (unsigned class = 1; class < 6; class ++) {
         buffer_printf(out, DAEMON "http_answers_total{class=\"%uxx\"} ", class);
         buffer_put_u64(out, facts->http_answers[class]);
@@ -62,26 +62,27 @@ static uint32_t count_incomplete_nodes(const struct registry *registry)
 static void put_daemon_metrics(struct buffer *out, struct registry *registry,
                                const struct api_facts *facts)
 {
-    metrics_put_head(out, DAEMON "build_info", "gauge", "Version of the running program.");
+    metrics_put_head(out, DAEMON "build_info", "gauge", "Version of the running binary.");
     metrics_put_label(out, DAEMON "build_info{version=", NATTER_VERSION);
     buffer_put_str(out, "} 1\n");
-    metrics_put_single(out, DAEMON "start_time_seconds", "gauge", "Start time since 1970.",
+    metrics_put_single(out, DAEMON "start_time_seconds", "gauge", "Start time, as Unix time.",
                        registry->started_wall_ns / 1000000000);
     metrics_put_single(out, DAEMON "reload_refused", "gauge",
                        "1 while the configuration file is invalid.",
                        facts->process.is_reload_refused);
     metrics_put_single(out, DAEMON "reloads_refused_total", "counter",
-                       "Reloads that changed nothing because the configuration was invalid.",
+                       "Reloads rejected because the configuration was invalid.",
                        facts->process.reloads_refused);
     metrics_put_single(out, DAEMON "subjects", "gauge",
                        "Subjects with subscribers, in all accounts and clusters.",
                        subjects_count(&registry->subjects));
-    metrics_put_single(out, DAEMON "subject_bytes", "gauge", "Memory for these subjects.",
+    metrics_put_single(out, DAEMON "subject_bytes", "gauge", "Memory used for subjects.",
                        registry->subjects.bytes);
     metrics_put_single(out, DAEMON "subject_bytes_max", "gauge",
-                       "Limit of this memory; 0 means none.", registry->options->max_subject_bytes);
+                       "Memory limit for subjects; 0 means unlimited.",
+                       registry->options->max_subject_bytes);
     metrics_put_single(out, DAEMON "nodes_incomplete", "gauge",
-                       "Nodes with subjects that were ignored for a limit.",
+                       "Nodes with subjects that were ignored because of a limit.",
                        count_incomplete_nodes(registry));
     metrics_put_single(out, DAEMON "tombstones", "gauge", "Nodes that left recently.",
                        registry->tombstones.count);
@@ -94,10 +95,10 @@ static void put_daemon_metrics(struct buffer *out, struct registry *registry,
     put_http_answers(out, facts);
     metrics_put_single(out, DAEMON "http_connections", "gauge", "Open HTTP connections.",
                        facts->http_connections);
-    metrics_put_single(out, DAEMON "event_streams", "gauge", "Clients that read /events.",
+    metrics_put_single(out, DAEMON "event_streams", "gauge", "Clients streaming /events.",
                        facts->http_streams);
     metrics_put_single(out, DAEMON "http_blocked_requests", "gauge",
-                       "Requests that wait until a service changes.", facts->http_blocked);
+                       "Blocking queries waiting for a service to change.", facts->http_blocked);
     metrics_put_single(out, DAEMON "resident_memory_bytes", "gauge", "Memory of the process.",
                        facts->resident_bytes);
 }
@@ -137,7 +138,7 @@ static void put_nodes_by_state(struct buffer *out, struct registry *registry)
 static void put_lost_nodes(struct buffer *out, const struct registry *registry)
 {
     metrics_put_head(out, DAEMON "lost_node_time_seconds", "gauge",
-                     "When a node disappeared without notice. Shown while its cluster lacks it.");
+                     "When a node disappeared without notice. Exported while the node is missing.");
     for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next) {
         if (!tombstone_is_missing(t) || tombstone_is_leaf(t)) /* tenants raise no alert */
             continue;
@@ -219,7 +220,7 @@ static void put_node_metric(struct buffer *out, const struct registry *registry,
 
 static void put_cpu_metric(struct buffer *out, const struct registry *registry)
 {
-    metrics_put_head(out, NODE "cpu_percent", "gauge", "CPU usage; 100 is one full processor.");
+    metrics_put_head(out, NODE "cpu_percent", "gauge", "CPU usage; 100 is one full core.");
     for (const struct member *m = registry->members; m != NULL; m = m->next) {
         if (m->load.at_wall_ns == 0)
             continue;

@@ -55,7 +55,7 @@ static void find_lost_nodes(struct problems *problems, bool wants_leafs)
             continue;
         problems_add(problems, problem, "The %s %s. Check its machine and its log.",
                      is_leaf ? "leaf node" : "node",
-                     is_silent ? "no longer answers" : "disconnected without notice");
+                     is_silent ? "no longer responds" : "disconnected without notice");
     }
 }
 
@@ -71,11 +71,12 @@ static void report_lost_jobs(struct problems *problems, struct problem problem, 
         for (size_t i = 0; i < 3; i++)
             words[i] = bytes_take_until(&rest, ' ');
         if (depth > 0) {
-            problems_add(problems, problem,
-                         "The queue '%.*s' (group %.*s, account %.*s) has lost about %llu job%s "
-                         "with this node. Send them again, unless the node only hangs.",
-                         BYTES_ARG(words[2]), BYTES_ARG(rest), BYTES_ARG(words[1]),
-                         (unsigned long long)depth, plural_s(depth));
+            problems_add(
+                problems, problem,
+                "The queue '%.*s' (group %.*s, account %.*s) has lost about %llu job%s with this "
+                "node. Publish them again, unless the node is only unresponsive.",
+                BYTES_ARG(words[2]), BYTES_ARG(rest), BYTES_ARG(words[1]),
+                (unsigned long long)depth, plural_s(depth));
         }
     }
 }
@@ -99,7 +100,7 @@ static void find_recent_losses(struct problems *problems)
             continue;
         if (lost_nodes_is_crash(problems->registry, i)) {
             problems_add(problems, problem,
-                         "The node ended without notice, and was restarted or replaced. Messages "
+                         "The node stopped unexpectedly, and was restarted or replaced. Messages "
                          "that only this node held are lost. Check its previous log.");
         }
         report_lost_jobs(problems, problem, json_object_get(left, problem.node_id));
@@ -128,9 +129,9 @@ static void check_state(struct problems *problems, const struct member *m)
                      "The node is draining: no new clients are sent to it.");
     if (balance_is_stuck(problems->registry, m)) {
         problems_add(problems, node_problem(m, "balance_paused", m->balance.paused_wall_ns),
-                     "Moving clients off this node has not reduced their number, so it is paused "
-                     "for an hour or until a node joins. Check that the other nodes have room and "
-                     "that clients can reach them.");
+                     "Moving clients off this node has not reduced their number, so rebalancing is "
+                     "paused for an hour or until a node joins. Check that the other nodes have "
+                     "room and that clients can reach them.");
     }
     if (member_lacks_load(m)) {
         problems_add(problems, node_problem(m, "no_load", m->since_wall_ns),
@@ -232,12 +233,12 @@ static void check_memory(struct problems *problems, const struct member *m)
         problem.severity = CRITICAL;
     if (m->condition.is_full) {
         problems_add(problems, problem,
-                     "Connections and subscriptions fill the node, so it refuses new clients: add "
-                     "nodes or memory.");
+                     "Connections and subscriptions fill the node's memory, so it rejects new "
+                     "clients: add nodes or memory.");
     } else {
         problems_add(problems, problem,
-                     "The node uses %u%% of its memory. It slows publishers down if their messages "
-                     "have to wait.",
+                     "The node uses %u%% of its memory. It applies backpressure to publishers "
+                     "whose messages have to be queued.",
                      percent);
     }
 }
@@ -270,13 +271,13 @@ static void check_node(struct problems *problems, const struct member *m)
                  c->cert_expires_s);
     if (m->ignored.since_wall_ns != 0 && !m->ignored.lacks_memory) {
         problems_add(problems, node_problem(m, "too_many_subjects", m->ignored.since_wall_ns),
-                     "The node has more subjects than this lookup daemon accepts, so answers about "
-                     "subjects are incomplete. Raise max_subjects.");
+                     "The node has more subjects than this lookup daemon accepts, so subject "
+                     "lookups are incomplete. Raise max_subjects.");
     }
     if (version_is_mismatch(m->info.natter_proto)) {
         problems_add(problems, node_problem(m, "protocol_mismatch", m->since_wall_ns),
-                     "The node has another protocol version than this lookup daemon. Nodes of "
-                     "different versions exchange only plain messages. Complete the update.");
+                     "The node has a different protocol version than this lookup daemon. Nodes of "
+                     "different versions exchange only plain messages. Complete the upgrade.");
     }
     if (c->reload_refused_since_ns != 0)
         problems_add(problems, node_problem(m, "reload_refused", c->reload_refused_since_ns),
@@ -285,7 +286,7 @@ static void check_node(struct problems *problems, const struct member *m)
     if (m->info.unready && problems->registry->wall_ns >= m->since_wall_ns + UNREADY_NS) {
         problems_add(problems, node_problem(m, "not_ready", m->since_wall_ns),
                      "The node gets no clients, because it is fetching stored messages, the ready "
-                     "nodes refuse it or are unreachable, or a changed jwks_url fails. Its /readyz "
+                     "nodes reject it or are unreachable, or a changed jwks_url fails. Its /readyz "
                      "gives the reason.");
     }
     if (c->no_route_since_ns != 0) {
@@ -392,11 +393,11 @@ static void check_logins(struct problems *problems, struct problem problem)
         return;
     problem.kind = "login_refused";
     problem.since_wall_ns = refused->since_wall_ns;
-    problems_add(problems, problem,
-                 "This lookup daemon has refused %llu login%s from nodes, most recently from %s. "
-                 "Compare user and "
-                 "password in cluster.authorization there and here.",
-                 (unsigned long long)refused->count, plural_s(refused->count), refused->last_ip);
+    problems_add(
+        problems, problem,
+        "This lookup daemon has rejected %llu authentication attempt%s from nodes, most recently "
+        "from %s. Check that cluster.authorization matches on the nodes and the daemon.",
+        (unsigned long long)refused->count, plural_s(refused->count), refused->last_ip);
 }
 
 static void check_subject_memory(struct problems *problems, struct problem problem)
@@ -404,8 +405,8 @@ static void check_subject_memory(struct problems *problems, struct problem probl
     problem.kind = "subject_memory";
     if (ignored_interest_lacks_memory(problems->registry, &problem.since_wall_ns)) {
         problems_add(problems, problem,
-                     "This lookup daemon has too little memory for all subjects, so its answers "
-                     "about them are incomplete. Raise its memory limit or max_memory.");
+                     "This lookup daemon has too little memory for all subjects, so subject "
+                     "lookups are incomplete. Raise its memory limit or max_memory.");
     }
 }
 

@@ -79,7 +79,7 @@ static void take_info(struct relay *relay, struct bytes line, bool is_last)
     json_put_number(&relay->out, "cid", json_read_number(info, "client_id"));
     end_line(relay);
     if (!json_is_object(info))
-        relay_fail(relay, "the other side is no NATS server");
+        relay_fail(relay, "the peer is not a NATS server");
     else if (!is_required && !relay->needs_tls)
         relay->phase = RELAY_TALKS;
     else if (!is_required && !json_is_true(json_object_get(info, "tls_available")))
@@ -139,7 +139,7 @@ static bool take_operation(struct relay *relay, struct bytes *in)
 
     if (rest.len == 0 || memchr(rest.data, '\n', rest.len) == NULL) {
         if (rest.len > RELAY_LINE_MAX)
-            relay_fail(relay, "the node sent a too long line");
+            relay_fail(relay, "the node sent a line that is too long");
         return false;
     }
     headers_take_line(&rest, &line);
@@ -204,5 +204,5 @@ void relay_next_second(struct relay *relay)
         renew_quota(relay);
     buffer_put_str(&relay->out, "{}\n"); /* keeps proxies from closing the response */
     if (relay->seconds >= RELAY_LISTEN_SECONDS)
-        relay_fail(relay, "an hour is over");
+        relay_fail(relay, "the one-hour limit was reached");
 }

@@ -1,4 +1,4 @@
-/* relay: passes NATS operations of the web page to a node's port for clients, and the node's operations back.
+/* relay: passes NATS operations of the web UI to a node's client port, and the node's operations back.
  *
  *     request body, SUB of a listener, PING --> to_node        to be sent when the phase is RELAY_TALKS
  *     node's text --> INFO, samples --> out                    lines of JSON; see docs/reference/lookupd-api.md

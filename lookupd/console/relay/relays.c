@@ -148,7 +148,7 @@ static void on_dialled(void *arg, const struct dialler_result *result)
 static void try_next_address(struct relay_connection *c)
 {
     if (c->tried == c->address_count)
-        relay_fail(&c->relay, "the daemon cannot connect to the node's port for clients");
+        relay_fail(&c->relay, "the daemon cannot connect to the node's client port");
     if (c->relay.phase == RELAY_IS_OVER) {
         send_output(c);
         return;
@@ -194,7 +194,7 @@ static void choose_node(struct relay_connection *c)
     struct member *best[CHOICE_MAX];
 
     if (choice_make(c->relays->registry, &(struct choice_request){.count = 1}, false, best) == 0) {
-        relay_fail(&c->relay, "no node takes clients");
+        relay_fail(&c->relay, "no node accepts clients");
         return;
     }
     snprintf(c->relay.node_id, sizeof c->relay.node_id, "%s", best[0]->info.server_id);

@@ -1,4 +1,4 @@
-# cmake -D FOLDER=... -D OUTPUT=... -P embed.cmake: writes the files in FOLDER as a C file that defines ui_files.
+# cmake -D FILES_DIR=... -D OUTPUT=... -P embed.cmake: writes the files in FILES_DIR as a C file that defines ui_files.
 set(type_html "text/html; charset=utf-8")
 set(type_css "text/css; charset=utf-8")
 set(type_js "text/javascript; charset=utf-8")
@@ -7,7 +7,7 @@ set(type_svg "image/svg+xml")
 set(arrays "")
 set(rows "")
 set(count 0)
-file(GLOB paths ${FOLDER}/*)
+file(GLOB paths ${FILES_DIR}/*)
 list(SORT paths)
 foreach(path ${paths})
     get_filename_component(name ${path} NAME)

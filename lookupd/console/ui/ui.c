@@ -58,7 +58,7 @@ bool ui_find_answer(const struct http_request *request, struct http_answer *answ
         answer_with_text(answer, 405, "only GET and HEAD\n");
         answer->allow = "GET, HEAD";
     } else if (is_outside) {
-        /* A relative path, as a proxy may serve the daemon in a folder. */
+        /* A relative path, as a proxy may serve the daemon under a path prefix. */
         answer->status = 303;
         answer->fields = "Location: ui/\r\n";
     } else if ((file = find_file(name)) != NULL) {

@@ -1,4 +1,4 @@
-/* ui: the web page that shows the cluster, under /ui/.
+/* ui: the web UI that shows the cluster, under /ui/.
  *
  * The files contain no data of the cluster, so they need no login. The page's scripts read the HTTP API, and the
  * browser asks for a password when the API wants one.
@@ -12,7 +12,7 @@
 
 #include <stdbool.h>
 
-/* Fills <answer> if the request is for the web page: "/" leads to it. False for all other paths. The texts of the
+/* Fills <answer> if the request is for the web UI: "/" leads to it. False for all other paths. The texts of the
  * answer are constant. */
 bool ui_find_answer(const struct http_request *request, struct http_answer *answer);
 

@@ -1,6 +1,6 @@
-/* ui_files: the files of the web page, as constant data.
+/* ui_files: the files of the web UI, as constant data.
  *
- * embed.cmake writes the table from the folder files/ when natter is built. */
+ * embed.cmake writes the table from the directory files/ when natter is built. */
 #ifndef NATTER_LOOKUPD_CONSOLE_UI_UI_FILES_H
 #define NATTER_LOOKUPD_CONSOLE_UI_UI_FILES_H
 

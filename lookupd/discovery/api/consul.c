@@ -1,7 +1,7 @@
 /* /v1: the part of Consul's HTTP API that load balancers read.
  *
- * The answers follow those of Consul 1.7; tests/integration/discovery/consul_clients.test.js compares them. Each instance has
- * one check. Consul's "Node" is the machine of the instance, which its address names. */
+ * The answers follow those of Consul 1.7; tests/integration/discovery/consul_clients.test.js compares them. Each
+ * instance has one check. Consul's "Node" is the machine of the instance, which its address names. */
 #include "lib/base/text.h"
 #include "lib/json/put.h"
 #include "lib/json/read.h"
@@ -314,13 +314,13 @@ void api_consul_nodes(struct api_call *call)
     list_instances(call, put_machine, 0);
 }
 
-/* Programs ask each datacenter in this list. With the names of clusters, they would find each instance twice. */
+/* Consul clients ask each datacenter in this list. With the names of clusters, they would find each instance twice. */
 void api_consul_datacenters(struct api_call *call)
 {
     json_put_list(&call->reply->body, NULL, &call->registry->options->datacenter, 1);
 }
 
-/* Programs wait until this is not empty. Each daemon decides alone. */
+/* Consul clients wait until this is not empty. Each daemon decides alone. */
 void api_consul_leader(struct api_call *call)
 {
     buffer_printf(&call->reply->body, "\"127.0.0.1:%u\"", call->registry->route_port);
@@ -343,10 +343,9 @@ void api_consul_other(struct api_call *call)
 
     if (call->request->method != HTTP_GET ||
         !bytes_start_with(call->request->path, bytes_of_str("/v1/kv/"))) {
-        call_explain(
-            call, 501, "NOT_IMPLEMENTED",
-            "This is natter-lookupd. Of Consul's API, it has only the requests that find services. "
-            "To register one, use 'natter register'.");
+        call_explain(call, 501, "NOT_IMPLEMENTED",
+                     "This is natter-lookupd. It implements only the service discovery queries of "
+                     "Consul's API. To register a service, use 'natter register'.");
         return;
     }
     snprintf(call->name, sizeof call->name, ".");

@@ -80,10 +80,10 @@ static void put_service_metrics(struct api_call *call)
     metrics_put_single(out, DAEMON "service_instances", "gauge", "Running service instances.",
                        directory->instance_count);
     metrics_put_single(out, DAEMON "service_instances_refused", "gauge",
-                       "Instances that the full directory leaves out.",
+                       "Instances omitted because the directory is full.",
                        instances_of(call->registry)->refused_count);
     metrics_put_single(out, DAEMON "services_incomplete", "gauge",
-                       "1 if the daemon does not hear all nodes, and may miss instances.",
+                       "1 if the daemon is not in contact with all nodes, and may miss instances.",
                        directory->is_partial);
     metrics_put_single(out, DAEMON "services_in_doubt", "gauge",
                        "1 if the daemon has lost at least half of the nodes of a cluster.",
@@ -155,7 +155,7 @@ static bool check_permissions(void *arg, const struct instance *instance)
         return true;
     down->account = service->owner;
     problems_add(down->problems, problem,
-                 "Permissions keep an instance of '%.*s' from answering, so it gets no traffic. "
+                 "Permissions prevent an instance of '%.*s' from replying, so it gets no traffic. "
                  "Its user needs $SRV.*.NAME.* and allow_responses.",
                  (int)(service->name.len < 128 ? service->name.len : 128), service->name.data);
     return true;
@@ -169,11 +169,10 @@ static void check_refused(struct problems *problems)
                                     .since_wall_ns = instances->refused_since_wall_ns};
 
     if (instances->refused_count > 0) {
-        problems_add(
-            problems, problem,
-            "The directory is full, and leaves out %u instances of the users who hold most. "
-            "Look for service.refused in the log.",
-            instances->refused_count);
+        problems_add(problems, problem,
+                     "The directory is full, and omits %u instances of the users that registered "
+                     "the most. Look for service.refused in the log.",
+                     instances->refused_count);
     }
 }
 
@@ -198,8 +197,8 @@ static void check_services(struct problems *problems)
                        &(struct down_services){.problems = problems});
     if (directory->is_in_doubt && directory->instance_count > 0) {
         problems_add(problems, doubt,
-                     "This daemon has lost at least half of the nodes, and gives no answer for "
-                     "their services. If the nodes are gone for good, use 'natter dismiss'.");
+                     "This daemon has lost at least half of the nodes, so lookups of their "
+                     "services fail. If the nodes are permanently gone, use 'natter dismiss'.");
     }
     if (directory->is_partial && problems->registry->wall_ns > since_ns + PARTIAL_NS) {
         problems_add(

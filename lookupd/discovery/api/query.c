@@ -54,7 +54,7 @@ bool query_read(struct api_call *call, struct query *query)
         directory_read_statuses(bytes_of_str(status), &query->selects.statuses))
         return true;
     call_explain(call, 400, "INVALID_ARG_STATUS",
-                 "Write passing, new, ok, silent, failing or moving.");
+                 "Expected passing, new, ok, silent, failing or moving.");
     return false;
 }
 
@@ -64,7 +64,8 @@ bool query_is_known(struct api_call *call, const struct query *query)
                       : directory_can_answer(query->directory, &query->selects))
         return true;
     call_explain(call, 503, "NOT_KNOWN_YET",
-                 "This lookup daemon has just started, or misses nodes. Keep the last answer.");
+                 "This lookup daemon has just started, or is missing nodes. Keep using the "
+                 "previous response.");
     snprintf(call->reply->fields, sizeof call->reply->fields, API_RETRY_AFTER);
     return false;
 }
@@ -120,7 +121,7 @@ static bool read_wait(struct api_call *call, double *seconds)
     if (!call_text(call, "wait", text, sizeof text))
         return false;
     if (text[0] != '\0' && (!conf_parse_duration(bytes_of_str(text), &ns) || ns < 0)) {
-        call_explain(call, 400, "INVALID_ARG_WAIT", "Write a duration such as 30s.");
+        call_explain(call, 400, "INVALID_ARG_WAIT", "Expected a duration such as 30s.");
         return false;
     }
     *seconds = (double)ns / 1e9;

@@ -1,4 +1,4 @@
-/* Reads the answers of a micro service, as described in NATS ADR-32:
+/* Reads the answers of a microservice, as described in NATS ADR-32:
  *
  *     {"type":"io.nats.micro.v1.stats_response","name":"adder","version":"1.0.0","metadata":{"port":"80"},
  *      "endpoints":[{"name":"sum","subject":"sum","num_requests":7,"num_errors":1,
@@ -35,17 +35,18 @@ const char *instance_status_name(enum instance_status status)
 struct bytes instance_reason(const struct instance *instance, char out[INSTANCE_REASON_SIZE])
 {
     static const char *const reasons[INSTANCE_STATUSES] = {
-        [INSTANCE_NEW] = "it has not answered yet",
+        [INSTANCE_NEW] = "it has not replied yet",
         [INSTANCE_OK] = "",
-        [INSTANCE_SILENT] = "it does not answer",
+        [INSTANCE_SILENT] = "it does not reply",
         [INSTANCE_FAILING] = "its check fails",
         [INSTANCE_MOVING] = "its node is gone, or has asked it to move"};
     struct bytes output = instance->stats.check_output;
 
     if (instance->status == INSTANCE_OK && instance->profile.is_cut)
-        return bytes_of_str("some of its metadata is left out, because it is too long or no text");
+        return bytes_of_str(
+            "some of its metadata is omitted, because it is too long or not a string");
     if (instance->status == INSTANCE_SILENT && instance->may_not_answer)
-        return bytes_of_str("permissions keep it from answering");
+        return bytes_of_str("permissions prevent it from replying");
     if (instance->status != INSTANCE_FAILING || output.len == 0)
         return bytes_of_str(reasons[instance->status]);
     snprintf(out, INSTANCE_REASON_SIZE, "its check fails: %.*s", BYTES_ARG(output));

@@ -1,4 +1,4 @@
-/* instance: one running copy of a service, which is a NATS micro service (ADR-32).
+/* instance: one running copy of a service, which is a NATS microservice (ADR-32).
  *
  *     $SRV.INFO   -->  profile:  version, description, metadata; from these address, port and tags
  *     $SRV.STATS  -->  stats:    counters, endpoints, the result of its own check
@@ -135,7 +135,7 @@ struct instance {
     enum instance_status counted_as;
     enum instance_status health; /* by its answers alone */
     uint64_t answered_ns;
-    uint64_t deregistered_ns;      /* its last goodbye takes effect */
+    uint64_t deregistered_ns;      /* its last deregistration takes effect */
     uint64_t end_ns;               /* while it is unseen: see unseen.h */
     struct probe *probe;           /* the same; may be NULL */
     uint64_t doubt_end_ns;         /* the same; 0: the daemon is not in doubt about it */

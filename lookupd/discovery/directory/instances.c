@@ -395,8 +395,8 @@ static void retry_refused(struct registry *registry)
     }
 }
 
-/* Nobody subscribes to its subject any more. For its own clients, a natter node sends a goodbye if the program has
- * ended, just before or after this. For others, assume that if the node is well. */
+/* Nobody subscribes to its subject any more. For its own clients, a natter node sends a deregistration if the program
+ * has ended, just before or after this. For others, assume that if the node is well. */
 static void lose_instance(struct registry *registry, struct instance *instance)
 {
     const struct member *member = instance->member;
@@ -655,7 +655,7 @@ static bool take_profile(struct instance *instance, struct bytes json)
         return false;
     if (profile.is_cut && !instance->profile.is_cut) {
         log_ratelimited(LOG_WARN, "service.metadata_cut",
-                        "account=%.*s service=\"%.*s\" reason=\"it is too long, or no text\"",
+                        "account=%.*s service=\"%.*s\" reason=\"it is too long, or not a string\"",
                         BYTES_ARG(instance->service->account), BYTES_ARG(instance->service->name));
     }
     if (!bytes_equal(profile.address, instance->profile.address))
@@ -862,7 +862,7 @@ static void sweep(struct registry *registry)
     instances_of(registry)->sweep_ns = registry->now_ns + SWEEP_NS;
 }
 
-/* Whether the daemon may only be cut off from the instance's node, or from the one to which it has moved. */
+/* Whether the daemon may only be partitioned from the instance's node, or from the one to which it has moved. */
 static bool may_be_partitioned(struct registry *registry, const struct instance *instance)
 {
     return instance->doubt_end_ns != 0 ||
@@ -888,7 +888,7 @@ static void on_instance_timer(struct registry *registry, struct instance *instan
                     registry->now_ns + wait_ns)) {
         remove_instance(registry, instance);
     } else if (instance->member != NULL) {
-        /* Questions for a crowd that never answers would keep the daemon behind with its node. */
+        /* Probing many instances that never reply would build up a backlog on the connection to their node. */
         if (may_move(instance) || instance->member->session->ponged_ns >= instance->node->lagged_ns)
             set_due(instances_of(registry), instance, true);
     } else {

@@ -1,7 +1,7 @@
 /* instances: finds the instances of services, asks them, and decides their status.
  *
  *     RS+ $G $SRV.PING.adder.42  -->  new  --$SRV.STATS.adder.42, every 4 s-->  ok, failing or silent
- *     RS- $G $SRV.PING.adder.42  -->  removed after a goodbye; otherwise moving for a while
+ *     RS- $G $SRV.PING.adder.42  -->  removed after a deregistration; otherwise moving for a while
  *     RS+ $G $SRV.CHECK.adder.42 -->  it is asked at once, and after RS- too
  *
  * The results are in the directory (directory.h). The wall clock and the instance's ID decide when it is asked.

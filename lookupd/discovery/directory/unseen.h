@@ -11,7 +11,7 @@
  * address from which the instance had connected, so a tenant cannot direct it to other machines. It sends nothing.
  *
  * The daemon is *in doubt* about a cluster while it hears, directly or through others, at most half of the nodes. The
- * others are those that went missing (lost_nodes.h) within UNSEEN_NS_MAX. It may then be on the small side of a
+ * others are those that went missing (lost_nodes.h) within UNSEEN_NS_MAX. It may then be on the minority side of a
  * partition. So instances that would end stay listed as silent, and directory_can_answer() does not deny them.
  * The same holds while it hears no node at all, even if they have stopped in order. Silent instances of the nodes that
  * it hears are not denied either, since they may have moved to the other side.

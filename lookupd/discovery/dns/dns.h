@@ -20,8 +20,8 @@
 #define DNS_NEGATIVE_TTL_MAX_S 5
 
 /* The sender of a UDP query may be forged, to flood somebody with answers. So each source gets only this many answers
- * a second that have more than NS_PACKETSZ bytes. Further ones are empty and truncated, and real clients then use TCP.
- * A source is an IPv4 address or an IPv6 /64. Sources share DNS_SOURCES buckets by a secret hash. */
+ * per second that have more than NS_PACKETSZ bytes. Further ones are empty and truncated, and real clients then use
+ * TCP. A source is an IPv4 address or an IPv6 /64. Sources share DNS_SOURCES buckets by a secret hash. */
 #define DNS_LARGE_PER_SEC 100
 #define DNS_SOURCES 1024
 

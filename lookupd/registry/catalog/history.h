@@ -27,7 +27,7 @@
 
 enum history_series {
     HISTORY_CONNECTIONS,
-    HISTORY_CPU,            /* percent of one processor */
+    HISTORY_CPU,            /* percent of one core */
     HISTORY_MEM,            /* bytes */
     HISTORY_SLOW_CONSUMERS, /* since the node started */
     /* Reported as totals, and kept as rates per second. */

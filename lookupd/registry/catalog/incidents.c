@@ -91,7 +91,7 @@ static struct incident_entry entry_of(struct incident *incident)
                                    .is_of_client = is_of_client};
 }
 
-/* Nodes may report these two kinds again. But a client is cut off once, and a process starts once. */
+/* Nodes may report these two kinds again. But a client is disconnected once, and a process starts once. */
 static bool is_duplicate(const struct incidents *incidents, const struct incident_entry *added)
 {
     const struct incident *a = added->incident;

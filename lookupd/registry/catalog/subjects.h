@@ -10,7 +10,7 @@
  *
  * Ownership  The table owns subjects and holdings.
  * Threads    One.
- * Cost       A change takes a few look-ups, however many members, groups and accounts there are.
+ * Cost       A change takes a few lookups, however many members, groups and accounts there are.
  *            A subject takes about 170 bytes with its first holding, and about 70 for each
  *            further one. A literal subject is matched in all accounts at once, so the search
  *            also pays for matches in others. An account with few subjects is searched alone.

@@ -7,7 +7,7 @@
  *     share = average of the nodes with the same cluster and zone, plus a tenth, plus one
  *
  * Nodes that have not reported their load do not count. Shares apply only when no node of the cluster has joined or
- * been stopping for balance_after. During a rolling update, clients would be moved to nodes that stop next.
+ * been stopping for balance_after. During a rolling upgrade, clients would be moved to nodes that stop next.
  *
  * A node near its max_connections, or without memory for new clients, does not lower the share of others.
  *

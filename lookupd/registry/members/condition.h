@@ -49,7 +49,7 @@ struct condition {
     enum loss loss;                   /* the most frequent reason in that minute */
 };
 
-#define CONDITION_MEMORY_PERCENT 85 /* from here on the node slows publishers down */
+#define CONDITION_MEMORY_PERCENT 85 /* from here on the node applies backpressure to publishers */
 
 /* Updates *condition, and keeps the times of what was the case before. Does nothing if <varz> ("data") is no object. */
 void condition_read(struct condition *condition, const json_t *varz, uint64_t now_wall_ns);

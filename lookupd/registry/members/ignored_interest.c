@@ -29,8 +29,8 @@ static void log_beginning(const struct member *member, bool lacks_memory)
                   member_name(member), member->info.server_id, member_subject_count(member));
     } else if (!ignored_interest_lacks_memory(registry, &since_wall_ns)) {
         log_event(LOG_WARN, "lookupd.subjects_full",
-                  "subjects=%u bytes=%llu reason=\"answers about subjects are incomplete: raise "
-                  "the memory limit or max_memory\"",
+                  "subjects=%u bytes=%llu reason=\"subject lookups are incomplete: raise the "
+                  "memory limit or max_memory\"",
                   subjects_count(&registry->subjects),
                   (unsigned long long)registry->subjects.bytes);
     }

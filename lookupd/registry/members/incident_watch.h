@@ -1,7 +1,7 @@
 /* incident_watch: notices incidents, and adds them to the registry's list (catalog/incidents.h).
  *
  * Nodes remember their closed clients. When a load report shows that there are new ones, the daemon asks for those that
- * the node has cut off. So it also learns what happened while it was not running.
+ * the node has disconnected. So it also learns what happened while it was not running.
  *
  * Threads   The registry's thread.
  * Limits    INCIDENT_WATCH_CLIENTS_MAX from each node for each load report: the latest. */

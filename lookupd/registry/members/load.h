@@ -37,7 +37,7 @@ struct load {
     uint64_t connections;
     uint64_t total_connections; /* since the server started */
     uint64_t subscriptions;
-    double cpu; /* percent of one processor */
+    double cpu; /* percent of one core */
     uint64_t mem_bytes;
     uint64_t slow_consumers;
     uint64_t all[LOAD_COUNTERS];        /* of clients, routes and leaf nodes */

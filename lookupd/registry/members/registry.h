@@ -45,9 +45,9 @@ struct registry_options {
     const char *user;           /* that servers must log in with; "" for no login */
     const char *password;       /* one on each line: all are accepted */
     const char *system_account; /* see member_system_account() */
-    const char *datacenter; /* the name of all clusters together, for programs that know Consul */
-    bool trusts_account_names; /* see account_names.h */
-    struct zones zones;        /* zones of networks; may be empty */
+    const char *datacenter;     /* the name of all clusters together, for Consul clients */
+    bool trusts_account_names;  /* see account_names.h */
+    struct zones zones;         /* zones of networks; may be empty */
     int64_t max_nodes;
     int64_t max_subjects;       /* of one node */
     uint64_t max_subject_bytes; /* memory for the subjects of all nodes; 0: no limit */
@@ -133,7 +133,7 @@ struct registry {
     struct event_log events;
     struct history history;
     struct incidents incidents;
-    struct requests requests;         /* to nodes and micro-services */
+    struct requests requests;         /* to nodes and microservices */
     struct registry_watcher *watcher; /* or NULL */
     struct timers timers;             /* one for each session, and tombstones_end */
     uint64_t split_due_ns;            /* see split_mark() */
@@ -197,8 +197,8 @@ static inline bool registry_lacks_usable_node(const struct registry *registry)
 }
 
 #define REGISTRY_NO_USABLE_NODE_REASON                                                             \
-    "nodes try to log in, but none is registered and ready: compare password, TLS and cluster "    \
-    "name with theirs"
+    "nodes try to authenticate, but none is registered and ready: compare password, TLS and "      \
+    "cluster name with theirs"
 
 /* --- for registration.c and server_session.c --------------------------------------------------------- */
 

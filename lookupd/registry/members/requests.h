@@ -1,9 +1,9 @@
-/* requests: asks nodes and their micro-services, and waits for the answers.
+/* requests: asks nodes and their microservices, and waits for the answers.
  *
  *     requests_send(a, "$SYS", "$SYS.REQ.SERVER.<id>.VARZ")      --->  node a
  *     answered(json)                                             <---  RMSG $SYS $SYS._INBOX.<own id>.<token>
  *
- * Only the node that was asked can answer. A micro-service is asked in its account, through a node that it is connected
+ * Only the node that was asked can answer. A microservice is asked in its account, through a node that it is connected
  * to. The answer goes to an inbox that lasts as long as the node is registered. Only those who receive the request
  * know its token. A natter node first says which client runs the instance.
  *
@@ -34,7 +34,7 @@ typedef void request_answered_fn(void *arg, uint32_t tag, struct bytes json);
 
 #define REQUEST_CLIENT_IP_MAX 45 /* bytes */
 
-/* The client that runs a micro-service, as its node reports it. The texts are valid during the call. */
+/* The client that runs a microservice, as its node reports it. The texts are valid during the call. */
 struct request_client {
     /* Permissions keep it from answering, so the request ends now, without an answer. */
     bool is_denied;

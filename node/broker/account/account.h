@@ -158,8 +158,8 @@ struct account {
 
     struct work_budget work_budget;
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
-    /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept while memory
-     * is short */
+    /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept under
+     * memory pressure */
     _Atomic uint64_t client_bytes;
     _Atomic(struct warnings *)
         warnings;                    /* those that were logged, or NULL: see api_impl/protocol.c */
@@ -249,7 +249,7 @@ static inline const char *account_label(const struct account *account)
     return load == NULL ? NULL : load->label;
 }
 
-/* The name for people: its label, if that has at most ACCOUNT_NAME_MAX bytes. Otherwise its
+/* The name for humans: its label, if that has at most ACCOUNT_NAME_MAX bytes. Otherwise its
  * name. Any shard; it is valid until the turn ends. */
 const char *account_name_tag(const struct account *account);
 
@@ -301,7 +301,7 @@ bool leaf_view_learns(const struct leaf_view *view, const struct interest_source
                       struct bytes pattern);
 
 /* Whether the connection is *guarded*: it does not learn the loop subjects of other servers. With the loop subject
- * of server X, a hostile leaf node could fake a ring and get X disconnected. Guarded are isolated leaf nodes, and
+ * of server X, a malicious leaf node could fake a ring and get X disconnected. Guarded are isolated leaf nodes, and
  * all connections whose user has permissions. The latter are guarded even as hubs, since a server can just claim
  * that role. */
 static inline bool leaf_view_is_guarded(const struct leaf_view *view)

@@ -46,7 +46,7 @@ struct interest_change local_interest_entry_name(const struct local_interest_ent
                                     .origin = bytes_of(queue + e->queue_len, e->origin_len)};
 }
 
-/* The weight to announce. Without a queue group, only the rough size of a crowd matters. */
+/* The weight to announce. Without a queue group, only the rough size of a fan-out matters. */
 static uint32_t weight_of(const struct local_interest_entry *e, uint32_t count)
 {
     if (count > 0 && count <= e->silent)

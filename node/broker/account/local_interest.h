@@ -45,8 +45,8 @@ struct local_interest_entry;
  * members are silent. */
 #define INTEREST_WEIGHT_SILENT (UINT32_C(1) << 31)
 
-/* So many subscriptions to one pattern are a crowd. Plain interest then has their number as its weight, rounded down to
- * a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_fanout(). */
+/* So many subscriptions to one pattern are a high fan-out. Plain interest then has their number as its weight, rounded
+ * down to a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_fanout(). */
 #define INTEREST_FANOUT_MIN 256
 
 enum interest_role {

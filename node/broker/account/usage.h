@@ -1,7 +1,7 @@
 /* usage: counters of a shard and of the whole node.
  *
  * Each shard counts in plain integers, so a message costs no atomic operation. At the end of a turn it copies
- * the counters to atomics, which any thread may add up. The runtime measures memory and processor time.
+ * the counters to atomics, which any thread may add up. The runtime measures memory and CPU time.
  *
  * Threads    See each function. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_USAGE_H
@@ -70,8 +70,8 @@ struct usage {
     uint64_t started_wall_ns;
     uint64_t uptime_ns; /* monotonic: the wall clock may have been changed since the start */
     uint64_t mem_bytes; /* resident memory */
-    double cpu_percent; /* recent use; 100 is one processor */
-    unsigned cores;     /* processors that the process may use */
+    double cpu_percent; /* recent use; 100 is one CPU */
+    unsigned cores;     /* CPUs that the process may use */
     struct shard_stats sum;
 };
 

@@ -166,7 +166,7 @@ struct node_subscription {
 bool node_subscribe(struct node_subscription *sub);
 void node_unsubscribe(struct node_subscription *sub);
 
-/* Publishes a message as the node itself. It slows down no publisher, and is no request to another account. Returns
+/* Publishes a message as the node itself. It causes no backpressure, and is no request to another account. Returns
  * the bytes that wait for the fastest receiver, as far as this shard knows them; SIZE_MAX if there is no receiver. */
 size_t delivery_publish_own(struct shard *shard, struct account *account,
                             const struct event *event);

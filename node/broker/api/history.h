@@ -1,14 +1,14 @@
-/* history: lets the client of a protocol catch up with kept messages, hold presence values, and wait until its own
+/* history: lets the client of a protocol catch up with history messages, hold presence values, and wait until its own
  * messages are stored.
  *
- * *Kept messages* are the history of a subject whose rule has `keep`. A *reader* is a client that gets each of them
+ * *History messages* are retained for a subject whose rule has `keep`. A *reader* is a client that gets each of them
  * once, or NOTICE_GAP if it may have missed some. A protocol makes its client a reader with these calls, and gets
  * the notices through its notify():
  *
  *     client_resume_after(), client_subscribe()..., client_catch_up()
- *         -->  [NOTICE_RESET, last values], [NOTICE_GAP], kept messages, NOTICE_LIVE
+ *         -->  [NOTICE_RESET, last values], [NOTICE_GAP], history messages, NOTICE_LIVE
  *
- * Each kept message comes with an event id (format.h), which says how far the client has read in all its
+ * Each history message comes with an event id (format.h), which says how far the client has read in all its
  * subscriptions. With that id, the client can resume at any node.
  *
  * A NATS client subscribes to CATCH_UP_SUBJECT, or to CATCH_UP_PREFIX and an id. It receives ids as reply subjects
@@ -40,7 +40,7 @@ void client_resume_after(struct client *client, struct bytes id);
 /* Optional, directly after client_resume_after(). Of the messages that are kept so far, the client gets only the
  * <last> ones of each account; UINT64_MAX means all.
  *
- * Unless <until> is NULL, the client wants a snapshot without live messages: each last value, and the kept messages
+ * Unless <until> is NULL, the client wants a snapshot without live messages: each last value, and the history messages
  * up to the event id <until>. A text that is no id stands for the present. The protocol must close such a client at
  * NOTICE_LIVE. Closes the client if memory runs out. */
 void client_limit_history(struct client *client, uint64_t last, const char *until);

@@ -60,7 +60,7 @@ void login_keep_reason(struct peer *p, const char *reason);
 
 /* A reload leaves such an account alone. The module embeds the struct, and keeps it until account_freed(). */
 struct account_load {
-    /* Its name for people; may be "". NULL: it admits nobody. The text must stay until the next accounts_renew(). */
+    /* Its name for humans; may be "". NULL: it admits nobody. The text must stay until the next accounts_renew(). */
     _Atomic(const char *) label;
     bool is_needed; /* see sweep() in struct authority */
     /* account_apply() sets it. Set it in the importers of these streams, too. */

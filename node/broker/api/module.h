@@ -1,6 +1,6 @@
 /* module: how the broker calls a protocol or a feature, without knowing its name.
  *
- * The folder NAME of a module defines `const struct module NAME_module`, and has a row in node/modules.c. That row
+ * The directory NAME of a module defines `const struct module NAME_module`, and has a row in node/modules.c. That row
  * defines `const unsigned NAME_slot`, which selects the module's options and state. feature.h and protocol.h have the
  * functions that a module may call.
  *
@@ -112,7 +112,7 @@ struct module {
     /* Whether plans leave a member of the intake's group out. <link_cid> is 0, unless the member stands for the clients
      * of another node. Any shard; the account is locked. */
     bool (*stands_in_for)(const struct intake *intake, uint64_t link_cid);
-    /* Takes a message; true slows its publisher down. The home shard; do not publish. If <trace> is not NULL, add to it
+    /* Takes a message; true applies backpressure. The home shard; do not publish. If <trace> is not NULL, add to it
      * what happens to the message: now, or before tracing_release(). With trace->is_only, do nothing else.
      * <is_rerouted>: it may have been meant for a member that did not take it. */
     bool (*on_intake)(struct intake *intake, const struct event *message,
@@ -163,7 +163,7 @@ struct module {
     const char *(*problem)(const struct shard *home);
     /* Appends to /metrics: see lib/base/metrics.h. */
     void (*put_metrics)(const struct shard *home, struct buffer *out);
-    /* Writes the members of its page (lib/json/doc.h), about one <account>, or about all if that is "". NULL asks
+    /* Writes the members of its endpoint (lib/json/doc.h), about one <account>, or about all if that is "". NULL asks
      * for a short extract, which lookup daemons read in /varz. */
     void (*put_endpoint)(const struct shard *home, const char *account, struct doc *doc);
     const char *endpoint_path;    /* "/namez" */

@@ -28,7 +28,7 @@ enum notice {
     NOTICE_MOVE,          /* it should use another node, since this one drains */
     NOTICE_NO_RESPONDERS, /* for a request whose reply subject it has subscribed to */
     NOTICE_RESET,         /* a complete list of last values follows */
-    NOTICE_GAP,  /* kept messages may be missing; the next two may have an id: see history.h */
+    NOTICE_GAP,  /* history messages may be missing; the next two may have an id: see history.h */
     NOTICE_LIVE, /* the stored messages have ended */
     NOTICE_ID    /* the client has reached a newer id without a message */
 };
@@ -95,12 +95,12 @@ struct protocol {
     /* Called if the input ends while the login is being checked: whether the unread <rest> may contain a message. If
      * not, the broker cancels the login. */
     bool (*may_have_message)(struct bytes rest);
-    /* Whether its login as <user> will end another connection of that person at this node. The person may then
+    /* Whether its login as <user> will end another connection of that end user at this node. The end user may then
      * exceed its max_connections by one. */
     bool (*takes_over)(struct client *client, const struct user *user);
-    /* Memory in which it keeps the parts of messages. It counts when memory is short. */
+    /* Memory in which it keeps the parts of messages. It counts under memory pressure. */
     size_t (*held_bytes)(const struct client *client);
-    /* Gets the reason for a denial or an error, as a line for people, before the result or send_error(). With it, a
+    /* Gets the reason for a denial or an error, as a line for humans, before the result or send_error(). With it, a
  * slow consumer still gets some whole messages, and the text of send_error(). */
     void (*explain)(struct client *client, const char *reason);
     /* Passes a notice to the client. A protocol with this callback promises that its clients connect again, so the node
@@ -155,7 +155,7 @@ bool client_set_label(struct client *client, enum client_label label, struct byt
 #define REFUSE_UNSUPPORTED_CHOICES "none harmful all"
 enum harm { HARMFUL = 1, MOSTLY_HARMLESS };
 
-/* Records that an admitted client asks for something that natter does not give. The log, /connz and the web page show
+/* Records that an admitted client asks for something that natter does not give. The log, /connz and the web UI show
  * the short name <what>, in lower case. The log also has the <consequence>, once for each account. Returns false if it
  * has rejected the client with STATUS_UNSUPPORTED. */
 bool client_note_unsupported(struct client *client, struct bytes what, enum harm harm,

@@ -1,5 +1,5 @@
 /* store: the interface between the broker and the one feature that stores messages, node/features/values. The README
- * of that folder defines the terms. The broker calls struct store_callbacks, and the feature calls the functions
+ * of that directory defines the terms. The broker calls struct store_callbacks, and the feature calls the functions
  * below it.
  *
  *     a batch enters the node --> put() --> subscribers, other shards (check()), links (with its stamp)
@@ -35,13 +35,13 @@ static inline bool interest_is_for_retained(struct bytes pattern)
 /* Identifies and orders a stored message. The node where the message enters the cluster sets it. The broker carries
  * the stamp of a batch's first message to other shards and servers. A leaf connection carries only the version:
  *
- *     LVER count version [sequence previous time person] */
+ *     LVER count version [sequence previous time end-user] */
 struct stamp {
     uint64_t version_ns;  /* the highest version is the last value; 0: there is no stamp */
     uint64_t time_ns;     /* serves as the message's sequence number */
     uint64_t previous_ns; /* the time of the message before it in its sequence */
     uint32_t sequence_id; /* names the publishing node; 0: there is only a version */
-    uint64_t end_user;    /* a digest of the publisher, if that is a person; otherwise 0 */
+    uint64_t end_user;    /* a digest of the publisher, if that is an end user; otherwise 0 */
 };
 
 #define STAMP_NS_MAX (UINT64_C(1) << 62) /* so that sums cannot overflow */
@@ -119,7 +119,7 @@ struct store_callbacks {
     bool (*overlaps)(const struct account *account, struct bytes pattern);
     /* Whether a rule with ends_with_client matches <subject>. Any shard. */
     bool (*is_presence)(const struct account *account, struct bytes subject);
-    /* Adds its figures to a page about <account>; NULL: about the node. The home shard. */
+    /* Adds its figures to a document about <account>; NULL: about the node. The home shard. */
     void (*put_figures)(const void *state, const struct account *account, struct doc *doc);
 
     /* --- messages. The first two run within a delivery; the others after it, and may publish --- */
@@ -131,7 +131,7 @@ struct store_callbacks {
                             uint64_t number);
     /* Sends the stored value to this shard's subscribers, which have just received an outdated message. */
     void (*repeat)(struct shard *shard, struct account *account, struct bytes subject);
-    /* Sends waiting kept messages to readers. The home shard calls it after each kept batch, wherever that has
+    /* Sends waiting history messages to readers. The home shard calls it after each kept batch, wherever that has
      * entered. */
     void (*flush)(struct shard *home, struct account *account);
 
@@ -144,7 +144,7 @@ struct store_callbacks {
     /* The client becomes a reader. <last_id> may be any bytes, or NULL. <sid> is for client_notify(). */
     bool (*begin_reader)(struct client *client, const struct bytes *last_id, struct bytes sid);
     /* A new plain subscription, which has skipped subscribed(), becomes a reader by itself. It begins after <last_id>;
-     * or, if that is NULL, with the <last> kept messages, where UINT64_MAX means all. */
+     * or, if that is NULL, with the <last> history messages, where UINT64_MAX means all. */
     bool (*read)(struct subscription *sub, const struct bytes *last_id, uint64_t last);
     /* These two: see history.h. */
     bool (*limit_reader)(struct client *client, uint64_t last, const char *until);
@@ -152,7 +152,7 @@ struct store_callbacks {
                  struct bytes body);
     void (*start_reader)(struct client *client); /* its subscriptions are complete */
     void (*end_reader)(struct client *client, struct bytes sid); /* if it has this sid */
-    /* Whether <sub> must not get kept messages of <account> on their ordinary way. Within a delivery. */
+    /* Whether <sub> must not get history messages of <account> on their ordinary way. Within a delivery. */
     bool (*is_reader)(struct client *client, const struct subscription *sub,
                       const struct account *account);
     /* Whether it gets a batch of STORED_FOR_READERS, whose last message has <number> and <reply>. <is_slow>: its rule
@@ -209,7 +209,7 @@ enum {
     STORED_ON_THIS_SHARD = 16
 };
 
-/* Delivers messages to one subject to the plain subscriptions of this node's clients. It slows down no publisher.
+/* Delivers messages to one subject to the plain subscriptions of this node's clients. It causes no backpressure.
  * Other shards drop a value or a notice unless check() finds its <number> current. Not within a delivery. */
 void delivery_publish_stored(struct shard *shard, struct account *account, unsigned flags,
                              uint64_t number, const struct event *messages, uint32_t count);

@@ -719,7 +719,7 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
     step_set_payer(shard, payer);
     shard->stats.in_msgs += p->in_msgs - msgs_before;
     shard->stats.in_bytes += p->in_bytes - bytes_before;
-    delivery_reset_pacing(shard->delivery); /* a will slows down no publisher */
+    delivery_reset_pacing(shard->delivery); /* a will causes no backpressure */
 }
 
 static void end_protocol(struct client *c)

@@ -352,8 +352,8 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     }
     client_charge(c, (int64_t)subscription_bytes(sub));
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
-    /* A person pays for each subscription. One who keeps subscribing is then throttled alone, before the announcements
-     * to other nodes would throttle the whole account. */
+    /* An end user pays for each subscription. One who keeps subscribing is then throttled alone, before the
+     * announcements to other nodes would throttle the whole account. */
     if (c->peer.shard->step.end_user != NULL)
         step_charge(c->peer.shard, c->account, END_USER_NS_PER_SUBSCRIPTION);
     if (atomic_load(&c->account->imports) != NULL) {
@@ -456,7 +456,7 @@ void client_set_checked(struct client *c)
                     atomic_load(&c->account->mappings) != NULL ||
                     (c->permission_cache != NULL &&
                      (!permission_cache_is_steady(c->permission_cache) ||
-                      c->login.permissions->is_personal || c->account->has_last_values));
+                      c->login.permissions->is_strict || c->account->has_last_values));
 }
 
 void client_options_changed(struct peer *p)

@@ -51,7 +51,7 @@ struct client {
     bool is_recorded : 1;   /* among the closed clients, for monitoring */
     bool is_new_reader : 1; /* see stored_begin_reader(); it has not started yet */
     bool has_subscribed : 1; /* since its last PING: see session/delayed_pongs.h */
-    bool has_service : 1;    /* it may run a micro-service: see session/service_checks.h */
+    bool has_service : 1;    /* it may run a microservice: see session/service_checks.h */
     bool is_logging_in : 1;  /* client_login() has begun a check */
     /* Login.has_credentials before that check, to restore it after a failure. */
     bool had_credentials : 1;
@@ -97,7 +97,7 @@ static inline struct client *client_of(struct peer *p)
     return p->type == PEER_CLIENT ? (struct client *)p : NULL;
 }
 
-/* Returns what all connections of its person have used, or NULL if the client is no person. */
+/* Returns what all connections of its end user have used, or NULL if the client is not an end user. */
 static inline struct end_user_usage *client_end_user(const struct client *c)
 {
     return c->peer.is_end_user && c->login.user != NULL ? c->login.user->usage : NULL;

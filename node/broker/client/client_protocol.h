@@ -1,7 +1,7 @@
 /* client_protocol: the differences between the ports that clients connect to, as one table.
  *
- * Each kind of port has one row. The broker, the runtime and the monitoring pages read the row of a port, and do not
- * compare its kind. The first rows are for clients that speak NATS, and modules add the others.
+ * Each kind of port has one row. The broker, the runtime and the monitoring endpoints read the row of a port, and do
+ * not compare its kind. The first rows are for clients that speak NATS, and modules add the others.
  *
  * Ownership  The table is constant once main() runs. Results point into the options or the INFO of the caller.
  * Threads    Any. */

@@ -155,7 +155,7 @@ void permission_cache_allow_response(struct permission_cache *cache, struct byte
     struct allowed_reply *allowed;
 
     if (!p->has_responses || reply.len == 0 || reply.len > UINT16_MAX ||
-        (p->is_personal && permissions_may_publish(p, reply)))
+        (p->is_strict && permissions_may_publish(p, reply)))
         return;
     remove_stale_replies(cache, now_ns);
     allowed = find_reply(cache, reply);

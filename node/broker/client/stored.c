@@ -283,8 +283,8 @@ static size_t find_portion_end(const struct client *c)
 
 /* Lets the store send a portion. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
  *
- * A search that has found nothing yet continues by a timer, and so does not take turns with other clients. A person is
- * charged for such a search, and so cannot keep the shard busy with it. */
+ * A search that has found nothing yet continues by a timer, and so does not take turns with other clients. An end user
+ * is charged for such a search, and so cannot keep the shard busy with it. */
 static uint64_t send_portion(struct client *c)
 {
     struct shard *shard = c->peer.shard;

@@ -10,8 +10,8 @@
  * queue while it is used up. Fast readers go to the front, so a new subscriber does not wait for all slow readers. One
  * portion at a time may exceed the allowance. Thanks to this *overdraft*, stalled clients cannot stop the others.
  *
- * A *reader* is a client that catches up with kept messages. It also gets *notices* from the node, for example "gap" if
- * messages are missing, and "live" after the last stored one. A *retained* value is one that was published with the
+ * A *reader* is a client that catches up with history messages. It also gets *notices* from the node, for example "gap"
+ * if messages are missing, and "live" after the last stored one. A *retained* value is one that was published with the
  * retain flag of MQTT.
  *
  * The store calls the functions in stored.c that this header does not declare: see api/store.h.

@@ -13,14 +13,13 @@
 #include <string.h>
 
 #define REFUSED_REASON                                                                             \
-    "other nodes refuse this one: compare user, password, certificates and cluster name, and "     \
-    "reload; route.error and route.unreachable say more"
+    "other nodes reject this one: compare user, password, certificates and cluster name, and "     \
+    "reload; see route.error and route.unreachable"
 #define UNLISTED_REASON                                                                            \
-    "a lookup daemon refuses this node, so it may not know all others: compare user, password, "   \
+    "a lookup daemon rejects this node, so it may not know all others: compare user, password, "   \
     "certificates and cluster name with the daemon's, and reload"
 #define UNREACHABLE_REASON                                                                         \
-    "no other node answers: check the addresses in routes and lookupd, the name service and the "  \
-    "network"
+    "no other node responds: check the addresses in routes and lookupd, DNS and the network"
 
 /* The answers of all addresses so far. */
 struct tally {
@@ -472,16 +471,16 @@ const char *admission_explain(const struct admission *admission)
 {
     switch (admission->state) {
     case ADMISSION_REFUSED:
-        return "other nodes refuse this one: compare password, TLS and cluster name, and see "
+        return "other nodes reject this one: compare password, TLS and cluster name, and see "
                "cluster.alone in its log";
     case ADMISSION_UNLISTED:
-        return "a lookup daemon refuses the node: compare password, TLS and cluster name, and see "
+        return "a lookup daemon rejects the node: compare password, TLS and cluster name, and see "
                "cluster.alone in its log";
     case ADMISSION_UNREACHABLE:
-        return "no other node or lookup daemon answers: see cluster.alone in the node's log";
+        return "no other node or lookup daemon responds: see cluster.alone in the node's log";
     default:
         if (admission->waits_for_keys)
-            return "jwks_url has changed, and has given no keys: see token_keys.failed in the "
+            return "jwks_url has changed, and returned no keys: see token_keys.failed in the "
                    "node's log";
         if (admission->module_reason != NULL)
             return admission->module_reason;

@@ -139,7 +139,8 @@ void cluster_begin_outage(struct cluster *cluster, const struct route *lost);
 void cluster_end_outage(struct cluster *cluster, const struct route *route);
 
 /* Sets the broker's <misses_nodes_until_ns>. Call it when an outage begins, and after each decision of admission.h. The
- * node misses a lost node for cluster.forget_after, and beyond that for as long as it is cut off from all others. */
+ * node misses a lost node for cluster.forget_after, and beyond that for as long as it is partitioned from all
+ * others. */
 void cluster_note_missing_nodes(const struct cluster *cluster);
 
 /* Use these before the node closes its routes, after it has closed its clients. cluster_flush() withdraws its

@@ -237,10 +237,11 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
 #define CHARGED_CHANGES_MIN 10
 #define CHARGED_CHANGES_MAX 1000
 
-/* A token bucket: 5,000 changes at once and 20,000 per second are free. That is more than one person can cause with the
- * default limits (END_USER_NS_PER_SUBSCRIPTION in client.c), so one end user cannot get the whole account throttled.
+/* A token bucket: 5,000 changes at once and 20,000 per second are free. That is more than one end user can cause with
+ * the default limits (END_USER_NS_PER_SUBSCRIPTION in client.c), so one end user cannot get the whole account
+ * throttled.
  *
- * The bucket is stored as the time at which it is full again. So these two are refill times, and not processor time. */
+ * The bucket is stored as the time at which it is full again. So these two are refill times, and not CPU time. */
 #define CREDIT_NS (250 * CLOCK_NS_PER_MS)
 #define CREDIT_NS_PER_CHANGE UINT64_C(50000)
 

@@ -6,7 +6,7 @@
  *
  * The source is a digest of the URL and its CA file, or of the name of a file. Only the keys of URLs are sent. If the
  * other node has a source that this one lacks, the configuration has changed. This node is then not ready until it has
- * its own keys, so a rolling update stops.
+ * its own keys, so a rolling upgrade stops.
  *
  * So a node that restarts while the identity provider is down can still verify the JWTs of its clients.
  * session/route_session.c calls these functions for PING and KEYS, and admission.c asks whether the node may be ready.

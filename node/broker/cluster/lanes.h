@@ -41,7 +41,7 @@
 #define LANES_BARRIER_TICKS 40 /* the route closes if its lanes bring nothing for longer */
 #define LANES_RETRY_TICKS 4    /* between two attempts to open a lane; it doubles six times */
 
-/* lane_work() in one tick. The home shard is busy if it forwards 20,000 small messages a second, of all shards to all
+/* lane_work() in one tick. The home shard is busy if it forwards 20,000 small messages per second, of all shards to all
  * nodes together. A shard is idle for a node if it sends less than a tenth of that there. */
 #define LANES_BUSY_WORK 5000
 #define LANES_IDLE_WORK 500

@@ -30,7 +30,7 @@
 #define CLUSTER_DUPLICATE_NS (UINT64_C(5) * 1000 * 1000 * 1000)
 
 /* A node that this one has dialled gets this multiple of cluster.authorization.timeout for its INFO. When hundreds of
- * nodes start together, some wait for a processor for seconds. Closing their connections would only add to their
+ * nodes start together, some wait for a CPU for seconds. Closing their connections would only add to their
  * work. */
 #define CLUSTER_PATIENCE 10
 

@@ -6,7 +6,7 @@
  * leaf connections. membership.h, interest_sync.h and forward.h decide what to send.
  *
  * A lookup daemon gets the same lines as a node. Of its interest only that in the system account counts, and an
- * inbox for the statistics of micro-services, so it never gets other messages of clients.
+ * inbox for the statistics of microservices, so it never gets other messages of clients.
  *
  * Other nodes may announce interest in accounts that do not exist here. We create these accounts, up to a
  * limit (accounts.h). Messages in unknown accounts are dropped.

@@ -689,7 +689,7 @@ static inline struct bytes take_left_accounts(const struct peer *from, struct by
                                                        : bytes_of("", 0);
 }
 
-/* The store gives readers the id of a kept message in its reply subject (api/history.h). Returns whether a message
+/* The store gives readers the id of a history message in its reply subject (api/history.h). Returns whether a message
  * from another server imitates such an id. */
 static inline bool has_forged_id(const struct event *m)
 {

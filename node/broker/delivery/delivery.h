@@ -267,7 +267,7 @@ static inline void delivery_reset_pacing(struct delivery *d)
  * publisher is paused only if even its fastest receiver is behind. <to> and <account>: see peer_pending(); <to> is
  * NULL for an intake.
  *
- * Persons (end users with a token) count as behind only if they are many, and their sockets still accept data.
+ * End users (clients with a token) count as behind only if they are many, and their sockets still accept data.
  * Otherwise one stalled browser could slow down the backend that publishes to it. */
 static inline void delivery_note_pending(struct delivery *d, size_t pending, const struct peer *to,
                                          const struct account *account)

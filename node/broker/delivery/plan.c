@@ -419,7 +419,7 @@ static int compare_matches(const void *left, const void *right)
     return compare_groups(a, b);
 }
 
-/* Returns match <i>. Very many subscriptions do not fit into the processor's cache, so a later one is fetched now. */
+/* Returns match <i>. Very many subscriptions do not fit into the CPU's cache, so a later one is fetched now. */
 static inline const struct plan_match *next_match(const struct plan_cache *cache, uint32_t i)
 {
     if (i + PREFETCH_MATCHES < cache->match_count) {
@@ -908,7 +908,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
            (account->node_subscriptions == NULL ||
             account_find_node_subscription(account, subject) == NULL);
     account_read_end(account);
-    /* The tree nodes of fitting patterns are in the processor's cache, so they do not count as work. */
+    /* The tree nodes of fitting patterns are in the CPU's cache, so they do not count as work. */
     if (!fits || visited > patterns.count)
         step_count(shard, fits ? visited - patterns.count : visited);
     return fits;

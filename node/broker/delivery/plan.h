@@ -285,11 +285,11 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache);
 /* For plan.c, after each attempt to build <p>: counts that work for the step. */
 void plan_count_build(const struct plan *p, struct shard *shard);
 
-/* A *crowd* is at least INTEREST_FANOUT_MIN subscribers of one pattern on another node. A message to a crowd is cheap
- * here, but much work there, and the messages of other accounts wait behind it on the route. So the publisher's
- * account is charged here in advance: for each plain subscriber with each message, and for each member of a queue
- * group with each new plan. The price is below the real work, and an account that has always been alone (sharing.h)
- * pays nothing.
+/* A *high fan-out* is at least INTEREST_FANOUT_MIN subscribers of one pattern on another node. A message with high
+ * fan-out is cheap here, but much work there, and the messages of other accounts wait behind it on the route. So the
+ * publisher's account is charged here in advance: for each plain subscriber with each message, and for each member of a
+ * queue group with each new plan. The price is below the real work, and an account that has always been alone
+ * (sharing.h) pays nothing.
  *
  * plan_note_fanout() ends the build of a plan with links, and sets <fanout>. plan_charge_fanout() charges for
  * <receivers>. */

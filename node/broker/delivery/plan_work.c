@@ -94,7 +94,8 @@ void plan_count_build(const struct plan *p, struct shard *shard)
 {
     uint64_t visits = shard->delivery->plans.visits;
 
-    /* If the plan for a crowd ended the step, each subject of a burst would need a step and a plan of its own. */
+    /* If building a high-fan-out plan ended the step, each subject of a burst would need a step and a plan of its
+     * own. */
     if (p->is_general && p->subscriber_count >= PLAN_COPIES_MIN && visits <= PLAN_MIXED_MATCHES_MAX)
         step_count_and_renew(shard, visits);
     else

@@ -9,10 +9,10 @@
  * delivery.c calls deliver_batch() when a batch ends; start reading there. Plain subscriptions have a fast path,
  * deliver_group(). They take the slower deliver_special() if the store or a queue of waiting messages is involved:
  *
- *   - The subject has a last value or kept messages, so the batch is stored first (storable.h).
+ *   - The subject has a last value or history, so the batch is stored first (storable.h).
  *   - Messages may *wait* outside a subscriber's outbox (client/waiting.h). That happens under a rule of the option
  *     slow_subscribers, and while a new subscription still gets its stored values.
- *   - A *reader* is a subscriber that gets kept messages with ids, in the store's order. It skips the live batch
+ *   - A *reader* is a subscriber that gets history messages with ids, in the store's order. It skips the live batch
  *     (MESSAGE_KEPT), and gets the messages when the store publishes them again (MESSAGE_FOR_READERS).
  *
  * For a queue group, deliver_queue() splits the batch into one chain for each chosen member. Messages for which no

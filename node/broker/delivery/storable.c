@@ -64,7 +64,7 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
     const struct mappings *mappings = atomic_load(&account->mappings);
     char out[TRANSFORM_RESULT_MAX];
 
-    if (p->is_personal && storable_is_inbox(reply))
+    if (p->is_strict && storable_is_inbox(reply))
         return permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED ||
                (p->has_responses && permissions_may_publish(p, reply)); /* it passes a request on */
     if (is_harmless_reply(reply) ||
@@ -80,7 +80,7 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
             return false;
     }
     return permissions_may_publish(p, reply) ||
-           (!p->is_personal && !store_callbacks->overlaps(account, reply));
+           (!p->is_strict && !store_callbacks->overlaps(account, reply));
 }
 
 static bool needs_check(const struct message *m)

@@ -42,8 +42,8 @@ struct permissions;
 
 /* Whether a requester with <permissions> may use the reply subject <reply>. It may not if a response could change a
  * last value that the requester may not publish itself. A subject that the account maps could lead to any value, so
- * it is refused, too. A person (an end user with a token) may only name its own inbox, or a subject that it may
- * publish to. Call the function only if the account keeps values, or for a person. */
+ * it is refused, too. An end user (a client with a token) may only name its own inbox, or a subject that it may
+ * publish to. Call the function only if the account keeps values, or for an end user. */
 bool storable_allows_reply(struct shard *shard, const struct account *account,
                            const struct permissions *permissions, struct bytes reply);
 

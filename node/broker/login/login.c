@@ -154,13 +154,13 @@ static enum status leave_unjudged(struct peer *p, const char *reason)
     atomic_store(&p->shard->broker->unjudged_ns, p->shard->now_ns);
     log_ratelimited(LOG_WARN, "login.not_judged", "cid=%llu ip=%s port=%u reason=\"%s\"",
                     (unsigned long long)p->cid, p->ip, p->port,
-                    reason == NULL ? "too many logins wait, or memory is out" : reason);
+                    reason == NULL ? "too many pending logins, or out of memory" : reason);
     login_of(p)->has_failed = true;
     return STATUS_NOT_JUDGED;
 }
 
 /* Refuses a login. It counts towards the failed logins of the address only if it could be an attempt to guess a secret.
- * Web pages often send an expired token, or nothing at all, which must not lock out their address. */
+ * Web clients often send an expired token, or nothing at all, which must not lock out their address. */
 static enum status refuse_login(struct peer *p, const char *reason)
 {
     struct shard *shard = p->shard;
@@ -490,7 +490,7 @@ bool login_has_memory(struct peer *p)
     atomic_store(&broker->refused_for_memory_ns, p->shard->now_ns);
     log_ratelimited(LOG_WARN, "memory.full", "cid=%llu ip=%s percent=%u reason=\"%s\"",
                     (unsigned long long)p->cid, p->ip, percent,
-                    "a new client was refused; add nodes or memory");
+                    "a new client was rejected; add nodes or memory");
     return false;
 }
 

@@ -137,7 +137,7 @@ bool login_find_default_user(struct peer *p, const struct user **user);
 /* Checks the credentials in its CONNECT, and returns the result of rules->accept() if they are right. If the peer has a
  * <verification> afterwards, login_answer() follows.
  *   STATUS_NOT_AUTHORIZED
- *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins (address_limits.h), or its person too many
+ *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins (address_limits.h), or its end user too many
  *                                connections (tokens.h)
  *   STATUS_NOT_JUDGED         too many checks are running */
 enum status login_check(struct peer *p);

@@ -475,7 +475,7 @@ __attribute__((noinline)) static bool render_frames(struct batch *batch, struct 
 }
 
 /* Lets the format append one message to the renderer's text. A reply subject with CATCH_UP_PREFIX carries the id of
- * a kept message: see api/history.h. */
+ * a history message: see api/history.h. */
 static void write_whole(const struct form *form, const struct message *m)
 {
     struct renderer *r = form->renderer;

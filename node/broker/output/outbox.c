@@ -187,7 +187,8 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
     return moved;
 }
 
-/* Whether the slice keeps a much larger block in memory. If a crowd shares the block, their copies would need more. */
+/* Whether the slice keeps a much larger block in memory. If many subscribers share the block, their copies would need
+ * more. */
 static bool slice_wastes_memory(const struct slice *s)
 {
     return s->len * OUTBOX_PIN_FACTOR < s->block->capacity &&

@@ -35,7 +35,7 @@ struct slice_pool {
 
 #define SLICE_BYTES (sizeof(struct slice) + sizeof(size_t)) /* with the allocator's header */
 
-/* Frees up to <max> spare slices. A crowd that stalls can leave millions of them. */
+/* Frees up to <max> spare slices. Many stalled subscribers can leave millions of them. */
 void slice_pool_trim(struct slice_pool *pool, size_t max);
 
 /* Memory for rendering outgoing text: the unused end of one block. */

@@ -130,7 +130,7 @@ static enum status on_subscribe(struct client *c, const struct event *e)
                    ? STATUS_OK
                    : STATUS_OUT_OF_MEMORY;
     }
-    if (c->login.permissions != NULL && c->login.permissions->is_personal &&
+    if (c->login.permissions != NULL && c->login.permissions->is_strict &&
         bytes_equal_str(e->subject, USER_INBOX)) {
         client_send_ok(c);
         stored_send_notice(c, e->sid, bytes_of("", 0),
@@ -292,7 +292,7 @@ static bool check_reply_permission(struct client *c, struct bytes reply)
          permissions_may_subscribe(p, reply, bytes_of("", 0)) == SUBSCRIBE_DENIED)) {
         advice = "; with allow_responses, it needs a publish permission, or a leading _ and a "
                  "subscribe permission";
-    } else if ((!p->is_personal && !c->account->has_last_values) ||
+    } else if ((!p->is_strict && !c->account->has_last_values) ||
                storable_allows_reply(c->peer.shard, c->account, p, reply)) {
         return true;
     }
@@ -367,8 +367,8 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         deny_publish(c, "Publish to", e->subject, NULL);
         return false;
     }
-    /* A person may not send a request to a presence subject. Other people do not see reply subjects, so they would take
-     * the request for a presence value, and never learn of its end. */
+    /* An end user may not send a request to a presence subject. Other end users do not see reply subjects, so they
+     * would take the request for a presence value, and never learn of its end. */
     if (e->reply.len > 0 && c->account->has_last_values && c->login.user != NULL &&
         c->login.user->is_end_user && store_callbacks->is_presence(c->account, e->subject)) {
         deny_publish(c, "Publish to", e->subject,
@@ -488,7 +488,7 @@ on_publish(struct client *c, const struct delivery *d, struct event *e, struct b
 }
 
 /* Whether the client may publish to the destination of its trace. If not, the message is dropped, as nats-server
- * does. A person with a token may not trace: it would learn the names and subscriptions of others. A leaf node or
+ * does. An end user with a token may not trace: it would learn the names and subscriptions of others. A leaf node or
  * hub would apply mappings to the event, so a destination also follows the rule for reply subjects. */
 static bool may_trace(struct client *c, const struct event *e)
 {
@@ -497,7 +497,7 @@ static bool may_trace(struct client *c, const struct event *e)
 
     if (subject_check_publish(dest) != STATUS_OK ||
         (!is_reserved_for(c, dest) &&
-         (p == NULL || (!p->is_personal && permissions_may_publish(p, dest) &&
+         (p == NULL || (!p->is_strict && permissions_may_publish(p, dest) &&
                         storable_allows_reply(c->peer.shard, c->account, p, dest)))))
         return true;
     deny_publish(c, "Publish to", dest, NULL);
@@ -697,7 +697,7 @@ static void reject_operation(struct peer *p, enum status st)
         peer_refuse(p, st);
 }
 
-/* Returns how long the client's account, or else its person, is still throttled. */
+/* Returns how long the client's account, or else its end user, is still throttled. */
 static uint64_t input_wait_ns(const struct client *c)
 {
     uint64_t now_ns = c->peer.shard->now_ns;

@@ -16,7 +16,7 @@
  *
  * Three kinds of subjects are commands for the store (api/history.h), so that any NATS library can use them:
  *
- *   SUB $SYS.READ.LAST.10.chat.*   subscribes to chat.*, and first delivers the last 10 kept messages
+ *   SUB $SYS.READ.LAST.10.chat.*   subscribes to chat.*, and first delivers the last 10 history messages
  *   SUB $SYS.CATCH_UP[.id]         makes the whole client a reader, which starts at its next PING
  *   PUB $SYS.HOLD.SET.online.ann   publishes the presence value online.ann, and lets the client hold it
  *

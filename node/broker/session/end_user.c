@@ -86,7 +86,7 @@ void end_user_report_denied_response(struct client *c, struct bytes subject)
 {
     const struct permissions *p = c->login.permissions;
 
-    if (p == NULL || !p->is_personal || !p->has_responses || c->login.user->is_end_user ||
+    if (p == NULL || !p->is_strict || !p->has_responses || c->login.user->is_end_user ||
         !bytes_start_with(subject, bytes_of_str("_")) ||
         subject_matches(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), subject))
         return;

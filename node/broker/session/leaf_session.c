@@ -426,11 +426,10 @@ static enum status refuse_loop(struct leaf *leaf)
 {
     char text[ACCOUNT_NAME_MAX + 128];
 
-    log_event(
-        LOG_ERROR, "leafnode.loop",
-        "peer=\"%s\" ip=%s port=%u account=\"%s\" reason=\"the connections between leaf nodes "
-        "and hubs form a ring\"",
-        leaf->name, leaf->peer.ip, leaf->peer.port, leaf->account->name);
+    log_event(LOG_ERROR, "leafnode.loop",
+              "peer=\"%s\" ip=%s port=%u account=\"%s\" reason=\"the connections between leaf "
+              "nodes and hubs form a loop\"",
+              leaf->name, leaf->peer.ip, leaf->peer.port, leaf->account->name);
     snprintf(text, sizeof text,
              "Loop detected for leafnode account=\"%s\". Delaying attempt to reconnect for 30s",
              leaf->account->name);

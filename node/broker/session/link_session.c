@@ -35,7 +35,7 @@ static enum status check_order(struct link *link, enum route_event_kind kind)
                : STATUS_PROTOCOL_ORDER;
 }
 
-/* Reads "count version [sequence previous time person]". Only nodes have sequences. The stamp of the last message
+/* Reads "count version [sequence previous time end-user]". Only nodes have sequences. The stamp of the last message
  * must be valid too, since it may go on to other servers. */
 static enum status on_stamp(struct link *link, struct bytes words)
 {

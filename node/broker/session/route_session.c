@@ -113,7 +113,7 @@ static enum status on_lane_join(struct route *route, const struct route_event *e
 /* --- interest and messages -------------------------------------------------------------------- */
 
 /* Finds the account of a line. NULL: ignore the line. A lookup daemon may use the system account, and ask
- * micro-services in the others. */
+ * microservices in the others. */
 static struct account *find_account(struct route *route, const struct route_event *e)
 {
     struct account *account = route_account(route, e->account);

@@ -260,7 +260,7 @@ void service_checks_end_relays(struct route *route)
     }
 }
 
-/* --- goodbyes --------------------------------------------------------------------------------- */
+/* --- deregistrations -------------------------------------------------------------------------- */
 
 #define DEREGISTRATION_NS UINT64_C(20000) /* of work for the home shard and the daemons */
 

@@ -1,4 +1,4 @@
-/* service_checks: what a lookup daemon may do in the accounts of clients, and what it learns about micro-services.
+/* service_checks: what a lookup daemon may do in the accounts of clients, and what it learns about microservices.
  *
  *     RS+ $G _INBOX.<daemon's id>.lookupd.*                                       once for each account
  *     RMSG $G $SRV.STATS.adder.42 _INBOX.<daemon's id>.lookupd.<token> 0          or $SRV.INFO
@@ -7,12 +7,12 @@
  * keep it from answering. In that case the node drops the request, so the client gets no errors. See
  * docs/internals/lookupd-protocol.md.
  *
- * An *instance* is one running copy of a NATS micro-service. It is recognized by its subscription to
+ * An *instance* is one running copy of a NATS microservice. It is recognized by its subscription to
  * $SRV.PING.<name>.<id>. Daemons poll the instances for service discovery, and may send nothing else in the accounts of
  * clients. route_session.c and leaf_session.c call this file for these requests.
  *
- * When an instance unsubscribes or disconnects, client_session.c lets the node send the daemons a *goodbye*. It names
- * the instance, and the seconds for which the daemons should still wait for it.
+ * When an instance unsubscribes or disconnects, client_session.c lets the node send the daemons a *deregistration*. It
+ * names the instance, and the seconds for which the daemons should still wait for it.
  *
  * Threads    The link's shard. It locks the account to read a client of another shard.
  * Cost       One table lookup for each request, and one comparison for each entry in a subscriber's permissions. */
@@ -47,10 +47,10 @@ void service_checks_end_relays(struct route *route);
  * "denied" in its place and returns true. The caller then drops the message. */
 bool service_checks_refuse(struct leaf *hub, const struct event *message);
 
-/* These send a goodbye for one instance, or for all of a client. Call them on the client's shard, before the
- * subscriptions end. Without a goodbye, a daemon gives the instance time to connect to another node. So there is none
- * if the node has closed the client to move it, or because its token has expired. A client that was asked to move, and
- * closes by itself, gets one second. Nothing is sent without memory, or to a daemon that lags. */
+/* These send a deregistration for one instance, or for all of a client. Call them on the client's shard, before the
+ * subscriptions end. Without a deregistration, a daemon gives the instance time to connect to another node. So there is
+ * none if the node has closed the client to move it, or because its token has expired. A client that was asked to move,
+ * and closes by itself, gets one second. Nothing is sent without memory, or to a daemon that lags. */
 void service_checks_unsubscribed(struct client *c, const struct subscription *sub);
 void service_checks_closed(struct client *c); /* further calls do nothing */
 

@@ -92,7 +92,7 @@ struct broker {
     /* Logins whose check could not be completed (STATUS_NOT_JUDGED). */
     _Atomic uint64_t unjudged_logins;
     _Atomic uint64_t unjudged_ns; /* the time of the last one; 0: none */
-    /* When a person last used the wrong inbox prefix (end_user_advise_prefix()); 0: never. */
+    /* When an end user last used the wrong inbox prefix (end_user_advise_prefix()); 0: never. */
     _Atomic uint64_t wrong_inbox_ns;
     /* The part of the memory budget that is in use without waiting messages. The runtime sets it for
      * login_has_memory(). */

@@ -431,7 +431,7 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
         return;
     }
     /* A few blocked bytes can keep a large shared block alive, so compact the outbox. Begin at its front again at most
-     * once a second. */
+     * once per second. */
     if (p->compacted_s != second) {
         p->compacted_s = second & 7u;
         p->outbox.compacted = NULL;

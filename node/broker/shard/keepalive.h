@@ -37,7 +37,7 @@ struct peer;
 struct shard;
 
 /* Whether a timer fired more than a second late: this one, which was set for <due_ns>, or another
- * one within the last second. Then the process was stopped or had no processor time, and missed
+ * one within the last second. Then the process was stopped or had no CPU time, and missed
  * deadlines do not count. */
 bool keepalive_was_stopped(struct shard *shard, uint64_t due_ns, uint64_t now_ns);
 

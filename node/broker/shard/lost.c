@@ -104,7 +104,7 @@ enum loss lost_reason_of_closing(const struct peer *p)
     switch (p->is_closing ? p->status : STATUS_SHUTDOWN) {
     case STATUS_OUT_OF_MEMORY:
     case STATUS_UNFINISHED_MESSAGE:
-    case STATUS_TOO_MANY_SUBSCRIPTIONS: /* closes only while memory is short */
+    case STATUS_TOO_MANY_SUBSCRIPTIONS: /* closes only under memory pressure */
         return LOSS_OUT_OF_MEMORY;
     case STATUS_SHUTDOWN:
         return LOSS_SHUTDOWN;

@@ -35,7 +35,7 @@ uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
 enum loss lost_reason_of_closing(const struct peer *p);
 
 /* The same for a message whose link has closed, and may be freed already. Answers to the health checks of a lookup
- * daemon count like messages to a client that has left, so that an update of the daemon reports no problem. */
+ * daemon count like messages to a client that has left, so that an upgrade of the daemon reports no problem. */
 enum loss lost_reason_of_closed_link(struct bytes subject);
 
 /* The output of a closed peer, and what is needed to count it. */

@@ -42,8 +42,8 @@ struct shard;
 #define PACE_BEHIND_BYTES ((size_t)1 << 20)
 #define PACE_CAUGHT_UP_BYTES (PACE_BEHIND_BYTES / 4)
 
-/* People slow down a publisher only if a message has very many receivers. By default one person cannot have this many
- * subscriptions, and so cannot slow down a backend by not reading. */
+/* End users slow down a publisher only if a message has very many receivers. By default one end user cannot have this
+ * many subscriptions, and so cannot slow down a backend by not reading. */
 #define PACE_HIGH_FANOUT 1000
 
 #define PACE_TICKS_MAX 50 /* for a consumer that is full */

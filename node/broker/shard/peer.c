@@ -166,7 +166,7 @@ struct shard_stats peer_traffic(const struct peer *p)
 
 #define LIMIT_ADVICE "%s; see limits.%s in authorization.tokens"
 
-/* Returns the member of "limits" that raises the limit of a person, or NULL. */
+/* Returns the member of "limits" that raises the limit of an end user, or NULL. */
 static const char *limit_of_end_user(enum status st)
 {
     return st == STATUS_TOO_MANY_CONNECTIONS     ? "max_connections"

@@ -8,7 +8,7 @@
  *
  *   waiting    Its next operation must not be processed yet: see enum wait_reason. Input that was read already is kept,
  *              and processed when no reason is left.
- *   paused     It publishes faster than others receive, or memory is short. Input that was read already is processed.
+ *   paused     It publishes faster than others receive, or memory is low. Input that was read already is processed.
  *              The runtime ends the pause: see pace.h. /varz counts them as "stalled_clients", like nats-server.
  *
  * Nothing here writes to a socket. A peer that needs the runtime is in one of three queues of its shard:
@@ -96,7 +96,7 @@ struct peer_kind {
     void (*info_changed)(struct peer *p);
     /* For a protocol other than NATS: replaces each -ERR, also that of peer_close(). It may send nothing. */
     void (*send_error)(struct peer *p, enum status st);
-    /* Gives the protocol the reason for an error as a text for people: see struct protocol. May be NULL. */
+    /* Gives the protocol the reason for an error as a text for humans: see struct protocol. May be NULL. */
     void (*explain)(struct peer *p, const char *reason);
     /* Sends something that gets no answer, in place of a PING. May be NULL. */
     void (*ping)(struct peer *p);

@@ -10,7 +10,7 @@
 #define SAMPLE_NS CLOCK_NS_PER_MS
 #define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_PER_SEC)
 #define END_USER_CREDIT_NS (250 * CLOCK_NS_PER_MS)
-#define END_USER_SHARE 10 /* beyond its credit, a person gets 1/END_USER_SHARE of a processor */
+#define END_USER_SHARE 10 /* beyond its credit, an end user gets 1/END_USER_SHARE of a CPU */
 #define QUICKLY_PARSED_BYTES 1024
 
 static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
@@ -82,8 +82,8 @@ uint64_t step_end_user_wait_ns(const struct end_user_usage *end_user, uint64_t n
     return until_ns >= now_ns + WORK_TOLERANCE_NS ? until_ns - now_ns : 0;
 }
 
-/* A leaky bucket: work moves <throttled_until_ns> ahead by END_USER_SHARE times its duration. The person waits only for
- * the part that is more than END_USER_CREDIT_NS in the future. */
+/* A leaky bucket: work moves <throttled_until_ns> ahead by END_USER_SHARE times its duration. The end user waits only
+ * for the part that is more than END_USER_CREDIT_NS in the future. */
 static void charge_end_user(struct shard_step *step, uint64_t now_ns, uint64_t work_ns)
 {
     uint64_t before_ns = atomic_load(&step->end_user->throttled_until_ns);

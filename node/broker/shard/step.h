@@ -26,7 +26,7 @@
  *
  * Threads   The shard's.
  * Cost      A step with a payer reads the monotonic clock twice, and the thread's clock at most once a millisecond or
- *           after heavy work. A step without a payer reads no clock until it has counted STEP_VISITS_PER_CLOCK_CHECK. */
+ *           after heavy work. A step without a payer reads no clock until it counts STEP_VISITS_PER_CLOCK_CHECK. */
 #ifndef NATTER_NODE_BROKER_SHARD_STEP_H
 #define NATTER_NODE_BROKER_SHARD_STEP_H
 
@@ -115,7 +115,7 @@ void step_excuse_parsing(struct shard *shard, size_t bytes);
  * cannot measure, because other shards or nodes will do it. */
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns);
 
-/* Returns how long the input of a person has to wait; usually 0. */
+/* Returns how long the input of an end user has to wait; usually 0. */
 uint64_t step_end_user_wait_ns(const struct end_user_usage *end_user, uint64_t now_ns);
 
 /* Logs a pause. Each account gets one line in LOG_WINDOW_SECONDS at most, which adds up its pauses since the last. */

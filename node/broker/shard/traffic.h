@@ -10,9 +10,9 @@
  * Lists      Each list is a Space-Saving sketch: a new key replaces the least busy one of its bucket. Counts begin when
  *            a key enters, so sharing a place never makes them too high. An account with very many keys leaves about a
  *            quarter of a list to the others.
- * The sessions count, and the monitoring pages read the lists. Each list is a hash table of a fixed size. A *key*, such
- * as a subject, selects a *bucket* of a few *cells*. A cell has the counts of one key, and a *rank* that decides which
- * cell a new key replaces.
+ * The sessions count, and the monitoring endpoints read the lists. Each list is a hash table of a fixed size. A *key*,
+ * such as a subject, selects a *bucket* of a few *cells*. A cell has the counts of one key, and a *rank* that decides
+ * which cell a new key replaces.
  *
  * Threads    Its shard's.
  * Memory     Less than TRAFFIC_BYTES_MAX, allocated for the first message. If that fails, the message is not

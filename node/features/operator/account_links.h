@@ -1,4 +1,4 @@
-/* account_links: which loaded accounts import from which, in operator mode. Internal to this folder.
+/* account_links: which loaded accounts import from which, in operator mode. Internal to this directory.
  *
  * An account's token names the accounts that it imports from: its exporters. It keeps a reference to the entry of each,
  * which loads them. Each exporter also knows its importers. When its exports change, only those are linked again

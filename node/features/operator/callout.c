@@ -276,7 +276,7 @@ static void on_callout_due(struct deadline *deadline, uint64_t now_ns)
     if (s->answered < c->number && due_ns > now_ns && !c->slow.is_abandoned)
         wait_until(c, due_ns);
     else
-        refuse_callout(c, STATUS_NOT_JUDGED, "the service has not answered in time");
+        refuse_callout(c, STATUS_NOT_JUDGED, "the service did not reply in time");
 }
 
 static void publish_request(struct callout *c, struct shard *shard)
@@ -349,7 +349,7 @@ static void on_callout_back(struct task *task, struct shard *shard)
     else if (rules == NULL || strcmp(rules->xkey, c->answer.xkey) != 0)
         refuse_callout(c, STATUS_NOT_JUDGED, "the settings of the service have changed");
     else if (c->slow.is_refused || c->text.has_failed)
-        refuse_callout(c, STATUS_NOT_JUDGED, "too many logins wait, or memory is out");
+        refuse_callout(c, STATUS_NOT_JUDGED, "too many pending logins, or out of memory");
     else if (c->stage == SIGNING)
         publish_request(c, shard);
     else

@@ -14,7 +14,7 @@
 #define IMPORTS_LIKE_AN_ACCOUNT 3
 
 static const char no_room[] = "the node has no room for the account";
-static const char node_stops[] = "the node stops";
+static const char node_stops[] = "the node is stopping";
 
 #define FETCH_AGAIN_NS CLOCK_NS_PER_SEC
 /* Check an expiry at least this often, since somebody may set the wall clock. */

@@ -14,43 +14,42 @@
 static const struct option options[] = {
     {"operator", "operators root roots root_operator root_operators", NULL, NULL, 0, OPTION_TREE,
      FIELD(operators), .default_label = "none", .is_reloadable = true,
-     .help = "The operator whose keys sign the accounts: its token, a file with it, or a list of "
-             "these. Then users log in only with tokens, and last_value, work_queues and "
-             "queue_groups apply in each account. A reload refuses other keys. See [the "
-             "guide](../guides/operator-mode.md)"},
+     .help =
+         "Trusted operator: its JWT, a file that contains it, or a list of these. Users must then "
+         "authenticate with JWTs, and last_value, work_queues and queue_groups apply in each "
+         "account. A reload refuses other keys. See [the guide](../guides/operator-mode.md)"},
     {"trusted_keys", "trusted", NULL, NULL, 0, OPTION_TREE, FIELD(trusted_keys),
      .default_label = "none", .is_reloadable = true,
      .help =
          "Public keys that sign the accounts, in place of operator. A reload refuses other keys"},
     {"resolver", "account_resolver accounts_resolver", NULL, NULL, 0, OPTION_TREE, FIELD(resolver),
      .default_label = "the operator's account server", .is_reloadable = true,
-     .help = "Where the tokens of accounts come from: MEMORY, URL(https://...), or a block. With "
-             "type: full it has dir, limit, timeout, interval, allow_delete and hard_delete; with "
-             "type: cache it has dir, limit, timeout and ttl. A reload refuses changes"},
+     .help = "Source of account JWTs: MEMORY, URL(https://...), or a block. With type: full it has "
+             "dir, limit, timeout, interval, allow_delete and hard_delete; with type: cache it has "
+             "dir, limit, timeout and ttl. A reload refuses changes"},
     {"resolver_preload", NULL, NULL, NULL, 0, OPTION_TREE, FIELD(resolver_preload),
      .default_label = "none", .is_reloadable = true,
-     .help = "Tokens of accounts by their public keys, for each resolver without a URL"},
+     .help = "Account JWTs to preload, by public key. Not available with a URL resolver"},
     {"resolver_pinned_accounts", NULL, NULL, NULL, 0, OPTION_TREE, FIELD(resolver_pinned_accounts),
      .default_label = "all accounts", .is_reloadable = true,
-     .help = "Only users of the accounts with these public keys can log in, and those of the "
-             "system account"},
+     .help = "Accept only users of the accounts with these public keys, and of the system account"},
     {"default_sentinel", NULL, NULL, NULL, 0, OPTION_TREE, FIELD(default_sentinel),
      .is_secret = true, .default_label = "none", .is_reloadable = true,
      .help =
-         "With an operator, the user token of clients that send none. It must be a bearer token"},
+         "In operator mode, the user JWT for clients that send none. It must be a bearer token"},
     {"resolver_tls.ca_file", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(resolver_tls.ca_file),
      .default_label = "the system's CAs",
      .help = "CA certificates used to verify the server of a resolver with an https URL (PEM)"},
     {"resolver_tls.cert_file", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(resolver_tls.cert_file),
-     .default_label = "none", .help = "Client certificate for that server (PEM)"},
+     .default_label = "none", .help = "Client certificate for the resolver's server (PEM)"},
     {"resolver_tls.key_file", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(resolver_tls.key_file),
-     .default_label = "none", .help = "Private key of that certificate (PEM)"},
+     .default_label = "none", .help = "Private key of the client certificate (PEM)"},
     {"resolver_tls.insecure", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(resolver_tls.insecure),
-     .help = "Accept any certificate of that server"},
+     .help = "Do not verify the certificate of the resolver's server"},
     {"resolver_tls.timeout", NULL, NULL, NULL, 0, OPTION_DURATION, FIELD(resolver_tls.timeout_ns),
      .default_number = 2 * SECONDS, .min = MILLISECONDS, .max = DURATION_MAX,
      .zero_is_default = true, .seconds = SECONDS_ACCEPTED,
-     .help = "Time limit for the TLS handshake with that server"},
+     .help = "TLS handshake timeout for the resolver's server"},
     {0}};
 
 static const struct unsupported_option unsupported[] = {
@@ -71,12 +70,13 @@ static void check_operator(struct reading *r, struct options *o)
     if (trust_of(o->auth) == NULL)
         return;
     if (o->leaf_auth != NULL || strcmp(o->leafnode_account, AUTH_GLOBAL_ACCOUNT) != 0) {
-        reading_report(r, o->leaf_auth != NULL,
-                       reading_place(r, "leafnodes.authorization.user",
-                                     o->leafnode_users != NULL ? "leafnodes.authorization.users"
-                                                               : "leafnodes.authorization.account"),
-                       "leafnodes.authorization: with an operator, a leaf node logs in with a "
-                       "credentials file, which also names its account; remove users and account");
+        reading_report(
+            r, o->leaf_auth != NULL,
+            reading_place(r, "leafnodes.authorization.user",
+                          o->leafnode_users != NULL ? "leafnodes.authorization.users"
+                                                    : "leafnodes.authorization.account"),
+            "leafnodes.authorization: with an operator, a leaf node authenticates with a "
+            "credentials file, which also names its account; remove users and account");
     }
     for (size_t i = 0; i < o->leaf_remote_count; i++) {
         if (!nkey_is_valid(NKEY_ACCOUNT, o->leaf_remotes[i].account))
@@ -126,14 +126,13 @@ static const char *find_problem(const struct shard *home)
 
     if (problem != NULL || loaded_accounts_of(home)->flawed_count == 0)
         return problem;
-    return "The token of an account has an unusable part. Search the node's log for "
-           "\"resolver.unusable\".";
+    return "Part of an account JWT is unusable. Search the node's log for \"resolver.unusable\".";
 }
 
 static void put_metrics(const struct shard *home, struct buffer *out)
 {
     metrics_put_single(out, "natter_flawed_accounts", "gauge",
-                       "Loaded accounts whose token has an unusable part.",
+                       "Loaded accounts whose JWT is partly unusable.",
                        (uint64_t)loaded_accounts_of(home)->flawed_count);
 }
 

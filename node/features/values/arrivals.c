@@ -30,13 +30,14 @@ bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_
     log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu", view.name,
                     (unsigned long long)((time_ns - store->wall_ns) / CLOCK_NS_PER_SEC));
     store_report(
-        store, "Messages have times far ahead of this node's clock, so some clock is or was wrong. "
+        store, "Message timestamps are far ahead of this node's clock, so a clock is or was wrong. "
                "The first last_value.wrong_clock in the log names the other server. Use NTP.");
     return view.account == NULL && time_ns < ACCEPTED_NS_MAX;
 }
 
-/* Returns the key of the client's share, which is the same at all nodes, or 0 if the client is no person. The hash
- * is cryptographic, because people may choose their names, and must not find one that uses the share of another. */
+/* Returns the key of the client's share, which is the same at all nodes, or 0 if the client is not an end user. The
+ * hash is cryptographic, because end users may choose their names, and must not find one that uses the share of
+ * another. */
 static uint64_t digest_end_user(struct client *client)
 {
     const struct user *user = client == NULL ? NULL : client_view(client).user;

@@ -11,7 +11,7 @@
 
 const char *const value_end_names[] = {"expired", "evicted", "client_gone", "node_lost"};
 
-/* A copy of a kept message, a value or a notice, which can be published after the store is unlocked. */
+/* A copy of a history message, a value or a notice, which can be published after the store is unlocked. */
 struct queued_message {
     struct tree_node node;       /* first; in its sequence */
     struct queued_message *next; /* in a list of notices, or of released messages */
@@ -163,7 +163,7 @@ static void publish_notice(struct store *store, struct shard *home)
     free(n);
 }
 
-/* --- kept messages ---------------------------------------------------------------------------- */
+/* --- history messages ------------------------------------------------------------------------- */
 
 static int compare_queued(const void *key, const struct tree_node *node)
 {

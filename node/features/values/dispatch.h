@@ -1,6 +1,6 @@
-/* dispatch: sends kept messages, values and notices from a store to the subscriptions that already exist.
+/* dispatch: sends history messages, values and notices from a store to the subscriptions that already exist.
  *
- * Kept messages. An event id says "all of this sequence up to this time", so a reader must not get message 3 while
+ * History messages. An event id says "all of this sequence up to this time", so a reader must not get message 3 while
  * message 2 is missing. Each sequence therefore has a queue, from which the home shard *releases* a message once no
  * hole precedes it. All live readers get the same id with it, so the broker renders it only once. The queue has
  * copies, because a burst beyond `keep` can remove an entry before its release.
@@ -41,7 +41,7 @@ extern const char *const value_end_names[];
 /* Queues the notice that the value of <subject> has ended. */
 void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why);
 
-/* Queues a copy of a kept message, if the store has readers. Call it before sequences_note_messages(). If <message>
+/* Queues a copy of a history message, if the store has readers. Call it before sequences_note_messages(). If <message>
  * is NULL, there is nothing to copy, and readers will rewind at this stamp. */
 void dispatch_queue_message(struct store *store, const struct event *message,
                             const struct stamp *stamp);
@@ -53,7 +53,7 @@ void dispatch_drop(struct store *store, struct sequence *sequence, uint64_t time
  * rewind. */
 void dispatch_release_all(struct store *store);
 
-/* Publishes kept messages and then notices, until the step is over. The home shard. */
+/* Publishes history messages and then notices, until the step is over. The home shard. */
 void dispatch_publish(struct store *store, struct shard *home, bool with_notices);
 
 /* Sends a newer id to the idle readers whose turn it is. Otherwise the id of a reader in a quiet room would grow

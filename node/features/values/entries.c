@@ -8,10 +8,10 @@
 #include <stdlib.h>
 
 #define TOMBSTONE_BYTES (80 + SUBJECT_BYTES)
-/* Covers the age of an idle reader's id, and the time that a page needs to leave a silent node. */
+/* Covers the age of an idle reader's id, and the time that a browser needs to leave a silent node. */
 #define RECENT_NS (120 * CLOCK_NS_PER_SEC)
 
-/* The part of a rule that one person uses. */
+/* The part of a rule that one end user uses. */
 struct share {
     struct entry_set set; /* first */
     uint64_t end_user;

@@ -1,7 +1,7 @@
 /* event_id: encodes a reader's version vector (sequences.h) as a short text that every node of the cluster
  * understands.
  *
- * A reader gets an id with each kept message, and presents the last one when it reconnects. The id has one part for
+ * A reader gets an id with each history message, and presents the last one when it reconnects. The id has one part for
  * each account. Its numbers have fixed widths, in the digits of base64url:
  *
  *     account count [default floor digest] (sequence time)...

@@ -5,7 +5,7 @@
 #define LINGER_NS (10 * CLOCK_NS_PER_SEC) /* so that slow links learn that a subject is free */
 #define HOLD_BYTES 24
 #define HOLDS_MEMORY_PART 8
-/* A person may use this part of the room. Holds can outlive their values, so they need a share of their own. */
+/* An end user may use this part of the room. Holds can outlive their values, so they need a share of their own. */
 #define SHARE_PART 8
 
 /* A node of a tree that is sorted by time, and then by change number. In the trees <changed>, all times are 0. */
@@ -21,7 +21,7 @@ struct held {
     struct place changed[HOLD_DIRECTIONS]; /* first */
     struct place due; /* the end of the present wait; it must directly follow <changed> */
     struct subject *subject;
-    struct entry_set *share; /* of the person whose value has begun it, or NULL */
+    struct entry_set *share; /* of the end user whose value has begun it, or NULL */
     uint32_t holders[HOLD_DIRECTIONS];
     enum value_end why; /* the last hold has ended */
     bool lingers;       /* its grace time is over */

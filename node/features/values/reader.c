@@ -633,7 +633,7 @@ static void send_entry(struct portion *p, const struct entry *e)
                                bytes_of_str(LAST_VALUE_DELETED)});
 }
 
-/* Sends kept messages until the portion ends. Returns true if the reader has all that was released. */
+/* Sends history messages until the portion ends. Returns true if the reader has all that was released. */
 static bool send_entries(struct portion *p)
 {
     struct cursor *c = p->cursor;
@@ -819,7 +819,7 @@ bool reader_takes(struct client *client, const struct subscription *sub,
         return false;
     }
     c->released = number;
-    /* slow_subscribers must not drop kept messages. A slow client takes this batch, and then resumes from its id. */
+    /* slow_subscribers must not drop history messages. A slow client takes this batch, and then resumes from its id. */
     if (is_slow &&
         (reader->last_id = bytes_dup(bytes_after(reply, sizeof CATCH_UP_PREFIX - 1))) != NULL)
         fall_behind(reader, READER_SEEKING);

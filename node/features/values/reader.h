@@ -1,8 +1,8 @@
-/* reader: gives a client each kept message once, or tells it of a gap. api/history.h has the order of events.
+/* reader: gives a client each history message once, or tells it of a gap. api/history.h has the order of events.
  *
  * A *reader* covers either one subscription ($SYS.READ), or all other subscriptions of its connection
  * ($SYS.CATCH_UP, and HTTP). Each reader has its own event ids, so one that begins later does not disturb the rest.
- * It has a *cursor* in each store whose kept subjects it may match: that of its account, and those from which it
+ * It has a *cursor* in each store whose history subjects it may match: that of its account, and those from which it
  * imports. The cursor's *position* is the version vector of the messages that the reader has.
  *
  *     SUBSCRIBING --> SEEKING --> BEHIND --> LIVE

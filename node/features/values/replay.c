@@ -220,7 +220,7 @@ static bool is_visible(const struct portion *portion, const struct subject *s)
            (!rule->is_retained || (portion->interest.takes_retained && rule == s->rule));
 }
 
-/* Whether a reader is going to send the history to this subscription. The history includes the values that are kept
+/* Whether a reader is going to send the history to this subscription. The history includes the values that are history
  * messages, so the replay must leave these out. */
 static bool gets_history(const struct portion *portion)
 {
@@ -229,7 +229,7 @@ static bool gets_history(const struct portion *portion)
            !reader_find(portion->owner, portion->interest.sub)->was_live;
 }
 
-/* Whether the rules that concern the subscription have only kept messages. A reader then needs no replay at all. */
+/* Whether the rules that concern the subscription have only history messages. A reader then needs no replay at all. */
 static bool history_has_all_values(const struct portion *portion)
 {
     for (const struct rule *rule = portion->replay->store->rules; rule != NULL; rule = rule->next) {

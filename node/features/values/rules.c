@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-/* By default, a person may use this part of the limits of a rule, but no more than these bytes. */
+/* By default, an end user may use this part of the limits of a rule, but no more than these bytes. */
 #define SHARE_PART 8
 #define SHARE_BYTES_MAX (UINT64_C(4) << 20)
 

@@ -27,7 +27,7 @@
 /* Of current and retired rules, with those for retained messages. */
 #define SCAN_SETS_MAX (2 * (LAST_VALUE_RULES_MAX + 1) * ENTRY_SETS)
 
-/* A scan looks for last values, kept messages, or all entries including deletions. */
+/* A scan looks for last values, history, or all entries including deletions. */
 enum scan_goal { SCAN_VALUES, SCAN_HISTORY, SCAN_ALL };
 
 enum scan_direction { SCAN_BACKWARD = -1, SCAN_FORWARD = 1 };

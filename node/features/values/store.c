@@ -1,6 +1,6 @@
 /* Decides which messages a store accepts, and which ones it removes. store.h declares the functions.
  *
- * Four limits apply, from the narrowest to the widest: a person's share of a rule, the rule, the account, and the
+ * Four limits apply, from the narrowest to the widest: an end user's share of a rule, the rule, the account, and the
  * node's memory. store_add() normally adds the message, and then evicts old entries until the limits hold again. It
  * refuses a message only if eviction cannot help: see find_refusal(). Maintenance calls store_clean() for expiry,
  * and for evictions that are left over.
@@ -149,7 +149,7 @@ void store_end(struct store *store, struct entry *e, enum value_end why)
     entry_remove(store, e);
 }
 
-/* Returns the oldest kept message that is not the value, or NULL. */
+/* Returns the oldest history message that is not the value, or NULL. */
 static struct entry *oldest_kept(const struct subject *s)
 {
     struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(0));

@@ -1,4 +1,4 @@
-/* store: the last values, kept messages and holds of one account. README.md defines the terms.
+/* store: the last values, history and holds of one account. README.md defines the terms.
  *
  *     store --> rules --> entries, by time               for expiry, eviction, and patterns that match much
  *           --> subjects --> value, history, tombstones  for new messages, and patterns that match little
@@ -62,7 +62,7 @@ struct entry {
     /* The highest version is the value. It equals <time_ns>, except for wills and for values that were stamped anew. */
     uint64_t version_ns;
     uint64_t created_ns; /* for its age, on the monotonic clock; it may have wrapped around */
-    uint64_t end_user;   /* the digest of the person whose share it uses, or 0 */
+    uint64_t end_user;   /* the digest of the end user whose share it uses, or 0 */
     uint32_t sequence_id;
     uint32_t size;     /* of <payload>: headers and body */
     uint32_t expiry_s; /* from MESSAGE_EXPIRY_HEADER; 0: none */
@@ -81,7 +81,7 @@ struct entry_key {
     uintptr_t subject; /* in case another node gives two messages one stamp */
 };
 
-/* Records that kept messages of one subject and one sequence were removed or refused. A reader of that subject gets
+/* Records that history messages of one subject and one sequence were removed or refused. A reader of that subject gets
  * a gap if it has not reached <time_ns>. Further removals update the same tombstone. */
 struct tombstone {
     struct tree_node node;  /* first; in the order of <change> */
@@ -124,7 +124,7 @@ struct entry_set {
 struct rule {
     struct rule *next; /* the first that matches applies; retired ones come last */
     struct entry_set sets[ENTRY_SETS];
-    struct table shares; /* an entry_set for each person, limited by <share_max> */
+    struct table shares; /* an entry_set for each end user, limited by <share_max> */
     struct amount max;
     struct amount share_max;
     uint64_t max_age_ns;
@@ -400,7 +400,7 @@ void subject_move(struct store *store, struct subject *s, struct rule *rule);
 struct entry_set *entry_set_of(const struct entry *e);
 uint64_t entry_bytes(const struct entry *e);
 
-/* Both return the share of a person, or NULL for person 0. The second adds a missing one if memory allows. */
+/* Both return the share of an end user, or NULL for end user 0. The second adds a missing one if memory allows. */
 struct entry_set *share_find(const struct table *shares, uint64_t end_user);
 struct entry_set *share_get(struct table *shares, uint64_t end_user);
 
@@ -417,7 +417,7 @@ void entry_add(struct store *store, struct entry *e, bool is_value);
 /* Frees <e>, and perhaps its subject. A kept one leaves a tombstone. Subscribers learn nothing. */
 void entry_remove(struct store *store, struct entry *e);
 
-/* Records that a kept message is gone. If <s> is NULL or memory runs out, only its sequence records that, as after
+/* Records that a history message is gone. If <s> is NULL or memory runs out, only its sequence records that, as after
  * tombstone_forget(). */
 void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id, uint64_t time_ns);
 
@@ -461,7 +461,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *ad
 /* Compares a version and a body with the value of <s>, which may be NULL. Positive if these win. */
 int store_compare(const struct subject *s, uint64_t version_ns, struct bytes body);
 
-/* Removes the oldest kept messages that exceed the rule's <keep>, but never the value. <s> must be pinned. */
+/* Removes the oldest history messages that exceed the rule's <keep>, but never the value. <s> must be pinned. */
 void store_trim(struct store *store, struct subject *s);
 
 /* Removes <e>. If it is a value, subscribers get a notice. */

@@ -117,7 +117,7 @@ uint64_t store_client_refill(struct client *client)
         /* Charge the work to the client's account, even if the store belongs to another one. */
         struct account *payer = shard_set_payer(view.shard, view.account);
 
-        /* The protocol promises this order: "reset", last values, kept messages. */
+        /* The protocol promises this order: "reset", last values, history. */
         reader_announce_values(sc->reader);
         replay_refill(sc);
         wait_ns = readers_refill(sc);

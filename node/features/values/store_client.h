@@ -3,7 +3,7 @@
  * A client can use the stores in three roles at once:
  *
  *     store_client --> replays      last values that a new subscription or a request has yet to get (replay.c)
- *                  --> readers      subscriptions that follow a history of kept messages (reader.h)
+ *                  --> readers      subscriptions that follow a history of messages (reader.h)
  *                  --> publishers   for each store, the values that the client holds and its unconfirmed messages
  *
  * The broker calls most of these functions through struct store_callbacks (api/store.h). This header also declares
@@ -27,7 +27,7 @@ struct publisher {
     struct store_client *owner;
     struct holder *holder; /* the subjects that it holds (presence.h), or NULL */
     uint64_t stored_ns;    /* the time of its last message that is not confirmed; 0: none */
-    bool has_kept;         /* an unconfirmed message is a kept message */
+    bool has_kept;         /* an unconfirmed message is a history message */
 };
 
 struct store_client {
@@ -102,7 +102,7 @@ bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t
 enum freshness arrivals_check(struct shard *shard, struct account *account, struct bytes subject,
                               uint64_t number);
 
-/* Call it after adding a kept message, with the lock and the pinned subject. If readers have already passed the
+/* Call it after adding a history message, with the lock and the pinned subject. If readers have already passed the
  * message's time, their event ids wrongly say that they have it. That happens when a skipped hole is filled later,
  * or when the node fetches everything again (<is_refetched>). The function then adds a tombstone with a new time, so
  * that the readers of this subject get a gap. */

@@ -4,7 +4,7 @@
  * A transfer answers WANT. It goes out in portions whenever the link has room: first the holds, then the entries in
  * the order of time, and on a route the tombstones and DONE. Each entry or tombstone is one line with a payload:
  *
- *     LVAL account subject kind version age sequence time person header-size size
+ *     LVAL account subject kind version age sequence time end-user header-size size
  *
  * The kind is "message", "retained", or "gone" for a tombstone. The sequence is 0 if it would mean nothing to the
  * receiver: for a local sequence, and always on a leaf connection. The receiver then compares the value with its
@@ -181,7 +181,7 @@ static void write_tombstone(const struct exchange *x, struct portion *p, const s
     }
 }
 
-/* Writes one entry. A kept message that exceeds the partner's max_payload becomes a tombstone, so its readers get a
+/* Writes one entry. A history message that exceeds the partner's max_payload becomes a tombstone, so its readers get a
  * gap. */
 static void write_entry(const struct exchange *x, struct portion *p, const struct entry *e)
 {

@@ -246,7 +246,7 @@ static const char *find_unreadiness(const struct shard *home)
     for (struct store *store = node->stores; store != NULL; store = store->next)
         is_fetching |= exchange_delays_readiness(store, view.now_ns);
     node->is_unready = is_fetching;
-    return is_fetching ? "the node is starting: it receives the last values of the other nodes"
+    return is_fetching ? "the node is starting: it is fetching the last values of the other nodes"
                        : NULL;
 }
 
@@ -300,16 +300,15 @@ static const struct figure {
     struct metric metric;
 } figures[] = {
     FIGURE(values, "last_values", "gauge", "Subjects that have a last value."),
-    FIGURE(deletions, "last_value_deletions", "gauge",
-           "Deletions of last values that are remembered."),
+    FIGURE(deletions, "last_value_deletions", "gauge", "Tombstones of deleted last values."),
     FIGURE(bytes, "last_value_bytes", "gauge",
-           "Memory for last values, kept messages and deletions."),
+           "Memory used by last values, history and tombstones."),
     FIGURE(evicted, "last_values_evicted_total", "counter",
            "Stored messages that were evicted at a limit."),
     FIGURE(refused, "last_values_refused_total", "counter", "Messages that could not be stored."),
     FIGURE(kept, "history_messages", "gauge", "Messages in the histories of subjects with keep."),
     FIGURE(fetched, "last_values_fetched_total", "counter",
-           "Stored messages that came from the store of another server."),
+           "Stored messages replicated from the store of another server."),
 };
 
 #define FIGURES (sizeof figures / sizeof figures[0])
@@ -362,7 +361,7 @@ static void put_metrics(const struct shard *home, struct buffer *out)
         }
     }
     metrics_put_head(out, "natter_gaps_total", "counter",
-                     "Gaps that readers of kept messages have got, by cause.");
+                     "Gaps reported to history subscribers, by cause.");
     for (int i = 0; i < GAP_CAUSES; i++)
         buffer_printf(out, "natter_gaps_total{cause=\"%s\"} %llu\n", causes[i],
                       (unsigned long long)node->gaps[i]);
@@ -371,7 +370,7 @@ static void put_metrics(const struct shard *home, struct buffer *out)
                        node->skipped_nodes);
     metrics_put_single(
         out, "natter_confirmations_alone_total", "counter",
-        "Confirmations of stored messages that no other node has, since all are late or lost.",
+        "Publishes confirmed without replication, because all other nodes were late or lost.",
         node->confirmed_alone);
 }
 

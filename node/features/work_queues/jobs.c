@@ -75,7 +75,7 @@ struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrive
     memcpy(job->text + e->subject.len, e->reply.data, e->reply.len);
     memcpy(job->text + e->subject.len + e->reply.len, e->payload.data, e->payload.len);
     q->owned_by->bytes += bytes_of_job(job);
-    /* At once, so that a node that is short of memory knows which publisher to slow down. */
+    /* At once, so that a node under memory pressure knows which publisher to slow down. */
     q->owned_by->charged += bytes_of_job(job);
     account_charge(q->intake.account, q->intake.home, (int64_t)bytes_of_job(job));
     return job;

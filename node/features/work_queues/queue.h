@@ -1,4 +1,4 @@
-/* queue: the structures and functions that the files of this folder share. README.md defines the terms.
+/* queue: the structures and functions that the files of this directory share. README.md defines the terms.
  *
  * Ownership  An account owns its queues. A queue owns its jobs, workers and nodes.
  * Threads    The home shard. Fields marked "locked" are changed while the account is locked for writing, and any
@@ -370,7 +370,7 @@ bool jobs_take(struct intake *intake, const struct event *e, struct message_trac
 /* If the queue has no worker, gives a waiting job to a member without credit, if there is one. */
 void job_offer(struct work_queue *q, struct job *job);
 
-/* Walks the waiting jobs about twice a second, over several steps if necessary. Drops those whose time to live has
+/* Walks the waiting jobs about twice per second, over several steps if necessary. Drops those whose time to live has
  * ended or whose requester has left, and calls job_offer() for the others. */
 void jobs_review(struct work_queue *q);
 

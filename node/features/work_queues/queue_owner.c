@@ -407,7 +407,7 @@ static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
 void queue_owner_set_pressure(struct work_queue *q)
 {
     uint64_t of_owner = q->owner == NULL ? 0 : q->owner->flags;
-    /* Slowing publishers only helps while the queue advances, which means that a job has recently left it. */
+    /* Backpressure only helps while the queue advances, which means that a job has recently left it. */
     bool slows = q->stats.bytes > (uint64_t)q->rule.max_pending / 2 &&
                  queue_now_ns(q) < q->advancing_until_ns;
     bool is_full = jobs_are_at_limit(q) || (of_owner & NODE_IS_FULL) != 0;

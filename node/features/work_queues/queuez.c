@@ -16,7 +16,7 @@ static uint64_t count_lost(const struct work_queue_stats *stats)
     return sum;
 }
 
-/* --- the page ---------------------------------------------------------------------------------- */
+/* --- the endpoint ------------------------------------------------------------------------------ */
 
 #define VARZ_QUEUES_MAX 32
 #define FIELD(name, put) {#name, put, offsetof(struct work_queue_stats, name)}
@@ -72,16 +72,16 @@ void queuez_put(const struct shard *home, const char *account, struct doc *doc)
 
 static const struct metric metrics[] = {
     METRIC("owner", "gauge", is_owner, "1 if this node owns the work queue."),
-    METRIC("depth", "gauge", depth, "Jobs that wait on this node."),
-    METRIC("bytes", "gauge", bytes, "Memory of the jobs that wait."),
-    METRIC("oldest_seconds", "gauge", oldest_ns, "Age of the oldest job that waits."),
-    METRIC("in_flight", "gauge", in_flight, "Jobs that this node's workers have."),
+    METRIC("depth", "gauge", depth, "Jobs waiting on this node."),
+    METRIC("bytes", "gauge", bytes, "Memory used by waiting jobs."),
+    METRIC("oldest_seconds", "gauge", oldest_ns, "Age of the oldest waiting job."),
+    METRIC("in_flight", "gauge", in_flight, "Jobs in progress at this node's workers."),
     METRIC("workers", "gauge", workers, "Workers that are connected to this node."),
     METRIC("received_total", "counter", received, "Jobs that have entered the queue."),
     METRIC("finished_total", "counter", finished, "Jobs whose worker has responded."),
     METRIC("timed_out_total", "counter", timed_out, "Jobs without a response within max_work."),
     METRIC("lost_total", "counter", lost, "Jobs that were lost."),
-    METRIC("perhaps_lost_total", "counter", perhaps_lost, "Jobs on their way to a lost node."),
+    METRIC("perhaps_lost_total", "counter", perhaps_lost, "Jobs in transit to a lost node."),
 };
 
 struct series {

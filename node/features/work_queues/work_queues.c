@@ -287,7 +287,7 @@ static void time_out(struct work_queue *q, struct job *job)
         "account=%s subject=\"%.*s\" group=\"%s\" cid=%llu max_work_ms=%llu reason=\"%s\"",
         q->stats.account, BYTES_ARG(e.subject), q->rule.group, (unsigned long long)job->worker->cid,
         (unsigned long long)((uint64_t)q->rule.max_work_ns / CLOCK_NS_PER_MS),
-        "a worker must respond to each job within max_work; it has room again if it answers a "
+        "a worker must respond to each job within max_work; it gets new jobs once it answers a "
         "PING");
     q->stats.timed_out++;
     shard_count_messages(q->intake.home, 1, 0);
@@ -536,7 +536,7 @@ static const char *find_trouble(struct work_queue *q)
     if (q->waiting.oldest != NULL && job_expiry_ns(q, jobs_next_to_expire(q)) <= soon_ns)
         return "has jobs that will soon expire. Add workers, or raise max_in_flight or max_wait.";
     if (now_ns < q->doubt_until_ns)
-        return "has perhaps lost jobs on their way to a lost node. 'natter queues' counts them.";
+        return "has perhaps lost jobs in transit to a lost node. 'natter queues' counts them.";
     return NULL;
 }
 
@@ -587,7 +587,7 @@ static const struct option option_rows[] = {
      .type = OPTION_TREE,
      .default_label = "none",
      .is_reloadable = true,
-     .help = "Queue groups of the account $G whose messages wait until a worker has room: a list "
+     .help = "Work queues of the account $G, which hold jobs until a worker has capacity: a list "
              "of blocks with subject, group, max_in_flight, max_work, max_wait, max_pending and "
              "dead_letter. See [the guide](../guides/work-queues.md)"},
     {0}};

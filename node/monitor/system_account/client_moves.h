@@ -1,6 +1,6 @@
 /* client_moves: chooses the clients that a lookup daemon moves to other nodes.
  *
- * Once a second the daemon says how many clients this node may keep. The node closes some of the others, which then
+ * Once per second the daemon says how many clients this node may keep. The node closes some of the others, which then
  * connect elsewhere. Only clients that have logged in count, so other connections cause nothing.
  *
  * The clients are taken from the accounts that have more of them here than on the other nodes:

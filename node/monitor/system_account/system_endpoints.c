@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-/* --- pages that exist only here ---------------------------------------------------------------- */
+/* --- endpoints that exist only here ------------------------------------------------------------ */
 
 /* Answers HEALTHZ. The options of that request concern JetStream, so they are only validated. */
 static void health_write(struct request *request)
@@ -116,7 +116,7 @@ static bool is_without_accounts(struct bytes body)
 }
 
 /* Converts the request's JSON to the query string of an HTTP request. Returns NULL, or the name of a member with the
- * wrong type. The account from the subject comes first, because pages use the first parameter with a name. So a
+ * wrong type. The account from the subject comes first, because endpoints use the first parameter with a name. So a
  * tenant cannot read another account by naming it in the JSON. */
 static const char *write_query(const struct system_question *question, struct buffer *query)
 {

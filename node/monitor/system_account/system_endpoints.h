@@ -1,9 +1,9 @@
-/* system_endpoints: answers requests in the system account with monitoring pages.
+/* system_endpoints: answers requests in the system account with monitoring endpoints.
  *
  *     $SYS.REQ.SERVER.PING.CONNZ {"sort":"subs","limit":10}      like /connz?sort=subs&limit=10
  *
  * Threads   main thread
- * Limits    those of the pages, and MONITOR_ANSWER_MAX. */
+ * Limits    those of the endpoints, and MONITOR_ANSWER_MAX. */
 #ifndef NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_SYSTEM_ENDPOINTS_H
 #define NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_SYSTEM_ENDPOINTS_H
 
@@ -17,7 +17,7 @@ enum {
     TO_ACCOUNT = 4 /* $SYS.REQ.ACCOUNT.<account>.<name> */
 };
 
-/* Returns the constant <name> of a page that can be asked for in this <way>, or NULL. */
+/* Returns the constant <name> of an endpoint that can be asked for in this <way>, or NULL. */
 const char *system_endpoints_find(struct bytes name, unsigned way);
 
 /* Starts to answer. Returns NULL if <answer> has an error. Otherwise call system_endpoints_end() when the request is

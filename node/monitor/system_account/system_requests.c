@@ -19,7 +19,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 
-/* An answer without a page takes about this long. */
+/* An answer without a document takes about this long. */
 #define ANSWER_NS (20 * CLOCK_NS_PER_US)
 
 /* Some answers walk through all accounts or clients. This is the estimated time for each of these. */
@@ -179,7 +179,7 @@ static char *answer_question(struct system_account *system, struct waiting_reque
     return answer->unfinished == NULL ? end_answer(request) : NULL;
 }
 
-/* The requests besides pages. They are those of nats-server, except DRAIN, UNDRAIN and MOVE. */
+/* The requests besides endpoints. They are those of nats-server, except DRAIN, UNDRAIN and MOVE. */
 static const struct request_kind kinds[] = {
     {"", TO_ALL, answer_statsz, true, false},
     {"STATSZ", TO_ALL | TO_THIS, answer_statsz, true, false},
@@ -314,7 +314,7 @@ static void pay(struct system_requests *requests, uint64_t took_ns)
     requests->paid_until_ns += took_ns * ANSWER_PAUSES;
 }
 
-/* A step of a page has ended. */
+/* A step of a document has ended. */
 static void on_step(void *arg)
 {
     struct waiting_request *request = arg;

@@ -8,10 +8,10 @@
  *
  * Answers can take long. So requests wait in a queue, and large answers are written in steps of about a millisecond,
  * between which other connections have their turn. Answers take at most a tenth of the time; then requests wait longer.
- * Commands such as DRAIN are served first, so many requests for pages do not delay them. Requests that come from other
- * accounts are served last, and these accounts take turns, step by step.
+ * Commands such as DRAIN are served first, so many requests for endpoints do not delay them. Requests that come from
+ * other accounts are served last, and these accounts take turns, step by step.
  *
- *     on_request() --> a queue --> on_due() --> begin_answer() --> steps, if it is a large page --> send_answer()
+ *     on_request() --> a queue --> on_due() --> begin_answer() --> steps, if it is a large document --> send_answer()
  *
  * Owns      the waiting requests.
  * Threads   the home shard's.
@@ -58,7 +58,7 @@ struct system_answer {
     char text[512];     /* of the error */
     bool is_silent;     /* send no answer */
     uint64_t took_ns;   /* the last step */
-    struct request *unfinished; /* its page; NULL: the answer is complete */
+    struct request *unfinished; /* its document; NULL: the answer is complete */
 };
 
 /* The next request comes from the first of these that has one. */

@@ -6,8 +6,8 @@
  * BEGIN opens the stream, or the inbox of a request. In REPLY, the node waits for the reply of POST /request, or until
  * work queues and other nodes have confirmed the messages. Any phase can lead to OVER, which closes the client.
  *
- * Logins     One for each client. Behind a proxy, the next request may be from another person, or ask for a WebSocket.
- *            Then a new client takes the connection: see client_hand_over().
+ * Logins     One for each client. Behind a proxy, the next request may be from another end user, or ask for a
+ *            WebSocket. Then a new client takes the connection: see client_hand_over().
  * Threads    The client's shard.
  * Memory     An idle reader has only its struct http_client. A request keeps one message, or one line. */
 #ifndef NATTER_NODE_PROTOCOLS_HTTP_HTTP_CLIENT_H
@@ -25,10 +25,10 @@
 #define HTTP_IDLE_NS (75 * CLOCK_NS_PER_SEC)
 
 #define HTTP_WORD_SIZE 4096 /* a subject or another parameter, and a NUL */
-#define HTTP_NO_WILDCARDS "to publish, name a subject without wildcards, blanks or empty tokens"
+#define HTTP_NO_WILDCARDS "to publish, name a subject without wildcards, spaces or empty tokens"
 
 extern const unsigned http_slot;
-extern const unsigned char http_js_client[]; /* script/natter.js, and a NUL */
+extern const unsigned char http_js_client[]; /* js_client/natter.js, and a NUL */
 
 struct http_options {
     struct port_settings port; /* unused: those of the WebSocket port apply */

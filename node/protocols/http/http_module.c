@@ -18,7 +18,7 @@ struct http_node {
 
 static const struct option option_rows[] = {
     {"websocket.http", NULL, NULL, NULL, 0, OPTION_BOOL, offsetof(struct http_options, is_served),
-     .help = "Also serve GET /subscribe, POST /publish and POST /request on this port"},
+     .help = "Also serve GET /subscribe, POST /publish and POST /request on the WebSocket port"},
     {0},
 };
 
@@ -56,13 +56,12 @@ static const char *find_problem(const struct shard *home)
         shard_view((struct shard *)home).now_ns >= node->until_ns)
         return NULL;
     if (node->is_at_limit) {
-        return "The node refuses most HTTP requests for max_connections, or a limit of their "
-               "address. "
+        return "The node rejects most HTTP requests because of max_connections or a per-IP limit. "
                "Raise the limit. If they come through your proxy, list it in "
                "websocket.trusted_proxies.";
     }
-    return "The node refuses most HTTP requests for the origin of their page. If these pages are "
-           "yours, list their origin in websocket.allowed_origins.";
+    return "The node rejects most HTTP requests because of their origin. If the origin is yours, "
+           "list it in websocket.allowed_origins.";
 }
 
 static const struct protocol protocols[] = {

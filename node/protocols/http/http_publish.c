@@ -57,8 +57,9 @@ static bool refuse_message(struct http_client *h, int status)
     if (h->exchange->action == HTTP_PUBLISHES_LINES) {
         snprintf(text, sizeof text, "line %llu is %s; only the lines before it were sent",
                  (unsigned long long)h->exchange->lines + 1,
-                 status == 400 ? "no valid message, such as {\"subject\":\"a.b\",\"data\":\"text\"}"
-                               : TOO_LARGE);
+                 status == 400
+                     ? "not a valid message, such as {\"subject\":\"a.b\",\"data\":\"text\"}"
+                     : TOO_LARGE);
     }
     return http_refuse(h, status, text);
 }
@@ -76,7 +77,7 @@ bool http_publish(struct http_client *h)
 
     if (x->subject.has_failed || x->reply.has_failed || x->message.has_failed)
         return http_refuse(h, 503, "out of memory");
-    /* Check the size here, since the broker would count a lost message. Any page could then make the node report a
+    /* Check the size here, since the broker would count a lost message. Any browser could then make the node report a
      * problem. */
     if (x->message.len > session_view(h->client).payload_max)
         return refuse_message(h, 413);

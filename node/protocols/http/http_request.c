@@ -138,7 +138,7 @@ static struct http_login_rules rules_of(const struct client *c)
     return rules;
 }
 
-/* Refuses foreign pages, adds the headers of CORS, and answers a preflight. */
+/* Refuses foreign origins, adds the headers of CORS, and answers a preflight. */
 static bool check_origin(struct http_client *h, const struct http_request *request,
                          const struct origin_policy *origins)
 {
@@ -183,7 +183,7 @@ static void add_to_digest(crypto_generichash_state *state, struct bytes text)
         crypto_generichash_update(state, (const unsigned char *)text.data, text.len);
 }
 
-/* The first request logs in. A proxy may send the requests of different people over one connection. So if the
+/* The first request logs in. A proxy may send the requests of different end users over one connection. So if the
  * credentials or the forwarded address change, or the request is a WebSocket upgrade, a new client takes over the
  * connection, and reads this request again. */
 static bool log_in(struct http_client *h, const struct http_request *request,

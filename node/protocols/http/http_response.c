@@ -248,7 +248,7 @@ static void put_content(struct outgoing m, struct buffer *out)
 }
 
 /* With format=named, the subject is the event's name. Returns true for a subject that must not be used so, because a
- * page would mistake it for an event of the node or of EventSource. */
+ * browser would mistake it for an event of the node or of EventSource. */
 static bool is_reserved_name(struct bytes name)
 {
     struct bytes rest = bytes_of_str("live reset gap id deleted closed open error");

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define BAD_PATTERN "invalid subject: it must have no blanks or empty tokens, and > only at its end"
+#define BAD_PATTERN "invalid subject: it must have no spaces or empty tokens, and > only at its end"
 #define BAD_PRESENCE "invalid presence: " HTTP_NO_WILDCARDS
 #define PRESENCES_MAX 100
 #define LIFETIME_SECONDS_MAX 86400
@@ -213,7 +213,7 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
-/* Holds one presence, and publishes it if necessary. If a page reconnects, the value of its previous stream is still
+/* Holds one presence, and publishes it if necessary. If a browser reconnects, the value of its previous stream is still
  * there, and subscribers are not told again. */
 static bool hold_presence(struct http_client *h, enum hold_request request, const char *subject,
                           const char *value)
@@ -304,7 +304,7 @@ static bool subscribe_all(struct http_client *h, const struct http_request *requ
     return h->exchange->phase != HTTP_IS_OVER;
 }
 
-/* Checks the subscriptions and presences before any presence is published. Otherwise a person could appear online
+/* Checks the subscriptions and presences before any presence is published. Otherwise an end user could appear online
  * although the stream is refused. The first presence needs no check here, since publishing it is that check. */
 static bool check_before_presence(struct http_client *h, const struct http_request *request)
 {

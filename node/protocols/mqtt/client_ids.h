@@ -7,9 +7,9 @@
  * The owner of an id is the connection that has claimed it last. mqtt_connect.c claims ids, and mqtt_will.c releases
  * them.
  *
- * The key is a hash of the account and the id. For the user of a token it also covers the person,
- * so people cannot end each other's connections. The stamp is the wall clock, but higher than each stamp that the node
- * has seen. So a claim wins against all that its node knows of, whatever the clocks say. Server ids break ties.
+ * The key is a hash of the account and the id. For the user of a token it also covers the end user,
+ * so end users cannot end each other's connections. The stamp is the wall clock, but higher than each stamp that the
+ * node has seen. So a claim wins against all that its node knows of, whatever the clocks say. Server ids break ties.
  *
  * CONNACK does not wait for other nodes. A new route gets all claims, as far as they fit into half of its output.
  *

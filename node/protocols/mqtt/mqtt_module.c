@@ -22,7 +22,8 @@ struct mqtt_options {
 
 static const struct option option_rows[] = {
     {"mqtt.listen", NULL, NULL, NULL, 0, OPTION_LISTEN, 0, .default_label = "disabled",
-     .help = "Host and port for MQTT clients, written as in listen. Sets mqtt.host and mqtt.port"},
+     .help =
+         "Host and port for MQTT clients, in the format of listen. Sets mqtt.host and mqtt.port"},
     {"mqtt.host", "net", NULL, NULL, 0, OPTION_TEXT, FIELD(port.host), .default_text = "0.0.0.0",
      .help = "Listen for MQTT clients on this address or host name"},
     {"mqtt.port", NULL, "mqtt_port", "<port>", 0, OPTION_INTEGER, FIELD(port.port), .min = -1,
@@ -34,10 +35,11 @@ static const struct option option_rows[] = {
      .help = "Treat MQTT clients without credentials as this user"},
     {"mqtt.authorization.user", "username", NULL, NULL, 0, OPTION_TEXT, FIELD(user),
      .default_label = "none", .is_never_empty = true, .is_reloadable = true,
-     .help = "Require MQTT clients to log in as this user, in place of the global user or token"},
+     .help =
+         "Require MQTT clients to authenticate as this user, in place of the global user or token"},
     {"mqtt.authorization.password", "pass", NULL, NULL, 0, OPTION_TEXT, FIELD(password),
      .is_secret = true, .default_label = "none", .is_reloadable = true,
-     .help = "Password of that user, in plain text or as a bcrypt hash"},
+     .help = "Password of the MQTT user, in plain text or as a bcrypt hash"},
     {"mqtt.authorization.token", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(token), .is_secret = true,
      .default_label = "none", .is_never_empty = true, .is_reloadable = true,
      .help = "Require MQTT clients to send this password, with any user name"},
@@ -47,18 +49,17 @@ static const struct option option_rows[] = {
      .help = "Time limit for an MQTT client to send CONNECT; 0 means the timeout in authorization"},
     {"mqtt.max_retained_bytes", NULL, NULL, NULL, 0, OPTION_SIZE, FIELD(max_retained_bytes),
      .default_number = INT64_C(64) << 20, .min = 0, .max = INT64_C(1) << 40, .is_reloadable = true,
-     .help =
-         "Limit the size of the retained messages of each account. With 0, the node retains none"},
+     .help = "Maximum total size of retained messages per account. 0 disables retained messages"},
     {"mqtt.refuse_unsupported", NULL, NULL, NULL, 0, OPTION_CHOICE, FIELD(port.refuse_unsupported),
      .choices = REFUSE_UNSUPPORTED_CHOICES, .is_reloadable = true,
-     .help = "With harmful, refuse devices that ask for a session. With all, also close those that "
-             "subscribe at QoS 1 or 2"},
+     .help = "Reject clients that need unsupported features: \"harmful\" rejects those that "
+             "request a persistent session, and \"all\" also those that subscribe at QoS 1 or 2"},
     /* A microcontroller on a mobile network needs many seconds for a handshake. */
     TLS_OPTIONS_WITH_TIMEOUT("mqtt.tls.", 0, port.tls, TLS_NO_FLAG, 30 * SECONDS),
     {"mqtt.tls.verify_and_map", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(port.tls_names_users),
-     .help = "Log in MQTT clients by their certificate. Implies verify"},
+     .help = "Authenticate MQTT clients by their certificate. Implies verify"},
     {"websocket.mqtt", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(is_on_websocket),
-     .help = "Also serve MQTT at /mqtt on this port. Needs mqtt.port"},
+     .help = "Also serve MQTT at /mqtt on the WebSocket port. Requires mqtt.port"},
     {0},
 };
 
@@ -68,7 +69,7 @@ static const struct unsupported_option unsupported[] = {
      "mqtt.consumer_replicas mqtt.consumer_memory_storage mqtt.consumer_inactive_threshold "
      "mqtt.consumer_auto_cleanup",
      .ignored = "natter-node stores no sessions, so a device misses the messages that are "
-                "published while it is away"},
+                "published while it is offline"},
     {"mqtt.reject_qos2_publish mqtt.downgrade_qos2_subscribe",
      .ignored = "the node accepts every QoS, and delivers with QoS 0"},
     TLS_UNSUPPORTED("mqtt.tls."),
@@ -104,8 +105,8 @@ static void build_auth(struct reading *r, const struct options *o, struct mqtt_o
     }
     if (!auth_asks(o->auth)) {
         reading_report(r, false, place,
-                       "mqtt.authorization: NATS clients reach the same topics without a login; "
-                       "add an authorization block outside mqtt");
+                       "mqtt.authorization: NATS clients reach the same topics without "
+                       "authentication; add an authorization block outside mqtt");
     }
     own->port.auth = auth_build(&(struct auth_sources){.slow_subscribers = o->slow_subscribers,
                                                        .user = own->user,
@@ -134,7 +135,7 @@ static void check_options(struct reading *r, const struct options *o)
     if (own->port.port != 0 && o->jetstream != NULL && auth_is_on(o->jetstream)) {
         reading_report(r, false, o->jetstream->key_place,
                        "mqtt: natter-node stores no sessions in JetStream, so a device misses the "
-                       "messages that are published while it is away");
+                       "messages that are published while it is offline");
     }
 }
 

@@ -75,7 +75,7 @@ static bool handle_packet(struct mqtt_client *m, const struct mqtt_packet *packe
 static const char *explain_first_bytes(struct bytes in, const char *error)
 {
     if (in.data[0] == 0x16) /* a ClientHello */
-        return "the client begins TLS, but mqtt.tls is not set";
+        return "the client starts TLS, but mqtt.tls is not set";
     if (in.data[0] == 'G') /* GET */
         return "the client sends HTTP; MQTT over WebSocket needs the port of the websocket block";
     return error;

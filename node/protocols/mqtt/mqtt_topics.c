@@ -35,8 +35,8 @@ static bool needs_escape(int byte, bool is_level)
  *     topic     "a b"     "a~20b"    "a~ b"      "a~b"
  *     subject   "a~20b"   "a~~20b"   "a~~~20b"   "a~b"
  *
- * Escaping each '~' as "~7E" would be simpler. But subjects also contain the escaped names of persons, and that would
- * turn the name of one person into the name of another. */
+ * Escaping each '~' as "~7E" would be simpler. But subjects also contain the escaped names of end users, and that would
+ * turn the name of one end user into the name of another. */
 static size_t count_tildes(struct bytes text, bool *are_doubled)
 {
     size_t count = 1;

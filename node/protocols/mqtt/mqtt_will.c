@@ -281,7 +281,7 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
 
     if (will->delay_s > 0 && node->delayed_bytes + *share_of(m) >= DELAYED_BYTES_MAX) {
         log_ratelimited(LOG_WARN, "mqtt.will_not_delayed",
-                        "account=\"%s\" name=\"%.100s\" reason=\"too many wills wait\"",
+                        "account=\"%s\" name=\"%.100s\" reason=\"too many pending wills\"",
                         account_view(client_view(m->client).account).name,
                         session_view(m->client).name);
         will->delay_s = 0;
@@ -353,7 +353,7 @@ const char *mqtt_wills_problem(const struct shard *home)
 {
     if (shard_view((struct shard *)home).now_ns >= node_of(home)->full_until_ns)
         return NULL;
-    return "Too many MQTT wills wait for their delay, so the node publishes further ones at once. "
-           "The log names the devices in mqtt.will_not_delayed. Give them a shorter will delay and "
-           "client ids that do not change, or add nodes.";
+    return "Too many MQTT wills are pending, so the node publishes further ones at once. The log "
+           "names the devices in mqtt.will_not_delayed. Give them a shorter will delay and client "
+           "ids that do not change, or add nodes.";
 }

@@ -14,8 +14,8 @@ void redis_set_name(struct redis_client *r, enum client_label label, struct byte
 void redis_note_command(struct redis_client *r, struct bytes name, struct buffer *out)
 {
     if (!client_note_unsupported(r->client, name, HARMFUL,
-                                 "The Redis port has only publish and subscribe. The program may "
-                                 "hide the error for this command"))
+                                 "The Redis port supports only pub/sub. The application may hide "
+                                 "the error for this command"))
         out->len = 0;
 }
 

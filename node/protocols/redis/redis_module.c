@@ -15,8 +15,8 @@
 
 static const struct option option_rows[] = {
     {"redis.listen", NULL, NULL, NULL, 0, OPTION_LISTEN, 0, .default_label = "disabled",
-     .help =
-         "Host and port for Redis clients, written as in listen. Sets redis.host and redis.port"},
+     .help = "Host and port for Redis clients, in the format of listen. Sets redis.host and "
+             "redis.port"},
     {"redis.host", "net", NULL, NULL, 0, OPTION_TEXT, FIELD(port.host), .default_text = "0.0.0.0",
      .help = "Listen for Redis clients on this address or host name"},
     {"redis.port", NULL, "redis_port", "<port>", 0, OPTION_INTEGER, FIELD(port.port), .min = -1,
@@ -25,24 +25,25 @@ static const struct option option_rows[] = {
              "free one"},
     {"redis.advertise", NULL, NULL, NULL, 0, OPTION_ADDRESS, FIELD(port.advertise),
      .default_label = "the address it listens on", .is_reloadable = true,
-     .help = "Let lookup daemons send Redis clients to this address"},
+     .help = "Address that lookup daemons advertise to Redis clients"},
     {"redis.no_auth_user", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(port.no_auth_user),
      .default_label = "the value of no_auth_user", .is_reloadable = true,
-     .help = "Treat Redis clients that do not log in as this user"},
+     .help = "Treat Redis clients that do not authenticate as this user"},
     {"redis.separator", NULL, NULL, NULL, 0, OPTION_CHOICE, FIELD(separator), .choices = ". :",
-     .help = "The character of a channel that becomes the dot of its subject. All nodes need the "
-             "same one"},
+     .help = "Character in channel names that maps to the dot in subjects. Must be the same on all "
+             "nodes"},
     {"redis.refuse_unsupported", NULL, NULL, NULL, 0, OPTION_CHOICE, FIELD(port.refuse_unsupported),
      .choices = REFUSE_UNSUPPORTED_CHOICES, .is_reloadable = true,
-     .help = "With harmful, close clients that use keys, scripts or keyspace events. With all, "
-             "also those that get a partial PUBSUB NUMPAT"},
+     .help = "Disconnect clients that need unsupported features: \"harmful\" disconnects those "
+             "that use keys, scripts or keyspace events, and \"all\" also those that get a partial "
+             "PUBSUB NUMPAT"},
     TLS_OPTIONS("redis.tls.", 0, port.tls, TLS_NO_FLAG),
     {0},
 };
 
 static const struct unsupported_option unsupported[] = {
     {"redis.authorization redis.password redis.requirepass",
-     .feature = "a login for the Redis port only",
+     .feature = "separate authentication on the Redis port",
      .instead = "set a token or users in authorization, outside this block"},
     {"redis.tls.verify_and_map", .feature = "certificates that name users on the Redis port only",
      .instead = "set verify here, and verify_and_map in tls"},

@@ -273,7 +273,7 @@ static void refuse_unknown(struct redis_client *r, struct bytes name, struct buf
     if (bytes_start_with(name, bytes_of_str("\x16\x03"))) { /* a ClientHello */
         log_ratelimited(LOG_INFO, "client.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
                         (unsigned long long)client.cid, client.ip, client.port,
-                        "the client begins TLS, but redis.tls is not set");
+                        "the client starts TLS, but redis.tls is not set");
         client_close(r->client, STATUS_TLS_HANDSHAKE);
         return;
     }

@@ -28,7 +28,7 @@
  * account, so that one account's backlog does not delay the others. */
 #define ROUTE_UNSENT_BYTES (128u << 10)
 
-/* For limit_unread(): the receive buffer, which is the most that Linux usually lets a program set, and the longest
+/* For limit_unread(): the receive buffer, which is the most that Linux usually lets a process set, and the longest
  * round trip at which it is applied. Together they permit about 500 MB/s. */
 #define LANE_UNREAD_BYTES (208u << 10)
 #define LANE_ROUND_TRIP_US 500

@@ -105,7 +105,7 @@ bool connection_has_write_progress(struct peer *peer);
 /* Implements probe_socket of struct shard. */
 bool connection_probe_socket(struct peer *peer);
 
-/* Closes ended connections that still have much to write. Used when memory is short. */
+/* Closes ended connections that still have much to write. Used under memory pressure. */
 void connection_drop_unsent(struct worker *worker, bool only_end_users);
 
 /* Moves it to another worker while all workers are stopped. False if it stays: memory ran out, or its peer is

@@ -182,7 +182,7 @@ static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
-    /* If this process was suspended or got no processor time, the other side gets a new deadline. */
+    /* If this process was suspended or got no CPU time, the other side gets a new deadline. */
     if (!ending->is_written &&
         keepalive_was_stopped(&conn->worker->shard, ending->ends_by_ns, clock_now_ns()))
         start_write_deadline(conn);

@@ -28,7 +28,7 @@ struct ending {
     bool is_written;         /* nothing is left to write: waits for the other side */
     bool is_output_over;     /* this side has shut down its half of the connection */
     bool is_limited;         /* counts towards LINGERING_MAX */
-    bool is_of_end_user;     /* the client was a person with a token */
+    bool is_of_end_user;     /* the client was an end user with a token */
     struct account *account; /* of a client; otherwise NULL */
     struct unsent unsent;    /* output left when the session ended */
     size_t discarded_bytes;  /* input discarded since then */

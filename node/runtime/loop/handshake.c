@@ -154,7 +154,7 @@ static bool hand_over_leafnode(struct connection *conn)
     if (!client_protocol_websocket_verifies_like(options, &options->leafnode_tls)) {
         return fail_handshake(
             conn,
-            "it is a leaf node, and leafnodes.tls demands a certificate that this port does not");
+            "it is a leaf node, and leafnodes.tls requires a certificate that this port does not");
     }
     if (options->leafnode_port == 0)
         return fail_handshake(conn, "it is a leaf node, and leafnodes.port is not set");

@@ -6,7 +6,7 @@
 #define WAKE_UP_NS 20000 /* what a successful poll saves */
 #define FORGIVEN_NS 500  /* for each wait without a poll: useless polls cost this much on average */
 #define DEBT_ALLOWED_NS 200000
-#define DEBT_MAX_NS 700000 /* if other programs take the processor, one wait in 1,000 is a poll */
+#define DEBT_MAX_NS 700000 /* if other processes take the CPU, one wait in 1,000 is a poll */
 
 bool polling_is_affordable(struct polling *polling, const struct system_dirs *dirs, uint64_t now_ns)
 {

@@ -5,7 +5,7 @@
  *
  * Polling must pay. Each of the two waits has a debt: a poll that finds nothing in time adds what it took, and one that
  * finds work repays what a wake-up would have cost. With too much debt the shard sleeps, and only tries now and then.
- * That happens with slow services, and if other programs need the processor.
+ * That happens with slow services, and if other processes need the CPU.
  *
  * Threads  The shard's thread, except for <spent_ns>. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_POLLING_H
@@ -36,7 +36,7 @@ struct polling_turn {
     bool has_request; /* it has delivered a message with a reply subject */
 };
 
-/* False under a limit of less than one processor: polling would use up the time that messages need. It reads the limit
+/* False under a limit of less than one CPU: polling would use up the time that messages need. It reads the limit
  * from <dirs>, at most every ten seconds. */
 bool polling_is_affordable(struct polling *polling, const struct system_dirs *dirs,
                            uint64_t now_ns);

@@ -34,7 +34,7 @@
 #define UNREPORTED_BYTES_MAX (UINT64_C(256) << 10)
 #define UNREPORTED_SHARE 1024
 
-/* A connection that holds less is not closed because memory is short, except if is_full_of_messages(). */
+/* A connection that holds less is not closed because of memory pressure, except if is_full_of_messages(). */
 #define HELD_BYTES_MIN ((size_t)64 << 10)
 
 /* A route or leaf connection serves many clients. Below the hard limit, it is only closed if it uses 1/8 of the
@@ -138,7 +138,7 @@ static uint64_t sum_block_bytes(struct pressure *pressure)
 }
 
 /* Adds this shard's changes to the memory that is on its way between shards. That memory can be large: while a shard
- * waits for a processor, 1024 records with large messages can pile up in each ring to it. */
+ * waits for a CPU, 1024 records with large messages can pile up in each ring to it. */
 static void report_transit(struct pressure *pressure, struct shard *shard)
 {
     if (shard->shard_messages.transit_bytes == 0)
@@ -450,7 +450,7 @@ static uint64_t measuring_interval_ns(const struct shard *shard, uint64_t interv
                                    shard->waiting_bytes / 4);
 }
 
-/* Measures what accounts use while memory is short, every PRESSURE_PAUSE_MS. */
+/* Measures what accounts use under memory pressure, every PRESSURE_PAUSE_MS. */
 static void sample_accounts(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
@@ -672,10 +672,10 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     input_drop(conn);
 }
 
-/* Closes the blocked connections of people who have too much pending output. A person with 100 matching
- * subscriptions gets each message 100 times, and could fill the memory alone. This acts before memory is short,
- * because a shortage would pause all publishers of the account. A person with four connections may have a quarter of
- * <share> on each. */
+/* Closes the blocked connections of end users who have too much pending output. An end user with 100 matching
+ * subscriptions gets each message 100 times, and could fill the memory alone. This acts before
+ * there is memory pressure, which would pause all publishers of the account. An end user with four connections may have
+ * a quarter of <share> on each. */
 static void close_stalled_end_users(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
@@ -686,11 +686,11 @@ static void close_stalled_end_users(struct pressure_end *end, struct worker *wor
         sum_block_bytes(end->pressure) < end->budget.bytes / 3)
         return;
     end->end_users_due_ns = shard->now_ns + measuring_interval_ns(shard, END_USERS_NS);
-    /* Ended connections count towards no limit of a person, so one person can have hundreds. */
+    /* Ended connections count towards no limit of an end user, so one end user can have hundreds. */
     if (end->level != MEMORY_NORMAL || is_full_of_messages(end))
         connection_drop_unsent(worker, true);
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        /* A leaf connection can be a person, and so can a login that was refused. */
+        /* A leaf connection can be an end user, and so can a login that was refused. */
         const struct user *user = p->is_end_user && !p->is_closing ? login_of(p)->user : NULL;
 
         if (user != NULL && user->usage != NULL && p->blocked_ns != 0 &&

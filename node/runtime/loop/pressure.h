@@ -1,6 +1,6 @@
 /* pressure: keeps the node within its memory budget. docs/internals/overload.md gives the reasons.
  *
- * Workers count the memory of the *messages* that wait at them, or are on their way to another shard. Several times a
+ * Workers count the memory of the *messages* that wait at them, or are on their way to another shard. Several times per
  * second, one of them reads the rest of the process's memory from the system, and what the kernel holds in sockets. If
  * messages use a substantial part of the budget, the node acts on the total (memory_budget.h):
  *
@@ -12,15 +12,16 @@
  * The *hard limit* is an eighth above the budget. Beyond it, as a last resort, the node closes the connections that
  * hold the most memory, whether or not that memory is for messages.
  *
- * The *base memory* is all that stays when no message waits: the program, connections, subscriptions, and the part that
+ * The *base memory* is all that stays when no message waits: the binary, connections, subscriptions, and the part that
  * is reserved for last values. If that fills the node, pausing publishers frees nothing. The node then closes a client
  * that *leaks*, which means that it has a huge number of subscriptions, and refuses new clients (login_has_memory()).
  *
  * An account uses much memory if it uses at least half as much as the one that uses most. So accounts that did not
  * cause the shortage go on as before, and their connections are closed last.
  *
- * People, who log in with tokens, are closed earlier: when messages use a third of the budget, and the person's pending
- * output exceeds an eighth of the budget (at least 16 MiB). So a stalled browser does not slow its account down.
+ * End users, who log in with tokens, are closed earlier: when messages use a third of the budget, and the end user's
+ * pending output exceeds an eighth of the budget (at least 16 MiB). So a stalled browser does not slow its account
+ * down.
  *
  * Sockets: the kernel can keep 4 MiB for each client that does not read. Control groups of version 2 count this too, so
  * 60 such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
@@ -64,11 +65,11 @@ struct pressure_end {
     struct victim *victims;     /* the result of a search */
     uint32_t victim_cap;
     unsigned base_percent;     /* the base memory at the last search for a leaking subscriber */
-    uint64_t end_users_due_ns; /* when to look for stalled people again */
+    uint64_t end_users_due_ns; /* when to look for stalled end users again */
     uint32_t socket_bytes;     /* what the kernel may hold for a client; 0: it decides */
     size_t asked_block_bytes;  /* of the shard, at the last call of its is_out_of_memory() */
 
-    /* these are only kept while memory is short */
+    /* these are only kept under memory pressure */
     uint64_t *counted; /* by account index: what this shard has added to its <client_bytes> */
     uint32_t counted_cap;
     uint64_t most_bytes; /* memory of the account that uses most */
@@ -126,7 +127,7 @@ uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *s
 /* Call this after reading messages, before pressure_must_pause(): one turn can read from very many publishers. */
 void pressure_update(struct pressure_end *end, struct shard *shard);
 
-/* True if much memory is free but still resident, and memory is short with it. */
+/* True if much memory is free but still resident, and memory is low with it. */
 bool pressure_wants_trim(const struct pressure_end *end);
 
 /* Call these before and after returning the free memory of the process to the system. The first is false if another

@@ -5,7 +5,7 @@
  * shards that have read the lock since the last writer. So a lock needs no memory for each shard, and idle shards cost
  * nothing. A reader that finds a writer queues for the mutex like another writer, so neither kind starves the other.
  *
- * A thread that has to wait spins for some microseconds, and then sleeps: the holder may have lost its processor.
+ * A thread that has to wait spins for some microseconds, and then sleeps: the holder may have lost its CPU.
  *
  * Threads   Any. A thread without a slot reads by taking the mutex. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_SHARED_LOCK_H

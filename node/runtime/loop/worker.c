@@ -154,7 +154,7 @@ static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events
 
 /* To *trim* is to return free memory to the system. malloc_trim() blocks all shards, for up to 0.1 s after half a
  * million subscriptions have gone. So a trim waits TRIM_SECONDS, and longer if the last one was slow: after a trim
- * of 0.1 s, the next waits 110 s. The *_SHORT values apply while memory is short. */
+ * of 0.1 s, the next waits 110 s. The *_PRESSURE values apply under memory pressure. */
 #define TRIM_SECONDS 10
 #define TRIM_SHARE 0.001 /* trimming may take this share of the time */
 #define TRIM_SECONDS_PRESSURE 0.5
@@ -171,7 +171,7 @@ static void trim_after(struct worker *worker, double seconds)
 static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct worker *worker = timer->data;
-    uint64_t used_ns = clock_thread_ns(); /* waiting for a processor must not delay the next trim */
+    uint64_t used_ns = clock_thread_ns(); /* waiting for a CPU must not delay the next trim */
 
     (void)loop;
     (void)events;
@@ -200,7 +200,7 @@ void worker_trim_soon(struct worker *worker)
         trim_after(worker, TRIM_SECONDS + worker->trim_seconds / TRIM_SHARE);
 }
 
-/* While memory is short, free memory is urgently needed elsewhere in the control group. */
+/* Under memory pressure, free memory is urgently needed elsewhere in the control group. */
 static void trim_under_pressure(struct worker *worker)
 {
     double seconds = TRIM_SECONDS_PRESSURE + worker->trim_seconds / TRIM_SHARE_PRESSURE;
@@ -327,7 +327,7 @@ static bool keeps_polling(struct worker *worker, uint64_t begun_ns, uint64_t bus
     if (!polling_goes_on(&worker->polling, &turn))
         return false;
     if (turn.work_ns == 0)
-        sched_yield(); /* the responder may need this processor */
+        sched_yield(); /* the responder may need this CPU */
     return true;
 }
 

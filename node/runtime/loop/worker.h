@@ -69,7 +69,7 @@ struct worker {
     _Atomic uint64_t heartbeat_ns;
     _Atomic uint64_t stall_ended_ns; /* 0: there has been no stall */
 
-    double trim_seconds; /* processor time of the last trim */
+    double trim_seconds; /* CPU time of the last trim */
     ev_timer trimmer;    /* returns free memory to the system after connections have closed */
 
     struct shard_rings_end *shard_rings;
@@ -134,7 +134,7 @@ void worker_free_peer(struct peer *p); /* the same for one of them */
 /* Returns free memory to the system after a delay. Call it when a connection has closed. */
 void worker_trim_soon(struct worker *worker);
 
-/* A publisher is paused while its consumers are behind (shard/pace.h), memory is short, or a ring is full.
+/* A publisher is paused while its consumers are behind (shard/pace.h), memory is low, or a ring is full.
  * worker_add_paused() puts it into the list <paused>. worker_release_paused() resumes the connections of that list
  * whose reasons have all ended. A timer calls it every WORKER_PAUSE_MS, with <is_tick>; pace.h measures pauses in
  * these ticks. */

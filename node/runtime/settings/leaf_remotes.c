@@ -109,7 +109,7 @@ static const char *add_url(struct bytes text, struct leaf_remote *remote)
         return "the URL's path is too long";
     if (!bytes_is_word(path) || memchr(path.data, '?', path.len) != NULL ||
         memchr(path.data, '#', path.len) != NULL)
-        return "in the URL's path, write a blank as %20, '?' as %3F and '#' as %23";
+        return "in the URL's path, write a space as %20, '?' as %3F and '#' as %23";
     problem = seed_url_read(text, LEAF_PORT, &url);
     if (problem != NULL)
         return problem;
@@ -461,9 +461,9 @@ static void build_users(struct reading *r, struct options *options)
     }
     auth_free(auth);
     if (options->leafnode_users != NULL) {
-        reading_report(r, false, options->leafnode_users->place,
-                       "leafnodes.authorization.users: there are none, so the users of clients "
-                       "log in");
+        reading_report(
+            r, false, options->leafnode_users->place,
+            "leafnodes.authorization.users: the list is empty, so the client users apply");
     }
 }
 

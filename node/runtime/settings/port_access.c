@@ -63,7 +63,7 @@ static void check_shared_port(struct reading *r, const struct options *o, enum p
 
     if (!client_protocol_websocket_verifies_like(o, &client_protocol_settings(kind, o)->tls)) {
         reading_report(r, true, reading_place(r, "websocket.port", NULL),
-                       "websocket.%s: clients could avoid the certificate that %s.tls demands; "
+                       "websocket.%s: clients could bypass the certificate that %s.tls requires; "
                        "give websocket.tls the same verify, ca_file and pinned_certs",
                        name, name);
     }
@@ -83,8 +83,8 @@ void port_access_check(struct reading *r, const struct options *o)
             if (needs_certificate(o, other) || default_user_of_port(o, other) != user)
                 continue;
             reading_report(r, false, READING_NOWHERE,
-                           "the %s port demands a certificate, but anybody gets the same rights at "
-                           "the %s port; set verify there, too, or require a login",
+                           "the %s port requires a certificate, but anybody gets the same rights "
+                           "at the %s port; set verify there, too, or require authentication",
                            client_protocols[strict].name, client_protocols[other].name);
             return;
         }
@@ -123,7 +123,7 @@ void port_access_print(const struct options *o, FILE *out)
         CONNECTION_LEAFNODE | (o->websocket_port != 0 ? CONNECTION_LEAFNODE_WEBSOCKET : 0);
     bool guards_routes = o->cluster_password[0] != '\0' || options_require_route_tls(o);
 
-    fputs("Who can enter without a password, token, key or certificate:\n", out);
+    fputs("Who can connect without a password, token, key or certificate:\n", out);
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         if (port_of(o, kind).port != 0) {
             print_users(out, client_protocols[kind].label,

@@ -283,8 +283,8 @@ static void check_leafnodes(struct reading *r, const struct options *o)
     if (o->leafnode_port != 0 && o->leaf_auth == NULL && !auth_is_external(o->auth) &&
         auth_is_system_account(o->auth, o->leafnode_account)) {
         reading_report(r, true, reading_place(r, "leafnodes.authorization.account", NULL),
-                       "leafnodes.authorization.account: the system account needs a login; add a "
-                       "user and a password");
+                       "leafnodes.authorization.account: the system account needs authentication; "
+                       "add a user and a password");
     }
     if (o->leafnode_min_version[0] != '\0' && leaf_version_number(o->leafnode_min_version) == 0) {
         reading_report(r, true, reading_place(r, "leafnodes.min_version", NULL),

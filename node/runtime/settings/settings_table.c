@@ -74,8 +74,8 @@ static const struct option options_table[] = {
      .help = "Listen for clients on this port; -1 picks a free one"},
     {"proxy_protocol", NULL, NULL, NULL, SECTION_SERVER, OPTION_BOOL, FIELD(proxy_protocol),
      .is_reloadable = true,
-     .help = "Let load balancers send the address of a client in the PROXY protocol, on all ports "
-             "for clients"},
+     .help = "Accept the PROXY protocol on all client ports, so that load balancers can pass on "
+             "client addresses"},
     {"proxy_protocol_from", NULL, NULL, NULL, SECTION_SERVER, OPTION_WORDS,
      FIELD(proxy_protocol_from),
      .default_text =
@@ -95,26 +95,27 @@ static const struct option options_table[] = {
     /* encryption */
     {"tls.enable", NULL, "tls", NULL, SECTION_TLS, OPTION_BOOL, FIELD(tls_is_wanted),
      .is_reloadable = true,
-     .help = "Refuse to start without a certificate. If there is one, TLS is on anyway"},
+     .help =
+         "Refuse to start without a certificate. Setting a certificate is enough to enable TLS"},
     TLS_OPTIONS("tls.", SECTION_TLS, tls, TLS_FLAG),
     {"tls.verify_and_map", NULL, NULL, NULL, SECTION_TLS, OPTION_BOOL, FIELD(tls_names_users),
      .is_reloadable = true,
-     .help = "Log in clients by their certificate: it names the user, and replaces the password. "
-             "Implies verify"},
+     .help = "Authenticate clients by their certificate, which identifies the user and replaces "
+             "the password. Implies verify"},
     {"tls.handshake_first", "first immediate", NULL, NULL, SECTION_TLS, OPTION_DURATION,
      FIELD(tls_first_ns), .min = 0, .max = DURATION_MAX, .words = handshake_words,
      .is_reloadable = true,
-     .help = "Expect the TLS handshake first, and send INFO only encrypted. With \"auto\" or a "
-             "duration, a client that does not begin the handshake within 50ms, or that duration, "
-             "receives INFO unencrypted"},
+     .help = "Perform the TLS handshake before sending INFO. With \"auto\" or a duration, a client "
+             "that does not begin the handshake within 50ms, or that duration, receives INFO "
+             "unencrypted"},
     {"allow_non_tls", NULL, NULL, NULL, SECTION_TLS, OPTION_BOOL, FIELD(allow_non_tls),
-     .is_reloadable = true, .help = "Accept clients without TLS, too"},
+     .is_reloadable = true, .help = "Also accept clients without TLS"},
 
     /* WebSocket */
     {"websocket.listen", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_LISTEN, 0,
      .default_label = "disabled",
-     .help = "Host and port for WebSocket clients, written as in listen. Sets websocket.host and "
-             "websocket.port"},
+     .help = "Host and port for WebSocket clients, in the format of listen. Sets websocket.host "
+             "and websocket.port"},
     {"websocket.host", "net", NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT, FIELD(websocket_host),
      .default_text = "0.0.0.0",
      .help = "Listen for WebSocket clients on this address or host name"},
@@ -123,7 +124,7 @@ static const struct option options_table[] = {
      .help = "Listen for WebSocket clients on this port; -1 picks a free one"},
     {"websocket.advertise", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_ADDRESS,
      FIELD(websocket_advertise), .default_label = "the address it listens on",
-     .is_reloadable = true, .help = "Tell WebSocket clients to connect to this address"},
+     .is_reloadable = true, .help = "Address to advertise to WebSocket clients"},
     {"websocket.no_tls", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL, FIELD(websocket_no_tls),
      .help = "Serve WebSocket without TLS. Required if there is no certificate"},
     {"websocket.compression", "compress", NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL,
@@ -132,13 +133,13 @@ static const struct option options_table[] = {
              "affects only new connections"},
     {"websocket.same_origin", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_BOOL,
      FIELD(websocket_login.origins.is_same), .is_reloadable = true,
-     .help = "Accept browsers only from pages of the host that they connect to"},
+     .help = "Accept browser clients only if their origin matches the host that they connect to"},
     {"websocket.allowed_origins", "allowed_origin allow_origins allow_origin origins origin", NULL,
      NULL, SECTION_WEBSOCKET, OPTION_WORDS, FIELD(websocket_login.origins.allowed),
      .default_label = "all", .check_word = origin_check, .is_reloadable = true,
      .help =
-         "Accept browsers only from pages of these origins, such as "
-         "\"https://app.example:8443\", \"https://*.example.com\" or \"capacitor://localhost\""},
+         "Accept browser clients only from these origins, such as \"https://app.example:8443\", "
+         "\"https://*.example.com\" or \"capacitor://localhost\""},
     {"websocket.trusted_proxies", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_WORDS,
      FIELD(websocket_trusted_proxies), .default_label = "none", .check_word = ip_network_check,
      .is_reloadable = true,
@@ -159,19 +160,18 @@ static const struct option options_table[] = {
     {"websocket.handshake_timeout", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_DURATION,
      FIELD(websocket_timeout_ns), .default_number = 5 * SECONDS, .min = MILLISECONDS,
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,
-     .help = "Time limit for the WebSocket handshake"},
+     .help = "WebSocket handshake timeout"},
     {"websocket.ping_interval", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_DURATION,
      FIELD(websocket_ping_interval_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_WARNED,
      .default_label = "the value of ping_interval", .is_reloadable = true,
-     .help = "Send a PING to WebSocket clients and leaf nodes that are silent for this long. Many "
-             "proxies "
-             "close silent connections after a minute"},
+     .help = "Send a PING to WebSocket clients and leaf nodes that are idle for this long. Many "
+             "proxies close idle connections after a minute"},
     TLS_OPTIONS("websocket.tls.", SECTION_WEBSOCKET, websocket_tls, TLS_NO_FLAG),
 
     /* monitoring */
     {"http", NULL, NULL, NULL, SECTION_MONITORING, OPTION_LISTEN, 0, .prefix = "http_",
      .default_label = "disabled",
-     .help = "Host and port for monitoring over HTTP, written as in listen. Sets http_host and "
+     .help = "Host and port for monitoring over HTTP, in the format of listen. Sets http_host and "
              "http_port"},
     {"http_host", NULL, NULL, NULL, SECTION_MONITORING, OPTION_TEXT, FIELD(http_host),
      .default_label = "the value of host", .help = "Serve monitoring on this address or host name"},
@@ -181,8 +181,8 @@ static const struct option options_table[] = {
              "authentication"},
     {"https", NULL, NULL, NULL, SECTION_MONITORING, OPTION_LISTEN, 0, .prefix = "https_",
      .default_label = "disabled",
-     .help = "Host and port for monitoring over HTTPS, written as in listen. Sets https_host and "
-             "https_port"},
+     .help = "Host and port for monitoring over HTTPS, in the format of listen. Sets https_host "
+             "and https_port"},
     {"https_host", NULL, NULL, NULL, SECTION_MONITORING, OPTION_TEXT, FIELD(https_host),
      .default_label = "the value of host",
      .help = "Serve monitoring over HTTPS on this address or host name"},
@@ -191,28 +191,28 @@ static const struct option options_table[] = {
      .help = "Serve monitoring over HTTPS on this port; -1 picks a free one. It uses the "
              "certificate in tls. There is no authentication"},
     {"http_base_path", NULL, NULL, NULL, SECTION_MONITORING, OPTION_TEXT, FIELD(http_base_path),
-     .default_label = "none", .help = "Serve monitoring only below this path, such as \"/natter\""},
+     .default_label = "none",
+     .help = "Path prefix of all monitoring endpoints, such as \"/natter\""},
     {"no_traffic_stats", NULL, NULL, NULL, SECTION_MONITORING, OPTION_BOOL, FIELD(no_traffic_stats),
      .is_reloadable = true, .is_unstable = true,
-     .help = "Do not count the busiest subjects and clients, and messages without subscribers"},
+     .help = "Disable statistics on the busiest subjects and clients, and on messages without "
+             "subscribers"},
 
     /* threads and memory */
     {"shards", NULL, "shards", "<number>", SECTION_RESOURCES, OPTION_INTEGER, FIELD(shards),
-     .min = 0, .max = SHARDS_MAX, .default_label = "one per available processor",
-     .help =
-         "Number of threads that carry messages. 0 means one per available processor, also when "
-         "a container gets more or fewer"},
+     .min = 0, .max = SHARDS_MAX, .default_label = "one per available CPU",
+     .help = "Number of shards (threads that route messages). 0 means one per available CPU, and "
+             "follows changes of a container's CPU limit"},
     {"no_polling", NULL, NULL, NULL, SECTION_RESOURCES, OPTION_BOOL, FIELD(no_polling),
      .is_reloadable = true, .is_unstable = true,
-     .help = "Sleep at once after a request, instead of polling up to 50 microseconds for its "
-             "response"},
+     .help = "Disable busy polling. By default, a thread polls for the reply to a request for up "
+             "to 50 microseconds before it sleeps"},
     {"max_memory", NULL, "max_memory", "<size>", SECTION_RESOURCES, OPTION_SIZE,
      FIELD(max_memory_bytes), .min = 0, .max = INT64_MAX,
      .default_label = "3/4 of the cgroup's limit, if there is one", .is_reloadable = true,
-     .help = "Memory limit of the whole node, such as 2gb. Close to the limit, the node refuses "
-             "new clients, slows down publishers, or closes the slowest consumers. 0 means the "
-             "default, which follows "
-             "changes of the cgroup's limit"},
+     .help = "Memory limit of the whole node, such as 2gb. Near the limit, the node rejects new "
+             "clients, applies backpressure to publishers, or disconnects the slowest consumers. 0 "
+             "means the default, which follows changes of the cgroup's limit"},
 
     /* logging */
     LOG_LEVEL_OPTIONS(SECTION_LOG),
@@ -223,47 +223,47 @@ static const struct option options_table[] = {
     /* authentication and accounts */
     {"authorization", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(authorization),
      .is_secret = true, .default_label = "anyone can connect", .is_reloadable = true,
-     .help = "Who can connect (users, tokens, keys), and what they can publish and subscribe to: "
-             "see [the security guide](../guides/security.md)"},
+     .help = "Client authentication (users, tokens, keys) and subject permissions. See [the "
+             "security guide](../guides/security.md)"},
     {"pod_tokens", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(pod_tokens),
      .default_label = "none", .is_reloadable = true,
-     .help = "Entries that come before those of [authorization.tokens](../guides/tokens.md). The "
-             "Helm chart sets them, so that authorization can be in a file of yours"},
+     .help = "Token issuers that are checked before those of "
+             "[authorization.tokens](../guides/tokens.md). The Helm chart sets them, so that "
+             "authorization can be in your own file"},
     {"accounts", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(accounts), .is_secret = true,
      .default_label = "everyone is in the account $G", .is_reloadable = true,
-     .help = "Accounts, which separate groups of users: each has its own subjects, users and "
-             "limits. See [the accounts guide](../guides/accounts.md)"},
+     .help = "Accounts for multi-tenancy, each with its own subjects, users and limits. See [the "
+             "accounts guide](../guides/accounts.md)"},
     {"mappings", "maps", NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(mappings),
      .default_label = "none", .is_reloadable = true,
      .help = "Subject mappings of the account $G: messages published to one subject are delivered "
              "to another. See [the accounts guide](../guides/accounts.md)"},
     {"unrouted", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(unrouted),
      .default_label = "none", .is_reloadable = true,
-     .help = "Messages of the account $G that have no subscriber are published again to these "
-             "subjects, which are written as mappings are. See [the accounts "
+     .help = "Republish messages of the account $G that have no subscriber to other subjects, in "
+             "the format of mappings. See [the accounts "
              "guide](../guides/accounts.md#catch-messages-without-subscribers)"},
     {"last_value", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(last_value),
      .default_label = "none", .is_reloadable = true,
-     .help =
-         "Subjects of the account $G whose newest message the node keeps in memory for new "
-         "subscribers: a list of subjects, or of blocks with subject, max_age, keep, "
-         "ends_with_client, grace, max_messages, max_bytes and max_bytes_per_end_user. See [the "
-         "accounts guide](../guides/accounts.md#limit-last-values)"},
+     .help = "Subjects of the account $G whose last value or message history is stored in memory "
+             "for new subscribers: a list of subjects, or of blocks with subject, max_age, keep, "
+             "ends_with_client, grace, max_messages, max_bytes and max_bytes_per_end_user. See "
+             "[the accounts guide](../guides/accounts.md#retention-limits)"},
     {"queue_groups", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(queue_groups),
      .default_label = "members are chosen at random", .is_reloadable = true,
-     .help = "Queue groups of the account $G that choose their member by a key: a list of blocks "
-             "with subject, group, and one of key_token, key_header and single_active. See [the "
-             "guide](../guides/work-queues.md#keep-messages-with-one-key-together)"},
+     .help = "Queue groups of the account $G that assign messages to members by key: a list of "
+             "blocks with subject, group, and one of key_token, key_header and single_active. See "
+             "[the guide](../guides/work-queues.md#partitioning-by-key)"},
     {"slow_subscribers", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(slow_subscribers),
      .default_label = "they are disconnected", .is_reloadable = true,
-     .help = "Rules for subscribers that cannot keep up: keep the latest message of each subject, "
-             "or drop the oldest. Users and accounts can have their own. See [the real-time "
-             "guide](../guides/real-time.md#subscribers-that-cannot-keep-up)"},
+     .help = "Slow consumer policies: keep the latest message of each subject, or drop the oldest. "
+             "Users and accounts can have their own. See [the real-time "
+             "guide](../guides/real-time.md#slow-consumers-and-conflation)"},
     {"jetstream", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(jetstream),
      .default_label = "accounts decide", .is_reloadable = true,
-     .help = "Clients use the streams of nats-servers in the same cluster. This node stores "
-             "nothing, so only one option in this block has an effect: domain, if those servers "
-             "have one. See [the JetStream guide](../guides/jetstream.md)"},
+     .help = "Let clients use the JetStream streams of nats-servers in the same cluster. This node "
+             "stores no streams, so only one option in this block has an effect: domain, if those "
+             "servers have one. See [the JetStream guide](../guides/jetstream.md)"},
     {"default_js_domain", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(default_js_domain),
      .default_label = "none", .is_reloadable = true,
      .help = "Send JetStream requests that name no domain to this domain, across leaf connections: "
@@ -276,15 +276,15 @@ static const struct option options_table[] = {
     {"system_account", "system", NULL, NULL, SECTION_ACCESS, OPTION_TEXT, FIELD(system_account),
      .default_label = "$SYS",
      .help = "Account in which servers exchange messages. It must be one of accounts, and the same "
-             "in the whole cluster. With an operator it is a public key, by default the one in the "
-             "operator's token"},
+             "in the whole cluster. In operator mode it is a public key, by default the one in the "
+             "operator JWT"},
     {"no_system_account", "no_system no_sys_acc", NULL, NULL, SECTION_ACCESS, OPTION_BOOL,
      FIELD(no_system_account),
      .help = "Run without a system account, unless accounts contains $SYS. The node then does not "
              "report its load, and cannot be drained remotely"},
     {"authorization.user", NULL, "user", "<name>", SECTION_ACCESS, OPTION_TEXT, FIELD(auth_user),
      .default_label = "none", .is_never_empty = true, .is_reloadable = true,
-     .help = "Require clients to log in as this user"},
+     .help = "Require clients to authenticate as this user"},
     {"authorization.password", NULL, "pass", "<password>", SECTION_ACCESS, OPTION_TEXT,
      FIELD(auth_password), .is_secret = true, .default_label = "none", .is_reloadable = true,
      .help = "Password of that user, in plain text or as a bcrypt hash"},
@@ -302,12 +302,12 @@ static const struct option options_table[] = {
      FIELD(max_connections_per_ip), .min = 0, .max = INT32_MAX, .default_label = "unlimited",
      .is_reloadable = true,
      .help = "Maximum number of clients and leaf nodes from one IP address, or from one IPv6 /64 "
-             "network. 0 means unlimited. For public nodes"},
+             "network. 0 means unlimited. Intended for public nodes"},
     {"max_failed_logins_per_ip", NULL, NULL, NULL, SECTION_LIMITS, OPTION_INTEGER,
      FIELD(max_failed_logins_per_ip), .min = 0, .max = INT32_MAX, .default_label = "unlimited",
      .is_reloadable = true,
-     .help = "After this many failed logins, an IP address cannot log in for a minute. 0 means "
-             "unlimited. For public nodes"},
+     .help = "Block an IP address for one minute after this many failed authentication attempts. 0 "
+             "means unlimited. Intended for public nodes"},
     {"max_control_line", NULL, NULL, NULL, SECTION_LIMITS, OPTION_SIZE, FIELD(max_control_line),
      .default_number = 4 * KIB, .min = 1, .max = CONTROL_LINE_BYTES_MAX, .is_capped = true,
      .zero_is_default = true, .is_reloadable = true,
@@ -318,8 +318,8 @@ static const struct option options_table[] = {
      .help = "Maximum size of a message, including its headers. Cannot be larger than max_pending"},
     {"max_pending", NULL, NULL, NULL, SECTION_LIMITS, OPTION_SIZE, FIELD(max_pending),
      .default_number = 64 * MIB, .min = 1, .max = 1024 * GIB, .zero_is_default = true,
-     .help = "Maximum amount of data waiting to be sent to a client. A client that exceeds it is a "
-             "slow consumer, and is closed"},
+     .help = "Maximum amount of data waiting to be sent to a client. A client that exceeds it is "
+             "disconnected as a slow consumer"},
     {"max_subscriptions", "max_subs", NULL, NULL, SECTION_LIMITS, OPTION_INTEGER,
      FIELD(max_subscriptions), .min = -1, .max = INT32_MAX, .default_label = "unlimited",
      .help = "Maximum number of subscriptions per client. 0 and -1 mean unlimited"},
@@ -329,7 +329,7 @@ static const struct option options_table[] = {
     {"max_closed_clients", NULL, NULL, NULL, SECTION_LIMITS, OPTION_INTEGER,
      FIELD(max_closed_clients), .default_number = 1000, .min = 0, .max = 100000, .is_capped = true,
      .is_reloadable = true,
-     .help = "Number of closed clients that each shard remembers for monitoring"},
+     .help = "Number of closed connections that each shard remembers for monitoring"},
     {"no_header_support", NULL, NULL, NULL, SECTION_LIMITS, OPTION_BOOL, FIELD(no_header_support),
      .help = "Disable message headers"},
 
@@ -337,20 +337,20 @@ static const struct option options_table[] = {
     {"ping_interval", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION, FIELD(ping_interval_ns),
      .default_number = 2 * MINUTES, .min = MILLISECONDS, .max = DURATION_MAX,
      .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,
-     .help = "Send a PING to clients that have been silent for this long"},
+     .help = "Send a PING to clients that have been idle for this long"},
     {"ping_max", NULL, NULL, NULL, SECTION_TIME, OPTION_INTEGER, FIELD(ping_max),
      .default_number = 2, .min = 1, .max = 1000, .is_capped = true, .zero_is_default = true,
-     .is_reloadable = true, .help = "Close a client after this many unanswered PINGs"},
+     .is_reloadable = true, .help = "Disconnect a client after this many unanswered PINGs"},
     {"queue_member_timeout", NULL, "queue_member_timeout", "<duration>", SECTION_TIME,
      OPTION_DURATION, FIELD(queue_member_timeout_ns), .default_number = 10 * SECONDS, .min = 0,
      .max = DURATION_MAX, .is_reloadable = true,
      .help = "Prefer other members of a queue group if one stays silent for this long after a "
-             "message. It gets a PING after a quarter of the time. 0 turns this off"},
+             "message. It gets a PING after a quarter of the time. 0 disables the check"},
     {"write_deadline", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION, FIELD(write_deadline_ns),
      .default_number = 10 * SECONDS, .min = MILLISECONDS, .max = DURATION_MAX,
      .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,
-     .help = "Close a client as a slow consumer if it has received nothing for this long, although "
-             "data is waiting. Redis and MQTT clients are exempt"},
+     .help = "Disconnect a client as a slow consumer if it has received nothing for this long "
+             "while data is pending. Redis and MQTT clients are exempt"},
     {"account_idle_time", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION, FIELD(account_idle_ns),
      .default_number = 5 * MINUTES, .min = 0, .max = DURATION_MAX, .is_reloadable = true,
      .is_unstable = true,
@@ -359,12 +359,12 @@ static const struct option options_table[] = {
     {"lame_duck_duration", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION,
      FIELD(lame_duck_duration_ns), .default_number = 2 * MINUTES, .min = SECONDS,
      .max = DURATION_MAX, .zero_is_default = true,
-     .help = "Time that a node in lame duck mode takes to close its clients, one after another"},
+     .help = "Period over which a node in lame duck mode gradually disconnects its clients"},
     {"lame_duck_grace_period", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION,
      FIELD(lame_duck_grace_period_ns), .default_number = 10 * SECONDS, .min = 0,
      .max = DURATION_MAX,
-     .help = "Time that a node in lame duck mode waits before it closes the first client. It is "
-             "part of lame_duck_duration, and must be shorter"},
+     .help = "Time that a node in lame duck mode waits before it disconnects the first client. It "
+             "is part of lame_duck_duration, and must be shorter"},
     {"drain_timeout", NULL, "drain_timeout", "<duration>", SECTION_TIME, OPTION_DURATION,
      FIELD(drain_timeout_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_WARNED,
      .is_reloadable = true, .default_label = "stop at once",
@@ -374,9 +374,9 @@ static const struct option options_table[] = {
     /* cluster */
     {"cluster.listen", NULL, "cluster cluster_listen", "<url>", SECTION_CLUSTER, OPTION_LISTEN, 0,
      .default_label = "disabled",
-     .help = "Listen for other nodes on nats://host:port. In the configuration file, write host "
-             "and port as in listen. The flag also takes nats://user:password@host:port, or \"\" "
-             "to run without a cluster"},
+     .help = "Listen for other nodes on nats://host:port. In the configuration file, use the "
+             "format of listen. The flag also takes nats://user:password@host:port, or \"\" to run "
+             "without a cluster"},
     {"cluster.host", "net", NULL, NULL, SECTION_CLUSTER, OPTION_TEXT, FIELD(cluster_host),
      .follows_host = true, .default_text = "0.0.0.0",
      .default_label = "0.0.0.0; without cluster.port, the value of host",
@@ -394,33 +394,31 @@ static const struct option options_table[] = {
      .default_label = "none", .is_reloadable = true,
      .help = "Connect to these nodes: nats-route://user:password@host:port. One node is enough, "
              "since it announces the others. The node tries all addresses of a host name, and "
-             "never gives up"},
+             "retries indefinitely"},
     {"lookupd", "lookupds", "lookupd", "<address>,<address>", SECTION_CLUSTER, OPTION_SEEDS,
      FIELD(lookupds), .default_number = LOOKUPD_PORT, .default_label = "none",
      .is_reloadable = true,
      .help = "Find other nodes through these lookup daemons: host:port. The default port is 4160. "
              "The node registers with all of them. It tries all addresses of a host name, and "
-             "never gives up"},
+             "retries indefinitely"},
     {"cluster.authorization.user", "username", NULL, NULL, SECTION_CLUSTER, OPTION_TEXT,
      FIELD(cluster_user), .default_label = "none", .is_never_empty = true, .is_reloadable = true,
-     .help = "Require other nodes to log in as this user. This node uses it, too, when it connects "
-             "to nodes that it found through others; a URL in routes has its own user"},
+     .help = "Require other nodes to authenticate as this user. This node also uses it to connect "
+             "to discovered nodes, whereas a URL in routes has its own credentials"},
     {"cluster.authorization.password", "pass", NULL, NULL, SECTION_CLUSTER, OPTION_TEXT,
      FIELD(cluster_password), .is_secret = true, .default_label = "none", .is_reloadable = true,
-     .help = "Password of that user"},
+     .help = "Password of the cluster user"},
     {"cluster.authorization.password_file", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_TEXT,
      FIELD(cluster_password_file), .passwords_for = "password", .is_secret = true,
      .default_label = "none", .is_reloadable = true,
-     .help =
-         "Read that password from this file, which may contain up to 8, one on each line. Other "
-         "nodes may log in with any of them. This node logs in with the first, and if that is "
-         "refused, with the next. So [the password can change]"
-         "(../guides/cluster.md#change-the-password) while the cluster runs"},
+     .help = "Read up to 8 cluster passwords from this file, one per line. The node accepts any of "
+             "them, and tries them in order when it connects, so you can [rotate the "
+             "password](../guides/cluster.md#change-the-password) without downtime"},
     {"cluster.authorization.timeout", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_DURATION,
      FIELD(cluster_auth_timeout_ns), .default_number = 2 * SECONDS, .min = MILLISECONDS,
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,
      .is_reloadable = true,
-     .help = "Time limit for the handshake between two nodes. A number means seconds"},
+     .help = "Timeout for the handshake between two nodes. A number means seconds"},
     TLS_OPTIONS("cluster.tls.", SECTION_CLUSTER, cluster_tls, TLS_NO_FLAG),
     {"cluster.tls.insecure", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_BOOL,
      FIELD(cluster_tls.insecure), .is_reloadable = true,
@@ -436,44 +434,44 @@ static const struct option options_table[] = {
              "They need no password. With verify_and_map, either name is enough"},
     {"cluster.allow_non_tls", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_BOOL,
      FIELD(cluster_allow_non_tls),
-     .help = "With cluster.tls: accept and dial nodes and lookup daemons without TLS, too. They "
-             "need the password. Set it only while you [switch TLS on or off]"
-             "(../guides/cluster.md#switch-tls-on-or-off)"},
+     .help = "With cluster.tls, also allow unencrypted connections to and from nodes and lookup "
+             "daemons. These require the password. Set it only while you [switch TLS on or "
+             "off](../guides/cluster.md#switch-tls-on-or-off)"},
     {"cluster.permissions", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_TREE,
      FIELD(cluster_permissions), .default_label = "all subjects", .is_reloadable = true,
-     .help = "Subjects that messages from other nodes (import) and to other nodes (export) can "
-             "have: see [the cluster guide](../guides/cluster.md)"},
+     .help = "Subjects that this node may receive from (import) and send to (export) other nodes. "
+             "See [the cluster guide](../guides/cluster.md)"},
     {"cluster.authorization.permissions", "default_permission default_permissions", NULL, NULL,
      SECTION_CLUSTER, OPTION_TREE, FIELD(cluster_auth_permissions), .default_label = "none",
      .is_reloadable = true, .help = "The same as cluster.permissions, which takes precedence"},
     {"cluster.advertise", "cluster_advertise", "cluster_advertise", "<address>", SECTION_CLUSTER,
      OPTION_ADDRESS, FIELD(cluster_advertise), .default_label = "the address it listens on",
-     .is_reloadable = true, .help = "Tell other nodes to connect to this address"},
+     .is_reloadable = true, .help = "Address to advertise to other nodes"},
     {"cluster.no_advertise", NULL, "no_advertise", NULL, SECTION_CLUSTER, OPTION_BOOL,
      FIELD(no_advertise), .is_reloadable = true,
-     .help = "Do not tell clients the addresses of other nodes. Lookup daemons still send clients "
-             "to this one"},
+     .help =
+         "Do not advertise other nodes to clients. Lookup daemons still send clients to this one"},
     {"client_advertise", NULL, "client_advertise", "<address>", SECTION_CLUSTER, OPTION_ADDRESS,
      FIELD(client_advertise), .default_label = "the address it listens on", .is_reloadable = true,
-     .help = "Tell clients to connect to this address. Clients of other nodes are told, too"},
+     .help = "Address to advertise to clients. Other nodes also pass it on to their clients"},
     {"cluster.connect_retries", NULL, "connect_retries", "<number>", SECTION_CLUSTER,
      OPTION_INTEGER, FIELD(connect_retries), .default_number = -1, .min = -1, .max = INT32_MAX,
      .is_reloadable = true,
-     .help = "Number of retries for a node found through other nodes; -1 means until it is "
-             "forgotten. See cluster.forget_after"},
+     .help = "Number of retries for a discovered node; -1 means until it is forgotten. See "
+             "cluster.forget_after"},
     {"cluster.forget_after", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_DURATION,
      FIELD(cluster_forget_after_ns), .default_number = 10 * MINUTES, .min = SECONDS,
      .max = DURATION_MAX, .is_reloadable = true, .is_unstable = true,
-     .help = "Forget a node found through other nodes if it cannot be reached for this long"},
+     .help = "Forget a discovered node after it has been unreachable for this long"},
     {"cluster.max_pending", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_SIZE,
      FIELD(cluster_max_pending), .default_number = 64 * MIB, .min = 1, .max = 1024 * GIB,
      .zero_is_default = true, .is_reloadable = true,
      .help = "Maximum amount of data waiting to be sent to a node, at least max_payload. Further "
-             "messages to this node are dropped and counted"},
+             "messages to that node are dropped and counted"},
     {"cluster.lanes", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_CHOICE, FIELD(cluster_lanes),
      .choices = "auto always never", .default_number = LANES_AUTO, .is_reloadable = true,
-     .help = "When a shard gets a connection of its own to another node: while it sends many "
-             "messages there (auto), as soon as it sends any (always), or never"},
+     .help = "When a shard opens a lane, its own connection to another node: under heavy traffic "
+             "(auto), with the first message (always), or never"},
     SERVER_PING_OPTIONS("cluster.", SECTION_CLUSTER, cluster_ping_interval_ns, cluster_ping_max),
     {"zone", NULL, "zone", "<name>", SECTION_CLUSTER, OPTION_TEXT, FIELD(zone),
      .default_label = "none",
@@ -497,70 +495,69 @@ static const struct option options_table[] = {
      .help = "Listen for leaf nodes on this port; -1 picks a free one"},
     {"leafnodes.advertise", "leafnode_advertise", NULL, NULL, SECTION_LEAFNODES, OPTION_ADDRESS,
      FIELD(leafnode_advertise), .default_label = "the address it listens on",
-     .help = "Tell leaf nodes that they can also connect to this address. Leaf nodes of other "
-             "nodes are told, too"},
+     .help = "Address to advertise to leaf nodes, including those connected to other nodes"},
     {"leafnodes.no_advertise", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_BOOL,
      FIELD(leafnode_no_advertise),
-     .help = "Do not tell leaf nodes any addresses, for example behind a load balancer"},
+     .help = "Do not advertise addresses to leaf nodes, for example behind a load balancer"},
     {"leafnodes.min_version", "minimum_version", NULL, NULL, SECTION_LEAFNODES, OPTION_TEXT,
      FIELD(leafnode_min_version), .default_label = "any", .is_reloadable = true,
-     .help = "Refuse new leaf nodes that are older than this version of nats-server, such as "
+     .help = "Reject new leaf nodes that are older than this version of nats-server, such as "
              "\"2.10.0\". A natter-node counts as the version in its INFO"},
     {"leafnodes.isolate_leafnode_interest", "isolate", NULL, NULL, SECTION_LEAFNODES, OPTION_BOOL,
      FIELD(leafnode_isolate),
-     .help = "Tell leaf nodes and hubs only what the clients of this cluster subscribe to, and not "
-             "what other leaf nodes do. See [the guide](../guides/leaf-nodes.md#many-leaf-nodes)"},
+     .help =
+         "Send leaf nodes and hubs only the subscription interest of this cluster's clients, not "
+         "that of other leaf nodes. See [the guide](../guides/leaf-nodes.md#many-leaf-nodes)"},
     TLS_OPTIONS("leafnodes.tls.", SECTION_LEAFNODES, leafnode_tls, TLS_NO_FLAG),
     {"leafnodes.tls.handshake_first", "first immediate", NULL, NULL, SECTION_LEAFNODES,
      OPTION_DURATION, FIELD(leafnode_tls_first_ns), .min = 0, .max = DURATION_MAX,
      .words = handshake_words, .is_reloadable = true,
-     .help = "Expect the TLS handshake of leaf nodes first, and send INFO only encrypted. See "
+     .help = "Perform the TLS handshake with leaf nodes before sending INFO. See "
              "tls.handshake_first. In remotes: begin the handshake before the hub sends INFO"},
     {"leafnodes.tls.insecure", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_BOOL,
      FIELD(leafnode_tls.insecure), .is_reloadable = true,
-     .help = "Only in remotes: accept any certificate of the hub. Anybody on the way can then read "
-             "and change messages"},
+     .help = "Do not verify the hub's certificate (only in remotes). A man in the middle can then "
+             "read and modify messages"},
     {"leafnodes.authorization.user", "username", NULL, NULL, SECTION_LEAFNODES, OPTION_TEXT,
      FIELD(leafnode_user), .default_label = "none", .is_never_empty = true, .is_reloadable = true,
-     .help = "Require leaf nodes to log in as this user. Without users here, those of clients can "
-             "log in"},
+     .help = "Require leaf nodes to authenticate as this user. If this block has no users, the "
+             "client users apply"},
     {"leafnodes.authorization.password", "pass", NULL, NULL, SECTION_LEAFNODES, OPTION_TEXT,
      FIELD(leafnode_password), .is_secret = true, .default_label = "none", .is_reloadable = true,
-     .help = "Password of that user, in plain text or as a bcrypt hash"},
+     .help = "Password of the leaf node user, in plain text or as a bcrypt hash"},
     {"leafnodes.authorization.nkey", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_TEXT,
      FIELD(leafnode_nkey), .is_secret = true, .default_label = "none", .is_never_empty = true,
      .is_reloadable = true,
-     .help = "Require leaf nodes to log in with the key of this public NKey, instead of a user and "
-             "password"},
+     .help =
+         "Require leaf nodes to authenticate as this public NKey, instead of a user and password"},
     {"leafnodes.authorization.users", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_TREE,
      FIELD(leafnode_users), .default_label = "none", .is_reloadable = true,
      .help = "Several users, instead of a single one: a list of { user: NAME, password: PASSWORD, "
-             "account: ACCOUNT } or { nkey: KEY, account: ACCOUNT }. Each connects leaf nodes with "
-             "its own account"},
+             "account: ACCOUNT } or { nkey: KEY, account: ACCOUNT }. Each binds leaf nodes to its "
+             "own account"},
     {"leafnodes.authorization.account", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_TEXT,
-     FIELD(leafnode_account), .default_text = "$G", .help = "Connect leaf nodes with this account"},
+     FIELD(leafnode_account), .default_text = "$G", .help = "Bind leaf nodes to this account"},
     {"leafnodes.authorization.timeout", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_DURATION,
      FIELD(leafnode_auth_timeout_ns), .default_number = 2 * SECONDS, .min = MILLISECONDS,
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,
      .is_reloadable = true,
-     .help =
-         "Time limit for the handshake between a leaf node and its hub. A number means seconds"},
+     .help = "Timeout for the handshake between a leaf node and its hub. A number means seconds"},
     {"leafnodes.dial_timeout", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_DURATION,
      FIELD(leafnode_dial_timeout_ns), .default_number = SECONDS, .min = MILLISECONDS,
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,
-     .help = "Time limit for connecting to an address of a hub. It must be longer than a round "
-             "trip. Each later step of the handshake may take twice as long, unless it has a "
-             "limit of its own"},
+     .help =
+         "Timeout for connecting to an address of a hub. It must be longer than a round trip. Each "
+         "later step of the handshake may take twice as long, unless it has its own timeout"},
     {"leafnodes.reconnect", "reconnect_delay reconnect_interval", NULL, NULL, SECTION_LEAFNODES,
      OPTION_DURATION, FIELD(leafnode_reconnect_ns), .default_number = SECONDS, .min = MILLISECONDS,
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,
-     .is_reloadable = true,
-     .help = "Time until the node connects to a lost hub again. A number means seconds"},
+     .is_reloadable = true, .help = "Delay before reconnecting to a hub. A number means seconds"},
     {"leafnodes.remotes", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_TREE, FIELD(leafnode_remotes),
      .default_label = "none", .is_reloadable = true,
-     .help = "Connect to these hubs as a leaf node: a list of { url: \"nats-leaf://user:password@"
-             "host:port\", account: NAME }. With urls, a list, the node tries one after the other. "
-             "The default port is 7422. See [the guide](../guides/leaf-nodes.md)"},
+     .help =
+         "Connect to these hubs as a leaf node: a list of { url: "
+         "\"nats-leaf://user:password@host:port\", account: NAME }. Given a list in urls, the node "
+         "tries each in turn. The default port is 7422. See [the guide](../guides/leaf-nodes.md)"},
 };
 
 static const struct block_alias block_aliases[] = {
@@ -591,7 +588,7 @@ static const struct unsupported_option unsupported_table[] = {
     {"ocsp_cache", .ignored = "natter-node does not use OCSP"},
     {OF_WINDOWS("tls.") OF_WINDOWS("websocket.tls.") OF_WINDOWS("cluster.tls.")
          OF_WINDOWS("leafnodes.tls."),
-     .feature = "the certificate store of Windows",
+     .feature = "the Windows certificate store",
      .instead = "export the certificates as PEM files, and set cert_file, key_file and ca_file"},
     {IN_EACH_TLS("allow_insecure_cipher_suites"), .ignored = "there are no insecure cipher suites"},
     {"websocket.tls.handshake_first websocket.tls.first websocket.tls.immediate "
@@ -604,11 +601,11 @@ static const struct unsupported_option unsupported_table[] = {
     {"cluster.authorization.users cluster.authorization.token",
      .feature = "tokens or several users for routes", .instead = "set one user and password"},
     {"cluster.pool_size cluster.accounts cluster.compression",
-     .ignored = "nodes open connections as the load needs them, without compression"},
+     .ignored = "nodes open connections on demand, without compression"},
     {"cluster.write_deadline cluster.write_timeout",
      .ignored =
          "cluster.max_pending limits slow nodes, and cluster.ping_interval finds silent ones"},
-    {"cluster.connect_backoff", .ignored = "the delay between attempts always grows"},
+    {"cluster.connect_backoff", .ignored = "reconnects always use backoff"},
     {"connect_error_reports reconnect_error_reports",
      .ignored = "the node decides how often it logs failed connection attempts"},
 
@@ -664,9 +661,8 @@ static const struct command_flag command_table[] = {
     CONFIG_COMMANDS,
     {"sl signal", "<signal>[=<pid>]", COMMAND_SIGNAL, NULL,
      "Send a signal to a running natter-node: stop, quit, term, reopen, reload or ldm. If several "
-     "are running, add a process ID or PID file. [the configuration "
-     "guide](../guides/configuration.md#signals) "
-     "describes the signals"},
+     "are running, add a process ID or PID file. [The configuration "
+     "guide](../guides/configuration.md#signals) describes the signals"},
     {"VV", NULL, COMMAND_SET, "trace trace_verbose",
      "Log protocol lines, including the system account"},
     {"DV", NULL, COMMAND_SET, "debug trace", "Enable debug logging and log protocol lines"},
@@ -694,8 +690,8 @@ const struct settings_program broker_program = {
     .name = "natter-node",
     .version = NATTER_VERSION,
     .noun = "node",
-    .purpose = "natter-node carries messages between NATS clients. By default it listens on "
-               "port\n4222, and accepts every client, without encryption.",
+    .purpose = "natter-node is a NATS-compatible pub/sub broker. By default it listens on port\n"
+               "4222, without authentication or encryption.",
     .document = "options.md",
     .rows = "node/runtime/settings/settings_table.c",
     .signals = "stop quit term reopen reload ldm",

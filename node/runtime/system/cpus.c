@@ -12,7 +12,7 @@ bool cpu_mask_has(const struct cpu_mask *set, uint64_t number)
     return number < CPUS_MAX && (set->bits[number / 64] >> (number % 64) & 1) != 0;
 }
 
-/* If the system does not say, assume one processor. */
+/* If the system does not say, assume one CPU. */
 void cpus_allowed(struct cpu_mask *out)
 {
     *out = (struct cpu_mask){0};

@@ -1,6 +1,6 @@
-/* cpus: how many processors this process may use.
+/* cpus: how many CPUs this process may use.
  *
- * The affinity mask limits them, and so do the control groups. A limit of 1.5 processors is worth two threads, although
+ * The affinity mask limits them, and so do the control groups. A limit of 1.5 CPUs is worth two threads, although
  * the kernel sometimes throttles the second one.
  *
  * Threads   any; it asks the system, so keep it off the path of a message. */
@@ -11,10 +11,10 @@
 
 #include <stdbool.h>
 
-/* Processor numbers must be below this. Linux does not support more. */
+/* CPU numbers must be below this. Linux does not support more. */
 #define CPUS_MAX 8192
 
-/* A set of processors, by their number in the system. */
+/* A set of CPUs, by their number in the system. */
 struct cpu_mask {
     uint64_t bits[CPUS_MAX / 64];
     unsigned count;
@@ -23,13 +23,13 @@ struct cpu_mask {
 /* False for numbers from CPUS_MAX on. */
 bool cpu_mask_has(const struct cpu_mask *set, uint64_t number);
 
-/* The processors in the affinity mask of the calling thread; at least one. */
+/* The CPUs in the affinity mask of the calling thread; at least one. */
 void cpus_allowed(struct cpu_mask *out);
 
 /* How many worker threads are useful; at least 1. */
 unsigned cpus_usable(const struct system_dirs *dirs);
 
-/* Computes that from <allowed> processors and a limit in thousandths of a processor, or CGROUP_NO_LIMIT. */
+/* Computes that from <allowed> CPUs and a limit in thousandths of a CPU, or CGROUP_NO_LIMIT. */
 unsigned cpus_usable_of(unsigned allowed, uint64_t quota_milli);
 
 #endif

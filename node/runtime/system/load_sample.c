@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* /proc/stat begins with one line for each processor, each under 256 bytes. The rest is not needed. */
+/* /proc/stat begins with one line for each CPU, each under 256 bytes. The rest is not needed. */
 #define STAT_SIZE_MAX (64 * 1024)
 
 /* The second number in schedstat is the time spent ready to run, in nanoseconds. */

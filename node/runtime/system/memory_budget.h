@@ -1,6 +1,6 @@
 /* memory_budget: how close the node is to its memory budget.
  *
- * From 85 % of the budget the node slows publishers down, from 95 % it also closes the slowest consumers. Each level
+ * From 85 % of the budget the node applies backpressure, from 95 % it also closes the slowest consumers. Each level
  * ends 5 % below the point where it began, so that the node does not switch back and forth:
  *
  *       0 ................... 80 %      85 %      90 %      95 %      100 %

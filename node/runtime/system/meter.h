@@ -1,6 +1,6 @@
-/* meter: how much processor time and memory this process uses.
+/* meter: how much CPU time and memory this process uses.
  *
- * Processor time is the share used since the previous reading. Readings less than METER_INTERVAL_MIN_NS apart return
+ * CPU time is the share used since the previous reading. Readings less than METER_INTERVAL_MIN_NS apart return
  * the previous value, because a very short interval says little.
  *
  * Threads   A meter belongs to one thread. It measures the whole process.
@@ -27,7 +27,7 @@ void meter_init(struct meter *meter, const struct system_dirs *dirs);
 /* Fills in <out>, except for the counters of the shards. */
 void meter_read(struct meter *meter, struct usage *out);
 
-/* Returns the processor time used, in per cent of one processor. <cpu_ns> is the total until <now_ns>. */
+/* Returns the CPU time used, in per cent of one CPU. <cpu_ns> is the total until <now_ns>. */
 double meter_update(struct meter *meter, uint64_t cpu_ns, uint64_t now_ns);
 
 #endif

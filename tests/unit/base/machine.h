@@ -1,4 +1,4 @@
-/* machine: folders that replace /proc and /sys/fs/cgroup, with files that a test writes.
+/* machine: directories that replace /proc and /sys/fs/cgroup, with files that a test writes.
  *
  * Use create_machine() and delete_machine() as .init and .fini of a suite.
  *
@@ -43,7 +43,7 @@ static inline void delete_machine(void)
     nftw(machine_dir, remove_path, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-/* Writes a file such as "proc/stat", and creates its folders. */
+/* Writes a file such as "proc/stat", and creates its directories. */
 static inline void write_machine_file(const char *name, const char *text)
 {
     char path[512];

@@ -574,7 +574,7 @@ Test(conf_files, included_file_cannot_use_variables_of_the_including_file)
     write_file("b.conf", "x: $v");
     cr_expect_str_eq(parse_file("a.conf"),
                      "b.conf:1:4 this variable is set neither above nor in the environment; if it "
-                     "is a text that begins with $, put it in quotes");
+                     "is a string that begins with $, put it in quotes");
 }
 
 Test(conf_files, missing_file_is_reported_at_its_include)

@@ -74,7 +74,7 @@ static void crash_with_secret(const char *folder, const char *text)
     abort();
 }
 
-/* Returns the core file, if the kernel writes it to the process's folder; else nothing. */
+/* Returns the core file, if the kernel writes it to the process's directory; else nothing. */
 static struct bytes read_core_file(const char *folder, pid_t pid)
 {
     static char core[CORE_BYTES_MAX];

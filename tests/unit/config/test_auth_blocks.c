@@ -208,11 +208,11 @@ Test(auth, accounts_block_may_define_variables)
 Test(auth, empty_token_or_user_is_rejected)
 {
     cr_expect(is_refused("authorization { token: \"\" }",
-                         "1:24: authorization: the token is empty; set one, or remove it to let "
-                         "everybody in"));
+                         "1:24: authorization: the token is empty; set one, or remove it to allow "
+                         "all clients"));
     cr_expect(is_refused("authorization { user: \"\", password: \"\" }",
-                         "1:37: authorization: the user is empty; set one, or remove it to let "
-                         "everybody in"));
+                         "1:37: authorization: the user is empty; set one, or remove it to allow "
+                         "all clients"));
     cr_expect_null(build_auth("T: \"\"\nauthorization { token: $T }"));
 }
 
@@ -224,7 +224,7 @@ Test(auth, configuration_that_lets_everybody_in_causes_a_warning)
 
     for (size_t i = 0; i < sizeof open / sizeof open[0]; i++) {
         cr_assert_not_null(build_auth(open[i]));
-        cr_expect_not_null(strstr(warnings, "there are no users, so everybody can log in"), "%s",
+        cr_expect_not_null(strstr(warnings, "there are no users, so anyone can connect"), "%s",
                            open[i]);
     }
     cr_assert_not_null(build_auth("authorization { user: a, password: \"\" }"));
@@ -256,7 +256,7 @@ Test(auth, user_without_a_supported_connection_type_causes_a_warning)
                                   "{ user: c, password: x } ] }"));
     cr_expect_str_eq(
         warnings,
-        "2:1: this user cannot log in: natter-node has only the connection "
+        "2:1: this user cannot connect: natter-node has only the connection "
         "types STANDARD, WEBSOCKET, HTTP, REDIS, MQTT, MQTT_WS, LEAFNODE and LEAFNODE_WS\n");
 }
 
@@ -408,7 +408,7 @@ Test(auth, permissions_under_two_names_are_an_error)
 {
     cr_expect(is_refused_with(
         USER("user: a, password: x, permissions { publish: a }, permission { publish: b }"),
-        "they are given already"));
+        "already set under"));
 }
 
 Test(auth, user_has_either_an_nkey_or_a_password)
@@ -432,7 +432,7 @@ Test(auth, length_of_a_user_name_is_limited)
     snprintf(text, sizeof text, USER("password: x, user: u%0*d"), AUTH_USER_NAME_MAX - 1, 0);
     cr_expect_not_null(build_auth(text), "%s", complaints);
     snprintf(text, sizeof text, USER("password: x, user: u%0*d"), AUTH_USER_NAME_MAX, 0);
-    cr_expect(is_refused_with(text, "expected a user's name of up to"));
+    cr_expect(is_refused_with(text, "expected a user name of up to"));
 }
 
 Test(auth, number_of_accounts_is_limited)

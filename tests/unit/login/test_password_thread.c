@@ -84,7 +84,7 @@ static void hold_thread(struct password_check *first)
     is_holding = false;
 }
 
-Test(password_thread, crowd_with_one_password_costs_one_check)
+Test(password_thread, many_clients_with_one_password_cost_one_check)
 {
     struct password_check first = check_of("busy");
     struct password_check crowd[200];

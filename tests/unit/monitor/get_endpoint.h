@@ -1,12 +1,12 @@
-/* get_endpoint: requests monitoring pages from a broker without sockets (tests/unit/broker/fixture.h).
+/* get_endpoint: requests monitoring endpoints from a broker without sockets (tests/unit/broker/fixture.h).
  *
  *     fixture_open(1);
  *     json_t *page = get_json("/connz?subs=1");
- *     expect_number(page, "total", 0);
+ *     expect_number(document, "total", 0);
  *
- * Pages are written in steps; a test can do something in between.
+ * Documents are written in steps; a test can do something in between.
  *
- * Ownership  Pages belong to this file until free_pages(). */
+ * Ownership  Documents belong to this file until free_pages(). */
 #ifndef NATTER_TESTS_UNIT_MONITOR_GET_ENDPOINT_H
 #define NATTER_TESTS_UNIT_MONITOR_GET_ENDPOINT_H
 
@@ -30,8 +30,8 @@
 static struct monitor_facts facts; /* a test may set more members */
 static struct monitor_reply reply; /* the last response, without its body */
 static char body[5 << 20];
-static void (*between_steps)(void); /* what happens between two steps of a page; NULL: nothing */
-static unsigned steps;              /* of the last page */
+static void (*between_steps)(void); /* runs between two steps, unless NULL */
+static unsigned steps;              /* of the last document */
 static uint32_t most_work;          /* visits in one of its steps */
 static json_t *pages[32];
 static size_t page_count;
@@ -88,7 +88,7 @@ static inline void on_step(void *arg)
     steps++;
 }
 
-/* Does all steps of a page. */
+/* Does all steps of a document. */
 static inline void finish_page(struct request *request)
 {
     steps = 0;

@@ -1,4 +1,4 @@
-/* The monitoring pages, except those that list clients, subscriptions or accounts. */
+/* The monitoring endpoints, except those that list clients, subscriptions or accounts. */
 #include "lib/base/log.h"
 #include "lib/nats/version.h"
 #include "node/broker/shard/lost.h"
@@ -55,7 +55,7 @@ Test(endpoints, unknown_paths_are_404)
         expect_error(paths[i], 404, "404 page not found\n");
 }
 
-Test(endpoints, index_links_to_all_pages)
+Test(endpoints, index_links_to_all_endpoints)
 {
     static const char *const paths[] = {"varz",     "connz",    "routez",  "subsz",
                                         "accountz", "accstatz", "healthz", "metrics"};
@@ -115,7 +115,7 @@ Test(endpoints, varz_lists_server_tags)
 }
 
 /* Some tools fail if a field is missing or null. */
-Test(endpoints, pages_of_missing_features_are_empty)
+Test(endpoints, endpoints_of_missing_features_are_empty)
 {
     const json_t *page = get_json("/leafz");
 
@@ -271,7 +271,7 @@ Test(endpoints, repeated_slashes_are_ignored)
     expect_text(get_json("//natter//varz"), "server_id", "NA1");
 }
 
-Test(endpoints, varz_counts_requests_by_page)
+Test(endpoints, varz_counts_requests_by_endpoint)
 {
     const json_t *counts;
 
@@ -297,7 +297,7 @@ Test(endpoints, callback_parameter_returns_javascript)
     cr_expect_str_eq(reply.content_type, "text/plain; charset=utf-8");
 }
 
-Test(endpoints, http_base_path_applies_to_all_pages)
+Test(endpoints, http_base_path_applies_to_all_endpoints)
 {
     static char path[] = "/natter/";
 
@@ -337,7 +337,7 @@ Test(endpoints, lost_messages_are_shown_for_the_node_and_each_account)
     cr_expect_eq(count_of(get_text("/accstatz?unused=1&acc=$SYS"), "rate_limit"), 0);
 }
 
-Test(endpoints, kept_messages_and_gaps_are_counted)
+Test(endpoints, history_messages_and_gaps_are_counted)
 {
     configure("last_value: { subject: a, keep: 2 }");
     say(join(0), "PUB a 1\r\n1\r\nPUB a 1\r\n2\r\nPUB a 1\r\n3\r\n");

@@ -1,4 +1,4 @@
-/* The monitoring pages that list clients, subscriptions and accounts. */
+/* The monitoring endpoints that list clients, subscriptions and accounts. */
 #include "node/broker/client/waiting.h"
 #include "node/monitor/system_account/client_moves.h"
 #include "tests/unit/broker/auth_cases.h"
@@ -195,7 +195,7 @@ Test(lists, connz_shows_closed_clients_with_the_reason)
     expect_text(item(page, "connections", 1, 2), "idle", "3s");
 }
 
-Test(lists, connz_finds_the_clients_that_were_cut_off_lately)
+Test(lists, connz_finds_the_clients_that_were_disconnected_lately)
 {
     struct client *a = join_named(0, "a");
     struct client *b = join_named(1, "b");
@@ -210,7 +210,7 @@ Test(lists, connz_finds_the_clients_that_were_cut_off_lately)
     expect_names("/connz?state=closed&cut_off=2", "b");
 }
 
-Test(lists, kicked_clients_were_cut_off_but_moved_ones_were_not)
+Test(lists, kicked_clients_were_disconnected_but_moved_ones_were_not)
 {
     struct client *a = join_named(0, "a");
     struct client *b = join_named(0, "b");

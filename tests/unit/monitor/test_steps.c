@@ -1,4 +1,4 @@
-/* Large pages are written in steps, between which the shards serve their clients. */
+/* Large documents are written in steps, between which the shards serve their clients. */
 #include "node/monitor/walk.h"
 
 #include "tests/unit/broker/auth_cases.h"
@@ -60,7 +60,7 @@ static void expect_each_listed(const json_t *subjects)
 
 /* --- work -------------------------------------------------------------------------------------- */
 
-Test(steps, no_page_does_much_work_at_once)
+Test(steps, no_document_does_much_work_at_once)
 {
     static const char *const urls[] = {
         "/connz?subs=1", "/connz?sort=subs&offset=300", "/connz?acc=$G&filter_subject=no.body",
@@ -101,7 +101,7 @@ Test(steps, accounts_are_written_in_steps)
     cr_expect_lt(most_work, STEP_VISITS_MAX);
 }
 
-Test(steps, accstatz_lists_in_parts_if_the_accounts_do_not_fit_on_a_page)
+Test(steps, accstatz_lists_in_parts_if_the_accounts_do_not_fit_on_a_document)
 {
     char text[64];
     size_t shown;
@@ -132,7 +132,7 @@ Test(steps, filter_subject_looks_only_at_subscriptions_of_the_account)
     cr_expect_lt(steps, 10);
 }
 
-/* --- pages that would be too large -------------------------------------------------------------- */
+/* --- documents that would be too large ---------------------------------------------------------- */
 
 /* Subscribes to <count> subjects of a thousand bytes. */
 static void subscribe_to_long_subjects(struct client *c, unsigned count)
@@ -163,7 +163,7 @@ static void expect_as_many_as_fit(unsigned shards)
     expect_number(page, "num_connections", count);
     expect_number(page, "limit", count);
     expect_number(page, "total", 300);
-    for (size_t i = 0; i < count; i++) { /* the first ones, as the page is sorted */
+    for (size_t i = 0; i < count; i++) { /* the first ones, as the document is sorted */
         const json_t *connection = item(page, "connections", i, count);
 
         expect_number(connection, "cid", i + 1);
@@ -335,7 +335,7 @@ Test(steps, closed_clients_are_listed_once_while_others_close)
     }
 }
 
-Test(steps, abandoned_page_ends_after_its_step)
+Test(steps, abandoned_document_ends_after_its_step)
 {
     struct request *request;
     struct monitor_visit *visit;

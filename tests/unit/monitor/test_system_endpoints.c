@@ -1,4 +1,4 @@
-/* Requests in the system account, answered with monitoring pages. */
+/* Requests in the system account, answered with monitoring endpoints. */
 #include "node/monitor/system_account/system_endpoints.h"
 
 #include "tests/unit/broker/auth_cases.h"

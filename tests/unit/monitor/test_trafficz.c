@@ -215,8 +215,8 @@ Test(trafficz, option_switches_counting_off_and_on)
 
 /* --- heavy traffic ----------------------------------------------------------------------------- */
 
-/* 100,000 messages a second for a minute, in groups of 100, but each second a tenth of them at once. A fixed rhythm of
- * 1000 messages has one for each of 20 subjects, and 100 for another one. The rest goes to a million subjects. */
+/* 100,000 messages per second for a minute, in groups of 100, but each second a tenth of them at once. A fixed rhythm
+ * of 1000 messages has one for each of 20 subjects, and 100 for another one. The rest goes to a million subjects. */
 Test(trafficz, finds_each_subject_with_a_thousandth_of_the_traffic_among_a_million)
 {
     struct client *c = join(0);

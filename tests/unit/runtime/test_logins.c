@@ -197,7 +197,7 @@ Test(logins, message_of_a_client_that_only_sends_is_delivered, .timeout = TIMEOU
     stop_node();
 }
 
-/* --- a crowd after a restart ------------------------------------------------------------------ */
+/* --- a reconnect storm ------------------------------------------------------------------------ */
 
 #define CROWD 200
 #define PATIENCE_NS (2 * CLOCK_NS_PER_SEC) /* the Go client gives up after this, and tries again */
@@ -245,7 +245,7 @@ static int log_in_together(struct member *crowd)
     return count;
 }
 
-Test(logins, crowd_that_returns_at_once_gets_in, .timeout = TIMEOUT)
+Test(logins, clients_that_reconnect_at_once_are_all_accepted, .timeout = TIMEOUT)
 {
     static struct member crowd[CROWD];
     int attempts = 1;

@@ -1,4 +1,4 @@
-/* Monitoring pages of a running node, also while its workers are busy. */
+/* Monitoring endpoints of a running node, also while its workers are busy. */
 #include "tests/unit/runtime/running_node.h"
 
 #include "tests/unit/support/tls_keys.h"

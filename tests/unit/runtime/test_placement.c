@@ -3,15 +3,15 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-/* A simulated machine: its processors, other programs that use some of them, and connections that each need a share of
- * a processor. Each step is one sample, and the decisions of placement take effect at once. */
+/* A simulated machine: its CPUs, other programs that use some of them, and connections that each need a share of
+ * a CPU. Each step is one sample, and the decisions of placement take effect at once. */
 #define STEP_NS (250 * CLOCK_NS_PER_MS)
 #define SECONDS(n) ((n) * 4) /* in steps */
 #define CONNECTIONS_MAX 4000
 
 struct connection {
     unsigned shard;
-    double demand; /* processors */
+    double demand; /* CPUs */
     uint64_t group;
     uint64_t moved_at_ns;
     unsigned moves;
@@ -19,7 +19,7 @@ struct connection {
 
 static struct placement placement;
 static double cpus;
-static double busy_elsewhere; /* processors that other programs need */
+static double busy_elsewhere; /* CPUs that other programs need */
 static unsigned shards;
 static uint64_t now_ns;
 static struct connection connections[CONNECTIONS_MAX];
@@ -58,8 +58,8 @@ static double at_most_one(double demand)
     return demand < 1 ? demand : 1;
 }
 
-/* Fills in the load of each shard's thread. If all programs together need more processors than there are, each thread
- * gets its share and waits for the rest. Returns the number of idle processors. */
+/* Fills in the load of each shard's thread. If all programs together need more CPUs than there are, each thread
+ * gets its share and waits for the rest. Returns the number of idle CPUs. */
 static double share_cpus(void)
 {
     double wanted = busy_elsewhere;
@@ -134,7 +134,7 @@ static void run_steps(unsigned steps)
         step();
 }
 
-/* Connects <count> clients that each need <demand> of a processor. Returns the index of the first one. */
+/* Connects <count> clients that each need <demand> of a CPU. Returns the index of the first one. */
 static size_t connect_clients(size_t count, double demand)
 {
     size_t first = connection_count;
@@ -290,7 +290,7 @@ Test(placement, short_burst_moves_no_connection)
 Test(placement, full_load_uses_every_shard)
 {
     start_machine(8, 8);
-    connect_clients(160, 0.045); /* 7.2 processors in all */
+    connect_clients(160, 0.045); /* 7.2 CPUs in all */
     run_steps(SECONDS(60));
     for (unsigned i = 0; i < shards; i++)
         cr_expect_geq(demand_on(i), 0.4, "shard %u: %.2f", i, demand_on(i));
@@ -539,12 +539,12 @@ Test(placement, limits_the_connections_in_one_move)
     cr_expect_eq(placement_pick(candidates, CONNECTIONS_MAX, 1.0, now_ns), PLACEMENT_MOVE_MAX);
 }
 
-/* --- a changed number of processors --- */
+/* --- a changed number of CPUs --- */
 
 Test(placement, shards_above_the_limit_give_all_their_connections_away)
 {
     start_machine(8, 8);
-    connect_clients(160, 0.045); /* 7.2 processors in all */
+    connect_clients(160, 0.045); /* 7.2 CPUs in all */
     run_steps(SECONDS(60));
     cr_expect_gt(count_on(7), 0);
     cr_expect(placement_limit(&placement, 2));
@@ -560,7 +560,7 @@ Test(placement, load_spreads_when_the_limit_is_raised)
 {
     start_machine(1, 4);
     placement_limit(&placement, 1);
-    connect_clients(80, 0.045); /* 3.6 processors */
+    connect_clients(80, 0.045); /* 3.6 CPUs */
     run_steps(SECONDS(60));
     cr_expect_eq(count_on(0), 80);
     cpus = 4;

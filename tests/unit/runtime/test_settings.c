@@ -280,7 +280,7 @@ Test(settings, mqtt_block_that_relies_on_stored_sessions_causes_a_warning)
 Test(settings, mqtt_login_beside_an_open_client_port_causes_a_warning)
 {
     cr_assert_not_null(config("mqtt { port: 1883, authorization { token: t } }"));
-    cr_expect_not_null(strstr(err_text, "the same topics without a login"), "%s", err_text);
+    cr_expect_not_null(strstr(err_text, "the same topics without authentication"), "%s", err_text);
     cr_assert_not_null(
         config("mqtt { port: 1883, authorization { token: t } }, authorization { token: u }"));
     cr_expect_str_empty(err_text);

@@ -70,7 +70,7 @@ Test(settings_leafnodes, system_account_can_be_connected_but_not_without_a_login
                               "account: \"$SYS\" } }"),
                        "%s", err_text);
     cr_expect_null(config("leafnodes { port: 7422, authorization { account: \"$SYS\" } }"));
-    cr_expect_not_null(strstr(err_text, "the system account needs a login"), "%s", err_text);
+    cr_expect_not_null(strstr(err_text, "the system account needs authentication"), "%s", err_text);
 }
 
 Test(settings_leafnodes, wrong_remotes_are_refused)
@@ -84,9 +84,9 @@ Test(settings_leafnodes, wrong_remotes_are_refused)
         {"{ url: h, tls { ca_file: none.pem } }", "cannot read the CA file none.pem"},
         {"{ url: h, tls { timeout: never } }", "leafnodes.tls.timeout: expected a duration"},
         {"{ urls: [ \"wss://h\", h ] }", "URLs with ws:// or wss:// cannot be mixed with others"},
-        {"{ url: \"ws://h/a b\" }", "in the URL's path, write a blank as %20"},
-        {"{ url: \"ws://h/a\\r\\nb\" }", "in the URL's path, write a blank as %20"},
-        {"{ url: \"ws://h/a?b\" }", "in the URL's path, write a blank as %20"},
+        {"{ url: \"ws://h/a b\" }", "in the URL's path, write a space as %20"},
+        {"{ url: \"ws://h/a\\r\\nb\" }", "in the URL's path, write a space as %20"},
+        {"{ url: \"ws://h/a?b\" }", "in the URL's path, write a space as %20"},
         {"{ url: \"ws://u:pass/word@h\" }", "in a user or password, write '/' as %2F"},
         {"{ url: \"leaf://h/path\" }", "remove the text after the port"},
         {"{ url: \"http://h\" }", "the URL must start with nats-leaf://, tls://, ws:// or wss://"},

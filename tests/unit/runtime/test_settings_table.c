@@ -117,7 +117,7 @@ Test(settings_table, choice_is_shown_as_a_word)
     cr_expect_str_eq(shown, "none, node or zone");
 }
 
-Test(settings_table, reference_page_is_up_to_date)
+Test(settings_table, options_reference_is_up_to_date)
 {
     static char page_text[65536];
     FILE *page = fopen(NATTER_DOCS "/options.md", "r");

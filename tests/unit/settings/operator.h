@@ -7,7 +7,7 @@
  *     cr_expect_eq(flags("-p", "4333", NULL)->port, 4333);
  *     cr_expect_str_eq(error_in("port: x"), "1:7: port: expected ...");
  *
- * Each test is a process of its own and runs in a new folder. The configuration file is called n.conf.
+ * Each test is a process of its own and runs in a new directory. The configuration file is called n.conf.
  *
  * Threads   one. */
 #ifndef NATTER_TESTS_UNIT_SETTINGS_OPERATOR_H

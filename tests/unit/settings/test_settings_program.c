@@ -432,7 +432,7 @@ Test(settings_program, password_file_has_a_password_on_each_line)
                               "passwords are valid; when all servers have read them"),
                        "%s", err_text);
     cr_expect_str_eq(passwords_in("new \n"), "new ");
-    cr_expect_not_null(strstr(err_text, "begins or ends with a blank"), "%s", err_text);
+    cr_expect_not_null(strstr(err_text, "begins or ends with whitespace"), "%s", err_text);
 }
 
 Test(settings_program, check_of_the_file_passes_while_there_are_two_passwords)
@@ -507,7 +507,7 @@ static void await_change(struct ev_loop *loop, const int *changes, int expected)
         ev_run(loop, EVRUN_ONCE);
 }
 
-/* Kubernetes replaces a Secret by pointing a symbolic link to another folder. */
+/* Kubernetes replaces a Secret by pointing a symbolic link to another directory. */
 Test(settings_program, watch_notices_replaced_and_new_password_files, .timeout = 300)
 {
     struct ev_loop *loop = ev_loop_new(0);

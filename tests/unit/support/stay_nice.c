@@ -1,6 +1,6 @@
-/* Criterion starts a new session for each test case. Linux shares the processors equally between sessions (its
+/* Criterion starts a new session for each test case. Linux shares the CPUs equally between sessions (its
  * "autogroups"), whatever the nice values inside them. So a test that tests/run starts with the lowest priority would
- * take processor time from tests/chaos. This replacement gives such a test case only a new process group. */
+ * take CPU time from tests/chaos. This replacement gives such a test case only a new process group. */
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>

@@ -1,11 +1,11 @@
-/* tls_keys: keys and certificates for a test program. support/make_keys creates them when the program starts.
+/* tls_keys: keys and certificates for a test binary. support/make_keys creates them when the program starts.
  *
- * Ownership  Owns the folder and removes it when the program ends.
+ * Ownership  Owns the directory and removes it when the program ends.
  * Threads    The test's thread. */
 #ifndef NATTER_TESTS_UNIT_SUPPORT_TLS_KEYS_H
 #define NATTER_TESTS_UNIT_SUPPORT_TLS_KEYS_H
 
-/* The folder. */
+/* The directory. */
 const char *key_folder(void);
 
 /* The path of a file in it. Valid for the next 15 calls. */

@@ -1,4 +1,4 @@
-/* Replaces rand_r() in test programs with ThreadSanitizer.
+/* Replaces rand_r() in test binaries with ThreadSanitizer.
  *
  * Criterion uses rand_r() to choose the address of the memory that it shares with test processes. Most results of
  * glibc's version are addresses that ThreadSanitizer reserves, and the program would end before its first test. These

@@ -169,7 +169,7 @@ Test(websocket_stream, leaf_node_refuses_a_port_without_websocket)
     cr_assert_eq(websocket_stream_accept(&leaf), STREAM_AGAIN);
     cr_assert_eq(write_text("HTTP/1.1 404 Not Found\r\n\r\n"), 26);
     cr_expect_eq(websocket_stream_accept(&leaf), STREAM_FAILED);
-    cr_expect_str_eq(websocket_stream_refusal(&leaf), "it is no WebSocket port for leaf nodes");
+    cr_expect_str_eq(websocket_stream_refusal(&leaf), "it is not a WebSocket port for leaf nodes");
     stream_close(&leaf);
     client = -1;
 }

@@ -4,9 +4,9 @@
 # in natter's repository.
 #
 #   critical   clients cannot connect or miss messages, or soon will: act now
-#   warning    somebody loses messages, or the next failure will hurt: act today
+#   warning    some messages are being lost, or the next failure will cause an outage: act today
 #
-# The names of jobs do not matter. With a PodMonitor, alerts also have the labels namespace and pod.
+# Scrape job names do not matter. With a PodMonitor, alerts also have the labels namespace and pod.
 groups:
   - name: natter
     rules:
@@ -17,8 +17,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} does not answer
-          description: Prometheus has not reached {{ $labels.instance }} for 2 minutes. Its clients have moved to other nodes, if there are any.
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not responding
+          description: Prometheus has failed to scrape {{ $labels.instance }} for 2 minutes. Its clients have moved to other nodes, if there are any.
           runbook: docs/guides/alerts.md#natternodedown
 
       - alert: NatterNodeLost
@@ -42,7 +42,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ $labels.node }} has crashed or was killed
-          description: Node {{ $labels.node }} of cluster {{ $labels.cluster }} ended without notice in the last 10 minutes, and was restarted or replaced. Messages that only this node held are lost.
+          description: Node {{ $labels.node }} of cluster {{ $labels.cluster }} exited unexpectedly in the last 10 minutes, and was restarted or replaced. Messages that only this node held are lost.
           runbook: docs/guides/alerts.md#natternodecrashed
 
       - alert: NatterServiceDown
@@ -53,7 +53,7 @@ groups:
           severity: warning
         annotations:
           summary: Service {{ $labels.service }} has no healthy instance
-          description: The instances of {{ $labels.service }} in account {{ $labels.account }} have ended, do not answer, or fail.
+          description: The instances of {{ $labels.service }} in account {{ $labels.account }} have stopped, are not responding, or fail their health checks.
           runbook: docs/guides/alerts.md#natterservicedown
 
       - alert: NatterLookupdDown
@@ -62,8 +62,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} does not answer
-          description: Prometheus has not reached {{ $labels.instance }} for 2 minutes. Without any lookup daemon, new nodes do not find the cluster.
+          summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not responding
+          description: Prometheus has failed to scrape {{ $labels.instance }} for 2 minutes. Without any lookup daemon, new nodes do not find the cluster.
           runbook: docs/guides/alerts.md#natterlookupddown
 
       # --- nodes that take no clients ---
@@ -73,7 +73,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} accepts no clients
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not ready
           description: /readyz of {{ $labels.instance }} has failed for 5 minutes, and says why. The node is starting, drained, or full.
           runbook: docs/guides/alerts.md#natternodenotready
 
@@ -97,7 +97,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} keeps disconnecting slow consumers
-          description: '{{ $labels.instance }} has disconnected {{ printf "%.0f" $value }} slow consumers in 10 minutes. They lose the messages that were waiting for them.'
+          description: '{{ $labels.instance }} has disconnected {{ printf "%.0f" $value }} slow consumers in 10 minutes. They lose their pending messages.'
           runbook: docs/guides/alerts.md#natterslowconsumers
 
       - alert: NatterNodeAlone
@@ -106,8 +106,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is separated from other nodes
-          description: "{{ $labels.instance }} has to do without other nodes of its cluster ({{ $labels.reason }}). Its clients do not hear theirs."
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is partitioned from other nodes
+          description: "{{ $labels.instance }} cannot connect to other nodes of its cluster ({{ $labels.reason }}). Its clients miss the messages published there."
           runbook: docs/guides/alerts.md#natternodealone
 
       - alert: NatterRouteMissing
@@ -116,7 +116,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} misses routes to other nodes
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is missing routes to other nodes
           description: "{{ $labels.instance }} cannot reach {{ $value }} of the other nodes. Their clients do not receive each other's messages."
           runbook: docs/guides/alerts.md#natterroutemissing
 
@@ -127,7 +127,7 @@ groups:
           severity: critical
         annotations:
           summary: Leaf node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not connected to its hub
-          description: "{{ $labels.instance }} has had no connection to {{ $labels.remote }} for 5 minutes. Clients of account {{ $labels.account }} are cut off from those of the hub."
+          description: "{{ $labels.instance }} has had no connection to {{ $labels.remote }} for 5 minutes. Clients of account {{ $labels.account }} cannot exchange messages with the hub."
           runbook: docs/guides/alerts.md#natterleafnodedown
 
       - alert: NatterMessagesLost
@@ -142,7 +142,7 @@ groups:
           description: '{{ $labels.instance }} has lost {{ printf "%.0f" $value }} messages in 5 minutes. The reason is {{ $labels.reason }}; "natter server report lost" says what to do.'
           runbook: docs/guides/alerts.md#nattermessageslost
 
-      # --- what fails next ---
+      # --- early warnings ---
       - alert: NatterJobsWait
         # Jobs that are lost fire NatterMessagesLost.
         expr: max by (namespace, account, subject, group) (natter_work_queue_oldest_seconds) > 10
@@ -150,7 +150,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Jobs of {{ $labels.subject }} wait for workers
+          summary: Jobs on {{ $labels.subject }} are waiting for workers
           description: The oldest job for group {{ $labels.group }} in account {{ $labels.account }} has waited {{ $value | humanizeDuration }}. Jobs are lost after max_wait.
           runbook: docs/guides/alerts.md#natterjobswait
 
@@ -161,7 +161,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} uses {{ $value | humanizePercentage }} of its memory
-          description: From 85% the node slows publishers down, and from 95% it disconnects clients.
+          description: From 85% the node applies backpressure to publishers, and from 95% it disconnects clients.
           runbook: docs/guides/alerts.md#nattermemorynearlyusedup
 
       - alert: NatterNodeFull
@@ -170,7 +170,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} refuses new clients
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} rejects new clients
           description: Connections and subscriptions fill its memory. More nodes add room for connections and fan-out. History, presence and other distinct subjects need more memory per node.
           runbook: docs/guides/alerts.md#natternodefull
 
@@ -180,8 +180,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has no room for all subjects
-          description: '{{ $labels.instance }} ignores subjects of {{ $value }} of the nodes. Its answers about subscribers and services are incomplete.'
+          summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot store all subjects
+          description: '{{ $labels.instance }} ignores subjects of {{ $value }} of the nodes. Its responses about subscribers and services are incomplete.'
           runbook: docs/guides/alerts.md#natterlookupdfull
 
       - alert: NatterCertificateExpires
@@ -192,7 +192,7 @@ groups:
           severity: critical
         annotations:
           summary: The certificate for {{ $labels.port }} on {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} expires soon
-          description: It is valid for another {{ $value | humanizeDuration }}. Afterwards nobody can connect to this port.
+          description: It is valid for another {{ $value | humanizeDuration }}. After that, clients cannot connect to this port.
           runbook: docs/guides/alerts.md#nattercertificateexpires
 
       - alert: NatterCertificateRefused
@@ -202,7 +202,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot read its new certificate'
-          description: The certificate files have changed, but they are invalid. {{ $labels.instance }} continues with the old certificate, and would not start again.
+          description: The certificate files have changed, but they are invalid. {{ $labels.instance }} continues with the old certificate, and would fail to restart.
           runbook: docs/guides/alerts.md#nattercertificaterefused
 
       - alert: NatterReloadRefused
@@ -212,7 +212,7 @@ groups:
           severity: warning
         annotations:
           summary: The configuration file of {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is invalid
-          description: '{{ $labels.instance }} continues with its old configuration, and would not start again.'
+          description: '{{ $labels.instance }} continues with its old configuration, and would fail to restart.'
           runbook: docs/guides/alerts.md#natterreloadrefused
 
       # --- features and protocols; NatterJobsWait and NatterServiceDown are above ---
@@ -223,7 +223,7 @@ groups:
           severity: critical
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has no keys for tokens
-          description: Nobody can log in there with the tokens of one issuer. "natter status" names the issuer and the reason.
+          description: Clients cannot authenticate at this node with the tokens of one issuer. "natter status" names the issuer and the reason.
           runbook: docs/guides/alerts.md#natternokeys
 
       - alert: NatterLoginsAtRisk
@@ -232,8 +232,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot check some logins
-          description: It cannot renew the keys of an issuer, or a callout service or resolver does not answer. "natter status" says more.
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot verify some credentials
+          description: It cannot refresh an issuer's keys, or an auth callout service or resolver is not responding. "natter status" has the details.
           runbook: docs/guides/alerts.md#natterloginsatrisk
 
       - alert: NatterAccountsFail
@@ -242,8 +242,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot use the token of an account
-          description: The resolver fails, or a token has an unusable part. "natter status" says more.
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot use an account JWT
+          description: The resolver is failing, or a JWT has an unusable part. "natter status" has the details.
           runbook: docs/guides/alerts.md#natteraccountsfail
 
       - alert: NatterValuesNotStored
@@ -252,7 +252,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} lacks last values or kept messages
+          summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is missing last values or history
           description: A limit is reached, messages are missing, or a clock is wrong. "natter status" names the account.
           runbook: docs/guides/alerts.md#nattervaluesnotstored
 
@@ -263,7 +263,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot serve its {{ $labels.kind }} clients properly
-          description: It refuses most requests, publishes wills early, or has another separator than other nodes. "natter status" says what to do.
+          description: It rejects most requests, publishes wills early, or uses a different separator from other nodes. "natter status" says what to do.
           runbook: docs/guides/alerts.md#natterprotocolfails
 
       - alert: NatterClientsCutOff
@@ -275,6 +275,6 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Nodes keep cutting off {{ $labels.protocol }} clients
-          description: They have closed {{ printf "%.0f" $value }} in 10 minutes. The web page shows the reasons among the closed clients.
+          summary: Nodes keep disconnecting {{ $labels.protocol }} clients
+          description: They have closed {{ printf "%.0f" $value }} connections in 10 minutes. The web UI shows the reasons among the closed clients.
           runbook: docs/guides/alerts.md#natterclientscutoff

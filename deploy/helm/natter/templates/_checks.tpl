@@ -98,14 +98,14 @@ name: it is the name of the pod
 {{- range $for := list "clients" "cluster" "leafnodes" -}}
 {{- $tls := index $.Values.tls $for -}}
 {{- if and $tls.enabled (not $tls.secretName) (not $.Values.tls.issuerRef) -}}
-{{- fail (printf "tls.%s: set secretName to a Secret with the certificate, or tls.issuerRef to an issuer of cert-manager" $for) -}}
+{{- fail (printf "tls.%s: set secretName to a Secret with the certificate, or tls.issuerRef to a cert-manager issuer" $for) -}}
 {{- end -}}
 {{- end -}}
 {{- if and .Values.tls.leafnodes.enabled (not (or .Values.leafnodes.port .Values.leafnodes.remotes)) -}}
 {{- fail "tls.leafnodes: set leafnodes.port or leafnodes.remotes, too" -}}
 {{- end -}}
 {{- if and .Values.leafnodes.remotes (not .Values.clusterName) -}}
-{{- fail (printf "clusterName: a leaf node needs a name that differs from that of its hub and of the hub's other leaf nodes, such as the name of its site. A hub refuses its own name. If this release runs already, its name is %q: write that, or install a new release if the name is taken" .Release.Name) -}}
+{{- fail (printf "clusterName: a leaf node needs a name that differs from that of its hub and of the hub's other leaf nodes, such as the name of its site. A hub rejects a leaf node with the hub's name. If this release is already running, its name is %q: use that, or install a new release if the name is taken" .Release.Name) -}}
 {{- end -}}
 {{- if and .Values.external.host (not .Values.external.type) -}}
 {{- fail "external.host: set external.type to LoadBalancer or NodePort" -}}

@@ -1,4 +1,4 @@
-{{/* Parts that the pods with the command line share: that of `helm test`, and the toolbox. */}}
+{{/* Parts that the pods with the CLI share: that of `helm test`, and the toolbox. */}}
 
 {{- define "natter.cliHasCreds" -}}
 {{- if empty .Values.testSecret | ternary .Values.serviceAccounts.enabled .Values.operatorSecret }}true{{ end -}}

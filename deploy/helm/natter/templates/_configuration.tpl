@@ -173,7 +173,7 @@ http:
   port: 4161
   no_tls: true
   users: [{user: operator, password: << $OPERATOR_PASSWORD >>, role: operator}]
-  # Prometheus reads without a login. The NetworkPolicy restricts who reaches the port.
+  # Prometheus scrapes without authentication. The NetworkPolicy restricts who reaches the port.
   {{- if include "natter.lacksLogin" (dict "root" . "port" (include "natter.port" (list . "nats") | fromYaml)) }}
   public_reads: true
   {{- else }}

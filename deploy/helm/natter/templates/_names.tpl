@@ -79,7 +79,7 @@ helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version | replace "+" "_" }
 {{- end -}}
 {{- end }}
 
-{{/* The image of the command line. By default, it lies beside that of the servers. */}}
+{{/* The CLI's image. By default, its name is derived from the server image. */}}
 {{- define "natter.cliImage" -}}
 {{- $image := deepCopy .Values.cliImage -}}
 {{- $_ := set $image "repository" ($image.repository | default (printf "%s-cli" .Values.image.repository)) -}}

@@ -183,7 +183,7 @@ annotations:
   {{- end }}
 {{- end }}
 
-{{/* Fields of all pods, also of those with the command line. Takes $. */}}
+{{/* Fields of all pods, also of those with the CLI. Takes $. */}}
 {{- define "natter.anyPodSpec" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false

@@ -12,7 +12,7 @@
      ingress       an Ingress or HTTPRoute leads to it, and whether that has TLS. The port itself then has none
      tls           the blocks of options that can give the port a certificate; the first one that has any applies
      tlsValue      the value that switches TLS on
-     logins        who can log in there: `clients`, `leafnodes` or `mqtt`. See natter.lacksLogin */}}
+     logins        who can connect there: `clients`, `leafnodes` or `mqtt`. See natter.lacksLogin */}}
 {{- define "natter.portTable" -}}
 - name: nats
   isOn: true
@@ -115,7 +115,7 @@
 {{- end -}}
 {{- end }}
 
-{{/* Why anybody can log in with these users, or nothing. Takes a list of users, or of blocks like `authorization`. */}}
+{{/* Why anybody can connect with these users, or nothing. Takes a list of users, or of blocks like `authorization`. */}}
 {{- define "natter.openUsers" -}}
 {{- $reason := empty . | ternary "there are no users" "" -}}
 {{- range . -}}
@@ -140,7 +140,7 @@
 {{- toYaml $users -}}
 {{- end }}
 
-{{/* Why anybody can log in as a client, or nothing. The chart trusts a Secret that Helm cannot read. */}}
+{{/* Why anybody can connect as a client, or nothing. The chart trusts a Secret that Helm cannot read. */}}
 {{- define "natter.openToClients" -}}
 {{- $config := .Values.config -}}
 {{- if $config.no_auth_user -}}
@@ -177,8 +177,8 @@ only the system account has users
 {{- end -}}
 {{- end }}
 
-{{/* Why anybody can use a port, or nothing. A required client certificate of a private CA is a login. Leaf nodes and
-     MQTT clients log in as clients do, unless they have users of their own. Takes (dict "root" $ "port" ROW). */}}
+{{/* Why anybody can use a port, or nothing. A required client certificate of a private CA suffices. Leaf nodes and
+     MQTT clients authenticate like clients, unless they have their own users. Takes (dict "root" $ "port" ROW). */}}
 {{- define "natter.lacksLogin" -}}
 {{- $tls := include "natter.portTls" . | fromYaml -}}
 {{- $reason := "" -}}
@@ -201,14 +201,14 @@ only the system account has users
 {{- $reason -}}
 {{- end }}
 
-{{/* Refuses to publish a port that is off, that nobody would find, or that has no login. */}}
+{{/* Refuses to publish a port that is off, that nobody would find, or that has no authentication. */}}
 {{- define "natter.checkPorts" -}}
 {{- $external := .Values.external -}}
 {{- $all := list -}}
 {{- range include "natter.portTable" . | fromYamlArray -}}
 {{- $all = append $all .name -}}
 {{- if and (has .name $external.publish) (not .isOn) -}}
-{{- fail (printf "external.publish: the port %s is off; switch it on in the value %s" .name .name) -}}
+{{- fail (printf "external.publish: the port %s is disabled; enable it in the value %s" .name .name) -}}
 {{- end -}}
 {{- end -}}
 {{- range $value, $names := dict "publish" $external.publish "allowAnonymous" $external.allowAnonymous "nodePorts" (keys $external.nodePorts) -}}
@@ -225,13 +225,13 @@ only the system account has users
 {{- range include "natter.ports" . | fromYamlArray -}}
 {{- if and .isExternal (eq $external.type "NodePort") (not .nodePort) -}}
 {{- $value := eq .name "nats" | ternary "nodePort" (printf "nodePorts.%s" .name) -}}
-{{- fail (printf "external.%s: choose a port from 30000 to 32767, since those who connect have to know it" $value) -}}
+{{- fail (printf "external.%s: choose a port from 30000 to 32767, because clients need a fixed port" $value) -}}
 {{- end -}}
 {{- if and .isPublished (not (has .name $external.allowAnonymous)) -}}
 {{- $name := .name -}}
 {{- with include "natter.lacksLogin" (dict "root" $ "port" .) -}}
 {{- $where := eq $name "leafnodes" | ternary "leafnodes.authorization" "config.authorization, config.accounts or accessSecret" -}}
-{{- fail (printf "the port %s would be published without a login: %s. Require a login in %s, or add %s to the list external.allowAnonymous" $name . $where $name) -}}
+{{- fail (printf "the port %s would be published without authentication: %s. Require authentication in %s, or add %s to the list external.allowAnonymous" $name . $where $name) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -244,7 +244,7 @@ only the system account has users
 {{- $tls := include "natter.portTls" $args | fromYaml -}}
 {{- if and .isPublished (include "natter.lacksLogin" $args) }}
 
-WARNING: The port {{ .name }} is published without a login.
+WARNING: The port {{ .name }} is published without authentication.
 {{- else if and .ingress (not .ingress.hasTls) }}
 
 WARNING: The Ingress of the port {{ .name }} has no TLS. Others can read passwords and messages. Set {{ .ingress.tlsValue }}.

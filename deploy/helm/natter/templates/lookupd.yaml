@@ -10,7 +10,7 @@ spec:
   replicas: {{ .Values.lookupd.replicas }}
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
-  # A new daemon becomes unready again if nodes find it late, and cannot log in. The name service may delay them.
+  # A new daemon becomes unready again if nodes find it late, and cannot authenticate. DNS may delay them.
   minReadySeconds: 10
   selector:
     matchLabels:

@@ -151,13 +151,13 @@ spec:
   from:
     {{- with $policy.clients }}
     {{- include "natter.sources" . | nindent 4 }}
-    # Lookup daemons publish and listen for users of the web page. The others are the toolbox and `helm test`.
+    # Lookup daemons publish and subscribe for users of the web UI. The others are the toolbox and `helm test`.
     - podSelector:
         matchLabels: {app.kubernetes.io/name: {{ include "natter.app" $.root }}, app.kubernetes.io/instance: {{ $.root.Release.Name }}}
     {{- else }}
     - podSelector: {} # this namespace
     {{- if and .root.Values.serviceAccounts.enabled (eq .row.name "nats") (not (include "natter.openToClients" .root)) }}
-    - namespaceSelector: {} # all others, since their pods have to log in
+    - namespaceSelector: {} # all others, since their pods must authenticate
     {{- end }}
     {{- end }}
     {{- if and .row.isPublished $policy.published }}

@@ -3,7 +3,7 @@
 {{- $name := include "natter.secretName" . }}
 {{- if not (or .Values.existingSecret (lookup "v1" "Secret" $namespace $name)) }}
 {{- if not (lookup "v1" "Secret" $namespace "") }}{{/* Kubernetes returns a list, even an empty one */}}
-{{- fail "existingSecret: name a Secret with the keys cluster-password and operator-password. The chart generates them only where Helm can ask Kubernetes for earlier ones: not in Argo CD, and not with `helm template` or `--dry-run=client`" }}
+{{- fail "existingSecret: name a Secret with the keys cluster-password and operator-password. The chart generates them only if Helm can look up the existing Secret: not in Argo CD, and not with `helm template` or `--dry-run=client`" }}
 {{- end }}
 # A hook, so that only the first installation creates it. Upgrades, rollbacks and an uninstallation leave it alone.
 apiVersion: v1

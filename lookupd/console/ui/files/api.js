@@ -11,7 +11,7 @@ const TIMEOUT_MS = 10_000;
 export class ApiError extends Error {
     constructor(status, message, text) {
         super(message);
-        this.text = text; // for people; not all errors have one
+        this.text = text; // human-readable; not all errors have one
         this.status = status; // 0: no answer
     }
 }
@@ -71,18 +71,18 @@ export const logOut = () => new Promise((resolve, reject) => {
 
 const TEXTS = {
     NOT_LOGGED_OUT: 'The browser has kept your login. Close it to log out.',
-    LOGIN_REQUIRED: 'This needs a login. Try again, and enter a user of the lookup daemon.',
+    LOGIN_REQUIRED: 'Login required. Try again, and log in as a user of the lookup daemon.',
     WRONG_CREDENTIALS: 'The name or the password is wrong.',
-    NOT_AN_OPERATOR: 'Your user may only read. This needs an operator.',
+    NOT_AN_OPERATOR: 'Your user is read-only. This needs an operator.',
     NO_USERS: 'The lookup daemon has no users, so nobody may change anything. Add an operator to “http.users” in its configuration.',
-    FOREIGN_ORIGIN: 'The browser says that this page comes from another server.',
+    FOREIGN_ORIGIN: 'The request was rejected as cross-origin.',
     TOO_MANY_FAILED_LOGINS: 'Too many wrong passwords. Try again in a few seconds.',
     NODE_NOT_FOUND: 'This node is no longer registered.',
-    NODE_DID_NOT_ANSWER: 'The node did not answer in time.',
-    TOO_MANY_REQUESTS: 'The lookup daemon is waiting for too many answers. Try again in a moment.',
+    NODE_DID_NOT_ANSWER: 'The node did not respond in time.',
+    TOO_MANY_REQUESTS: 'The lookup daemon has too many pending requests. Try again in a moment.',
 };
 
 export function explain(error) {
-    if (error.status === 0) return 'The lookup daemon does not answer.';
+    if (error.status === 0) return 'The lookup daemon does not respond.';
     return TEXTS[error.message] ?? error.text ?? error.message;
 }

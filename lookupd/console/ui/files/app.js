@@ -81,7 +81,7 @@ let announced = '';
 function banner() {
     let text = '';
     if (cluster.connection === 'lost' && cluster.info !== null)
-        text = 'No connection to the lookup daemon. The page shows what it knew, and tries again every second.';
+        text = 'No connection to the lookup daemon. Showing the last known state, and retrying every second.';
     else if (cluster.notice !== null && Date.now() - cluster.notice.at < NOTICE_MS) text = cluster.notice.text;
     if (text !== announced) {
         announced = text;
@@ -94,11 +94,11 @@ function banner() {
 
 function content() {
     if (cluster.connection === 'refused')
-        return [note('The lookup daemon wants a login. '), h('button', { type: 'button', class: 'primary', onclick: refresh }, 'Log in')];
+        return [note('The lookup daemon requires a login. '), h('button', { type: 'button', class: 'primary', onclick: refresh }, 'Log in')];
     if (cluster.info === null && cluster.refusal !== null) return note(cluster.refusal);
     if (!isOffered(route.view))
         return [h('h1', {}, views[route.view].title), note('This view shows all accounts, and your user is limited to some. Open Clients, Subjects, Services or Queues.')];
-    if (cluster.info === null) return note(cluster.connection === 'lost' ? 'The lookup daemon does not answer. The page tries again every second.' : 'Connecting to the lookup daemon…');
+    if (cluster.info === null) return note(cluster.connection === 'lost' ? 'The lookup daemon does not respond. Retrying every second.' : 'Connecting to the lookup daemon…');
     return views[route.view].view(route);
 }
 

@@ -1,4 +1,4 @@
-// client: the page of one client, open or closed: #/clients/NODE_ID/CID
+// client: the detail view of one client, open or closed: #/clients/NODE_ID/CID
 
 import { get } from './api.js';
 import { cluster, fullName } from './cluster.js';
@@ -30,16 +30,16 @@ export const waitingOf = (client) => client.pending_bytes + (client.waiting_byte
 // The reasons are those of /connz.
 const REASONS = [
     [/^Client Closed/, 'The client closed the connection itself.'],
-    [/^Slow Consumer \(Pending/, 'It read too slowly: more than max_pending waited for it. The waiting messages were lost.'],
-    [/^Slow Consumer/, 'It accepted no data for write_deadline. The waiting messages were lost.'],
-    [/^Stale Connection/, 'It did not answer the pings of the node.'],
+    [/^Slow Consumer \(Pending/, 'It read too slowly: its pending data exceeded max_pending. The pending messages were lost.'],
+    [/^Slow Consumer/, 'It accepted no data for write_deadline. The pending messages were lost.'],
+    [/^Stale Connection/, 'It did not respond to pings from the node.'],
     [/^(Read|Write) Error/, 'The connection broke.'],
     [/^Authentication Expired/, 'Its token has expired. It can connect again with a new one.'],
-    [/^Authentication/, 'It did not log in with valid credentials.'],
-    [/^Out Of Memory/, 'The node was short of memory, and this client used much of it.'],
-    [/^Kicked/, 'The node closed it, because an operator asked for that.'],
+    [/^Authentication/, 'It did not authenticate with valid credentials.'],
+    [/^Out Of Memory/, 'The node was under memory pressure, and this client used much of it.'],
+    [/^Kicked/, 'The node closed it at the request of an operator.'],
     [/^Moved/, 'The node closed it, to move it to another node.'],
-    [/^Unsupported/, 'It asked for something that natter does not give, and the node has the option refuse_unsupported.'],
+    [/^Unsupported/, 'It requested an unsupported feature, and refuse_unsupported is set on the node.'],
     [/^Server Shutdown/, 'The node was shutting down.'],
 ];
 
@@ -78,7 +78,7 @@ export function titleOf(name) {
     return client ? nameOf(client) : 'Client';
 }
 
-// --- the page
+// --- the detail view
 
 const tile = (title, value, unit, ...lines) => h('section', { class: 'card tile' }, h('h2', {}, title),
     h('p', {}, h('span', { class: 'value' }, value), ' ', h('span', { class: 'unit' }, unit)), lines.map((line) => h('p', { class: 'muted' }, line)));
@@ -88,7 +88,7 @@ function tiles(client) {
     const traffic = (title, msgs, bytes) => (client.closed ? tile(title, short(client[msgs]), 'messages', size(client[bytes]))
         : tile(title, short(client.rates?.[msgs]), `messages/s · ${size(client.rates?.[bytes])}/s`, `${plural(client[msgs], 'message')} and ${size(client[bytes])} so far`));
     return h('div', { class: 'tiles' }, traffic('Sent', 'in_msgs', 'in_bytes'), traffic('Received', 'out_msgs', 'out_bytes'),
-        !client.closed && tile('Waiting', size(waitingOf(client)), '', client.slow ? 'The client reads too slowly.' : 'until the client reads it'),
+        !client.closed && tile('Pending', size(waitingOf(client)), '', client.slow ? 'The client reads too slowly.' : 'until the client reads it'),
         Boolean(client.slow_rule) && tile('Dropped by a slow rule', short(client.dropped_msgs), 'messages', bdi(client.slow_rule)));
 }
 
@@ -97,14 +97,14 @@ const whyClosed = (client) => h('p', { class: `card closed-reason error ${isCutO
 
 // The other names are commands of Redis.
 const UNSUPPORTED = new Map([
-    ['session', 'The node keeps no session. After a reconnect, the device hears nothing until it subscribes again.'],
-    ['qos', 'The node has granted QoS 0. Messages on their way are lost if the connection breaks.'],
-    ['key_events', 'natter has no keys, so it publishes nothing to the channels for their events.'],
+    ['session', 'The node keeps no session. After a reconnect, the device receives nothing until it subscribes again.'],
+    ['qos', 'The node has granted QoS 0. Messages in transit are lost if the connection breaks.'],
+    ['key_events', 'natter has no keys, so it publishes no keyspace notifications.'],
     ['numpat', 'PUBSUB NUMPAT has counted the patterns of only one node.'],
 ]);
 
-const unsupported = (client) => Boolean(client.unsupported) && h('section', { class: 'card unsupported' }, h('h2', {}, 'Asked for, but not supported'),
-    facts(client.unsupported.split(' ').map((name) => [name, UNSUPPORTED.get(name) ?? 'This command got an error, which the program may hide.'])));
+const unsupported = (client) => Boolean(client.unsupported) && h('section', { class: 'card unsupported' }, h('h2', {}, 'Requested, but not supported'),
+    facts(client.unsupported.split(' ').map((name) => [name, UNSUPPORTED.get(name) ?? 'This command returned an error, which the application may hide.'])));
 
 const bdi = (text) => (text ? h('bdi', {}, text) : null);
 const dateAndTime = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle: 'medium' });
@@ -139,7 +139,7 @@ function withoutSubscribers(client) {
     const { answer } = watchTraffic(`traffic?${new URLSearchParams({ node: client.node_id, account: client.account, limit: 400 })}`);
     const rows = (answer?.no_subscribers ?? []).filter((row) => row.cid === client.cid || (row.name !== '' && row.name === client.name && row.ip === client.ip));
     const columns = [subjectColumn(client.account), { key: 'msgs', title: 'Messages', isNumber: true, show: (row) => short(row.msgs) }];
-    return rows.length > 0 && h('section', { class: 'card unheard' }, h('h2', {}, 'Sent, but nobody subscribes', h('span', { class: 'muted' }, `in the last ${whole(answer.seconds)} s`)),
+    return rows.length > 0 && h('section', { class: 'card unheard' }, h('h2', {}, 'Sent without subscribers', h('span', { class: 'muted' }, `in the last ${whole(answer.seconds)} s`)),
         table({ label: 'Messages without subscribers', columns: columns.map(({ value, ...column }) => column), rows: rows.slice(0, 20), sorting: {}, keyOf: (row) => `${row.cid} ${row.subject}` }));
 }
 
@@ -151,7 +151,7 @@ export function view(name) {
         h('div', { class: 'heading' }, h('h1', {}, bdi(titleOf(name))), client && stateOf(client),
             client && h('p', {}, 'on ', bdi(nodeOf(client)))),
         warning,
-        !client ? note(answer === null ? problem ?? 'Asking the node…' : 'The node does not know this client. It remembers only the clients that were closed last (max_closed_clients).') : [
+        !client ? note(answer === null ? problem ?? 'Querying the node…' : 'The node does not know this client. It remembers only the clients that were closed last (max_closed_clients).') : [
             client.closed && whyClosed(client),
             tiles(client),
             h('div', { class: 'columns' }, about(client), h('div', { class: 'stack' }, unsupported(client), withoutSubscribers(client), subscriptions(client))),

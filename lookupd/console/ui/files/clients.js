@@ -18,10 +18,10 @@ export const { titleOf } = client;
 const LIMIT = 50;
 const CARD_LIMIT = 10;
 const OFFSET_MAX = 4000; // the daemon's limit
-const NAMES_MAX = 5; // of nodes that did not answer
+const NAMES_MAX = 5; // of nodes that did not respond
 const POLL_MS = 3000;
 const STATES = [['', 'Open'], ['closed', 'Closed'], ['all', 'All']];
-const SORTS = [['pending', 'Most waiting data'], ['sent', 'Most messages sent'], ['msgs', 'Most messages received'], ['subs', 'Most subscriptions'],
+const SORTS = [['pending', 'Most pending data'], ['sent', 'Most messages sent'], ['msgs', 'Most messages received'], ['subs', 'Most subscriptions'],
     ['connected', 'Oldest connection']];
 const SORTED_COLUMNS = { pending: 'pending', sent: 'in', msgs: 'out', subs: 'subs', connected: 'since', closed: 'reason' };
 
@@ -54,7 +54,7 @@ const columns = [
     { key: 'reason', title: 'Closed', show: (c) => (c.closed ? [h('span', { class: 'main' }, c.reason), sub(ago(c.closed))] : null) },
     { key: 'user', title: 'User', isLess: true, isOnPhone: true, show: (c) => [h('bdi', { class: 'main', title: c.user }, shortUser(c.user) || '–'), c.account !== GLOBAL_ACCOUNT && sub(accountText(c.account))] },
     { key: 'node', title: 'Node', show: (c) => linkToNode(c.node_id, client.nodeOf(c)) },
-    { key: 'pending', title: 'Waiting', isNumber: true, show: (c) => size(c.closed ? null : client.waitingOf(c)) },
+    { key: 'pending', title: 'Pending', isNumber: true, show: (c) => size(c.closed ? null : client.waitingOf(c)) },
     { key: 'rule', title: 'Slow rule', show: (c) => (c.slow_rule ? [h('bdi', { class: 'main', title: c.slow_rule }, c.slow_rule), sub(`${short(c.dropped_msgs)} dropped`)] : null) },
     { key: 'in', title: 'Sent', isNumber: true, show: (c) => short(c.in_msgs) },
     { key: 'out', title: 'Received', isNumber: true, show: (c) => short(c.out_msgs) },
@@ -80,11 +80,11 @@ function clientTable(rows, { hidden = [], filters }) {
 const some = (names) => names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ` and ${whole(names.length - NAMES_MAX)} more` : '');
 
 export const missingNodes = (answer) => [
-    answer.missing_nodes.length > 0 && caution(`The list lacks the clients of ${some(answer.missing_nodes.toSorted(compareNames))}, which did not answer in time.`),
+    answer.missing_nodes.length > 0 && caution(`The list omits the clients of ${some(answer.missing_nodes.toSorted(compareNames))}, which did not respond in time.`),
     answer.incomplete_nodes.length > 0 && caution(`There are too many clients on ${some(answer.incomplete_nodes)} to search them all.`),
 ];
 
-// --- the clients of one node, for its page
+// --- the clients of one node, for its detail view
 
 export function clientsCard(node) {
     const { answer, problem, warning } = watchNode(`clients?${new URLSearchParams({ node, limit: CARD_LIMIT })}`);
@@ -92,7 +92,7 @@ export function clientsCard(node) {
     return h('section', { key: 'clients', class: 'card node-clients' },
         h('h2', {}, 'Clients', cardLinks(link(answer?.total > CARD_LIMIT ? `All ${whole(answer.total)} clients` : 'All clients'), link('Closed clients', 'closed'))),
         warning,
-        answer === null ? note(problem ?? 'Asking the node…') : [missingNodes(answer),
+        answer === null ? note(problem ?? 'Querying the node…') : [missingNodes(answer),
             answer.clients.length > 0 ? clientTable(answer.clients, { hidden: ['node'] }) : answer.missing_nodes.length === 0 && note('No client is connected.'),
             answer.total > answer.clients.length && h('p', { class: 'legend' },
                 h('a', { href: addressOf('clients', '', { node }) }, `and ${whole(answer.total - answer.clients.length)} more`))]);
@@ -142,7 +142,7 @@ function list(query) {
             searchField({ label: 'Search clients', placeholder: 'Name, user or address', value: search, oninput: (text) => { search = text; offset = 0; redraw(); } })),
         filterFields(filters, answer?.clients ?? []),
         warning,
-        answer === null ? note(problem ?? 'Asking the nodes…')
+        answer === null ? note(problem ?? 'Querying the nodes…')
             : [missingNodes(answer), answer.clients.length === 0 ? note(none) : clientTable(answer.clients, { filters }), pages(answer)],
     ];
 }

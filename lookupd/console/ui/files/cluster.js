@@ -6,7 +6,7 @@
 //
 // It does not read the stream of events: browsers allow six connections to a server, for all tabs together.
 //
-// When the daemon does not answer, the page keeps what it has, says so, and tries again every second.
+// When the daemon does not respond, the page keeps what it has, says so, and tries again every second.
 
 import { get, onPost } from './api.js';
 import { compareNames, isolate, plural, whole } from './format.js';
@@ -21,9 +21,9 @@ const PAGE = 1000; // nodes in one answer
 const RATES = ['in_client_msgs', 'out_client_msgs', 'in_client_bytes', 'out_client_bytes', 'in_route_msgs', 'out_route_msgs'];
 
 export const cluster = {
-    connection: 'connecting', // then 'live', 'lost', or 'refused': the daemon wants a login
+    connection: 'connecting', // then 'live', 'lost', or 'refused': the daemon requires a login
     lostAt: null,
-    refusal: null, // the daemon's reason, if it does not answer at this host name
+    refusal: null, // the daemon's reason, if it does not respond at this host name
     notice: null, // { text, at }: what has happened to the connection
     info: null,
     nodes: [], // as the API has them, with `rates`: null or for each of RATES a number per second
@@ -85,7 +85,7 @@ function addRates(nodes) {
     for (const node of nodes) node.rates = lastLoads.get(node.id).rates;
 }
 
-// Messages a second from and to the clients of a node, or null.
+// Messages per second from and to the clients of a node, or null.
 export const clientMessages = ({ rates }) => rates && rates.in_client_msgs + rates.out_client_msgs;
 
 // The problems of a node, the worst first. That it drains is its state.
@@ -137,7 +137,7 @@ async function connect() {
     const info = await get('info', LOGIN_MS);
     const isRestarted = cluster.info !== null && cluster.info.started !== info.started;
     if (isRestarted) say('The lookup daemon has restarted. This page is connected again.');
-    else if (cluster.connection === 'lost') say('The lookup daemon answers again.');
+    else if (cluster.connection === 'lost') say('The lookup daemon is reachable again.');
     cluster.me = await get('whoami');
     cluster.info = info;
     if (!isLimited()) await readFirstRates();
@@ -187,7 +187,7 @@ export async function refresh() {
     redraw();
     const wait = isReadAgain ? 100 : cluster.connection === 'live' && failures === 0 ? POLL_MS : failures === 1 ? RETRY_SOON_MS : RETRY_MS;
     isReadAgain = false;
-    // A refused login would open the browser's dialog again and again.
+    // A refused login would open the browser's dialog repeatedly.
     if (!document.hidden && cluster.connection !== 'refused') timer = setTimeout(refresh, wait);
 }
 
@@ -195,7 +195,7 @@ export function start() {
     // An action may have been the first thing that needed a login.
     onPost(() => { if (!cluster.me?.logged_in) logIn().catch(() => {}); });
     refresh();
-    // A hidden page does not poll.
+    // A hidden tab does not poll.
     document.addEventListener('visibilitychange', () => {
         if (!document.hidden) (isLimited() ? Promise.resolve() : readFirstRates()).catch(() => {}).then(refresh);
     });

@@ -13,7 +13,7 @@ const clientsLeft = (node) => h('a', { href: addressOf('clients', '', { node: no
 
 const POLL_MS = 2000;
 
-// The key has the ids of nodes. Returns the numbers of their leaf nodes, without the nodes that did not answer.
+// The key has the ids of nodes. Returns the numbers of their leaf nodes, without the nodes that did not respond.
 const watchLeafNodes = watched(async (ids) => {
     const counts = new Map();
     for (const id of ids.split(' ')) {
@@ -41,7 +41,7 @@ export function drainProblem({ kind, node_id: id }) {
     if (!node?.load) return null;
     const leafs = leafNodesLeft(node);
     if (leafs === 0) return { severity: 'ok', text: 'The node is empty and safe to stop.' };
-    if (leafs > 0) return { text: `The node is draining, but is still the hub of ${plural(leafs, 'leaf node')}. Stopping it would cut ${leafs === 1 ? 'that one' : 'them'} off.` };
+    if (leafs > 0) return { text: `The node is draining, but is still the hub of ${plural(leafs, 'leaf node')}. Stopping it would disconnect ${leafs === 1 ? 'that one' : 'them'}.` };
     return node.load.connections === 0 ? null
         : { text: 'The node is draining, with', more: [' ', clientsLeft(node), '. Clients that know only its address can still connect, and stay.'] };
 }
@@ -54,10 +54,10 @@ function drainQuestion(node) {
     const peers = cluster.nodes.filter((other) => other.cluster === node.cluster && other.id !== node.id);
     const left = peers.filter((other) => other.state === 'up' && !cluster.problems.some(({ kind, node_id: id }) => kind === 'not_ready' && id === other.id)).length;
     const isFew = left < 2 || left * 2 < peers.length + 1;
-    const rest = left === 0 ? 'No other node of this cluster takes clients.' : `${isFew ? 'Only ' : ''}${plural(left, 'node')} will still take clients.`;
+    const rest = left === 0 ? 'No other node of this cluster accepts clients.' : `${isFew ? 'Only ' : ''}${plural(left, 'node')} will still accept clients.`;
     const clients = node.load === null ? 'Its clients' : `Its ${plural(node.load.connections, 'client')}`;
     return { title: `Drain ${fullName(node)}?`, action: 'Drain', warning: isFew && rest,
-        text: `The cluster will send no new clients to this node. ${clients} will move to other nodes, a few each second. `
+        text: `The cluster will send no new clients to this node. ${clients} will move to other nodes, a few per second. `
             + `Clients that know only its address can still connect, and stay. ${isFew ? '' : rest}` };
 }
 

@@ -17,7 +17,7 @@ const LATEST = 8;
 const LATEST_CLIENTS = 4; // of these, if nodes have events too
 
 const KINDS = [['', 'Everything'], ['lost,returned,replaced,dismissed', 'Lost nodes'], ['drained,undrained', 'Drains'],
-    ['client', 'Clients cut off'], ['service', 'Services'], ['joined,left', 'Nodes that joined or left']];
+    ['client', 'Clients disconnected'], ['service', 'Services'], ['joined,left', 'Nodes that joined or left']];
 const TIMES = [['', 'Last 7 days'], ['24h', 'Last day'], ['1h', 'Last hour'], ['15m', 'Last 15 minutes']];
 
 // --- one event
@@ -34,7 +34,7 @@ function sentence({ node, client, service, what }) {
 const details = ({ account, user, ip }) => h('span', { class: 'more' },
     [['account ', accountText(account)], ['user ', user], ['', ip]].filter(([, value]) => value).map(([name, value], i) => [i > 0 && ' · ', name, h('bdi', {}, value)]));
 
-// --- the latest, for the overview and the page of a node
+// --- the latest, for the overview and the detail view of a node
 
 export function latestEvents(nodeId) {
     const all = cluster.events.filter((event) => nodeId === undefined || event.node.id === nodeId);
@@ -80,7 +80,7 @@ const days = () => [...Map.groupBy(list.events, (event) => day.format(new Date(e
     h('section', { key: name, class: 'card' }, h('h2', {}, name), h('ol', {}, events.map(row))));
 
 function content() {
-    if (list === null) return problem === null && note('Reading the events…');
+    if (list === null) return problem === null && note('Loading events…');
     if (list.total === 0) return note(query.kind || query.since || query.search ? 'No event matches.' : 'Nothing has happened yet.');
     return [days(), pager({ label: 'Pages of events', offset: query.offset, count: list.events.length, limit: PAGE, total: list.total, onturn: (offset) => ask({ offset }) })];
 }

@@ -1,4 +1,4 @@
-// format: numbers, sizes and times as people read them, and the order in which they expect names.
+// format: human-readable numbers, sizes and times, and the natural sort order of names.
 
 const inGroups = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 

@@ -26,7 +26,7 @@ export async function readEvents(query) {
     return { events: incidents.map(eventOf), total };
 }
 
-// The newest first. A crowd of clients does not hide what has happened to nodes.
+// The newest first. A burst of client events does not hide what has happened to nodes.
 export async function readLatestEvents() {
     const lists = await Promise.all([readEvents({ kind: 'node', limit: NODE_EVENTS }), readEvents({ kind: 'client,service', limit: CLIENT_EVENTS })]);
     return lists.flatMap((list) => list.events).sort((a, b) => Date.parse(b.at) - Date.parse(a.at));

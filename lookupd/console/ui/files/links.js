@@ -27,7 +27,7 @@ function addRates(rows, lastRows) {
 }
 
 // Like watched(), for /routes or /leafnodes of one node or of all. Adds <rows>, each with `rates`: null, or { in, out,
-// bytes } a second.
+// bytes } per second.
 export function watchLinks(name) {
     let askedCount = 1; // nodes
     const watch = watched(async (path, round, last) => {
@@ -42,7 +42,7 @@ export function watchLinks(name) {
     };
 }
 
-// Several connections as one: the sum of their traffic and waiting data, and the longest round trip.
+// Several connections as one: the sum of their traffic and pending data, and the longest round trip.
 export function combine(rows) {
     const sum = (some, read) => some.reduce((total, row) => total + (read(row) ?? 0), 0);
     const rated = rows.filter(({ rates }) => rates !== null);
@@ -55,10 +55,10 @@ export const messagesOf = ({ rates }) => rates && rates.in + rates.out;
 
 export const healthOf = (link) => (link.state === 'down' ? 'down' : link.pending_bytes > BEHIND_BYTES ? 'behind' : link.rtt_ms > SLOW_MS ? 'slow' : 'well');
 
-export const HEALTH_TEXTS = { slow: `round trip above ${SLOW_MS} ms`, behind: 'more than 1 MB waiting' };
+export const HEALTH_TEXTS = { slow: `round trip above ${SLOW_MS} ms`, behind: 'more than 1 MB pending' };
 
 export const describeLink = (link) => (link.state === 'down' ? 'down'
-    : `${short(messagesOf(link))} messages a second, round trip ${milliseconds(link.rtt_ms || null)}, ${size(link.pending_bytes)} waiting`);
+    : `${short(messagesOf(link))} messages per second, round trip ${milliseconds(link.rtt_ms || null)}, ${size(link.pending_bytes)} pending`);
 
 const marked = (text, shape) => (shape ? h('span', { class: `state ${shape}` }, icon(shape), text) : text);
 
@@ -67,7 +67,7 @@ export const linkColumns = [
     { key: 'out', title: 'Out/s', isNumber: true, value: (row) => row.rates?.out, show: (row) => short(row.rates?.out) },
     { key: 'bytes', title: 'Data/s', isNumber: true, isLess: true, isOnPhone: true, value: (row) => row.rates?.bytes, show: (row) => size(row.rates?.bytes) },
     { key: 'rtt', title: 'Round trip', isNumber: true, value: (row) => row.rtt_ms, show: (row) => marked(milliseconds(row.rtt_ms || null), row.rtt_ms > SLOW_MS && 'warning') },
-    { key: 'pending', title: 'Waiting', isNumber: true, value: (row) => row.pending_bytes, show: (row) => marked(size(row.pending_bytes), row.pending_bytes > BEHIND_BYTES && 'critical') },
+    { key: 'pending', title: 'Pending', isNumber: true, value: (row) => row.pending_bytes, show: (row) => marked(size(row.pending_bytes), row.pending_bytes > BEHIND_BYTES && 'critical') },
     { key: 'subs', title: 'Subs', isNumber: true, isLess: true, value: (row) => row.subscriptions, show: (row) => whole(row.subscriptions) },
     { key: 'dropped', title: 'Dropped', isNumber: true, isLess: true, value: (row) => row.dropped_msgs, show: (row) => whole(row.dropped_msgs) },
 ];

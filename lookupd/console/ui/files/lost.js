@@ -8,7 +8,7 @@ import { showAccount } from './names.js';
 import { announce, confirm, note, state } from './parts.js';
 import { problemList } from './problems.js';
 
-const REASONS = { left: 'was shut down', closed: 'disconnected without notice', silent: 'stopped answering', tombstoned: 'left after an operator had hidden it' };
+const REASONS = { left: 'was shut down', closed: 'disconnected without notice', silent: 'stopped responding', tombstoned: 'left after an operator had hidden it' };
 
 let failure = null; // { id, text }
 

@@ -1,4 +1,4 @@
-// messages: listens to a subject, publishes a message and sends a request, with the person's own credentials.
+// messages: listens to a subject, publishes a message and sends a request, with the user's own credentials.
 // Credentials stay in the memory of this page.
 
 import { GLOBAL_ACCOUNT } from './accounts.js';
@@ -25,7 +25,7 @@ const isRefusedLogin = (error) => /^(User )?(Authorization|Authentication)/.test
 
 function explainFailure(error) {
     needsLogin ||= isRefusedLogin(error);
-    if (isRefusedLogin(error)) return `The node refuses the login (${error.message}). Enter a client’s user and password, or a token or bearer JWT, under “Credentials”.`;
+    if (isRefusedLogin(error)) return `The node rejected the credentials (${error.message}). Enter a client’s user and password, or a token or bearer JWT, under “Credentials”.`;
     return explain(error).replace(/^./, (first) => first.toUpperCase());
 }
 
@@ -85,7 +85,7 @@ function messageRow(message) {
 }
 
 const otherAccount = (mine, account) => h('p', { class: 'error caution', role: 'status' }, icon('warning'), h('span', {},
-    'You listen in the account ', h('a', { href: addressOf('subjects', mine.subject, { account: mine.account }) }, showAccount(mine.account)),
+    'You are listening in the account ', h('a', { href: addressOf('subjects', mine.subject, { account: mine.account }) }, showAccount(mine.account)),
     '. To see the messages of ', showAccount(account), ', enter one of its users under “Credentials”, and press Enter.'));
 
 function listenPanel(subject, account) {
@@ -141,7 +141,7 @@ async function request() {
     } catch (error) {
         if (!timeout.signal.aborted) throw error;
     }
-    return { error: `Timeout: no reply within ${TIMEOUT_S} s, although somebody subscribes to this subject.` };
+    return { error: `Timeout: no reply within ${TIMEOUT_S} s, although the subject has subscribers.` };
 }
 
 // <action> is publish or request.
@@ -181,7 +181,7 @@ function publishPanel(subject) {
 const credentialsPanel = (subject, account) => h('details', { class: 'card credentials', open: needsLogin || account !== GLOBAL_ACCOUNT },
     h('summary', {}, 'Credentials', h('bdi', { class: 'muted' }, credentials.user || (credentials.token ? 'token' : 'none'))),
     h('form', { onsubmit: (event) => event.preventDefault(), onkeydown: (event) => { if (event.key === 'Enter') listen(subject); } },
-        h('p', { class: 'muted' }, 'Log in as a client would, and press Enter to listen. This page forgets the login when it is closed.'),
+        h('p', { class: 'muted' }, 'Enter a client’s credentials, and press Enter to listen. They are discarded when you close this tab.'),
         h('div', { class: 'fields' },
             field('User', credentials.user, (value) => { credentials.user = value; redraw(); }),
             field('Password', credentials.password, (value) => { credentials.password = value; }, { type: 'password' }),

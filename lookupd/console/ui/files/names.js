@@ -1,4 +1,4 @@
-// names: in operator mode an account is a public key, and has a name only for people. Addresses and requests have the
+// names: in operator mode an account is a public key, and has a name only for display. Addresses and requests have the
 // key. Two accounts can have the same name, so the beginning of the key is always shown beside it.
 
 import { h } from './dom.js';

@@ -125,14 +125,14 @@ function flatten(value, path = '') {
 function configuration(node) {
     readConfig(node);
     return h('section', { class: 'card' }, h('h2', {}, 'Configuration'),
-        config.error ? note(config.error) : config.values === null ? note('Asking the node…')
+        config.error ? note(config.error) : config.values === null ? note('Querying the node…')
             : h('div', { class: 'configuration', tabindex: '0', role: 'group', 'aria-label': 'Options' },
                 facts(flatten(config.values).filter(([name]) => !NOT_OPTIONS.has(name.split('.')[0])).map(([name, value]) => [name, readable(name, value) || '–']))));
 }
 
 // --- one node
 
-// Links have the id of a node. People type its name.
+// Links have the id of a node. Users type its name.
 const named = (nodes, name) => nodes.filter((node) => node.name === name || node.id === name);
 
 export function titleOf(name) {

@@ -85,7 +85,7 @@ export function selectField({ label, value, options, onchange, ...rest }) {
 export const facts = (pairs, more = '') => h('dl', { class: `facts ${more}` }, pairs.filter(([, value]) => value !== null && value !== undefined && value !== '')
     .map(([name, value]) => h('div', { key: name }, h('dt', {}, name), h('dd', {}, value))));
 
-// Asks before something happens. Resolves to whether the person has agreed.
+// Asks before something happens. Resolves to whether the user confirmed.
 export function confirm({ title, text, warning, action }) {
     return new Promise((resolve) => {
         const dialog = document.createElement('dialog');
@@ -99,7 +99,7 @@ export function confirm({ title, text, warning, action }) {
     });
 }
 
-// Tells people who listen to the page.
+// Announces a text to screen readers.
 export function announce(text) {
     document.getElementById('announcer').textContent = text;
 }

@@ -2,7 +2,7 @@
 //
 // As many nodes as there is room for stand in a ring, with names and figures. Nodes of a zone are neighbours on a
 // common band, and lines are routes: wide if they carry much, and coloured if they are slow.
-// More nodes become a map: a cell for each, filled as far as its processor is busy. A lost node keeps its
+// More nodes become a map: a cell for each, filled as far as its CPU is busy. A lost node keeps its
 // place as long as the cluster misses it. Leaf nodes and hubs are boxes outside the ring.
 
 import { clientMessages, cluster, missingNodes, problemsOf, redraw } from './cluster.js';
@@ -18,7 +18,7 @@ const NEIGHBOURS = 128; // pixels between two nodes of a zone, if there is room
 const LETTERS = 17; // of a label, so that neighbours do not overlap
 const RING_MAX = 20; // nodes
 const HEIGHTS = [85, 115, 150, 190, 230, 270]; // half of the ring's; the first is taken that has room for all labels
-const QUIET = 100; // messages a second; the widest line stands for at least so many
+const QUIET = 100; // messages per second; the widest line stands for at least so many
 const NARROW = 520;
 const PEER = { width: 160, height: 40, gap: 16, letters: 20 }; // of a leaf node or hub
 const NAMED_MAX = 60; // nodes; the cells of more are too small for names
@@ -51,7 +51,7 @@ const stateOf = ({ state }) => ({ gone: 'lost', tombstoned: 'hidden' })[state] ?
 
 function describe(node) {
     if (node.state === 'gone') return `${isolate(node.name)} is lost`;
-    return [`${isolate(node.name)}${node.zone ? ` in zone ${isolate(node.zone)}` : ''}: ${node.state}`, node.rates && `${short(node.rates.in_client_msgs)} messages a second from clients, ${short(node.rates.out_client_msgs)} to them`,
+    return [`${isolate(node.name)}${node.zone ? ` in zone ${isolate(node.zone)}` : ''}: ${node.state}`, node.rates && `${short(node.rates.in_client_msgs)} messages per second from clients, ${short(node.rates.out_client_msgs)} to them`,
         node.load && `${plural(node.load.connections, 'client')}, CPU ${percent(node.load.cpu)}`, node.problem].filter(Boolean).join(', ');
 }
 
@@ -109,7 +109,7 @@ const f = (number) => number.toFixed(1);
 const band = ({ key, nodes }, radius) => h('path', { key: `band ${key}`, class: 'band', 'stroke-width': f(radius * 2 + 18),
     d: `M${nodes.map(({ x, y }) => `${f(x)} ${f(y)}`).join('L')}h0.1` });
 
-// The share of one processor, as an arc around the node.
+// The share of one core, as an arc around the node.
 function arc(radius, share) {
     const angle = Math.min(0.9999, share) * 2 * Math.PI;
     return `M0 ${f(-radius)}A${f(radius)} ${f(radius)} 0 ${angle > Math.PI ? 1 : 0} 1 ${f(Math.sin(angle) * radius)} ${f(-Math.cos(angle) * radius)}`;
@@ -307,8 +307,8 @@ export function clusterPicture() {
     const chosen = nodes.find((node) => node.id === pointed);
     const isNamed = nodes.length <= NAMED_MAX;
     const [picture, aboutLine] = isRing ? ringPicture(zones, nodes, radius) : [width > 0 && nodeMap(zones, isNamed)];
-    const legend = isRing ? 'Each circle shows the messages a second from and to its clients: the busier the node, the stronger the blue. The arc is its CPU load.'
-        : `${isNamed ? 'Messages a second from and to clients. The bar is the CPU load.' : 'The fuller the colour, the higher the CPU load.'} Open a node for its routes.`;
+    const legend = isRing ? 'Each circle shows the messages per second from and to its clients: the busier the node, the stronger the blue. The arc is its CPU load.'
+        : `${isNamed ? 'Messages per second from and to clients. The bar is the CPU load.' : 'The fuller the colour, the higher the CPU load.'} Open a node for its routes.`;
     const unknown = isRing && unknownRoutes();
     return h('div', { class: 'picture', ref: (element) => observer.observe(element) }, unknown && caution(unknown), picture,
         h('p', { key: 'caption', class: 'legend caption' }, chosen ? describe(chosen) : aboutLine ?? legend));

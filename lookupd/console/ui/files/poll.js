@@ -1,4 +1,4 @@
-// poll: reads something from the lookup daemon again and again while a view shows it. Hidden pages do not read.
+// poll: reads something from the lookup daemon periodically while a view shows it. Hidden tabs do not poll.
 //
 //     const polling = poll((round) => get('clients'), (answer, problem, round) => { ...; return 3000; });
 //     polling.start();       // reads now, or after some milliseconds; then again 3 s after each answer

@@ -1,4 +1,4 @@
-// problems: the list of problems, as the overview, the list of nodes and the page of a node show it.
+// problems: the list of problems, as the overview, the list of nodes and the detail view of a node show it.
 //
 // A problem is { severity, text, since?, node?: { id, name }, more?, action? }. <more> follows the text, and <action>
 // is a button. Nodes with the same problem share one line, so that the rest of the view stays on the screen.

@@ -121,9 +121,9 @@ export function view({ name, query }) {
                 : h('p', {}, h('a', { href: addressOf('subjects', name, { account }) }, 'Show its workers'))),
         name === '' && problemList('Problems', allProblems().filter(isOfQueues).map((one) => ({ ...one, more: [] }))),
         warning,
-        answer?.missing_nodes.length > 0 && caution(`This leaves out ${plural(answer.missing_nodes.length, 'node')} that did not answer.`),
-        answer?.total > LIMIT && caution(`The page reads only the first ${whole(LIMIT)} queues. "natter queues" lists all of an account.`),
-        answer === null ? note(problem ?? 'Asking the nodes…')
+        answer?.missing_nodes.length > 0 && caution(`This excludes ${plural(answer.missing_nodes.length, 'node')} that did not respond.`),
+        answer?.total > LIMIT && caution(`Showing only the first ${whole(LIMIT)} queues. "natter queues" lists all queues of an account.`),
+        answer === null ? note(problem ?? 'Querying the nodes…')
             : rows.length === 0 ? note('There is no work queue here. The option ', h('code', {}, 'work_queues'), ' lets jobs wait for a free worker.')
                 : [chartsOf(answer.samples.map(({ at, queues }) => ({ at, ...sumsOf(queues.filter(isShown)) })), CHARTS),
                     table({ label: 'Work queues', columns, rows: sorted(rows, columns, sorting), sorting, keyOf })],

@@ -1,4 +1,4 @@
-// routes: the routes between nodes, for the picture and for the page of a node. The daemon asks the nodes.
+// routes: the routes between nodes, for the picture and for the detail view of a node. The daemon asks the nodes.
 
 import { cluster } from './cluster.js';
 import { h } from './dom.js';
@@ -14,7 +14,7 @@ const watch = watchLinks('routes');
 // nats-servers have several routes to each node.
 const byEnds = (rows) => [...Map.groupBy(rows, (row) => `${row.node_id} ${row.remote_id}`).values()].map(combine);
 
-// One entry for each pair of nodes with a route. Both ends report the same traffic, but each has its own waiting data.
+// One entry for each pair of nodes with a route. Both ends report the same traffic, but each has its own pending data.
 export function allRoutes() {
     const pairs = Map.groupBy(byEnds(watch().rows), (row) => [row.node_id, row.remote_id].sort().join(' '));
     return [...pairs].map(([key, ends]) => ({ ...combine(ends), key, rates: ends.find(({ rates }) => rates !== null)?.rates ?? null }));
@@ -27,7 +27,7 @@ export function unknownRoutes() {
     // The other end reports the routes of a single node.
     if (answer === null ? problem === null : missing < 2) return null;
     return answer === null || missing >= cluster.nodes.length ? 'The routes are unknown, so none is drawn. This does not mean that the cluster is split.'
-        : `The routes between ${whole(missing)} nodes that did not answer are unknown, and not drawn.`;
+        : `The routes between ${whole(missing)} nodes that did not respond are unknown, and not drawn.`;
 }
 
 const sorting = sortBy('pending', true);
@@ -44,6 +44,6 @@ export function routeCard(nodeId) {
     const rows = sorted(byEnds(all).sort((a, b) => compareNames(a.name, b.name)), columns, sorting);
     return h('section', { key: 'routes', class: 'card routes' }, h('h2', {}, 'Routes'), warning,
         rows.length > 0 ? table({ label: 'Routes', columns, rows: rows.slice(0, SHOWN_MAX), sorting, keyOf: (row) => row.remote_id })
-            : note(answer === null ? problem ?? 'Asking the node…' : answer.missing_nodes.length > 0 ? 'The node did not answer in time.' : 'This node has no route to another one.'),
+            : note(answer === null ? problem ?? 'Querying the node…' : answer.missing_nodes.length > 0 ? 'The node did not respond in time.' : 'This node has no route to another one.'),
         rows.length > SHOWN_MAX && h('p', { class: 'legend' }, `The first ${SHOWN_MAX} of ${whole(rows.length)}. Sort them to see others.`));
 }

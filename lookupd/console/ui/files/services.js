@@ -71,8 +71,8 @@ function list(route) {
         warning,
         isIncomplete(answer) && incompleteSubjects(),
         services?.length > 0 && serviceCharts(answer.history),
-        services === null ? note(problem ?? 'Reading the services…')
-            : rows.length === 0 ? !isIncomplete(answer) && note(services.length === 0 ? 'No service is running in this account. NATS micro-services appear here by themselves.' : 'No service matches this search.')
+        services === null ? note(problem ?? 'Loading services…')
+            : rows.length === 0 ? !isIncomplete(answer) && note(services.length === 0 ? 'No service is running in this account. NATS microservices appear here automatically.' : 'No service matches this search.')
                 : table({ label: 'Services', columns, rows: sorted(rows, columns, sorting), sorting, keyOf: (service) => `${service.cluster} ${service.name}` }),
     ];
 }
@@ -117,7 +117,7 @@ function one(route) {
         isIncomplete(answer) && incompleteSubjects(),
         instances?.[0]?.description && h('p', { class: 'muted description' }, text(instances[0].description)),
         instances?.length > 0 && serviceCharts(answer.history),
-        instances === null ? note(problem ?? 'Reading its instances…') : instances.length === 0 ? !isIncomplete(answer) && note('This service is not running in this account.') : worstFirst(instances).map(instanceCard),
+        instances === null ? note(problem ?? 'Loading instances…') : instances.length === 0 ? !isIncomplete(answer) && note('This service is not running in this account.') : worstFirst(instances).map(instanceCard),
     ];
 }
 

@@ -293,10 +293,10 @@ export function view(route) {
             searchField({ label: 'Search subjects', placeholder: 'Search, or type a subject', value: search, oninput: onSearch, onenter: openTyped })),
         total !== null && polling.warning(),
         total !== null && lacksSome && incompleteSubjects(),
-        total > SUBJECTS_MAX && h('p', { class: 'muted' }, `The first ${whole(SUBJECTS_MAX)} are shown. Type how a subject begins to find others.`),
+        total > SUBJECTS_MAX && h('p', { class: 'muted' }, `The first ${whole(SUBJECTS_MAX)} are shown. Type a subject prefix to find others.`),
         h('div', { key: 'columns', class: `columns ${name === '' ? 'no-choice' : 'has-choice'}` },
-            h('section', { class: 'card list' }, account !== null && offers(), total === null ? note(error ?? 'Reading the subjects…')
-                : count === 0 ? !lacksSome && note(search === '' ? 'Nobody subscribes to anything in this account.' : 'No subscription in this account matches this search.') : treeBox(name)),
+            h('section', { class: 'card list' }, account !== null && offers(), total === null ? note(error ?? 'Loading subjects…')
+                : count === 0 ? !lacksSome && note(search === '' ? 'There are no subscriptions in this account.' : 'No subscription in this account matches this search.') : treeBox(name)),
             details(name)),
     ];
 }

@@ -56,7 +56,7 @@ export function subscribersCard(subject, account) {
         warning || clients.warning,
         isIncomplete(answer) && incompleteSubjects(),
         clients.answer !== null ? missingNodes(clients.answer) : clients.problem !== null && caution(`The names of the clients are missing. ${clients.problem}`),
-        answer === null ? note(problem ?? 'Asking the lookup daemon…') : answer.nodes.length === 0 ? !isIncomplete(answer) && nobody(subject, account)
+        answer === null ? note(problem ?? 'Querying the lookup daemon…') : answer.nodes.length === 0 ? !isIncomplete(answer) && nobody(subject, account)
             : h('ul', { class: 'interest', 'aria-label': 'Nodes with subscribers' },
                 answer.nodes.toSorted((a, b) => compareNames(a.name, b.name)).map((node) => nodeItem(node, byNode.get(node.id) ?? []))));
 }

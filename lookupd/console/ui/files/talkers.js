@@ -56,8 +56,8 @@ export function talkersCard() {
         h('h2', {}, 'Top talkers', answer?.seconds > 0 && h('span', { class: 'muted' }, `last ${whole(answer.seconds)} s`),
             segments({ label: 'Order of the top talkers', value: sort, options: [['msgs', 'Messages'], ['bytes', 'Data']], onchange: (key) => { sort = key; redraw(); } })),
         warning,
-        answer === null ? note(problem ?? 'Asking the nodes…')
-            : answer.subjects.length === 0 ? note(missing < cluster.nodes.length ? 'Nobody has published in the last seconds.' : 'No node reports its traffic.')
+        answer === null ? note(problem ?? 'Querying the nodes…')
+            : answer.subjects.length === 0 ? note(missing < cluster.nodes.length ? 'No messages in the last few seconds.' : 'No node reports its traffic.')
                 : h('div', { class: 'sides' }, list('Top subjects', 'Subject', subject, withRepliesJoined(answer.subjects)), list('Top clients', 'Client', sender, answer.clients)),
-        missing > 0 && h('p', { class: 'legend' }, `This leaves out ${plural(missing, 'node')}. A node is left out if it is a nats-server, has no_traffic_stats, or does not answer.`));
+        missing > 0 && h('p', { class: 'legend' }, `This excludes ${plural(missing, 'node')}. A node is excluded if it is a nats-server, has no_traffic_stats, or does not respond.`));
 }

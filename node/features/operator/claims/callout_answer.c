@@ -8,11 +8,11 @@
 static const char *read_response(struct callout_answer *a, struct bytes payload,
                                  const uint8_t secret[NKEY_BYTES])
 {
-    const char *reason = "the answer cannot be decrypted";
+    const char *reason = "the reply cannot be decrypted";
     struct buffer plain;
 
     if (payload.len == 0)
-        return "the answer is empty";
+        return "the reply is empty";
     /* A service may answer an encrypted request in plain text. A JWT begins with "eyJ", the base64 of its opening brace
      * and quote. */
     a->is_sealed = a->xkey[0] != '\0' && !bytes_start_with(payload, bytes_of_str("eyJ"));
@@ -34,9 +34,9 @@ const char *callout_answer_read(struct callout_answer *a, struct bytes payload,
     if (reason != NULL)
         return reason;
     if (strcmp(a->response.subject, a->user_key) != 0)
-        return "the answer is for another user_nkey";
+        return "the reply is for another user_nkey";
     if (strcmp(a->response.audience, server_id) != 0)
-        return "the answer is for another server";
+        return "the reply is for another server";
     if (error[0] != '\0') {
         snprintf(a->error, sizeof a->error, "the service refuses: %s", error);
         return a->error;
@@ -59,7 +59,7 @@ const char *callout_answer_judge(const struct callout_answer *a, const struct au
 
     /* Only the owner of the service's X key can seal an answer, so the issuer of a sealed one is not checked. */
     if (!is_signed && !a->is_sealed)
-        return "the answer has the wrong issuer";
+        return "the reply has the wrong issuer";
     if (claims == NULL && strcmp(user->issuer, rules->issuer) != 0)
         return "the user token has the wrong issuer";
     if (claims == NULL && user->issuer_account[0] != '\0')

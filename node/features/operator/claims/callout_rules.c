@@ -90,7 +90,7 @@ const char *callout_read_claim(struct callout_rules *rules, const json_t *claim,
          (json_array_size(rules->accounts) == 1 && callout_lists(rules->accounts, "*"))) &&
         (rules->xkey[0] == '\0' || nkey_is_valid(NKEY_CURVE, rules->xkey)))
         return NULL;
-    return "authorization has a text that is no public key of the right kind";
+    return "authorization has a value that is not a public key of the right kind";
 }
 
 /* --- the configuration ------------------------------------------------------------------------ */
@@ -167,11 +167,10 @@ static void check_service_user(struct auth_reading *r, struct conf_place place)
         if (callout_is_service(rules, user) && strcmp(user->account, rules->account) == 0)
             return;
     }
-    auth_warn(
-        r, place,
-        "auth_callout: none of auth_users is a user of the account \"%.255s\", so the service "
-        "cannot answer at this node; check auth_users and account",
-        rules->account);
+    auth_warn(r, place,
+              "auth_callout: none of auth_users is a user of the account \"%.255s\", so the "
+              "service cannot reply at this node; check auth_users and account",
+              rules->account);
 }
 
 void callout_read(struct auth_reading *r, const struct conf_value *block)

@@ -96,7 +96,7 @@ static void read_directory(struct auth_reading *r, const struct conf_value *bloc
     if (o->limit <= 0)
         o->limit = is_full ? 0 : CACHE_LIMIT_DEFAULT;
     if (o->dir == NULL || o->dir[0] == '\0')
-        auth_report(r, block->place, "resolver: set dir to a directory for the tokens of accounts");
+        auth_report(r, block->place, "resolver: set dir to a directory for account JWTs");
     if (o->deletes_hard && !o->allows_delete)
         auth_report(r, block->place, "resolver: hard_delete needs allow_delete: true");
 }
@@ -132,7 +132,7 @@ static void read_preload(struct auth_reading *r, const struct conf_value *block,
         running == NULL || trust_of(running) == NULL ? NULL : trust_of(running)->preload;
 
     if (block->kind != CONF_MAP)
-        auth_error(r, block, "resolver_preload", "a map from keys of accounts to their tokens");
+        auth_error(r, block, "resolver_preload", "a map from account keys to JWTs");
     else if (trust_of(r->auth)->resolver.type == RESOLVER_URL && block->first != NULL)
         auth_report(r, block->key_place,
                     "resolver_preload: a resolver with a URL stores nothing; remove the option");
@@ -151,7 +151,7 @@ static void read_preload(struct auth_reading *r, const struct conf_value *block,
         else if (r->errors == 0 && !operator_trusts(trust_of(r->auth), jwt.issuer)) {
             auth_warn(r, m->place,
                       "resolver_preload: no trusted key has signed this account, so its users "
-                      "cannot log in");
+                      "cannot connect");
         }
         if (error == NULL)
             put(r, trust_of(r->auth)->preload, m->key, json_string(m->text));
@@ -302,7 +302,7 @@ static void refuse_option(struct auth_reading *r, const struct conf_value *value
 static void refuse_other_logins(struct auth_reading *r, const struct auth_sources *s)
 {
     static const char *const in_tokens =
-        "with an operator, this belongs into the tokens of accounts and users; remove it";
+        "with an operator, this belongs in the account and user JWTs; remove it";
 
     if (s->accounts != NULL && s->accounts->first != NULL) {
         refuse_option(

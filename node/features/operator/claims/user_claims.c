@@ -248,7 +248,7 @@ static const char *check_account(const struct nats_jwt *jwt, const struct user_a
     if (!operator_trusts(trust_of(at->auth), account->issuer))
         return "no trusted key has signed the account";
     if (!find_signer(account, jwt->issuer, at->auth, scope))
-        return "the issuer is no signing key of the account";
+        return "the issuer is not a signing key of the account";
     if (*scope != NULL && !rights->is_empty)
         return "the user of a scoped key has permissions or limits of its own";
     if (*scope != NULL)

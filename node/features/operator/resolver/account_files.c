@@ -151,7 +151,7 @@ static bool read_file(struct account_files *files, const char *key)
 }
 
 /* Reads the token of job->key into files->text, and returns its record, or NULL if there is no trusted token. Another
- * program may have changed the file, so the record is renewed if the hash differs. The signature is checked only with
+ * process may have changed the file, so the record is renewed if the hash differs. The signature is checked only with
  * <verifies>. */
 static struct stored *load(struct account_files *files, struct resolver_job *job, bool verifies)
 {

@@ -12,14 +12,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-const char resolver_no_answer[] = "the resolver has got no answer";
+const char resolver_no_answer[] = "the resolver got no response";
 
 /* How often to check for new servers and expired tokens. */
 #define SYNC_CHECK_NS (500 * CLOCK_NS_PER_MS)
 #define SYNC_RETRY_NS (10 * CLOCK_NS_PER_SEC) /* after the last token of an incomplete sync */
 #define SYNC_LOOKUPS_MAX 64                   /* of RESOLVER_LOOKUPS_MAX */
 
-#define PROBLEM_NS (90 * CLOCK_NS_PER_SEC) /* lookup daemons ask once a minute */
+#define PROBLEM_NS (90 * CLOCK_NS_PER_SEC) /* lookup daemons ask once per minute */
 #define SUBJECT_SIZE 320
 
 /* One member of this queue group answers a request for all tokens. */

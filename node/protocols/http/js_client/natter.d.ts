@@ -3,7 +3,7 @@ export type State = "connecting" | "live" | "reconnecting" | "unauthorized" | "c
 export type Payload = string | Uint8Array;
 
 export interface RequestError extends Error {
-    /** The HTTP status, if there was a response; 401 for a refused login. */
+    /** The HTTP status, if there was a response; 401 if authentication failed. */
     status?: number;
 }
 
@@ -17,7 +17,7 @@ export interface ConnectOptions {
     url?: string | URL;
     /** A function is called before the token expires, and after a refusal. It may refresh a cookie and return nothing. */
     token?: string | (() => string | void | Promise<string | void>);
-    /** For backends that log in with a password instead of a token. */
+    /** For backends that authenticate with a password instead of a token. */
     user?: string;
     pass?: string;
     /** "include" sends cookies to another origin. */
@@ -33,29 +33,29 @@ export interface Message {
     data: string;
     /** The same payload, unchanged. */
     bytes: Uint8Array;
-    /** Of a kept message: pass it as `after` to go on behind this message. */
+    /** Set for history messages. Pass it as `after` to resume after this message. */
     id?: string;
     headers: Record<string, string>;
     /** The reply subject of a request. */
     reply?: string;
-    /** It comes from the history, or is a last value. */
+    /** Whether the message comes from the history or is a last value. */
     stored: boolean;
     /** 0 for a live message. */
     ageMs: number;
 }
 
 export interface SubscribeOptions {
-    /** How many kept messages to begin with. By default all. */
+    /** Number of history messages to replay first. The default is all. */
     last?: number;
     /** In place of `last`: the id of a message, or the header Nats-Event-Id of a publish. */
     after?: string | null;
-    /** The stored messages have ended: at the start, and after each interruption. */
+    /** Called when catch-up is complete: at the start, and after each interruption. */
     onlive?: () => void;
-    /** Kept messages may be missing. */
+    /** Called if history messages may be missing. */
     ongap?: () => void;
-    /** The node has refused the pattern, and the subscription has ended. */
+    /** Called if the node rejects the pattern, which ends the subscription. */
     onrefused?: (refusal: Refusal) => void;
-    /** A value has ended. Use it only if all matching subjects are stored. */
+    /** Called when a value is deleted. Use it only if all matching subjects are stored. */
     ondeleted?: (event: { subject: string; reason: string }) => void;
 }
 

@@ -1,19 +1,19 @@
 // natter.js: subscriptions, presence and publishing, for browsers and Node.js.
 //
 // One WebSocket serves all subscriptions and held values, in the NATS protocol. Each subscription remembers the id of
-// its last kept message, and goes on there after a reconnect. publish() uses that WebSocket if it can, and otherwise
+// its last history message, and resumes there after a reconnect. publish() uses that WebSocket if it can, and otherwise
 // an HTTP request, as request() always does.
 //
 // Browsers delay the timers of a background tab by up to a minute. So the node's PINGs drive all routine work.
 //
-// docs/reference/javascript-client.md has the interface and its promises, and docs/reference/protocol.md the lines.
+// docs/reference/javascript-client.md has the API and its guarantees, and docs/reference/protocol.md the protocol.
 
 const RESPONSE_TIMEOUT_MS = 10_000;
 const SILENCE_MS = 44_000; // the node sends something at least every 20 s
 const ACK_SILENCE_MS = 12_000; // while a publish is unconfirmed; the node may wait 11 s for a work queue
 const RECONNECT_WAIT_MS = 5000; // after this time without a connection, publishes use POST
 const UNCONFIRMED_MAX = 64; // under a rate limit, more publishes would hold up subscriptions, logins and a drain
-const HEARTBEAT_MS = 15_000; // the node's PING may wait behind many messages, so a busy client speaks by itself
+const HEARTBEAT_MS = 15_000; // the node's PING may wait behind many messages, so a busy client sends heartbeats
 const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
 const MISSING_MS = 2000; // a value that changes while the node lists all values comes after that list
 const RENEWAL_MS_MIN = 1000; // between two calls of token() for an expiry
@@ -103,7 +103,7 @@ function join(parts) {
 // Any other subject would break its line, and with that the connection. The node checks the rest.
 const fitsLine = (subject) => /^[^\0- ]+$/.test(subject) && bytesOf(subject).length <= SUBJECT_BYTES_MAX;
 
-// The node renders a message once for all pages that use the same sid. So the sid is a hash of the pattern (FNV-1a).
+// The node renders a message once for all clients that use the same sid. So the sid is a hash of the pattern (FNV-1a).
 function sidOf(pattern) {
     const hash = bytesOf(pattern).reduce((sum, byte) => Math.imul(sum ^ byte, 16777619), 2166136261);
     return (hash >>> 12).toString(36);
@@ -325,7 +325,7 @@ class Subscription {
     confirmed; // the flush behind its SUB
     begin; // resolves <begun>
     begun = new Promise((resolve) => (this.begin = resolve)); // a publish need not wait for it any more
-    #id; // it has all its kept messages up to this one
+    #id; // it has all its history up to this one
     #values; // subject -> { content, isMissing }; undefined: no subject of its pattern can have a last value
     #timer;
 
@@ -373,7 +373,7 @@ class Subscription {
             this.#setId(id);
             this.#values?.delete(subject); // it may have had a last value before its rule got keep
         }
-        if (reason && (!id || headers["Nats-Rollup"])) { // other empty kept messages may be parts of a text
+        if (reason && (!id || headers["Nats-Rollup"])) { // other empty history messages may be parts of a text
             if (id || this.#values?.delete(subject)) this.notify("ondeleted", { subject, reason });
         } else if (id || message.reply || !this.#values || this.#noteValue(message)) {
             this.notify("onmessage", message);
@@ -454,7 +454,7 @@ class Client {
         if (typeof options === "function") return this.subscribe(pattern, {}, options);
         const last = options?.last ?? 0;
         if (!Number.isSafeInteger(last) || last < 0) throw new RangeError("last must be a whole number");
-        if (!/^[\w-]{0,600}$/.test(options?.after ?? "")) throw new TypeError("after must be the id of a kept message");
+        if (!/^[\w-]{0,600}$/.test(options?.after ?? "")) throw new TypeError("after must be the id of a history message");
         return this.#add(new Subscription(pattern, { ...options, as: undefined, onmessage }));
     }
 
@@ -576,7 +576,7 @@ class Client {
 
     // --- HTTP
 
-    // A page must see its own message, and the answers to it.
+    // A client must see its own message, and the replies to it.
     async #prepare(data) {
         if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
         await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", { progressAt: () => this.#inputAt });
@@ -650,7 +650,7 @@ class Client {
         connection.flush().then(() => connection.subs.delete(sid));
     }
 
-    // Held values come first, so that a page finds itself among the members.
+    // Held values come first, so that a client finds itself among the members.
     #sendNew() {
         const connection = this.#connection;
         const isDue = (item) => !item.awaitsLogin || this.#sentNumber > item.tokenNumber;

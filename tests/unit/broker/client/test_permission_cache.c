@@ -300,7 +300,7 @@ Test(cache, expired_replies_are_freed_by_the_next_request)
 Test(cache, reply_that_a_pod_may_publish_to_anyway_takes_no_room)
 {
     size_t before = permission_cache_bytes(cache);
-    struct permissions pod = {.is_personal = true, .has_responses = true, .responses_max = -1};
+    struct permissions pod = {.is_strict = true, .has_responses = true, .responses_max = -1};
     struct permission_cache *own = permission_cache_new(&pod);
 
     permission_cache_allow_response(own, bytes_of_str("_REPLY.web.1"), now_ns);

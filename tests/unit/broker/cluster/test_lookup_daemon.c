@@ -516,7 +516,7 @@ Test(lookup_daemon, only_nats_servers_are_announced_while_there_is_a_daemon)
     cr_expect_eq(count_of(fake_route_heard(b), "INFO {\"server_id\":\"id-e\""), 1);
 }
 
-/* --- goodbyes --------------------------------------------------------------------------------- */
+/* --- deregistrations -------------------------------------------------------------------------- */
 
 #define DEREGISTRATION "RMSG $G $SYS.LOOKUPD.GOODBYE 17\r\n0 $SRV.PING.web.1\r\n"
 

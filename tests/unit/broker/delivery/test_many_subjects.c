@@ -225,7 +225,7 @@ Test(many_subjects, need_one_plan_if_permissions_deny_none_of_them)
 
 Test(many_subjects, are_checked_one_by_one_if_an_end_user_may_match_an_inbox)
 {
-    const struct permissions end_user = {.is_personal = true};
+    const struct permissions end_user = {.is_strict = true};
     struct bytes no_queue = bytes_of("", 0);
 
     cr_expect(permissions_deliver_all(&end_user, bytes_of_str("news.>"), no_queue));

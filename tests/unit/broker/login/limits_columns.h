@@ -105,7 +105,7 @@ static const char *member_of(const char *members, const char *name)
                       : text_of("%.*s", (int)strcspn(at + strlen(key), "\""), at + strlen(key));
 }
 
-/* A stream takes its whole connection, so a page sends later requests on others. */
+/* A stream takes its whole connection, so a browser sends later requests on others. */
 static struct web_page {
     const char *fields; /* of each request */
     const char *query;  /* all subjects so far; NULL: it has no stream */

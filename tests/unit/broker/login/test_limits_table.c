@@ -613,7 +613,7 @@ static bool token_max_subscriptions(void)
     subscribe(p, "a");
     has_room = count_of(hear(p), "-ERR") == 0;
     subscribe(p, "b");
-    run_tasks(UINT_MAX); /* a page logs in again for a second stream */
+    run_tasks(UINT_MAX); /* a browser logs in again for a second stream */
     return has_room &&
            count_of(hear(p), is_redis()  ? "-ERR too many subscriptions"
                              : is_mqtt() ? "-ERR in SUBACK"

@@ -1,4 +1,4 @@
-/* People who log in with a token: what they may do, and what they cannot learn of each other. */
+/* End users who log in with a token: what they may do, and what they cannot learn of each other. */
 #include "node/config/auth.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
@@ -401,7 +401,7 @@ static struct client *begin_with_route(void)
     return join_as(0, "backend");
 }
 
-/* Adds or removes as many subscriptions as a person may have, in one input. */
+/* Adds or removes as many subscriptions as an end user may have, in one input. */
 static void change_all(struct client *c, bool adds)
 {
     static char lines[40 * 1000];
@@ -460,7 +460,7 @@ Test(tokens, end_user_whose_searches_find_nothing_waits_alone)
                  0);
 }
 
-Test(tokens, crowd_that_changes_subscriptions_throttles_its_account)
+Test(tokens, client_swarm_that_changes_subscriptions_throttles_its_account)
 {
     begin_with_route();
     for (int i = 0; i < 3; i++) {
@@ -618,11 +618,11 @@ Test(tokens, unsafe_configurations_are_errors)
     expect_error(issuer_with("permissions { publish { deny: \"a.{sub}\" } }"), "other braces");
     expect_error(issuer_with("permissions { publish: \"a.{{{sub}}}\" }"), "other braces");
     expect_error(issuer_with(OWN ", account: NONE"), "account");
-    expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(OWN)), "another entry");
-    expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(ROLE("a"))), "another entry");
+    expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(OWN)), "earlier entry");
+    expect_error(text_of("%s, %s", issuer_with(OWN), issuer_with(ROLE("a"))), "earlier entry");
     expect_error(issuer_with(OWN ", require { role: [] }"), "with its values");
     expect_error(issuer_with(OWN ", require { role: a, role: b }"), "once");
-    expect_error(issuer_with(OWN ", require { role: \"\" }"), "with content");
+    expect_error(issuer_with(OWN ", require { role: \"\" }"), "non-empty");
     expect_error(issuer_with(OWN ", require { realm { role: a } }"), "require");
 }
 

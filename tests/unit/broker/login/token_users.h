@@ -32,7 +32,7 @@ static inline const char *issuer_with(const char *members)
                    secret_fd, members);
 }
 
-/* The user "backend" may do everything in the account of the people. */
+/* The user "backend" may do everything in the account of the end users. */
 static inline void trust(const char *members)
 {
     configure(text_of("accounts { WEB { users: [ {user: backend, password: x} ]\n"

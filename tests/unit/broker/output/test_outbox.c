@@ -352,7 +352,7 @@ Test(outbox, compact_keeps_slices_that_fill_their_block)
     block_unref(b);
 }
 
-Test(outbox, compact_copies_the_text_of_a_crowd_only_when_most_have_written_it)
+Test(outbox, compact_copies_the_text_of_a_fanout_only_when_most_have_written_it)
 {
     static struct outbox crowd[500];
     struct block *b = block_take(&blocks);

@@ -262,7 +262,7 @@ static struct client *outlive_exporter(const char *last_value, const char *lines
     return c;
 }
 
-Test(idle_accounts, reader_of_kept_messages_holds_the_account_that_it_has_imported)
+Test(idle_accounts, reader_of_history_messages_holds_the_account_that_it_has_imported)
 {
     struct client *c = outlive_exporter("{subject: \"c.>\", keep: 3}",
                                         "SUB $SYS.CATCH_UP 0\r\nSUB c.1 1\r\nPING\r\n");

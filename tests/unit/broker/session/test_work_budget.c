@@ -401,7 +401,7 @@ Test(work_budget_of_routes, starved_node_pings_although_each_timer_is_late)
     }
 }
 
-Test(work_budget_of_routes, only_natter_nodes_learn_the_size_of_a_crowd)
+Test(work_budget_of_routes, only_natter_nodes_learn_the_size_of_a_fanout)
 {
     struct fake_route *c = natter_dials_in("c");
 
@@ -431,7 +431,7 @@ static size_t count_sent_at_once(const char *interest)
     return count;
 }
 
-Test(work_budget_of_routes, publisher_does_not_get_far_ahead_of_a_crowd_on_another_node)
+Test(work_budget_of_routes, publisher_does_not_get_far_ahead_of_a_high_fanout_on_another_node)
 {
     cr_expect_lt(count_sent_at_once("RS+ $G news.* 16384\r\n"), 20);
 }
@@ -441,7 +441,7 @@ Test(work_budget_of_routes, publisher_does_not_get_far_ahead_of_a_huge_queue_gro
     cr_expect_lt(count_sent_at_once("RS+ $G news.* workers 20000\r\n"), 20);
 }
 
-Test(work_budget_of_routes, only_account_pays_neither_for_a_crowd_nor_for_routed_messages)
+Test(work_budget_of_routes, only_account_pays_neither_for_a_high_fanout_nor_for_routed_messages)
 {
     atomic_store(&fixture.broker.sharing.until_ns, 0);
     cr_expect_eq(count_sent_at_once("RS+ $G news.* 16384\r\n"), 500);

@@ -253,7 +253,7 @@ Test(callout, answer_gives_account_name_and_permissions_and_input_waits_for_it)
     cr_expect_eq(admitted("'aud':'$G'", "")->account, &fixture.broker.global);
 }
 
-Test(callout, known_users_and_strangers_are_asked_about)
+Test(callout, known_and_unknown_users_are_asked_about)
 {
     const char *asked[] = {"", ",'user':'known','pass':'x'", ",'user':'known','pass':'wrong'",
                            ",'user':'spy','pass':'wrong'", ",'auth_token':'t'"};
@@ -327,7 +327,7 @@ Test(callout, error_of_the_service_is_escaped_and_cut)
 
 Test(callout, empty_answer_and_garbage_refuse_at_once)
 {
-    EXPECT_REFUSAL("", "the answer is empty");
+    EXPECT_REFUSAL("", "the reply is empty");
     EXPECT_REFUSAL("yes", "auth callout: ");
     EXPECT_REFUSAL(USER_BY("A"), "auth callout: ");
     EXPECT_REFUSAL(response_with(&r, "yes"), "auth callout: ");
@@ -337,7 +337,7 @@ Test(callout, empty_answer_and_garbage_refuse_at_once)
 Test(callout, answer_for_another_user_or_server_refuses)
 {
     EXPECT_REFUSAL(response_by("A", test_key("U"), SERVER, JWT_BY("A")),
-                   "the answer is for another user_nkey");
+                   "the reply is for another user_nkey");
     EXPECT_REFUSAL(response_by("A", r.user_key, test_key("N"), JWT_BY("A")), "another server");
     EXPECT_REFUSAL(response_with(&r, token_by("A", test_key("U"), "user", "'aud':'APP'", "")),
                    "the user token is for another user_nkey");
@@ -346,7 +346,7 @@ Test(callout, answer_for_another_user_or_server_refuses)
 Test(callout, wrong_issuers_refuse)
 {
     EXPECT_REFUSAL(response_by("A2", r.user_key, SERVER, JWT_BY("A")),
-                   "the answer has the wrong issuer");
+                   "the reply has the wrong issuer");
     EXPECT_REFUSAL(response_with(&r, USER_BY("A2")), "the user token has the wrong issuer");
     EXPECT_REFUSAL(admission(&r, "'aud':'APP'", test_json("'issuer_account':'%s',", test_key("A"))),
                    "issuer_account");
@@ -412,7 +412,7 @@ Test(callout, login_ends_after_the_timeout_and_a_late_answer_does_nothing)
     pass(0.2);
     answer(&r, admission(&r, "'aud':'APP'", ""));
     cr_expect(is_unjudged(c));
-    cr_expect_not_null(strstr(fixture_log(), "the service has not answered in time"));
+    cr_expect_not_null(strstr(fixture_log(), "the service did not reply in time"));
     cr_expect_null(strstr(fixture_log(), "sesame"));
 }
 

@@ -224,7 +224,7 @@ Test(user_claims, token_of_another_account_or_key_is_refused)
 {
     cr_expect_str_eq(log_in(signed_token_of("A2", "U", "user", "", "")),
                      "the token is for another account");
-    cr_expect_str_eq(log_in(keyed_token("", "")), "the issuer is no signing key of the account");
+    cr_expect_str_eq(log_in(keyed_token("", "")), "the issuer is not a signing key of the account");
     cr_expect_str_eq(log_in(signed_token_of("A", "U2", "user", "", "")),
                      "missing or wrong signature of the nonce");
     cr_expect_str_eq(
@@ -250,7 +250,8 @@ Test(user_claims, strict_operator_accepts_only_signing_keys_on_both_levels)
     cr_expect_str_eq(log_in_plain(UNLIMITED_USER), "no trusted key has signed the account");
     cr_assert(
         load(signed_token("O-key", "A", "account", "'signing_keys':['%s']", test_key("A-key"))));
-    cr_expect_str_eq(log_in_plain(UNLIMITED_USER), "the issuer is no signing key of the account");
+    cr_expect_str_eq(log_in_plain(UNLIMITED_USER),
+                     "the issuer is not a signing key of the account");
     cr_expect_str_eq(log_in(keyed_token("", "")), "");
 }
 

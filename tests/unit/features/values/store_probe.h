@@ -30,7 +30,7 @@ static inline uint64_t probe_version(const struct account *account, const char *
     return s == NULL || s->value == NULL ? 0 : s->value->version_ns;
 }
 
-/* Returns the bodies of the kept messages, each followed by a space. */
+/* Returns the bodies of the history messages, each followed by a space. */
 static inline const char *probe_history(const struct account *account, const char *subject)
 {
     const struct subject *s = probe_subject(account, subject);

@@ -1,4 +1,4 @@
-/* Readers of kept messages at one node, with other nodes played by the test. tests/sim has whole clusters. */
+/* Readers of history messages at one node, with other nodes played by the test. tests/sim has whole clusters. */
 #include "node/broker/session/turn.h"
 #include "node/features/values/event_id.h"
 #include "node/features/values/reader.h"
@@ -127,7 +127,7 @@ static const char *events_after(struct client *c, double seconds)
     return events(c);
 }
 
-Test(catch_up, new_reader_gets_the_kept_messages_and_a_plain_subscription_only_the_last)
+Test(catch_up, new_reader_gets_the_history_messages_and_a_plain_subscription_only_the_last)
 {
     struct client *plain;
 
@@ -197,7 +197,7 @@ Test(catch_up, expiry_gives_a_gap_but_not_to_an_idle_reader_that_was_connected)
     cr_assert_eq(probe_figures(&fixture.broker.global).bytes, 0);
 }
 
-Test(catch_up, kept_messages_count_in_the_limits_of_the_account)
+Test(catch_up, history_messages_count_in_the_limits_of_the_account)
 {
     begin("accounts { A { " CHAT "limits { max_last_values: 3 }\n"
           "users: [ {user: ann, password: x}, {user: bob, password: x} ] } }");
@@ -503,7 +503,7 @@ Test(catch_up, start_does_not_look_at_too_many_subscriptions)
     cr_assert_str_eq(events(c), "gap live ");
 }
 
-Test(catch_up, burst_of_kept_messages_counts_towards_the_end_of_a_step)
+Test(catch_up, burst_of_history_messages_counts_towards_the_end_of_a_step)
 {
     uint64_t visits;
 
@@ -575,7 +575,7 @@ Test(catch_up, messages_from_all_shards_have_one_order_and_give_no_gap)
     cr_assert_str_eq(events(c), "4 live 5 ");
 }
 
-Test(catch_up, request_among_kept_messages_is_delivered_once_and_is_not_kept)
+Test(catch_up, request_among_history_messages_is_delivered_once_and_is_not_kept)
 {
     struct client *plain;
     struct client *c;

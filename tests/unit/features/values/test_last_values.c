@@ -1,4 +1,4 @@
-/* The store of last values, and its limits. login/test_tokens.c has the shares of people. */
+/* The store of last values, and its limits. login/test_tokens.c has the quotas of end users. */
 #include "lib/base/clock.h"
 #include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"

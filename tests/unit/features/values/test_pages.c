@@ -1,4 +1,4 @@
-/* What the script for pages needs of the NATS protocol: readers of one subscription, holds, and heartbeats. */
+/* What the JavaScript client needs of the NATS protocol: readers of one subscription, holds, and heartbeats. */
 #include "tests/unit/features/values/value_lines.h"
 
 static struct client *backend;
@@ -216,7 +216,7 @@ static bool takes_everything(struct peer *p)
     return true;
 }
 
-Test(pages, silent_page_is_closed_although_its_proxy_takes_output)
+Test(pages, silent_browser_is_closed_although_its_proxy_takes_output)
 {
     fixture.shards[1]->has_write_progress = takes_everything;
     say(page, "CONNECT {\"heartbeats\":true}\r\nPING\r\n");

@@ -1,4 +1,4 @@
-/* Reading costs no more beside other people's data. These tests count visits; tests/bench/growth measures time. */
+/* Reading costs no more beside other end users' data. These tests count visits; tests/bench/growth measures time. */
 #include "node/features/values/reader.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/features/values/store_probe.h"
@@ -110,7 +110,7 @@ static const char *visit(const char *lines)
         cr_expect_lt(visits, visits_max, "%d visits", (int)visits);                                \
     } while (0)
 
-Test(scan, page_does_not_read_the_messages_of_others)
+Test(scan, browser_does_not_read_the_messages_of_others)
 {
     publish("online.", 20, 0);
     publish("user.other.", OTHERS, 0);

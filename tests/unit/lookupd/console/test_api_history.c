@@ -110,7 +110,7 @@ Test(api_problems, node_that_no_longer_answers)
     cr_expect(is_closed(a));
     server_leaves(a);
     expect_part("/problems", "problems.0.text",
-                "\"The node no longer answers. Check its machine and its log.\"");
+                "\"The node no longer responds. Check its machine and its log.\"");
 }
 
 Test(api_problems, draining_node_with_the_time_of_the_command)
@@ -184,8 +184,8 @@ Test(api_problems, reported_by_the_node_itself)
            "\"leaf\":{\"remotes\":[{\"connected\":false},{\"connected\":true},{}]}}}");
     a->is_silent = false;
     expect_part("/problems", "problems.0.text",
-                "\"The node uses 96% of its memory. It slows publishers down if their messages "
-                "have to wait.\"");
+                "\"The node uses 96% of its memory. It applies backpressure to publishers "
+                "whose messages have to be queued.\"");
     expect_part("/problems", "problems.1.text",
                 "\"A certificate of the node expires in 24 hours.\"");
     expect_part("/problems", "problems.2.kind", "\"reload_refused\"");
@@ -294,10 +294,10 @@ Test(api_problems, refused_logins_are_one_entry)
         server_leaves(a);
     }
     expect_part("/problems", "problems.0.kind", "\"login_refused\"");
-    expect_part(
-        "/problems", "problems.0.text",
-        "\"This lookup daemon has refused 1000 logins from nodes, most recently from 10.0.0.2. "
-        "Compare user and password in cluster.authorization there and here.\"");
+    expect_part("/problems", "problems.0.text",
+                "\"This lookup daemon has rejected 1000 authentication attempts from nodes, most "
+                "recently from 10.0.0.2. "
+                "Check that cluster.authorization matches on the nodes and the daemon.\"");
     cr_expect_str_eq(part_of("/problems", "problems.1"), "nothing");
     pass(61);
     expect_answer("/problems", 200, "{\"problems\":[]}");

@@ -1,4 +1,4 @@
-/* A request of the web page as a conversation with a node, without sockets. */
+/* A request of the web UI as a conversation with a node, without sockets. */
 #include "lookupd/console/relay/relay.h"
 
 #include <criterion/criterion.h>
@@ -134,7 +134,7 @@ Test(http_relay, other_protocols_fail_it)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         begin("");
         says(texts[i]);
-        expect_failure("no NATS server");
+        expect_failure("not a NATS server");
     }
 }
 
@@ -162,7 +162,7 @@ Test(http_relay, listener_is_disconnected_after_an_hour)
     listens();
     for (int i = 0; i < RELAY_LISTEN_SECONDS; i++)
         relay_next_second(&relay);
-    expect_in(&relay.out, "{\"closed\":\"an hour is over\"}\n");
+    expect_in(&relay.out, "{\"closed\":\"the one-hour limit was reached\"}\n");
 }
 
 Test(http_relay, listener_receives_messages_in_any_pieces)

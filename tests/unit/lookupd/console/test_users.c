@@ -95,7 +95,7 @@ Test(users, mistakes_are_reported)
         {"[ { user: a, password: b }, { user: a, password: c } ]",
          "there are two users with this name"},
         {"[ { user: \"a:b\", password: c } ]",
-         "the name of a user must have up to 255 bytes, without a colon"},
+         "a user name must be at most 255 bytes long, without a colon"},
         {"[ { user: a, password: b, role: admin } ]", "expected the role viewer or operator"},
         {"[ { user: a, password: \"$2a$04$short\" } ]",
          "damaged bcrypt hash: no password matches it; create a new one"},

@@ -8,7 +8,7 @@
 
 static struct http_answer answer;
 
-/* Returns whether the request is for the page. */
+/* Returns whether the request is for the web UI. */
 static bool ask(enum http_method method, const char *path, const char *known_etag)
 {
     struct http_request request = {.method = method, .path = bytes_of_str(path)};
@@ -21,7 +21,7 @@ static bool ask(enum http_method method, const char *path, const char *known_eta
     return ui_find_answer(&request, &answer);
 }
 
-Test(page, root_leads_to_the_page)
+Test(page, root_leads_to_the_web_ui)
 {
     cr_assert(ask(HTTP_GET, "/", NULL));
     cr_expect_eq(answer.status, 303);

@@ -38,7 +38,7 @@ static void runs_service(struct server *server, const char *name, const char *id
 #define NONE_HAS_ANSWERED                                                                          \
     "\"status\":\"new\",\"healthy\":0,\"ok\":0,\"silent\":0,\"failing\":0,\"moving\":0,"
 #define NO_PROFILE "\"tags\":[],\"metadata\":{},"
-#define IS_NEW "\"reason\":\"it has not answered yet\"," NO_PROFILE
+#define IS_NEW "\"reason\":\"it has not replied yet\"," NO_PROFILE
 
 Test(api_services, listed_with_numbers_of_instances_and_nodes)
 {

@@ -247,7 +247,7 @@ Test(health, hung_instance_is_silent_within_six_seconds_and_recovers)
     run_for(6.1);
     cr_expect_str_eq(list_of(ALL), "1:silent 2:ok");
     cr_expect_str_eq(list_of(PASSING), "2:ok");
-    expect_event("\"status\":\"silent\",\"reason\":\"it does not answer\"");
+    expect_event("\"status\":\"silent\",\"reason\":\"it does not reply\"");
     one->hangs = false;
     run_for(4);
     cr_expect_str_eq(list_of(PASSING), "1:ok 2:ok");

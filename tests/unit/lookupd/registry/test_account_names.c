@@ -91,7 +91,7 @@ Test(account_names, name_never_replaces_another_account)
     cr_expect_str_eq(name_of(keys[1]), "");
 }
 
-Test(account_names, hostile_names_are_dropped)
+Test(account_names, malicious_names_are_dropped)
 {
     static const char *const names[] = {
         "$G",

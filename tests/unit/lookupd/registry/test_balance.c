@@ -110,7 +110,7 @@ static size_t asked_in_vain(struct server *server, struct server *other, int sec
     return count;
 }
 
-Test(balance, rests_until_a_rolling_update_is_over)
+Test(balance, rests_until_a_rolling_upgrade_is_over)
 {
     struct server *a = server_registers_with("a", "shop", NATTER);
     struct server *old = server_registers_with("b", "shop", NATTER);

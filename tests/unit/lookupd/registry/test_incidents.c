@@ -300,7 +300,7 @@ Test(incidents, drains_are_listed_with_their_user_the_latest_first)
     }
     expect_part("/incidents", "incidents.0.text", "\"was put back into service by ann\"");
     expect_part("/incidents?limit=1&offset=1", "incidents.0.text",
-                "\"began to drain, asked by ann\"");
+                "\"started draining, requested by ann\"");
     pass(1);
     expect_part("/incidents", "total", "4");
     expect_part("/incidents?kind=drained,node.lost", "total", "2");
@@ -321,7 +321,7 @@ Test(incidents, drains_are_listed_with_their_user_the_latest_first)
     "Error\"},{\"cid\":7,\"name\":\"mail\\ner\",\"account\":\"SHOP\","                             \
     "\"reason\":\"Slow Consumer (Write Deadline)\",\"stop\":\"2026-11-30T22:55:20.5Z\"}]}}"
 
-Test(incidents, clients_that_were_cut_off_are_listed_once_and_named_in_the_problem)
+Test(incidents, clients_that_were_disconnected_are_listed_once_and_named_in_the_problem)
 {
     struct server *a = natter_registers("a");
 
@@ -347,7 +347,7 @@ Test(incidents, kicked_client_is_listed)
     expect_part("/incidents?kind=client", "incidents.0.reason", "\"Kicked\"");
 }
 
-Test(incidents, crowd_of_one_account_pushes_out_only_its_own)
+Test(incidents, flood_from_one_account_pushes_out_only_its_own)
 {
     const struct incident_budget *budget = &fixture.registry.incidents.budgets[true];
     char name[1000] = "";

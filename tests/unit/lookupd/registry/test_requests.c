@@ -1,4 +1,4 @@
-/* Requests to micro-services: their inboxes, and what a node says about their clients. */
+/* Requests to microservices: their inboxes, and what a node says about their clients. */
 #include "lookupd/registry/members/requests.h"
 
 #include "lib/base/random.h"

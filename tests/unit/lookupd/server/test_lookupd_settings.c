@@ -117,7 +117,7 @@ Test(lookupd_settings, invalid_zone_is_reported_with_its_place)
     cr_expect_not_null(strstr(error_in("zones { \"10.0.0.0/8\": [a] }"), "1:9: zones: "));
     cr_expect_not_null(strstr(error_in("zones { \"10.0.0.0/8\": \"a\\x00b\" }"), "1:9: zones: "));
     cr_expect_str_eq(error_in("zones { \"10.0.0.0/8\": \"a b\" }"),
-                     "1:9: zones: the name of a zone must have 1 to 63 bytes, without spaces");
+                     "1:9: zones: a zone name must be 1 to 63 bytes long, without spaces");
 }
 
 Test(lookupd_settings, invalid_names_and_passwords_are_reported)
@@ -218,7 +218,7 @@ Test(lookupd_settings, http_api_has_users)
                      "2:12: http.users: a user needs either a password or a token");
 }
 
-Test(lookupd_settings, reference_page_is_up_to_date)
+Test(lookupd_settings, options_reference_is_up_to_date)
 {
     static char page[65536];
     static char written[65536];

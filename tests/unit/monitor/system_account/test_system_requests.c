@@ -19,11 +19,11 @@
     " WEB { users: [ {user: bob, password: x} ] }\n"                                               \
     "}"
 
-static char last_question[300]; /* for a page */
+static char last_question[300]; /* for a document */
 
-/* The linker replaces two functions, so that the test writes the pages. */
+/* The linker replaces two functions, so that the test writes the documents. */
 static const struct monitor_callbacks short_pages, long_pages;
-__typeof__(system_endpoints_begin) __wrap_system_pages_begin;
+__typeof__(system_endpoints_begin) __wrap_system_endpoints_begin;
 __typeof__(request_continue) __wrap_request_continue;
 
 /* Notes the question. "refuse" and "invalid" in its options cause errors. */
@@ -99,7 +99,7 @@ Test(system_requests_over_shards, clients_of_all_shards_are_answered)
     }
 }
 
-Test(system_requests, pages_and_commands_get_the_question)
+Test(system_requests, documents_and_commands_get_the_question)
 {
     struct client *admin = join_as(0, "admin");
     const char *text = request(admin, "$SYS.REQ.SERVER.PING.CONNZ", "{\"limit\":5}");
@@ -312,7 +312,7 @@ Test(system_requests_in_cluster, requests_of_other_accounts_are_answered_last)
     cr_expect_gt(test_system.requests.queues[ACCOUNT_QUEUE].count, 80);
 }
 
-Test(system_requests_in_cluster, commands_do_not_wait_for_pages)
+Test(system_requests_in_cluster, commands_do_not_wait_for_documents)
 {
     test_system.callbacks.monitor = &short_pages;
     fake_route_say(b, "RS+ $SYS in.x\r\n");
@@ -423,9 +423,9 @@ static bool write_step(struct request *page)
     return ++of->steps == STEPS;
 }
 
-struct request *__wrap_system_pages_begin(const struct monitor_callbacks *monitor,
-                                          const struct system_question *question,
-                                          struct system_answer *out)
+struct request *__wrap_system_endpoints_begin(const struct monitor_callbacks *monitor,
+                                              const struct system_question *question,
+                                              struct system_answer *out)
 {
     struct request *page;
     struct long_answer *of;

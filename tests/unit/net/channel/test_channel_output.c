@@ -169,7 +169,7 @@ Test(channel_write_timeout, closing_does_not_extend_the_write_timeout)
     cr_expect_eq(user.end, CHANNEL_TOO_SLOW);
 }
 
-/* Long enough for a peer that reads once in each, even if this process has to wait for a processor. */
+/* Long enough for a peer that reads once in each, even if this process has to wait for a CPU. */
 #define LONGER_SECONDS (10 * SHORT_SECONDS)
 
 static void set_up_long_write_timeout(void)

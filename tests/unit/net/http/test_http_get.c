@@ -65,8 +65,8 @@ Test(http_get, skips_interim_answers)
 Test(http_get, rejects_incomplete_answers_and_other_protocols)
 {
     expect_error("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n",
-                 "the connection ended before the answer");
-    expect_error("SSH-2.0\r\n", "the answer is not HTTP");
+                 "the connection ended before the response");
+    expect_error("SSH-2.0\r\n", "the response is not HTTP");
 }
 
 Test(http_get, head_has_a_lower_limit_than_the_body)
@@ -76,5 +76,5 @@ Test(http_get, head_has_a_lower_limit_than_the_body)
     snprintf(answer, sizeof answer, "HTTP/1.1 200 OK\r\n\r\n%0*d", 400000, 0);
     expect_error(answer, "");
     snprintf(answer, sizeof answer, "HTTP/1.1 200 OK\r\nA: %0*d\r\n\r\n", 400000, 0);
-    expect_error(answer, "the answer is not HTTP");
+    expect_error(answer, "the response is not HTTP");
 }

@@ -32,7 +32,7 @@ Test(http_tunnel, success_ends_exactly_at_the_empty_line)
 Test(http_tunnel, other_answers_are_refused_with_a_reason)
 {
     const char *cases[][2] = {
-        {"HTTP/1.1 407 Who are you\r\n", "another username and password"},
+        {"HTTP/1.1 407 Who are you\r\n", "a different username and password"},
         {"HTTP/1.1 302 Found\r\n", "(status 302)"},
         {"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 502 Bad Gateway\r\n", "(status 502)"},
         {"HTTP/1.1 2000 OK\r\n\r\n", "not HTTP"},

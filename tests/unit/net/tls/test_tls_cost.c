@@ -395,7 +395,7 @@ Test(tls_cost, pk_sign_ext_is_reached)
 }
 #endif
 
-/* An update of mbedTLS could call other functions than those that the linker replaces. */
+/* An upgrade of mbedTLS could call other functions than those that the linker replaces. */
 static void expect_fast_handshake(int verified_count)
 {
     ssize_t server_result, client_result;

@@ -179,7 +179,7 @@ Test(tls_handshake, refused_client_receives_a_readable_alert)
             continue;
         cr_expect_eq(read_into(&client, &byte, 1), STREAM_FAILED);
         tls_stream_explain(&client, reason, sizeof reason);
-        cr_expect_eq(strncmp(reason, "the other side refused: ", 24), 0, "%s", reason);
+        cr_expect_eq(strncmp(reason, "the peer rejected the handshake: ", 33), 0, "%s", reason);
         cr_expect_null(strstr(reason, "TLS alert"), "%s", reason);
         close_both();
     }
@@ -242,7 +242,7 @@ Test(tls_handshake, plain_text_is_rejected)
     cr_assert_gt(write(client_wire, text, sizeof text - 1), 0);
     cr_expect_eq(tls_stream_handshake(&client), STREAM_FAILED);
     tls_stream_explain(&client, reason, sizeof reason);
-    cr_expect_str_eq(reason, "the other side does not speak TLS");
+    cr_expect_str_eq(reason, "the peer does not speak TLS");
 }
 
 /* Sends a ClientHello that ends after each of its bytes. */
@@ -279,7 +279,8 @@ Test(tls_handshake, alert_before_the_end_is_reported)
     cr_expect_eq(tls_stream_handshake(&server), STREAM_FAILED);
     tls_stream_explain(&server, reason, sizeof reason);
     cr_expect_str_eq(
-        reason, "the other side refused: it does not trust the CA that signed our certificate");
+        reason,
+        "the peer rejected the handshake: it does not trust the CA that signed our certificate");
 }
 
 /* The server has answered the ClientHello, and then receives only warnings. Each call must return. TLS 1.3 has no

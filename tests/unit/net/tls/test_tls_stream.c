@@ -496,7 +496,7 @@ Test(tls_stream, both_sides_can_explain_a_damaged_record)
     cr_assert_eq(write(server_wire, wire, (size_t)len), len);
     cr_expect_eq(read_into(&server, wire, sizeof wire), STREAM_FAILED);
     tls_stream_explain(&server, why, sizeof why);
-    cr_expect_str_eq(why, "the other side violated the TLS protocol: alert 20");
+    cr_expect_str_eq(why, "the peer violated the TLS protocol: alert 20");
 
     carry_both(SIZE_MAX);
     cr_expect_eq(read_into(&client, wire, sizeof wire), STREAM_FAILED);
@@ -517,5 +517,5 @@ Test(tls_stream, end_within_a_record_delivers_nothing_of_it)
     close_wire(&server_wire);
     cr_expect_eq(read_into(&server, room, sizeof room), STREAM_CLOSED);
     tls_stream_explain(&server, why, sizeof why);
-    cr_expect_str_eq(why, "the other side closed the connection");
+    cr_expect_str_eq(why, "the peer closed the connection");
 }

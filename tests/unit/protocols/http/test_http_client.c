@@ -146,7 +146,7 @@ Test(http, line_cannot_inject_protocol_text)
         struct client *c = page(CHUNKED("/publish"));
 
         sayf(c, "%zx\r\n\n{%s}\n\r\n", strlen(lines[i]) + 4, lines[i]);
-        expect_in(last_words(c), "line 2 is no valid message");
+        expect_in(last_words(c), "line 2 is not a valid message");
         cr_expect_eq(c->peer.in_msgs, 0);
     }
 }
@@ -257,7 +257,7 @@ Test(http, allowed_origin_gets_a_preflight_and_may_use_cookies)
     expect_in(last_words(page(POST("/publish/a", "Origin: https://evil\r\n"))), " 403 ");
 }
 
-Test(http, page_without_tls_is_foreign_to_a_port_with_tls)
+Test(http, web_page_without_tls_is_foreign_to_a_port_with_tls)
 {
     struct client *c = page("");
 
@@ -356,7 +356,7 @@ Test(http, events_have_all_parts_of_their_messages)
     cr_expect_null(((struct http_client *)client_state(c))->exchange);
 }
 
-Test(http, message_is_converted_once_for_all_pages)
+Test(http, message_is_converted_once_for_all_browsers)
 {
     static const char *const rules[] = {
         "", "last_value: [ {subject: a, keep: 5} ]",

@@ -100,7 +100,7 @@ Test(http_stream, no_payload_or_subject_forges_an_event)
         "data: \n\n");
 }
 
-Test(http_stream, empty_kept_message_is_no_deletion_unless_it_rolls_up)
+Test(http_stream, empty_history_message_is_no_deletion_unless_it_rolls_up)
 {
     struct client *c = stream("subject=c.a");
 

@@ -1,4 +1,4 @@
-/* CLAIM, and owners that move or leave. mqtt_client_ids.test.js has the devices. */
+/* CLAIM, and owners that move or leave. integration/mqtt/client_ids has the devices. */
 #include "node/protocols/mqtt/client_ids.h"
 
 #include "tests/unit/broker/fake_route.h"

@@ -1,4 +1,4 @@
-/* COUNT and TALLY: the subscribers of a subject on other nodes. redis_cluster.test.js has the Redis clients. */
+/* COUNT and TALLY: the subscribers of a subject on other nodes. integration/redis/cluster has the Redis clients. */
 #include "node/protocols/redis/subscriber_count.h"
 
 #include "node/broker/api/task.h"
