@@ -25,7 +25,7 @@ list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(cmake/flags.cmake)     # natter_flags: language, warnings, hardening, sanitizers
 include(cmake/libraries.cmake) # natter::ev, natter::jansson, natter::xxhash ... found once
 
-# Each folder is one target and links only what it may include: the build enforces the map in
+# Each directory is one target and links only what it may include: the build enforces the map in
 # docs/architecture.md.
 add_subdirectory(lib/base)
 add_subdirectory(lib/json)

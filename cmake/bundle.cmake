@@ -1,4 +1,4 @@
-# NATTER_BUNDLE: the installed programs need no libraries of the system. deploy/bundle/README.md explains how.
+# NATTER_BUNDLE: the installed binaries need no libraries of the system. deploy/bundle/README.md explains how.
 if(NOT NATTER_STATIC)
     message(FATAL_ERROR "NATTER_BUNDLE also needs -DNATTER_STATIC=ON")
 endif()

@@ -21,7 +21,7 @@ endif()
 string(TOUPPER ${CMAKE_BUILD_TYPE} build_type)
 
 # Compile once what several build trees and checkouts share: to the compiler they all stand in the same place, which
-# keeps the paths of whoever built a program out of it, too. (gdb finds the sources when it is started in their root.)
+# keeps the paths of whoever built a binary out of it, too. (gdb finds the sources when it is started in their root.)
 # With CCACHE_DEPEND, a file that is not in the cache is preprocessed once instead of twice.
 find_program(NATTER_CCACHE ccache)
 if(NATTER_CCACHE AND NOT CMAKE_C_COMPILER_LAUNCHER)
@@ -42,7 +42,7 @@ if(NATTER_SANITIZE)
         -fsanitize=${NATTER_SANITIZE} -fno-sanitize-recover=all)
     target_link_options(natter_flags INTERFACE -fsanitize=${NATTER_SANITIZE})
     target_compile_definitions(natter_flags INTERFACE NATTER_POISONS) # see lib/base/poison.h
-    # Hundreds of programs, each with a sanitizer's runtime in it: with lld they are linked four times as fast.
+    # Hundreds of binaries, each with a sanitizer's runtime in it: with lld they are linked four times as fast.
     find_program(NATTER_LLD ld.lld)
     if(NATTER_LLD AND CMAKE_C_COMPILER_ID STREQUAL "Clang")
         target_link_options(natter_flags INTERFACE -fuse-ld=lld)

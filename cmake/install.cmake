@@ -15,7 +15,7 @@ install(FILES README.md CHANGELOG.md CONTRIBUTING.md DESTINATION ${CMAKE_INSTALL
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 install(FILES deploy/debian/copyright DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 
-# The programs write their manual pages and completions from the tables of their --help, so they must be able to run on
+# The binaries write their manual pages and completions from the tables of their --help, so they must be able to run on
 # this machine.
 set(writes_manuals OFF)
 if(NOT NATTER_SANITIZE AND (NOT CMAKE_CROSSCOMPILING OR CMAKE_CROSSCOMPILING_EMULATOR))

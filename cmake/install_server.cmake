@@ -1,7 +1,7 @@
 # Part of `cmake --install`: the systemd unit, configuration and log rotation of one server. install.cmake sets the
 # variables.
 
-# As GNUInstallDirs does: the configuration of programs in /usr is in /etc.
+# As GNUInstallDirs does: the configuration of binaries in /usr is in /etc.
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr" AND SYSCONFDIR STREQUAL "etc")
     set(SYSCONFDIR /etc)
 endif()
@@ -9,7 +9,7 @@ foreach(folder BINDIR DOCDIR SYSCONFDIR)
     get_filename_component(${folder} "${${folder}}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}")
 endforeach()
 
-# systemd reads these folders in /usr and in /usr/local, whatever CMAKE_INSTALL_LIBDIR is.
+# systemd reads these directories in /usr and in /usr/local, whatever CMAKE_INSTALL_LIBDIR is.
 configure_file(${templates}/natter-SERVER.service.in ${written}/natter-${SERVER}.service @ONLY)
 file(INSTALL ${written}/natter-${SERVER}.service DESTINATION "${CMAKE_INSTALL_PREFIX}/lib/systemd/system")
 file(INSTALL ${templates}/sysusers.conf DESTINATION "${CMAKE_INSTALL_PREFIX}/lib/sysusers.d" RENAME natter-${SERVER}.conf)

@@ -1,5 +1,5 @@
 # The packaged libraries. Each library of the servers becomes an imported target natter::<name>. The libraries that only
-# the command line needs are called PkgConfig::<NAME>. docs/guides/install.md lists the minimum versions.
+# the CLI needs are called PkgConfig::<NAME>. docs/guides/install.md lists the minimum versions.
 find_package(Threads REQUIRED)
 find_package(PkgConfig)
 
@@ -68,7 +68,7 @@ if(NOT LLHTTP_FOUND)
     natter_find_library(HTTP_PARSER_LIBRARY http_parser libhttp-parser-dev)
 endif()
 
-# The command line uses shared libraries also with NATTER_STATIC: libsmartcols has no archive, and the load generator
+# The CLI uses shared libraries also with NATTER_STATIC: libsmartcols has no archive, and the load generator
 # must use the same OpenSSL as libnats.
 set(CMAKE_FIND_LIBRARY_SUFFIXES .so .a)
 if(NATTER_CLI)
@@ -137,7 +137,7 @@ set(replaced ecp_group_load ecp_mul ecp_mul_restartable ecdsa_read_signature pk_
 if(EXISTS ${MBEDTLS_INCLUDE}/mbedtls/build_info.h) # version 3
     list(APPEND replaced pk_sign_ext)
 endif()
-# The linker replaces only calls from one file of mbedTLS to another, and reports nothing if an update removes them.
+# The linker replaces only calls from one file of mbedTLS to another, and reports nothing if an upgrade removes them.
 execute_process(COMMAND ${CMAKE_NM} ${MBEDCRYPTO_ARCHIVE} ${MBEDX509_ARCHIVE} ${MBEDTLS_ARCHIVE}
     OUTPUT_VARIABLE symbols ERROR_QUIET)
 foreach(function ${replaced})
@@ -160,7 +160,7 @@ target_link_libraries(natter::zlib INTERFACE ${ZLIB_ARCHIVE})
 add_library(natter::sodium ALIAS PkgConfig::SODIUM)
 
 # Of OpenSSL's libcrypto, encryption and signatures are used, which are the fastest, and the check of certificates.
-# lib/base/libcrypto.h loads it when it is needed. Static programs cannot do that.
+# lib/base/libcrypto.h loads it when it is needed. Static binaries cannot do that.
 add_library(natter::libcrypto INTERFACE IMPORTED)
 if(NATTER_STATIC)
     target_link_libraries(natter::libcrypto INTERFACE PkgConfig::LIBCRYPTO)

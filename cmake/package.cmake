@@ -1,9 +1,9 @@
-# Debian packages, one for each program:
+# Debian packages, one for each binary:
 #
 #     cmake -B build/package -G Ninja
 #     cmake --build build/package --target package
 #
-# natter (command line and documentation), natter-node and natter-lookupd. Each contains the files of one component of
+# natter (CLI and documentation), natter-node and natter-lookupd. Each contains the files of one component of
 # install.cmake. deploy/debian has the scripts that run when a server's package is installed or removed.
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME natter)

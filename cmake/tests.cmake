@@ -3,7 +3,7 @@
 # add_test() for tests of every kind. A test that cannot run here exits with 77 and says why; it is counted as skipped.
 #
 # - TIMEOUT only catches hangs, and is usually 600 seconds. Then tests/tools/limit ends all processes of the test.
-# - Tests of whole programs get a network of their own (tests/tools/own-network).
+# - Tests of whole binaries get a network of their own (tests/tools/own-network).
 # - In a build with sanitizers, a report about any process of the test fails it (tests/unit/support/run_sanitized).
 #
 # Labels:  unit, integration, bench, tidy       what kind it is; also compare
@@ -17,7 +17,7 @@ function(natter_add_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT" "LABELS;COMMAND")
     set(is_timed OFF)
     if(NOT arg_TIMEOUT AND name MATCHES "^(unit|sim|tools|chaos)/")
-        set(arg_TIMEOUT 1200) # beside tests/chaos, many of them get little processor time for 13 minutes
+        set(arg_TIMEOUT 1200) # beside tests/chaos, many of them get little CPU time for 13 minutes
     elseif(NOT arg_TIMEOUT)
         set(arg_TIMEOUT 600)
     endif()

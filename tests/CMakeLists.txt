@@ -2,7 +2,7 @@ include(${CMAKE_SOURCE_DIR}/cmake/tests.cmake) # natter_add_test
 
 # natter_find_tests(<variable> <pattern> [<name>...])
 #
-# Sets the variable to the names of the files that match the pattern, without folder and extensions: js/auth.test.js
+# Sets the variable to the names of the files that match the pattern, without directory and extensions: dir/auth.test.js
 # gives "auth". It leaves out the given names, which the caller adds in another way. Each build looks for new files.
 function(natter_find_tests variable pattern)
     file(GLOB names CONFIGURE_DEPENDS ${pattern})
@@ -11,7 +11,7 @@ function(natter_find_tests variable pattern)
     set(${variable} ${names} PARENT_SCOPE)
 endfunction()
 
-if(NATTER_COVERAGE) # only the lines of the programs count
+if(NATTER_COVERAGE) # only the lines of the binaries count
     set_property(DIRECTORY PROPERTY COMPILE_OPTIONS "")
     add_compile_definitions(NATTER_COVERAGE)
     set(CMAKE_C_FLAGS_DEBUG -g1)
@@ -36,21 +36,21 @@ if(NATTER_FUZZ)
     add_subdirectory(fuzz)
 endif()
 
-# gold links the 200 test programs in half the time.
+# gold links the 200 test binaries in half the time.
 find_program(NATTER_GOLD ld.gold)
 if(NATTER_GOLD AND NOT NATTER_SANITIZE)
     add_link_options(-fuse-ld=gold)
 endif()
 
 if(NATTER_TESTS AND NOT NATTER_FUZZ)
-    # Hundreds of test programs take longer to optimise than to run. Not so the simulator.
+    # Hundreds of test binaries take longer to optimise than to run. Not so the simulator.
     set(debug_flags ${CMAKE_C_FLAGS_DEBUG})
     set(release_flags ${CMAKE_C_FLAGS_RELEASE})
     set(CMAKE_C_FLAGS_RELEASE -g1)
     if(NATTER_SANITIZE)
         set(CMAKE_C_FLAGS_DEBUG -g1)
     endif()
-    # Long tests first: ctest starts tests in this order the first time, and all processors stay busy to the end.
+    # Long tests first: ctest starts tests in this order the first time, and all CPUs stay busy to the end.
     add_subdirectory(support)
     add_subdirectory(integration)
     add_subdirectory(unit)

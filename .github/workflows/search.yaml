@@ -1,4 +1,4 @@
-# Looks for new faults each night. This workflow has never run on GitHub; only actionlint has checked it.
+# Looks for new bugs each night. This workflow has never run on GitHub; only actionlint has checked it.
 name: search
 
 on:

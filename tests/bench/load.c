@@ -3,7 +3,7 @@
  *     natter-load MODE [options]
  *
  * Prints one line of key=value pairs and exits with 0. If the measurement is invalid, it prints the reason and exits
- * with 1. README.md in this folder describes the measurements. */
+ * with 1. README.md in this directory describes the measurements. */
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -49,7 +49,7 @@ static const struct {
     {"start", mode_start, false, "time from exec to listening, and memory: -- COMMAND"},
 };
 
-#define SHARED_MAX 0.3 /* of the broker's processor time */
+#define SHARED_MAX 0.3 /* of the broker's CPU time */
 #define MODE_COUNT (sizeof modes / sizeof modes[0])
 
 static void print_help(void)

@@ -97,7 +97,7 @@ static double median(double *values, size_t count)
 /* Results without and with a user, one for each round. */
 struct series {
     double *rates;
-    double *costs_ns; /* the broker's processor time for each message */
+    double *costs_ns; /* the broker's CPU time for each message */
 };
 
 static void run_as(unsigned user, struct load_options options, struct series *series, size_t round)

@@ -25,7 +25,7 @@
 /* The payload of each message. */
 struct sent {
     uint64_t due_ns;
-    uint64_t node_ns; /* processor time that the nodes had used */
+    uint64_t node_ns; /* CPU time that the nodes had used */
 };
 
 #define PAYLOAD_LEN sizeof(struct sent)
@@ -34,7 +34,7 @@ struct sent {
  * to the far one and back, if there are two.
  *
  * Latencies count from the time when it was due. They also contain the time that other programs took on this machine.
- * The node time does not: it is the processor time that the nodes spend while a message is under way. */
+ * The node time does not: it is the CPU time that the nodes spend while a message is under way. */
 struct victim {
     const struct load_options *options;
     struct peer idle
@@ -238,7 +238,7 @@ static void note_worst(struct worst *worst, const struct histogram *histogram, c
         *worst = (struct worst){.ns = ns, .attack = attack};
 }
 
-/* The attackers use all processors. Without this, the latencies would contain the time for which the victim's own
+/* The attackers use all CPUs. Without this, the latencies would contain the time for which the victim's own
  * process waits for one. It needs root; an ordinary user gets higher figures. */
 static void raise_priority(void)
 {

@@ -47,7 +47,7 @@ struct reader {
     uint8_t head[10];
 };
 
-struct crowd {
+struct group {
     const struct load_options *options;
     enum load_reader kind;
     bool is_fanout; /* readers have a user and a wildcard, and each message has a new subject */
@@ -66,17 +66,17 @@ struct crowd {
 
 /* --- one reader --- */
 
-static void watch(struct crowd *crowd, struct reader *reader, int operation, uint32_t events)
+static void watch(struct group *group, struct reader *reader, int operation, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = reader};
 
-    if (epoll_ctl(crowd->epoll, operation, reader->fd, &event) != 0)
+    if (epoll_ctl(group->epoll, operation, reader->fd, &event) != 0)
         fail_errno("epoll_ctl");
 }
 
-static void open_reader(struct crowd *crowd, struct reader *reader)
+static void open_reader(struct group *group, struct reader *reader)
 {
-    uint32_t address = INADDR_LOOPBACK + (uint32_t)(reader - crowd->readers) % ADDRESSES;
+    uint32_t address = INADDR_LOOPBACK + (uint32_t)(reader - group->readers) % ADDRESSES;
     struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(address)};
     struct linger reset = {.l_onoff = 1}; /* leaves no port in TIME_WAIT */
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -84,10 +84,10 @@ static void open_reader(struct crowd *crowd, struct reader *reader)
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) != 0 ||
         setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &(int){1}, sizeof(int)) != 0 ||
         bind(fd, (struct sockaddr *)&from, sizeof from) != 0 ||
-        (connect(fd, &crowd->web.at.any, sizeof crowd->web.at) != 0 && errno != EINPROGRESS))
+        (connect(fd, &group->web.at.any, sizeof group->web.at) != 0 && errno != EINPROGRESS))
         fail_errno("a reader cannot connect");
     *reader = (struct reader){.fd = fd, .state = CONNECTING};
-    watch(crowd, reader, EPOLL_CTL_ADD, EPOLLOUT);
+    watch(group, reader, EPOLL_CTL_ADD, EPOLLOUT);
 }
 
 static void close_reader(struct reader *reader)
@@ -117,7 +117,7 @@ static const char *next_opening(FILE *file, const char *usual, char text[OPENING
 }
 
 /* If sending fails, the next read says so. */
-static void send_request(struct crowd *crowd, struct reader *reader)
+static void send_request(struct group *group, struct reader *reader)
 {
     static const char events[] =
         "GET /subscribe?subject=" SUBJECT " HTTP/1.1\r\nAccept: text/event-stream";
@@ -126,15 +126,15 @@ static void send_request(struct crowd *crowd, struct reader *reader)
         "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
     char text[OPENING_BYTES];
     int len = snprintf(
-        crowd->buffer, sizeof crowd->buffer, "%s\r\nHost: 127.0.0.1\r\n\r\n",
-        crowd->kind == READER_WEBSOCKET ? upgrade : next_opening(crowd->openings, events, text));
+        group->buffer, sizeof group->buffer, "%s\r\nHost: 127.0.0.1\r\n\r\n",
+        group->kind == READER_WEBSOCKET ? upgrade : next_opening(group->openings, events, text));
 
-    if (crowd->kind == READER_NATS)
-        len = snprintf(crowd->buffer, sizeof crowd->buffer,
-                       crowd->is_fanout ? FANOUT_SUBSCRIPTION : SUBSCRIPTION);
-    (void)send(reader->fd, crowd->buffer, (size_t)len, 0);
-    reader->state = crowd->kind == READER_NATS ? SUBSCRIBING : IN_HEAD;
-    watch(crowd, reader, EPOLL_CTL_MOD, EPOLLIN);
+    if (group->kind == READER_NATS)
+        len = snprintf(group->buffer, sizeof group->buffer,
+                       group->is_fanout ? FANOUT_SUBSCRIPTION : SUBSCRIPTION);
+    (void)send(reader->fd, group->buffer, (size_t)len, 0);
+    reader->state = group->kind == READER_NATS ? SUBSCRIBING : IN_HEAD;
+    watch(group, reader, EPOLL_CTL_MOD, EPOLLIN);
 }
 
 static void send_frame(const struct reader *reader, const char *text)
@@ -164,7 +164,7 @@ static bool skip_past(struct reader *reader, struct bytes *rest, const char *tex
     return true;
 }
 
-static void take_text(struct crowd *crowd, struct reader *reader, struct bytes text)
+static void take_text(struct group *group, struct reader *reader, struct bytes text)
 {
     static const char *const subscribed[] = {[READER_EVENTS] = "live\n",
                                              [READER_WEBSOCKET] = "PONG\r",
@@ -172,13 +172,13 @@ static void take_text(struct crowd *crowd, struct reader *reader, struct bytes t
                                              [READER_NATS] = "PONG\r"};
     const char *mark;
 
-    if (reader->state == SUBSCRIBING && skip_past(reader, &text, subscribed[crowd->kind])) {
+    if (reader->state == SUBSCRIBING && skip_past(reader, &text, subscribed[group->kind])) {
         reader->state = LIVE;
-        crowd->live++;
+        group->live++;
     }
     while ((mark = memchr(text.data, MARK, text.len)) != NULL) {
         reader->messages++;
-        crowd->deliveries++;
+        group->deliveries++;
         text = bytes_after(text, (size_t)(mark - text.data) + 1);
     }
 }
@@ -198,7 +198,7 @@ static void take_frame_head(struct reader *reader, uint8_t byte)
     reader->head_len = 0;
 }
 
-static void take_frames(struct crowd *crowd, struct reader *reader, struct bytes rest)
+static void take_frames(struct group *group, struct reader *reader, struct bytes rest)
 {
     while (rest.len > 0) {
         size_t taken = reader->frame_left < rest.len ? (size_t)reader->frame_left : rest.len;
@@ -206,17 +206,17 @@ static void take_frames(struct crowd *crowd, struct reader *reader, struct bytes
         if (taken == 0) {
             take_frame_head(reader, (uint8_t)rest.data[taken++]);
         } else {
-            take_text(crowd, reader, bytes_of(rest.data, taken));
+            take_text(group, reader, bytes_of(rest.data, taken));
             reader->frame_left -= taken;
         }
         rest = bytes_after(rest, taken);
     }
 }
 
-static void read_reader(struct crowd *crowd, struct reader *reader)
+static void read_reader(struct group *group, struct reader *reader)
 {
-    ssize_t len = recv(reader->fd, crowd->buffer, sizeof crowd->buffer, 0);
-    struct bytes rest = bytes_of(crowd->buffer, len > 0 ? (size_t)len : 0);
+    ssize_t len = recv(reader->fd, group->buffer, sizeof group->buffer, 0);
+    struct bytes rest = bytes_of(group->buffer, len > 0 ? (size_t)len : 0);
 
     if (len < 0 && (errno == EAGAIN || errno == EINTR))
         return;
@@ -228,125 +228,125 @@ static void read_reader(struct crowd *crowd, struct reader *reader)
         fail("the server refused a reader: %.*s", (int)len, rest.data);
     if (len <= 0) {
         close_reader(reader);
-        crowd->retries++;
+        group->retries++;
         return;
     }
     if (reader->state == IN_HEAD && skip_past(reader, &rest, "\r\n\r\n")) {
         char text[OPENING_BYTES];
 
         reader->state = SUBSCRIBING;
-        if (crowd->kind == READER_WEBSOCKET)
-            send_frame(reader, next_opening(crowd->openings, SUBSCRIPTION, text));
+        if (group->kind == READER_WEBSOCKET)
+            send_frame(reader, next_opening(group->openings, SUBSCRIPTION, text));
     }
-    if (crowd->kind == READER_WEBSOCKET)
-        take_frames(crowd, reader, rest);
+    if (group->kind == READER_WEBSOCKET)
+        take_frames(group, reader, rest);
     else
-        take_text(crowd, reader, rest);
+        take_text(group, reader, rest);
 }
 
 /* --- all readers --- */
 
-static void serve(struct crowd *crowd, int wait_ms, uint64_t begun_ns)
+static void serve(struct group *group, int wait_ms, uint64_t begun_ns)
 {
     struct epoll_event events[EVENTS_MAX];
-    int count = epoll_wait(crowd->epoll, events, EVENTS_MAX, wait_ms);
+    int count = epoll_wait(group->epoll, events, EVENTS_MAX, wait_ms);
 
     for (int i = 0; i < count; i++) {
         struct reader *reader = events[i].data.ptr;
 
         if (reader->state == CONNECTING)
-            send_request(crowd, reader);
+            send_request(group, reader);
         else
-            read_reader(crowd, reader);
+            read_reader(group, reader);
     }
     if (clock_now_ns() - begun_ns > TIMEOUT_S * CLOCK_NS_PER_SEC) {
         fail("after %d s, %u of %u readers are subscribed, and %" PRIu64 " of %" PRIu64
              " messages have arrived",
-             TIMEOUT_S, crowd->live, crowd->count, crowd->deliveries,
-             crowd->published * crowd->count);
+             TIMEOUT_S, group->live, group->count, group->deliveries,
+             group->published * group->count);
     }
 }
 
 /* Returns when the first <count> readers are subscribed. */
-static void connect_readers(struct crowd *crowd, unsigned count)
+static void connect_readers(struct group *group, unsigned count)
 {
     uint64_t begun_ns = clock_now_ns();
 
-    while (crowd->live < count) {
+    while (group->live < count) {
         uint64_t retry_ns;
 
         for (unsigned i = 0; i < count; i++) {
-            if (crowd->readers[i].state != CLOSED)
+            if (group->readers[i].state != CLOSED)
                 continue;
-            open_reader(crowd, &crowd->readers[i]);
+            open_reader(group, &group->readers[i]);
             if (i % OPENING_MAX == 0)
-                serve(crowd, 0, begun_ns);
+                serve(group, 0, begun_ns);
         }
         retry_ns = clock_now_ns() + RETRY_MS * CLOCK_NS_PER_MS;
-        while (crowd->live < count && clock_now_ns() < retry_ns)
-            serve(crowd, RETRY_MS, begun_ns);
+        while (group->live < count && clock_now_ns() < retry_ns)
+            serve(group, RETRY_MS, begun_ns);
     }
 }
 
-static void connect_gradually(struct crowd *crowd)
+static void connect_gradually(struct group *group)
 {
-    while (crowd->live < crowd->count) {
-        unsigned next = crowd->live + OPENING_MAX;
+    while (group->live < group->count) {
+        unsigned next = group->live + OPENING_MAX;
 
-        connect_readers(crowd, next < crowd->count ? next : crowd->count);
+        connect_readers(group, next < group->count ? next : group->count);
     }
 }
 
-static void close_readers(struct crowd *crowd)
+static void close_readers(struct group *group)
 {
-    for (unsigned i = 0; i < crowd->count; i++)
-        close_reader(&crowd->readers[i]);
-    crowd->live = 0;
+    for (unsigned i = 0; i < group->count; i++)
+        close_reader(&group->readers[i]);
+    group->live = 0;
 }
 
 /* --- publishing --- */
 
-static void open_publisher(struct crowd *crowd)
+static void open_publisher(struct group *group)
 {
     int fd;
 
-    if (crowd->kind != READER_NCHAN) {
-        peer_open(&crowd->publisher, "publisher", &crowd->options->broker);
+    if (group->kind != READER_NCHAN) {
+        peer_open(&group->publisher, "publisher", &group->options->broker);
         return;
     }
     fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0 || connect(fd, &crowd->web.at.any, sizeof crowd->web.at) != 0)
+    if (fd < 0 || connect(fd, &group->web.at.any, sizeof group->web.at) != 0)
         fail_errno("the publisher cannot connect");
-    crowd->publisher = (struct peer){.fd = fd, .name = "publisher"};
+    group->publisher = (struct peer){.fd = fd, .name = "publisher"};
 }
 
 /* Publishes <burst> messages in one write, and waits until all readers have them. */
-static void publish(struct crowd *crowd, unsigned burst)
+static void publish(struct group *group, unsigned burst)
 {
-    size_t size = (size_t)crowd->options->numbers[LOAD_SIZE];
-    bool is_http = crowd->kind == READER_NCHAN;
+    size_t size = (size_t)group->options->numbers[LOAD_SIZE];
+    bool is_http = group->kind == READER_NCHAN;
     uint64_t begun_ns = clock_now_ns();
     struct buffer text;
 
-    memset(crowd->buffer, 'x', size);
-    crowd->buffer[size - 1] = MARK;
+    memset(group->buffer, 'x', size);
+    group->buffer[size - 1] = MARK;
     buffer_init(&text, SIZE_MAX);
     for (unsigned i = 0; i < burst; i++) {
         buffer_put_str(&text, is_http ? "POST /publish/" SUBJECT : "PUB " SUBJECT);
-        if (crowd->is_fanout)
-            buffer_printf(&text, ".%" PRIu64, crowd->published + i);
+        if (group->is_fanout)
+            buffer_printf(&text, ".%" PRIu64, group->published + i);
         buffer_printf(&text,
                       is_http ? " HTTP/1.1\r\nHost: 127.0.0.1\r\n"
                                 "Content-Length: %zu\r\n\r\n%.*s"
                               : " %zu\r\n%.*s\r\n",
-                      size, (int)size, crowd->buffer);
+                      size, (int)size, group->buffer);
     }
-    peer_send(&crowd->publisher, buffer_bytes(&text).data, buffer_bytes(&text).len);
+    peer_send(&group->publisher, buffer_bytes(&text).data, buffer_bytes(&text).len);
     buffer_fini(&text);
-    crowd->published += burst;
-    while (crowd->deliveries < crowd->published * crowd->count)
-        serve(crowd, RETRY_MS, begun_ns);
-    (void)recv(crowd->publisher.fd, crowd->buffer, sizeof crowd->buffer, MSG_DONTWAIT);
+    group->published += burst;
+    while (group->deliveries < group->published * group->count)
+        serve(group, RETRY_MS, begun_ns);
+    (void)recv(group->publisher.fd, group->buffer, sizeof group->buffer, MSG_DONTWAIT);
 }
 
 /* --- the measurements --- */
@@ -359,15 +359,15 @@ static double memory_bytes(const struct load_options *options)
     return (double)(bytes + (options->far.pid != 0 ? probe_memory(options->far.pid).pss_bytes : 0));
 }
 
-static void measure_memory(struct crowd *crowd)
+static void measure_memory(struct group *group)
 {
     double before;
 
-    connect_readers(crowd, 1); /* it costs more: not measured */
-    before = memory_bytes(crowd->options);
-    connect_gradually(crowd);
-    publish(crowd, 1); /* a server may allocate with the first message */
-    printf("reader_bytes=%.0f", (memory_bytes(crowd->options) - before) / (crowd->count - 1));
+    connect_readers(group, 1); /* it costs more: not measured */
+    before = memory_bytes(group->options);
+    connect_gradually(group);
+    publish(group, 1); /* a server may allocate with the first message */
+    printf("reader_bytes=%.0f", (memory_bytes(group->options) - before) / (group->count - 1));
 }
 
 struct rates {
@@ -375,100 +375,100 @@ struct rates {
     double per_cpu_s; /* of the servers */
 };
 
-static struct rates publish_for(struct crowd *crowd, enum load_number duration, unsigned burst)
+static struct rates publish_for(struct group *group, enum load_number duration, unsigned burst)
 {
-    uint64_t duration_ns = crowd->options->numbers[duration] * CLOCK_NS_PER_MS;
-    uint64_t before = crowd->deliveries;
-    uint64_t cpu_ns = probe_cpu_ns(crowd->options);
+    uint64_t duration_ns = group->options->numbers[duration] * CLOCK_NS_PER_MS;
+    uint64_t before = group->deliveries;
+    uint64_t cpu_ns = probe_cpu_ns(group->options);
     uint64_t begun_ns = clock_now_ns();
     double deliveries;
 
     do
-        publish(crowd, burst);
+        publish(group, burst);
     while (clock_now_ns() - begun_ns < duration_ns);
-    deliveries = (double)(crowd->deliveries - before) * CLOCK_NS_PER_SEC;
-    for (unsigned i = 0; i < crowd->count; i++) {
-        if (crowd->readers[i].messages != crowd->published)
-            fail("a reader has %" PRIu64 " of %" PRIu64 " messages", crowd->readers[i].messages,
-                 crowd->published);
+    deliveries = (double)(group->deliveries - before) * CLOCK_NS_PER_SEC;
+    for (unsigned i = 0; i < group->count; i++) {
+        if (group->readers[i].messages != group->published)
+            fail("a reader has %" PRIu64 " of %" PRIu64 " messages", group->readers[i].messages,
+                 group->published);
     }
     return (struct rates){.per_s = deliveries / (double)(clock_now_ns() - begun_ns),
                           .per_cpu_s =
-                              deliveries / (double)(probe_cpu_ns(crowd->options) - cpu_ns)};
+                              deliveries / (double)(probe_cpu_ns(group->options) - cpu_ns)};
 }
 
-static void measure_deliveries(struct crowd *crowd, const char *name, unsigned burst)
+static void measure_deliveries(struct group *group, const char *name, unsigned burst)
 {
     struct rates rates;
 
-    for (unsigned i = 0; i < crowd->count && crowd->kind == READER_WEBSOCKET; i++)
-        send_frame(&crowd->readers[i], "PONG\r\n"); /* a node soon closes a silent page */
-    rates = publish_for(crowd, LOAD_DURATION_MS, burst);
+    for (unsigned i = 0; i < group->count && group->kind == READER_WEBSOCKET; i++)
+        send_frame(&group->readers[i], "PONG\r\n"); /* a node soon closes a silent browser */
+    rates = publish_for(group, LOAD_DURATION_MS, burst);
     printf(" %s_per_s=%.0f %s_per_cpu_s=%.0f", name, rates.per_s, name, rates.per_cpu_s);
 }
 
-static void measure_return(struct crowd *crowd)
+static void measure_return(struct group *group)
 {
-    struct pace *others = crowd->kind == READER_NCHAN ? NULL : paced_start(crowd->options);
+    struct pace *others = group->kind == READER_NCHAN ? NULL : paced_start(group->options);
     uint64_t begun_ns = clock_now_ns();
 
-    close_readers(crowd);
-    connect_readers(crowd, crowd->count);
-    printf(" back_ns=%" PRIu64 " retries=%u", clock_now_ns() - begun_ns, crowd->retries);
+    close_readers(group);
+    connect_readers(group, group->count);
+    printf(" back_ns=%" PRIu64 " retries=%u", clock_now_ns() - begun_ns, group->retries);
     if (others != NULL)
         printf(" others_p99_ns=%" PRIu64, paced_stop(others, 990));
 }
 
-static struct crowd *open_crowd(const struct load_options *options, enum load_reader kind,
+static struct group *open_group(const struct load_options *options, enum load_reader kind,
                                 uint64_t port)
 {
     const uint64_t *numbers = options->numbers;
-    struct crowd *crowd = must_alloc(1, sizeof *crowd);
+    struct group *group = must_alloc(1, sizeof *group);
 
     if (numbers[LOAD_CONNECTIONS] < 2 || numbers[LOAD_PID] == 0 || port == 0 ||
-        numbers[LOAD_SIZE] == 0 || numbers[LOAD_SIZE] > sizeof crowd->buffer)
+        numbers[LOAD_SIZE] == 0 || numbers[LOAD_SIZE] > sizeof group->buffer)
         fail("this mode needs two connections, their port, --pid and a payload of 1 to %zu bytes",
-             sizeof crowd->buffer);
-    crowd->options = options;
-    crowd->kind = kind;
-    crowd->count = (unsigned)numbers[LOAD_CONNECTIONS];
-    crowd->readers = must_alloc(crowd->count, sizeof *crowd->readers);
-    crowd->web = options->broker;
-    crowd->web.at.v4.sin_port = htons((uint16_t)port);
-    crowd->epoll = epoll_create1(EPOLL_CLOEXEC);
-    if (options->command[0] != NULL && (crowd->openings = fopen(options->command[0], "re")) == NULL)
+             sizeof group->buffer);
+    group->options = options;
+    group->kind = kind;
+    group->count = (unsigned)numbers[LOAD_CONNECTIONS];
+    group->readers = must_alloc(group->count, sizeof *group->readers);
+    group->web = options->broker;
+    group->web.at.v4.sin_port = htons((uint16_t)port);
+    group->epoll = epoll_create1(EPOLL_CLOEXEC);
+    if (options->command[0] != NULL && (group->openings = fopen(options->command[0], "re")) == NULL)
         fail_errno("%s", options->command[0]);
-    open_publisher(crowd);
-    return crowd;
+    open_publisher(group);
+    return group;
 }
 
-static void close_crowd(struct crowd *crowd)
+static void close_group(struct group *group)
 {
-    close_readers(crowd);
-    peer_abort(&crowd->publisher);
-    close(crowd->epoll);
-    if (crowd->openings != NULL)
-        fclose(crowd->openings);
-    free(crowd->readers);
-    free(crowd);
+    close_readers(group);
+    peer_abort(&group->publisher);
+    close(group->epoll);
+    if (group->openings != NULL)
+        fclose(group->openings);
+    free(group->readers);
+    free(group);
 }
 
 void mode_readers(const struct load_options *options)
 {
     const uint64_t *numbers = options->numbers;
-    struct crowd *crowd =
-        open_crowd(options, (enum load_reader)numbers[LOAD_READER], numbers[LOAD_WEB_PORT]);
+    struct group *group =
+        open_group(options, (enum load_reader)numbers[LOAD_READER], numbers[LOAD_WEB_PORT]);
 
-    measure_memory(crowd);
-    measure_deliveries(crowd, "single", 1);
-    measure_deliveries(crowd, "burst", (unsigned)numbers[LOAD_OUTSTANDING]);
-    measure_return(crowd);
+    measure_memory(group);
+    measure_deliveries(group, "single", 1);
+    measure_deliveries(group, "burst", (unsigned)numbers[LOAD_OUTSTANDING]);
+    measure_return(group);
     printf("\n");
-    close_crowd(crowd);
+    close_group(group);
 }
 
 /* Waits until the publisher's node knows of the readers. These messages have no MARK, so nobody counts them. */
-static void await_interest(struct crowd *crowd)
+static void await_interest(struct group *group)
 {
     uint64_t begun_ns = clock_now_ns();
     ssize_t len;
@@ -476,24 +476,24 @@ static void await_interest(struct crowd *crowd)
     do {
         if (clock_now_ns() - begun_ns > TIMEOUT_S * CLOCK_NS_PER_SEC)
             fail("no message has reached the first reader");
-        peer_sendf(&crowd->publisher, "PUB " SUBJECT ".probe 0\r\n\r\n");
-        (void)poll(&(struct pollfd){.fd = crowd->readers[0].fd, .events = POLLIN}, 1, PROBE_MS);
-        len = recv(crowd->readers[0].fd, crowd->buffer, sizeof crowd->buffer, 0);
-    } while (len <= 0 || memmem(crowd->buffer, (size_t)len, "MSG ", 4) == NULL);
+        peer_sendf(&group->publisher, "PUB " SUBJECT ".probe 0\r\n\r\n");
+        (void)poll(&(struct pollfd){.fd = group->readers[0].fd, .events = POLLIN}, 1, PROBE_MS);
+        len = recv(group->readers[0].fd, group->buffer, sizeof group->buffer, 0);
+    } while (len <= 0 || memmem(group->buffer, (size_t)len, "MSG ", 4) == NULL);
 }
 
 void mode_fanout(const struct load_options *options)
 {
-    struct crowd *crowd = open_crowd(options, READER_NATS, ntohs(options->far.at.v4.sin_port));
+    struct group *group = open_group(options, READER_NATS, ntohs(options->far.at.v4.sin_port));
     unsigned burst = (unsigned)options->numbers[LOAD_OUTSTANDING];
     struct rates rates;
 
-    crowd->is_fanout = true;
-    connect_readers(crowd, 1);
-    await_interest(crowd);
-    connect_gradually(crowd);
-    publish_for(crowd, LOAD_WARMUP_MS, burst);
-    rates = publish_for(crowd, LOAD_DURATION_MS, burst);
+    group->is_fanout = true;
+    connect_readers(group, 1);
+    await_interest(group);
+    connect_gradually(group);
+    publish_for(group, LOAD_WARMUP_MS, burst);
+    rates = publish_for(group, LOAD_DURATION_MS, burst);
     printf("rate=%.0f cpu_ns=%.2f\n", rates.per_s, CLOCK_NS_PER_SEC / rates.per_cpu_s);
-    close_crowd(crowd);
+    close_group(group);
 }

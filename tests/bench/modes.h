@@ -32,7 +32,7 @@ void mode_request(const struct load_options *options);
  * queue for "jobs.>" with max_in_flight: 100, or is beanstalkd. */
 void mode_jobs(const struct load_options *options);
 
-/* LOAD_RATE messages a second to one subscriber: latency. */
+/* LOAD_RATE messages per second to one subscriber: latency. */
 void mode_paced(const struct load_options *options);
 
 /* The same in a thread of its own, during another measurement. paced_stop() frees it, and returns a quantile of the
@@ -45,18 +45,18 @@ uint64_t paced_stop(struct pace *pace, unsigned per_mille);
 void mode_readers(const struct load_options *options);
 
 /* LOAD_CONNECTIONS NATS clients of the user "reader" subscribe with a wildcard, and get bursts of LOAD_OUTSTANDING
- * messages to new subjects: rate, and the brokers' processor time for each delivery. */
+ * messages to new subjects: rate, and the brokers' CPU time for each delivery. */
 void mode_fanout(const struct load_options *options);
 
 /* Latency of one account while a client of another does its worst (attacks.h). The broker knows the users of "run". */
 void mode_neighbour(const struct load_options *options);
 
-/* TLS connections one after another: rate, and the broker's processor time for each. */
+/* TLS connections one after another: rate, and the broker's CPU time for each. */
 void mode_handshake(const struct load_options *options);
 
 /* After "--" come a file and the command of a broker in operator mode. Each line of the file has a user's Ed25519 key
  * (secret and public half, hexadecimal) and its token. LOAD_CONNECTIONS users log in twice, and one more sends
- * LOAD_RATE messages a second: start time, logins a second, latency and memory. The last measurement of memory is
+ * LOAD_RATE messages per second: start time, logins a second, latency and memory. The last measurement of memory is
  * LOAD_DURATION_MS after all users have left. */
 void mode_logins(const struct load_options *options);
 

@@ -19,7 +19,7 @@ static const struct row {
     const char *help;
 } rows[LOAD_NUMBERS] = {
     [LOAD_PORT] = {"port", 4222, 65535, "the broker's port on 127.0.0.1"},
-    [LOAD_PID] = {"pid", 0, INT32_MAX, "the broker's pid, to measure processor time and memory"},
+    [LOAD_PID] = {"pid", 0, INT32_MAX, "the broker's pid, to measure CPU time and memory"},
     [LOAD_FAR_PORT] = {"far-port", 0, 65535,
                        "port of a second node for subscribers; 0: use --port"},
     [LOAD_FAR_PID] = {"far-pid", 0, INT32_MAX, "the pid of the node at --far-port"},

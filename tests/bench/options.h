@@ -14,9 +14,9 @@
 
 enum load_number {
     LOAD_PORT,          /* the broker's port on 127.0.0.1 */
-    LOAD_PID,           /* the broker's pid, to measure processor time and memory */
+    LOAD_PID,           /* the broker's pid, to measure CPU time and memory */
     LOAD_FAR_PORT,      /* a second node, for subscribers and responders; 0: none */
-    LOAD_FAR_PID,       /* the second node's pid, whose processor time is added */
+    LOAD_FAR_PID,       /* the second node's pid, whose CPU time is added */
     LOAD_LOOKUP_PORT,   /* HTTP port of the nodes' lookup daemon; 0: none */
     LOAD_LEAF_PORT,     /* the broker's port for leaf nodes; 0: none */
     LOAD_WEB_PORT,      /* the broker's port for HTTP and WebSocket */
@@ -30,7 +30,7 @@ enum load_number {
     LOAD_COUNT,         /* number of messages; 0: use LOAD_DURATION_MS */
     LOAD_PAIRS,         /* of a requester and a responder */
     LOAD_OUTSTANDING,   /* open requests of each pair; messages of a burst */
-    LOAD_RATE,          /* messages a second */
+    LOAD_RATE,          /* messages per second */
     LOAD_CONNECTIONS,   /* connections to open */
     LOAD_SUBSCRIPTIONS, /* subscriptions to make */
     LOAD_ROUNDS,        /* of a comparison within one mode */

@@ -1,4 +1,4 @@
-/* probe: a broker's processor time and memory, by its pid.
+/* probe: a broker's CPU time and memory, by its pid.
  *
  * Threads  Any. If the process is gone, the program fails. */
 #ifndef NATTER_TESTS_BENCH_PROBE_H

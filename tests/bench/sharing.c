@@ -55,7 +55,7 @@ static long last_processor(pid_t pid, pid_t id)
     return at != NULL ? strtol(at, NULL, 10) : -1;
 }
 
-/* The thread's processor time since the last call; 0 at the first one. */
+/* The thread's CPU time since the last call; 0 at the first one. */
 static uint64_t take_ran_ns(struct sharing *sharing, pid_t pid, pid_t id)
 {
     char line[LINE_BYTES];

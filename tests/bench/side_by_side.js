@@ -48,7 +48,7 @@ function useCubic() {
     }
 }
 
-// Starts a new server, and returns the figures of natter-load by their keys. <isShared>: both ran on one processor.
+// Starts a new server, and returns the figures of natter-load by their keys. <isShared>: both ran on one CPU.
 async function measureOnce(server, oneCase, plan) {
     const { load, quick = [], isAcross } = oneCase;
     const log = fs.openSync(write('log', ''), 'a');
@@ -132,8 +132,8 @@ function printGoals(goals, isJudged) {
 const usage = ({ servers, cases, rounds }) => `usage: tests/bench/${path.basename(process.argv[1])} [OPTION...]
 
   --quick            only checks that each measurement works, and judges no goal
-  --busy             accepts that a server and the load generator share a processor, and judges no goal
-  --build FOLDER     the build with natter-node and natter-load (default: build/release)
+  --busy             accepts that a server and the load generator share a CPU, and checks no goal
+  --build DIR        the build with natter-node and natter-load (default: build/release)
   --rounds NUMBER    results are medians (default: ${rounds})
   --only NAME,...    some of the servers: ${Object.keys(servers).join(', ')}
   --cases NAME,...   some of the cases: ${Object.keys(cases).join(', ')}
@@ -178,7 +178,7 @@ async function compare(bench) {
 //   servers  by name: { title, protocol, command({ build, port, otherPort, oneCase, first }), needs }. The command
 //            listens on <port>. <needs> is a program from the Debian package of the same name.
 //   cases    by name: { title, load, quick, mayShare, isAcross }. <load> has the arguments of natter-load, and --quick
-//            adds <quick>. <mayShare>: the load is so light that one processor is enough for both. <isAcross>: the
+//            adds <quick>. <mayShare>: the load is so light that one CPU is enough for both. <isAcross>: the
 //            subscribers are at a second server, whose command gets the ports of the <first>.
 //   rounds   the default of --rounds; optional.
 //   goals    gets figure(case, server, key), and returns rows of [title, value, 'at least' or 'at most', limit].

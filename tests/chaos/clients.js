@@ -1,5 +1,5 @@
 'use strict';
-// clients: the NATS clients and pages that several rows use. They get only an address, a login and a pod's prefix.
+// clients: the NATS clients and browsers that several rows use. They get only an address, a login and a pod's prefix.
 
 const crypto = require('node:crypto');
 const { once } = require('node:events');
@@ -64,8 +64,8 @@ async function post(site, path, body) {
     return { node };
 }
 
-function makeToken(site, person, seconds = 3600) {
-    const claims = { sub: person, rooms: ['chat', 'news', 'support'], exp: Math.floor(Date.now() / 1000) + seconds };
+function makeToken(site, endUser, seconds = 3600) {
+    const claims = { sub: endUser, rooms: ['chat', 'news', 'support'], exp: Math.floor(Date.now() / 1000) + seconds };
     const text = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
     return `${text}.${crypto.createHmac('sha256', site.tokenSecret).update(text).digest('base64url')}`;
 }
@@ -87,14 +87,14 @@ function fetchStream(row, url, { headers, signal }, cookie, connection) {
     });
 }
 
-// Opens an EventSource for a <reader> of kept messages. It sends the cookie of <person>, as a browser does.
-function openStream(row, site, person, subject, reader) {
+// Opens an EventSource for a <reader> of history messages. It sends the cookie of <endUser>, as a browser does.
+function openStream(row, site, endUser, subject, reader) {
     const { connection } = reader;
-    const cookie = `token=${makeToken(site, person)}`;
+    const cookie = `token=${makeToken(site, endUser)}`;
     const stream = new EventSource(`${site.web}/subscribe?subject=${subject}`, { fetch: (url, init) => fetchStream(row, url, init, cookie, connection) });
     stream.addEventListener('live', () => connection.up());
     stream.addEventListener('error', () => connection.down());
-    stream.addEventListener('gap', ({ data }) => noteGap(row, reader, `${person}: ${data}`));
+    stream.addEventListener('gap', ({ data }) => noteGap(row, reader, `${endUser}: ${data}`));
     stream.onmessage = ({ data }) => reader.receive(JSON.parse(data).data);
 }
 

@@ -12,10 +12,10 @@ const ABSENT = /leafnode_rtt|certificate|heavy_work|log_events/;
 // These panels must rise above 0 while a row works.
 const BUSY = {
     jobs: ['Workers', 'Jobs received', 'Jobs finished'],
-    pages: ['Stored messages', 'Memory of stored messages'],
+    browsers: ['Stored messages', 'Memory of stored messages'],
     instances: ['Healthy instances'],
 };
-const PROTOCOLS = { nats: 'nats', pages: 'http', redis: 'redis', mqtt: 'mqtt' }; // by row
+const PROTOCOLS = { nats: 'nats', browsers: 'http', redis: 'redis', mqtt: 'mqtt' }; // by row
 
 class Dashboard {
     nodes = []; // Prometheus.start() adds its process

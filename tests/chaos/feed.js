@@ -61,7 +61,8 @@ class Feed {
                 const mayRepeat = this.isKept ? seen.get(message).gaps < gaps : seen.get(message).breaks < breaks;
                 yield fault('twice', message, { isExcused: message.isInterrupted || mayRepeat });
             } else if (message.isConfirmed) {
-                // Confirmations skip a node that is late or cut off, so kept messages on such a way can change places.
+                // Confirmations skip a node that is late or partitioned, so history messages on such a way can change
+                // places.
                 const excuses = this.isKept && { nodes: wayOf(message), isExcused: this.row.stalledMs(message.at, arrivedAt) >= LATE_NODE_MS / 2 };
                 if (message.number < newest.get(message.source)) yield fault('out of order', message, excuses);
                 else if (message.source) newest.set(message.source, message.number);

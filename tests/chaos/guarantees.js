@@ -1,14 +1,14 @@
 #!/usr/bin/env node
 'use strict';
-// guarantees.js [--write]: checks that docs/reference/guarantees.md shows what tests/chaos asserts, or writes it again.
+// guarantees.js [--write]: checks that the tables in README.md show what the chaos test asserts, or regenerates them.
 
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
 const { COLUMNS, OPEN, ROWS, SLACK_MS, WAY_MS, openIn } = require('./promises.js');
 
-const PAGE = path.join(__dirname, '../../docs/reference/guarantees.md');
-const GENERATED = /(?<=<!-- written by tests\/day\/guarantees.js -->\n)[^]*(?=<!-- end -->)/;
+const README = path.join(__dirname, 'README.md');
+const GENERATED = /(?<=<!-- written by tests\/chaos\/guarantees.js -->\n)[^]*(?=<!-- end -->)/;
 
 const line = (cells) => `| ${cells.join(' | ')} |\n`;
 const table = (head, rows) => `${line(head)}|${'---|'.repeat(head.length)}\n${rows.map(line).join('')}`;
@@ -18,21 +18,22 @@ const seconds = (ms) => `${Math.ceil(ms / 100) / 10} s`;
 // What a failure may cost a row.
 function harm(row, { harms, blindDaemon, listsNodes }) {
     const way = harms.length > 1 ? 'across the link' : 'through that node';
-    if (ROWS[row].isKept) return `delay or \`gap\` only ${way}`;
-    if (row !== 'instances') return `loss only ${way}`;
-    if (listsNodes) return 'no sidecar with a list of nodes missing';
-    if (harms.length > 1) return 'none missing';
-    return blindDaemon ? 'only those of the other side missing' : 'only those of that node missing';
+    if (ROWS[row].isKept) return `only messages ${way} may be late or cause a \`gap\``;
+    if (row !== 'instances') return `only traffic ${way} may be lost`;
+    if (listsNodes) return 'sidecars with a list of nodes stay listed';
+    if (harms.length > 1) return 'all instances stay listed';
+    return blindDaemon ? 'only instances on the other side may be missing' : 'only instances on that node may be missing';
 }
 
 function bound(row, column) {
     if (row === 'problems') return column.problem ? `\`${column.problem}\` within ${seconds(column.namedMs)}${column.remains ? `, then \`${column.remains}\`` : ''}` : column.leaves ? 'only slow consumers and their losses' : 'empty afterwards';
     const { delayMs, isKept, slackMs = SLACK_MS, wayMs = WAY_MS } = ROWS[row];
-    const away = `away ${seconds(delayMs + slackMs)}`;
-    if (column.harms) return column.endsConnections ? `${away}; ${harm(row, column)}` : harm(row, column);
-    const whole = row === 'instances' ? 'none missing' : 'no loss';
-    if (column.reconnects > 0) return `${column.reconnects} × ${away}; ${isKept || row === 'instances' ? whole : 'loss only then'}`;
-    return ['jobs', 'instances'].includes(row) ? whole : `${whole}; delay ${seconds(column.wayMs ?? wayMs)}`;
+    const reconnectTime = seconds(delayMs + slackMs);
+    const reconnects = column.reconnects > 1 ? `up to ${column.reconnects} reconnects of ${reconnectTime} each` : `one reconnect of ${reconnectTime}`;
+    if (column.harms) return column.endsConnections ? `reconnects within ${reconnectTime}; ${harm(row, column)}` : harm(row, column);
+    const whole = row === 'instances' ? 'all instances stay listed' : 'no loss';
+    if (column.reconnects > 0) return `${reconnects}; ${isKept || row === 'instances' ? whole : 'loss only while reconnecting'}`;
+    return ['jobs', 'instances'].includes(row) ? whole : `${whole}; delivered within ${seconds(column.wayMs ?? wayMs)}`;
 }
 
 function cell(row, column) {
@@ -50,6 +51,6 @@ const cells = [false, true].map((isFailure) => tableOf(Object.keys(COLUMNS).filt
 const notes = table(['open', 'you may see', 'cause'], OPEN.map(({ measures, cause }, i) => [i + 1, measures.join(', '), cause]));
 const expected = OPEN.length > 0 ? `${cells}\n${notes}` : cells;
 
-const page = fs.readFileSync(PAGE, 'utf8');
-if (process.argv[2] === '--write') fs.writeFileSync(PAGE, page.replace(GENERATED, () => expected));
-else assert.equal(page.match(GENERATED)?.[0], expected, 'guarantees.md is out of date: run tests/chaos/guarantees.js --write');
+const text = fs.readFileSync(README, 'utf8');
+if (process.argv[2] === '--write') fs.writeFileSync(README, text.replace(GENERATED, () => expected));
+else assert.equal(text.match(GENERATED)?.[0], expected, 'tests/chaos/README.md is out of date: run tests/chaos/guarantees.js --write');

@@ -28,9 +28,9 @@ VALUES.config.authorization.timeout = LOGIN_SECONDS;
 const zone = (name, server) => `${name}:53 {\n bind ${RESOLVER}\n forward . ${server}\n}\n`;
 
 class Site {
-    static columns = ['update', 'scale'];
+    static columns = ['upgrade', 'scale'];
 
-    namespace = `day-${crypto.randomBytes(4).toString('hex')}`;
+    namespace = `chaos-${crypto.randomBytes(4).toString('hex')}`;
     resolver = new Process('coredns');
     logs = new Map(); // `kubectl logs`, by the name of the pod
 
@@ -38,20 +38,20 @@ class Site {
         const tokenSecret = crypto.randomBytes(32).toString('hex');
         await this.run('kubectl', 'create', 'namespace', this.namespace);
         await this.createSecret('people', { secret: tokenSecret });
-        await this.createSecret('certificate', makeCertificate('DNS:day-natter-lookupd'));
+        await this.createSecret('certificate', makeCertificate('DNS:chaos-natter-lookupd'));
         for (const pod of PODS) await this.writeToken(pod);
-        await this.upgrade();
-        this.password = atob((await this.get('secret/day-natter-passwords')).data['operator-password']);
+        await this.helmUpgrade();
+        this.password = atob((await this.get('secret/chaos-natter-passwords')).data['operator-password']);
         await until(async () => Object.values(await this.askDaemons('nodes')).every((nodes) => nodes.length === 3));
 
-        const [nodes, dns, api] = (await this.get('service/day-natter', 'service/day-natter-dns', 'service/day-natter-api'))
+        const [nodes, dns, api] = (await this.get('service/chaos-natter', 'service/chaos-natter-dns', 'service/chaos-natter-api'))
             .items.map(({ spec }) => spec.clusterIP);
         const corefile = path.join(this.resolver.folder, 'Corefile');
         fs.writeFileSync(corefile, zone('natter', dns) + zone('.', process.env.NODE_ADDRESS));
         await this.resolver.start(['-conf', corefile]).logs('CoreDNS');
         const web = `http://${nodes}:8080`;
         await until(() => fetch(`${web}/natter.js`), 'the Service has its nodes');
-        this.addresses = { nats: `${nodes}:4222`, redis: `${nodes}:6379`, mqtt: `${nodes}:1883`, web, webForCrowd: web,
+        this.addresses = { nats: `${nodes}:4222`, redis: `${nodes}:6379`, mqtt: `${nodes}:1883`, web, webForFanout: web,
             dns: `${RESOLVER}:53`, api: `http://${api}:4161`, tokenSecret, tokens: process.env.TMPDIR, slackMs: SLACK_MS };
     }
 
@@ -84,19 +84,19 @@ class Site {
 
     // --- events
 
-    async update() {
+    async upgrade() {
         const old = await this.pods();
-        await this.upgrade({ podAnnotations: { version: 'next' } });
+        await this.helmUpgrade({ podAnnotations: { version: 'next' } });
         await this.untilGone(old);
     }
 
     // Old nodes leave, since they have the clients. Kubernetes would choose the new ones.
     async scale() {
         const old = (await this.pods('node')).slice(0, 2);
-        await this.upgrade({ replicas: 5 });
+        await this.helmUpgrade({ replicas: 5 });
         await this.run('kubectl', 'annotate', 'pods', ...old.map(({ metadata }) => metadata.name),
             'controller.kubernetes.io/pod-deletion-cost=-1');
-        await this.upgrade({ replicas: 3 });
+        await this.helmUpgrade({ replicas: 3 });
         await this.untilGone(old);
     }
 
@@ -123,10 +123,10 @@ class Site {
         fs.writeFileSync(path.join(process.env.TMPDIR, pod), (await create('token', name, '--audience=natter')).trim());
     }
 
-    async upgrade(values) {
+    async helmUpgrade(values) {
         const file = path.join(process.env.TMPDIR, 'values.json');
         fs.writeFileSync(file, JSON.stringify({ ...VALUES, ...values }));
-        await this.run('helm', 'upgrade', '--install', 'day', CHART, '--values', file, '--set', process.env.NATTER_VALUES ?? '', '--wait');
+        await this.run('helm', 'upgrade', '--install', 'chaos', CHART, '--values', file, '--set', process.env.NATTER_VALUES ?? '', '--wait');
         for (const { metadata: { name } } of await this.pods()) {
             if (!this.logs.has(name))
                 this.logs.set(name, new Process('kubectl').start(['--namespace', this.namespace, 'logs', '--follow', name]));

@@ -1,5 +1,6 @@
 'use strict';
-// day: runs the chosen rows through the chosen columns, and prints the table. Each column gets new servers and clients.
+// main: runs the chosen rows through the chosen columns, and prints the table. Each column gets new servers and
+// clients.
 
 const { fork } = require('node:child_process');
 const path = require('node:path');
@@ -14,12 +15,12 @@ const VERSIONS = require('./versions.js');
 const IS_HELM = process.env.NATTER_SITE === 'helm';
 const { Site } = require(IS_HELM ? './helm-site.js' : './site.js');
 
-const LOGS = path.join(__dirname, '../../build/logs', IS_HELM ? 'day-helm' : 'day');
+const LOGS = path.join(__dirname, '../../build/logs', IS_HELM ? 'chaos-helm' : 'chaos');
 const AFTERMATH_MS = 12_000; // longer than the time that an instance has to move
 const JUDGED_MS = 5000; // of traffic after the recovery from a failure
 const ANSWER_TIMEOUT_MS = 600_000;
 
-// Each row has a process, so that the crowd does not delay the other clients. ask() calls a method of its Row.
+// Each row has a process, so that `fanout` does not delay the other clients. ask() calls a method of its Row.
 function forkRow(name) {
     const child = fork(path.join(__dirname, 'row.js'), [name],
         { execArgv: ['--no-warnings', '--min-semi-space-size=64', '--max-semi-space-size=64'] });
@@ -40,7 +41,7 @@ async function runColumn(site, name, names) {
     const askAll = (...args) => Promise.all(rows.map((row) => row.ask(...args)));
     const problems = new Problems(site, column);
     const noticed = () => problems.expectFailure();
-    const dashboard = name === 'update' && !IS_HELM ? new Dashboard() : null;
+    const dashboard = name === 'upgrade' && !IS_HELM ? new Dashboard() : null;
     try {
         await site.start(variant?.firstVersion);
         await dashboard?.start();

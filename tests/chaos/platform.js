@@ -15,7 +15,7 @@ const { Process, tcpResponse } = require('../support/harness');
 const HOST = '10.0.0.1'; // of all clients, and of the API server
 const PODS_MAX = 6; // of each kind, including those that have stopped
 const DNS_TIMEOUT_MS = 10_000;
-// The guide names two daemons. Each of these addresses leads to every second one, and so outlasts an update.
+// The guide names two daemons. Each of these addresses leads to every second one, and so outlasts an upgrade.
 const SEATS = ['127.0.0.4', '127.0.0.5'];
 const BALANCED = ['web', 'web_db0', 'web_db1', 'web_db2', 'web_primary'];
 const BALANCERS = { HAProxy: 8001, Traefik: 8002 };
@@ -24,7 +24,7 @@ const NODE = { program: 'natter-node', deployment: 'natter', service: 'natter-no
 const DAEMON = { program: 'natter-lookupd', deployment: 'natter-lookupd', service: 'natter-lookupd', network: '10.0.2', httpPort: 4161 };
 
 // <binds> has the address for each port of the pods.
-// Two processes share the crowd, since each may open only 20,000 files. Other clients do not queue behind it.
+// Two processes share `fanout`, since each may open only 20,000 files. Other clients do not queue behind it.
 const PROXIES = [
     { adminPort: 9000, kind: NODE, mode: 'http', binds: { 8080: '127.0.0.2:8080' } },
     { adminPort: 9001, kind: NODE, mode: 'http', binds: { 8080: '127.0.0.2:8080' } },
@@ -35,7 +35,7 @@ const PROXIES = [
 ];
 
 const ADDRESSES = {
-    nats: '127.0.0.1:4222', web: 'http://127.0.0.1:8080', webForCrowd: 'http://127.0.0.2:8080', redis: '127.0.0.1:6379',
+    nats: '127.0.0.1:4222', web: 'http://127.0.0.1:8080', webForFanout: 'http://127.0.0.2:8080', redis: '127.0.0.1:6379',
     mqtt: '127.0.0.1:1883', dns: '127.0.0.1:53', api: 'http://127.0.0.1:4161', proxyAdminPort: 9003, balancers: BALANCERS,
     nodeList: [1, 2, 3].map((number) => `${NODE.network}.${number}`).join(), allNodes: NODE.service,
 };
@@ -125,7 +125,7 @@ class Platform {
     async start(certificate) {
         if (!Platform.hasNetwork) makeNetwork();
         Platform.hasNetwork = true;
-        const jwks = JSON.stringify({ keys: [{ ...this.keys.publicKey.export({ format: 'jwk' }), kid: 'day', alg: 'RS256' }] });
+        const jwks = JSON.stringify({ keys: [{ ...this.keys.publicKey.export({ format: 'jwk' }), kid: 'chaos', alg: 'RS256' }] });
         this.apiServer = https.createServer({ cert: certificate['tls.crt'], key: certificate['tls.key'] },
             (_, response) => response.end(jwks)).listen(443, HOST);
         this.dnsServices = SEATS.map((seat) => this.startDnsService(seat));
@@ -199,7 +199,7 @@ class Platform {
         const [namespace, name] = serviceAccount.split('.');
         const claims = { iss: 'kubernetes', aud: ['natter'], sub: `system:serviceaccount:${namespace}:${name}`,
             exp: Math.floor(expiresAt / 1000), 'kubernetes.io': { namespace, serviceaccount: { name }, pod: { name } } };
-        const text = [{ alg: 'RS256', kid: 'day' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+        const text = [{ alg: 'RS256', kid: 'chaos' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
         return `${text}.${crypto.sign('sha256', Buffer.from(text), this.keys.privateKey).toString('base64url')}`;
     }
 }

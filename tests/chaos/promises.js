@@ -16,7 +16,7 @@ const CHECK_MS = 11_000; // a check runs each second, and its result counts for 
 const [FIRST, SECOND] = ['natter-node-1', 'natter-node-2'];
 const ANY_NODE = 'any'; // a queue group or the proxy has chosen a node, and the client cannot tell which
 
-//   reconnects      the limit for each client. In an update, a client can move to a node that stops later
+//   reconnects      the limit for each client. In an upgrade, a client can move to a node that stops later
 //   expiresTokens   the tokens of workers and services expire during the event
 //   replacesNodes   the new nodes must have the history that filled the old ones
 //   harms           a failure may harm only the traffic that passes all of these nodes
@@ -30,25 +30,25 @@ const LOSSES = ['slow_consumers', 'lost_messages', 'jobs_lost'];
 const FAILURE = { reconnects: 0, lastsAMinute: true, harms: [FIRST], problem: 'node_lost', namedMs: 20_000, leaves: LOSSES };
 const CUT = { ...FAILURE, avoidedAfterMs: SILENCE_MS, blindDaemon: 'natter-lookupd-1' };
 const COLUMNS = {
-    burst: { title: 'a burst', reconnects: 0, wayMs: 20_000 }, // it takes all processor time of a small machine
+    burst: { title: 'a burst', reconnects: 0, wayMs: 20_000 }, // it takes all CPU time of a small machine
     reload: { title: 'a reload', reconnects: 0, expiresTokens: true },
-    update: { title: 'a rolling update', reconnects: 3, lastsAMinute: true, expiresTokens: true, replacesNodes: true },
-    scale: { title: 'two nodes more, two fewer', reconnects: 1, lastsAMinute: true },
-    memory: { title: 'memory is short at one node', reconnects: 0, leaves: ['slow_consumers', 'lost_messages'] },
+    upgrade: { title: 'a rolling upgrade', reconnects: 3, lastsAMinute: true, expiresTokens: true, replacesNodes: true },
+    scale: { title: 'two nodes are added, then two removed', reconnects: 1, lastsAMinute: true },
+    memory: { title: 'memory pressure on one node', reconnects: 0, leaves: ['slow_consumers', 'lost_messages'] },
     kill: { ...FAILURE, title: 'a node is killed', avoidedAfterMs: 0, endsConnections: true, remains: 'node_crashed' },
     hang: { ...FAILURE, title: `a node hangs for ${HANG_MS / 1000} s`, avoidedAfterMs: HANG_MS, delaysConnections: true },
-    partition: { ...CUT, title: 'a node and a daemon are cut off' },
+    partition: { ...CUT, title: 'a node and a daemon are partitioned' },
     isolate: { ...FAILURE, title: 'a node is isolated', avoidedAfterMs: SILENCE_MS, listsNodes: true },
     link: { ...CUT, title: 'a link is broken', harms: [FIRST, SECOND], problem: 'no_route', namedMs: 50_000 },
 };
 
 // Each has a file in rows/, except for `problems`, which is part of every run. They connect in this order.
-// <delayMs> is the longest time that their libraries wait before a reconnect. <isKept>: they read kept messages.
-// The crowd has more time, because one process does the work of all its browsers.
+// <delayMs> is the longest time that their libraries wait before a reconnect. <isKept>: they read a history.
+// The row `fanout` has more time, because one process does the work of all its browsers.
 const ROWS = {
-    crowd: { title: '10,000 readers with tokens', isKept: true, delayMs: 2250, slackMs: 17_750, wayMs: 20_000 },
-    pages: { title: 'pages with history and presence', isKept: true, delayMs: 500 },
-    hostile: { title: 'backends and pages beside a hostile person', isKept: true, delayMs: 2250 },
+    fanout: { title: '10,000 `EventSource` subscribers with tokens', isKept: true, delayMs: 2250, slackMs: 17_750, wayMs: 20_000 },
+    browsers: { title: 'browsers with history and presence', isKept: true, delayMs: 500 },
+    malicious: { title: 'other clients, while one end user attacks the node', isKept: true, delayMs: 2250 },
     redis: { title: 'Redis clients', delayMs: 100 },
     mqtt: { title: 'MQTT devices with wills', delayMs: 1000 },
     nats: { title: 'NATS subscribers and services', delayMs: 2100, hasPods: true },

@@ -96,7 +96,7 @@ class Row {
     // Counts what the clients have done or received since the event began. A count that stays 0 fails the cell.
     count(name, number = 1) { this.traffic[name] = (this.traffic[name] ?? 0) + number; }
 
-    // --- for day.js
+    // --- for main.js
 
     async connect(addresses, column) {
         this.column = column;

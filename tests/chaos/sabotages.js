@@ -5,7 +5,7 @@ const { pause } = require('../support/harness');
 const { NODE } = require('./platform.js');
 
 const OUTAGE_MS = 5000;
-const LONGER_MS = 40_000; // the crowd has few messages, and each may take 20 s
+const LONGER_MS = 40_000; // `fanout` has few messages, and each may take 20 s
 
 module.exports = {
     'kill-all': {
@@ -14,8 +14,8 @@ module.exports = {
         event: (site, noticed) => site.kill(noticed, site.running(NODE)),
     },
     outage: {
-        column: 'update',
-        title: `an update leaves no node for ${OUTAGE_MS / 1000} s`,
+        column: 'upgrade',
+        title: `an upgrade leaves no node for ${OUTAGE_MS / 1000} s`,
         async event(site) {
             const old = site.running(NODE);
             await Promise.all(old.map((node) => node.kill('SIGINT'))); // an orderly end, but without a drain

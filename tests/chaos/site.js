@@ -40,7 +40,7 @@ function replaceFile(file, text) {
 }
 
 class Site {
-    // The rows know nothing else of a site. <tokens> is the folder with the tokens of pods.
+    // The rows know nothing else of a site. <tokens> is the directory with the tokens of pods.
     addresses = { ...ADDRESSES, tokenSecret: crypto.randomBytes(32).toString('hex'), tokens: process.env.TMPDIR };
     platform = new Platform();
     values = { ...makeValues(), existingSecret: 'passwords' };
@@ -126,7 +126,7 @@ class Site {
     }
 
     // Like a Deployment, it does not wait for an old server to end before it starts the next new one.
-    async update() {
+    async upgrade() {
         const replace = async ([old, ...others]) => {
             if (old === undefined) return;
             await this.add(old.kind);
@@ -217,7 +217,7 @@ class Site {
         for (const pod of pods) replaceFile(path.join(this.addresses.tokens, pod), this.platform.makeToken(pod, expiresAt));
     }
 
-    // Publishes the notifications of other people until each node evicts.
+    // Publishes the notifications of other end users until each node evicts.
     async fillStore() {
         const nodes = this.running(NODE);
         const backend = await nats.connect({ servers: nodes[2].ip, ...BACKEND });

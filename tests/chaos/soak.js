@@ -1,7 +1,7 @@
 'use strict';
-// soak: `tests/chaos/run --soak` repeats the events of the day on the same servers, and checks that they do not grow.
+// soak: `tests/chaos/run --soak` repeats the events on the same servers, and checks that they do not grow.
 //
-// Each round has new clients, and replaces the content of the stores. It judges no cells: the day does that.
+// Each round has new clients, and replaces the content of the stores. It judges no cells: a normal run does that.
 
 const fs = require('node:fs');
 const { pause } = require('../support/harness');

@@ -1,15 +1,15 @@
 'use strict';
-// versions: the events of `tests/chaos/run --from COMMIT`. Each is judged like the column `update`.
+// versions: the events of `tests/chaos/run --from COMMIT`. Each is judged like the column `upgrade`.
 
-const folder = process.env.NATTER_OLDER;
-const OLDER = { bin: `${folder}/build/release/bin`, chart: `${folder}/deploy/helm/natter` };
+const directory = process.env.NATTER_OLDER;
+const OLDER = { bin: `${directory}/build/release/bin`, chart: `${directory}/deploy/helm/natter` };
 
-const updateTo = (version) => async (site) => {
+const switchTo = (version) => async (site) => {
     await site.useVersion(version);
-    await site.update();
+    await site.upgrade();
 };
 
 module.exports = {
-    upgrade: { title: 'an update from the older version', column: 'update', firstVersion: OLDER, event: updateTo() },
-    rollback: { title: 'an update back to the older version', column: 'update', event: updateTo(OLDER) },
+    from_older: { title: 'an upgrade from the older version', column: 'upgrade', firstVersion: OLDER, event: switchTo() },
+    to_older: { title: 'a rollback to the older version', column: 'upgrade', event: switchTo(OLDER) },
 };

@@ -1,4 +1,4 @@
-/* fuzz_answers: answers of nodes and micro-services to the lookup daemon's requests.
+/* fuzz_answers: answers of nodes and microservices to the lookup daemon's requests.
  *
  * The input is the answer, first to CONNZ, then to LEAFZ, ROUTEZ, TRAFFICZ and $SRV.STATS. The daemon must write valid
  * JSON from it. */

@@ -1,4 +1,4 @@
-/* fuzz_monitor: requests to the monitoring pages and the system account of a node whose peers have any names.
+/* fuzz_monitor: requests to the monitoring endpoints and the system account of a node whose peers have any names.
  *
  * The input is a script of steps that end with '~' (play.h). The first letter of a step:
  *
@@ -8,7 +8,7 @@
  *     a       the client disconnects, and a new one connects
  *     T       a second passes
  *
- * A page that claims to be JSON must be valid, and so must each answer of the system account. */
+ * A document that claims to be JSON must be valid, and so must each answer of the system account. */
 #include "lib/json/read.h"
 #include "node/monitor/request.h"
 #include "tests/fuzz/play.h"

@@ -1,7 +1,7 @@
-/* fuzz_relay: any subject that the web page listens to, and anything that a node answers.
+/* fuzz_relay: any subject that the web UI listens to, and anything that a node answers.
  *
  * The first byte chooses the length of the pieces in which the node's text arrives. Line 1 is the subject, and the rest
- * is the node's text. The daemon must send valid protocol to the node, and lines of JSON to the page. */
+ * is the node's text. The daemon must send valid protocol to the node, and lines of JSON to the web UI. */
 #include "lib/json/read.h"
 #include "lib/nats/parser.h"
 #include "lookupd/console/relay/relay.h"

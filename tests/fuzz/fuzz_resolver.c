@@ -1,8 +1,8 @@
 /* fuzz_resolver: what another server can send to a full resolver.
  *
  * Each line is one message. Its first byte chooses the subject, and its second one the account and what becomes of the
- * rest: it is sent as it is, or signed as members of "nats" by the operator or by a stranger. The directory must hold
- * only accounts that the operator has signed, and no unfinished file. */
+ * rest: it is sent as it is, or signed as members of "nats" by the operator or by an unknown key. The directory must
+ * hold only accounts that the operator has signed, and no unfinished file. */
 #include "tests/unit/broker/fake_resolver.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

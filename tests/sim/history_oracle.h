@@ -1,4 +1,4 @@
-/* history_oracle: checks the kept messages of one simulated cluster, and readers that move between its nodes.
+/* history_oracle: checks the history messages of one simulated cluster, and readers that move between its nodes.
  *
  * Messages go to long histories, which never overflow, to short ones, and to one whose messages expire. Half of the
  * readers subscribe only to the long ones. The oracle always checks that
@@ -50,7 +50,7 @@ void history_oracle_forget(const struct sim_node *node);
 void history_oracle_begin_calm(void);
 void history_oracle_end_calm(void);
 
-/* Kept messages may come from a server without the rules. Then a reader gets a gap when it changes nodes. */
+/* History messages may come from a server without the rules. Then a reader gets a gap when it changes nodes. */
 void history_oracle_allow_gaps(void);
 
 /* Returns the number of the last message. */

@@ -55,7 +55,7 @@ void sim_lookupd_init(struct sim_lookupd *lookupd, struct sim *sim, unsigned ind
     lookupd->wake.act = on_wake;
 }
 
-/* --- processor time -------------------------------------------------------------------------------- */
+/* --- CPU time -------------------------------------------------------------------------------------- */
 
 static uint64_t spent_ns(const struct sim_lookupd *lookupd)
 {
@@ -227,8 +227,8 @@ static size_t piece_of(struct random *random, uint32_t manner, size_t len)
     return 1 + random_below(random, (uint32_t)len);
 }
 
-/* Lookup daemons must not receive messages, except goodbyes and those of the system account. This misses messages that
- * begin in an earlier segment. */
+/* Lookup daemons must not receive messages, except deregistrations and those of the system account. This misses
+ * messages that begin in an earlier segment. */
 static void expect_no_message(struct sim_end *end, struct bytes text)
 {
     while (text.len > 0) {

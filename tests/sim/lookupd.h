@@ -30,8 +30,8 @@ struct sim_lookupd {
     struct deadline wake;           /* the registry's next timer */
     bool is_in_turn;
     uint64_t turns;
-    bool is_timed;     /* measure the registry's processor time, for benchmarks */
-    uint64_t spent_ns; /* processor time, if is_timed */
+    bool is_timed;     /* measure the registry's CPU time, for benchmarks */
+    uint64_t spent_ns; /* CPU time, if is_timed */
 };
 
 /* Names it "lookup<number>". It is down and has default options, which can be changed before it starts. */

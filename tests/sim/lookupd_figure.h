@@ -7,7 +7,7 @@
 #define NATTER_TESTS_SIM_LOOKUPD_FIGURE_H
 
 /* Prints, for distinct and for shared subjects: the time until the daemon knows all of them, its memory, the
- * latency of /lookup, and its processor time while nothing changes. */
+ * latency of /lookup, and its CPU time while nothing changes. */
 void figure_lookupd(void);
 
 #endif

@@ -42,7 +42,7 @@ uint64_t stores_change(const struct sim_node *node);
 /* Returns the number at the start of the value's body; 0: the subject has no value. */
 uint32_t stores_value(const struct sim_node *node, unsigned account, const char *subject);
 
-/* Writes these numbers for the kept messages of the subject, oldest first. Returns their count. */
+/* Writes these numbers for the history messages of the subject, oldest first. Returns their count. */
 #define STORES_KEEP_MAX 1000
 unsigned stores_history(const struct sim_node *node, unsigned account, const char *subject,
                         uint32_t numbers[STORES_KEEP_MAX]);

@@ -188,7 +188,7 @@ Test(sim_catch_up, rolling_restart_gives_no_gap)
     }
 }
 
-Test(sim_catch_up, id_from_a_node_that_was_cut_off_stays_valid_when_a_quiet_node_publishes)
+Test(sim_catch_up, id_from_a_node_that_was_partitioned_stays_valid_when_a_quiet_node_publishes)
 {
     begin(1, 1000);
     chat(30, 5);
@@ -207,7 +207,7 @@ Test(sim_catch_up, id_from_a_node_that_was_cut_off_stays_valid_when_a_quiet_node
     cr_assert_eq(end(), 0);
 }
 
-/* The same happens while a rolling update adds the first rule. */
+/* The same happens while a rolling upgrade adds the first rule. */
 Test(sim_catch_up, message_of_a_node_without_rules_causes_no_gaps_after_ten_minutes)
 {
     struct auth *without = auth_build(&(struct auth_sources){0}, &(struct auth_listener){0});

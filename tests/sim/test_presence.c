@@ -1,5 +1,5 @@
-/* Values that end with their clients, in a cluster and in the tree of test_leafnodes.c. People open and close tabs at
- * random nodes, while nodes crash and the network splits. A watcher at each node keeps a list from its messages.
+/* Values that end with their clients, in a cluster and in the tree of test_leafnodes.c. End users open and close tabs
+ * at random nodes, while nodes crash and the network splits. A watcher at each node keeps a list from its messages.
  *
  * To try more seeds: NATTER_SIM_SEEDS=1000 build/release/bin/test_sim_presence */
 #include "tests/sim/sim.h"
@@ -16,7 +16,7 @@ enum { NODES_MAX = 6, END_USERS = 8, TABS = 2, ROUNDS = 4, SEEDS = 6, SETTLE_SEC
 static struct sim *sim;
 static struct sim_client *tabs[END_USERS][TABS];
 static struct sim_client *watchers[NODES_MAX];
-static unsigned lists[NODES_MAX]; /* a bit for each person */
+static unsigned lists[NODES_MAX]; /* a bit for each end user */
 
 static void plan_tree(void)
 {

@@ -4,7 +4,7 @@
  * 3 to 6 nodes keep the values of two accounts. In half of the runs their wall clocks are wrong by up to two minutes.
  * Sometimes one of them lacks the option, like a nats-server.
  * Clients publish, delete and subscribe all the time. Each run has four phases, chosen at random. After
- * each, all nodes must soon have the same values and kept messages. At the end, presence must be right.
+ * each, all nodes must soon have the same values and history messages. At the end, presence must be right.
  *
  *     faults     as in workload.h
  *     partition  Clients on both sides publish to the same subjects: the last one wins. If they do so at the same
@@ -15,7 +15,7 @@
  *     crash      A node crashes, and its last messages have reached only some of the others.
  *     pause      A node is paused until its routes have closed, and then reads old messages.
  *     calm       Nothing is broken, and a node joins. No message may be missing.
- *     rolling    The nodes restart one after another, sometimes after a long idle time. No kept message may be missing.
+ *     rolling    The nodes restart one after another, sometimes after a long idle time. No history may be lost.
  *
  * One of two phases ends the run. Each fails if it has had no effect.
  *

@@ -11,7 +11,7 @@ need() { # COMMAND PACKAGE
     command -v "$1" >/dev/null || skip "$1 is missing (apt-get install $2)"
 }
 
-need_node() { # FOLDER...: and the npm packages that tests/tools/install-npm has put there
+need_node() { # DIR...: and the npm packages that tests/tools/install-npm has put there
     need node nodejs
     [ "$(node --version | sed 's/^v\([0-9]*\).*/\1/')" -ge 18 ] || skip "node is $(node --version), but v18 is needed"
     for folder; do

@@ -106,7 +106,7 @@ module.exports = async (row, site) => {
     row.repeat('lookups', { everyMs: 100, burst: 50 }, async () => {
         const at = Date.now();
         const ports = latest = await lookUp('web');
-        // A daemon that is cut off with its node serves what it sees: no instance with a check from another node.
+        // A daemon that is partitioned with its node serves what it sees: no instance with a check from another node.
         const seen = new Set(healthy.slice(0, 3).filter(({ port }) => ports.includes(port)).map(({ node }) => node));
         const side = isPartition ? seen : [];
         for (const { port, node } of healthy)

@@ -5,9 +5,9 @@ foreach(name ${names})
     set_property(TEST deploy/chart/${name} APPEND PROPERTY ENVIRONMENT
         NATTER_NODE=$<TARGET_FILE:natter-node> NATTER_LOOKUPD=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>)
 endforeach()
-# A Kubernetes needs most of a machine with two processors.
+# A Kubernetes needs most of a machine with two CPUs.
 set_tests_properties(deploy/chart/kubernetes deploy/chart/streams PROPERTIES RESOURCE_LOCK kubernetes)
-# Clients that get no processor time would miss their own time limits.
+# Clients that get no CPU time would miss their own time limits.
 set_tests_properties(deploy/chart/chaos PROPERTIES RUN_SERIAL ON)
 # These take longest, so they start first.
 set_tests_properties(deploy/chart/kubernetes PROPERTIES COST 1000)

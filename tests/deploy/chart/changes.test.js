@@ -215,7 +215,7 @@ describe("an upgrade", () => {
   it("publishes a port only if operatorSecret names an operator", async () => {
     const published = { ...plain, external: { type: "LoadBalancer" } };
     await install(published, { operatorSecret: "operator" });
-    await refused(/without a login: operatorSecret has no operator/, published, { operatorSecret: "no-operator" });
+    await refused(/without authentication: operatorSecret has no operator/, published, { operatorSecret: "no-operator" });
   });
 
   it("cannot avoid the steps through the options", async () => {

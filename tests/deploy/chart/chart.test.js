@@ -159,7 +159,7 @@ describe("manifests", () => {
     assert.deepEqual(parse(template("existing-secrets")).filter((object) => object.kind === "Secret"), []);
   });
 
-  it("find images in the registry of all charts, and the command line beside the servers", () => {
+  it("find images in the registry of all charts, and the CLI beside the servers", () => {
     const images = (...args) => [...new Set(pods(render("default", ...args)).flatMap(({ spec }) => spec.containers.map(({ image }) => image)))];
     assert.deepEqual(images("--set", "image.repository=registry.example/a,image.tag=v2"), ["registry.example/a:v2", "registry.example/a-cli:v2"]);
     const registry = ["--set", "global.image.registry=mirror.example:5000"];
@@ -420,7 +420,7 @@ describe("published ports", () => {
       /advertise: \$WEBSOCKET_ADVERTISE.*"WEBSOCKET_ADVERTISE","value":"'\[\$\(HOST_IP\)\]:30808'"/);
   });
 
-  const verdict = (values) => /the port (\w+) would be published without a login: (.*?)\. Require|^Error.*/m
+  const verdict = (values) => /the port (\w+) would be published without authentication: (.*?)\. Require|^Error.*/m
     .exec(refusal(...withValues(stringify(values))).replace(/^Error.*(?=the port \w+ would)/, ""))?.slice(1).join(": ") ?? "accepted";
 
   it("are refused if anybody can log in", () => {
@@ -471,7 +471,7 @@ describe("published ports", () => {
   it("are refused if they are unknown, off, or not chosen", () => {
     const refused = (values) => refusal("--set", `accessSecret=users,${values}`);
     assert.match(refused("external.type=LoadBalancer,external.publish={http}"), /there is no port http, only nats, leafnodes, websocket/);
-    assert.match(refused("external.type=LoadBalancer,external.publish={leafnodes}"), /the port leafnodes is off/);
+    assert.match(refused("external.type=LoadBalancer,external.publish={leafnodes}"), /the port leafnodes is disabled/);
     assert.match(refused("external.type=LoadBalancer,leafnodes.port=7422"), /external\.publish: name the ports/);
     assert.match(refused("external.type=NodePort,leafnodes.port=7422,external.publish={leafnodes}"), /external\.nodePorts\.leafnodes: choose a port/);
   });
@@ -481,7 +481,7 @@ describe("published ports", () => {
     assert.match(notes(hub), /WARNING: The port leafnodes is published without requiring TLS.* Set tls\.leafnodes/);
     assert.doesNotMatch(notes({ ...hub, tls: { leafnodes: { ...certificates, verify: false } } }), /WARNING/);
     assert.match(notes({ accessSecret: "users", websocket: ingress }), /WARNING: The Ingress .* Set websocket\.tlsSecret/);
-    assert.match(notes({ external: { ...external(), allowAnonymous: ["nats"] } }), /WARNING: The port nats is published without a login/);
+    assert.match(notes({ external: { ...external(), allowAnonymous: ["nats"] } }), /WARNING: The port nats is published without authentication/);
   });
 
   it("of the guide's hub are the one for leaf nodes, with TLS", () => {
@@ -491,7 +491,7 @@ describe("published ports", () => {
   });
 });
 
-it("the guides name only events that the programs log", () => {
+it("the guides name only events that the binaries log", () => {
   const top = join(here, "../../..");
   const read = (file) => readFileSync(join(top, file), "utf8");
   const texts = execFileSync("grep", ["-rhoE", "--include=*.[ch]", '"[a-z_]+(\\.[a-z_0-9]+)+"', "node", "lookupd", "lib"], { cwd: top, encoding: "utf8" });
@@ -834,7 +834,7 @@ describe("a pod", () => {
     await until(async () => (await caller()).includes("MSG in 1 4\r\ndone"));
   })(test));
 
-  it("shares a subscription limit with its replicas, which stops a leak but no rolling update", withCluster(async (cluster) => {
+  it("shares a subscription limit with its replicas, which stops a leak but no rolling upgrade", withCluster(async (cluster) => {
     const node = await startNode(cluster);
     const monitoring = `http://127.0.0.1:${node.log.match(/for=monitoring .*port=(\d+)/)[1]}`;
     const varz = async () => (await fetch(`${monitoring}/varz`)).json();

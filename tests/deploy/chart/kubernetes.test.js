@@ -409,6 +409,6 @@ it("serves clients outside the cluster at a port of the machine", { timeout: 400
   assert.match(run(process.env.NATTER_CLI, "pub", "orders.paid", "7", "--server", `tls://${host}:30422`, "--tlsca", join(work, "ca.crt")), /^$/);
 });
 
-it("updates a hub, and no request to or from its leaf nodes gets \"No responders\"", { timeout: 600_000 }, (test) => updateHub(test, image));
+it("upgrades a hub, and no request to or from its leaf nodes gets \"No responders\"", { timeout: 600_000 }, (test) => updateHub(test, image));
 
 it("refuses to publish a hub's clients without a login, and says if it skips a check", { timeout: 120_000 }, tryUpgrades);

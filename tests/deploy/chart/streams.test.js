@@ -104,7 +104,7 @@ it("nats-servers use a changed password once all of them have restarted", { time
   await until(() => request("$JS.API.DIRECT.GET.ORDERS", '{"seq":1}') === "two cups of tea");
 });
 
-it("nodes in operator mode keep a pushed account through a rolling update", { timeout: 600_000 }, async () => {
+it("nodes in operator mode keep a pushed account through a rolling upgrade", { timeout: 600_000 }, async () => {
   const operator = await Operator.create();
   const account = await operator.account("orders");
   const alice = await account.user("alice");

@@ -24,7 +24,7 @@ enum {
     PAYLOAD_MAX = 1 << 20,
     READ_BYTES = 1 << 16,
     RECEIVE_BUFFER = 1 << 16, /* of a slow subscriber, so that the node sees soon that it is slow */
-    ANSWER_MS_MAX = 60000,    /* the node reads slowly from publishers while memory is short */
+    ANSWER_MS_MAX = 60000,    /* the node reads slowly from publishers under memory pressure */
     PONG_EVERY_MS = 10000     /* sent without looking for the node's PING */
 };
 

@@ -107,7 +107,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
 
     // --- metrics ---
 
-    it('promtool accepts the pages', async () => {
+    it('promtool accepts the metrics', async () => {
         for (const name of ['a', 'secure', 'idle', 'daemon']) {
             const { status, stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input: await page(name), encoding: 'utf8' });
             assert.deepEqual([status, stdout, stderr], [0, '', ''], name);

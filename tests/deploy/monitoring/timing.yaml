@@ -19,7 +19,7 @@ tests:
         values: 1x5 stale
       - series: natter_build_info{job="pods", instance="10.0.0.2:8222", name="b"}
         values: 1x5 stale
-      - series: up{job="pods", instance="10.0.0.3:80"} # another program
+      - series: up{job="pods", instance="10.0.0.3:80"} # another application
         values: 0x15
     alert_rule_test:
       - alertname: NatterNodeDown
@@ -34,8 +34,8 @@ tests:
               namespace: shop
               pod: natter-a
             exp_annotations:
-              summary: Node natter-a does not answer
-              description: Prometheus has not reached 10.0.0.1:8222 for 2 minutes. Its clients have moved to other nodes, if there are any.
+              summary: Node natter-a is not responding
+              description: Prometheus has failed to scrape 10.0.0.1:8222 for 2 minutes. Its clients have moved to other nodes, if there are any.
               runbook: docs/guides/alerts.md#natternodedown
 
   - name: a lookup daemon that is down for two minutes
@@ -56,8 +56,8 @@ tests:
               job: daemons
               instance: l1:4161
             exp_annotations:
-              summary: Lookup daemon l1:4161 does not answer
-              description: Prometheus has not reached l1:4161 for 2 minutes. Without any lookup daemon, new nodes do not find the cluster.
+              summary: Lookup daemon l1:4161 is not responding
+              description: Prometheus has failed to scrape l1:4161 for 2 minutes. Without any lookup daemon, new nodes do not find the cluster.
               runbook: docs/guides/alerts.md#natterlookupddown
 
   - name: one node disappears, one returns, and one is still known to another daemon
@@ -117,7 +117,7 @@ tests:
               service: a
             exp_annotations:
               summary: Service a has no healthy instance
-              description: The instances of a in account SHOP have ended, do not answer, or fail.
+              description: The instances of a in account SHOP have stopped, are not responding, or fail their health checks.
               runbook: docs/guides/alerts.md#natterservicedown
       - alertname: NatterServiceDown
         eval_time: 12m
@@ -141,7 +141,7 @@ tests:
               job: pods
               instance: b:8222
             exp_annotations:
-              summary: Node b:8222 accepts no clients
+              summary: Node b:8222 is not ready
               description: /readyz of b:8222 has failed for 5 minutes, and says why. The node is starting, drained, or full.
               runbook: docs/guides/alerts.md#natternodenotready
 
@@ -191,7 +191,7 @@ tests:
               instance: b:8222
             exp_annotations:
               summary: Node b:8222 keeps disconnecting slow consumers
-              description: b:8222 has disconnected 2 slow consumers in 10 minutes. They lose the messages that were waiting for them.
+              description: b:8222 has disconnected 2 slow consumers in 10 minutes. They lose their pending messages.
               runbook: docs/guides/alerts.md#natterslowconsumers
 
   - name: a node that joins late, and one that others refuse
@@ -212,8 +212,8 @@ tests:
               instance: b:8222
               reason: refused
             exp_annotations:
-              summary: Node b:8222 is separated from other nodes
-              description: b:8222 has to do without other nodes of its cluster (refused). Its clients do not hear theirs.
+              summary: Node b:8222 is partitioned from other nodes
+              description: b:8222 cannot connect to other nodes of its cluster (refused). Its clients miss the messages published there.
               runbook: docs/guides/alerts.md#natternodealone
 
   - name: a split raises an alert within two minutes, also with the interval of the Helm chart's PodMonitor
@@ -230,8 +230,8 @@ tests:
               instance: a:8222
               reason: unreachable
             exp_annotations:
-              summary: Node a:8222 is separated from other nodes
-              description: a:8222 has to do without other nodes of its cluster (unreachable). Its clients do not hear theirs.
+              summary: Node a:8222 is partitioned from other nodes
+              description: a:8222 cannot connect to other nodes of its cluster (unreachable). Its clients miss the messages published there.
               runbook: docs/guides/alerts.md#natternodealone
 
   - name: a route that is missing for a moment, and one that stays away
@@ -251,7 +251,7 @@ tests:
               severity: critical
               instance: b:8222
             exp_annotations:
-              summary: Node b:8222 misses routes to other nodes
+              summary: Node b:8222 is missing routes to other nodes
               description: b:8222 cannot reach 2 of the other nodes. Their clients do not receive each other's messages.
               runbook: docs/guides/alerts.md#natterroutemissing
 
@@ -275,7 +275,7 @@ tests:
               remote: hub:7422
             exp_annotations:
               summary: Leaf node b:8222 is not connected to its hub
-              description: b:8222 has had no connection to hub:7422 for 5 minutes. Clients of account SHOP are cut off from those of the hub.
+              description: b:8222 has had no connection to hub:7422 for 5 minutes. Clients of account SHOP cannot exchange messages with the hub.
               runbook: docs/guides/alerts.md#natterleafnodedown
 
   - name: a daemon that is full for a moment, and one that stays full
@@ -295,8 +295,8 @@ tests:
               severity: warning
               instance: b:4161
             exp_annotations:
-              summary: Lookup daemon b:4161 has no room for all subjects
-              description: b:4161 ignores subjects of 3 of the nodes. Its answers about subscribers and services are incomplete.
+              summary: Lookup daemon b:4161 cannot store all subjects
+              description: b:4161 ignores subjects of 3 of the nodes. Its responses about subscribers and services are incomplete.
               runbook: docs/guides/alerts.md#natterlookupdfull
 
   - name: a route that is too slow
@@ -321,7 +321,7 @@ tests:
               description: a:8222 has lost 500 messages in 5 minutes. The reason is route_full; "natter server report lost" says what to do.
               runbook: docs/guides/alerts.md#nattermessageslost
 
-  # --- what fails next ---
+  # --- early warnings ---
   - name: memory at 85%, and without a limit
     interval: 1m
     input_series:
@@ -342,7 +342,7 @@ tests:
               instance: a:8222
             exp_annotations:
               summary: Node a:8222 uses 85% of its memory
-              description: From 85% the node slows publishers down, and from 95% it disconnects clients.
+              description: From 85% the node applies backpressure to publishers, and from 95% it disconnects clients.
               runbook: docs/guides/alerts.md#nattermemorynearlyusedup
 
   - name: a node that is full for a moment, and then for good
@@ -358,7 +358,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: "a:8222"}
             exp_annotations:
-              summary: Node a:8222 refuses new clients
+              summary: Node a:8222 rejects new clients
               description: Connections and subscriptions fill its memory. More nodes add room for connections and fan-out. History, presence and other distinct subjects need more memory per node.
               runbook: docs/guides/alerts.md#natternodefull
 
@@ -377,7 +377,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, account: SHOP, subject: jobs, group: workers}
             exp_annotations:
-              summary: Jobs of jobs wait for workers
+              summary: Jobs on jobs are waiting for workers
               description: The oldest job for group workers in account SHOP has waited 25s. Jobs are lost after max_wait.
               runbook: docs/guides/alerts.md#natterjobswait
 
@@ -402,7 +402,7 @@ tests:
               port: clients
             exp_annotations:
               summary: The certificate for clients on a:8222 expires soon
-              description: It is valid for another 6d 23h 54m 0s. Afterwards nobody can connect to this port.
+              description: It is valid for another 6d 23h 54m 0s. After that, clients cannot connect to this port.
               runbook: docs/guides/alerts.md#nattercertificateexpires
           - exp_labels:
               severity: critical
@@ -410,7 +410,7 @@ tests:
               port: clients
             exp_annotations:
               summary: The certificate for clients on l1:4161 expires soon
-              description: It is valid for another 6d 23h 54m 0s. Afterwards nobody can connect to this port.
+              description: It is valid for another 6d 23h 54m 0s. After that, clients cannot connect to this port.
               runbook: docs/guides/alerts.md#nattercertificateexpires
 
   - name: a certificate that is written in two steps, and one that stays invalid
@@ -431,7 +431,7 @@ tests:
               instance: l1:4161
             exp_annotations:
               summary: l1:4161 cannot read its new certificate
-              description: The certificate files have changed, but they are invalid. l1:4161 continues with the old certificate, and would not start again.
+              description: The certificate files have changed, but they are invalid. l1:4161 continues with the old certificate, and would fail to restart.
               runbook: docs/guides/alerts.md#nattercertificaterefused
 
   - name: a configuration file that stays invalid for a minute
@@ -452,5 +452,5 @@ tests:
               instance: a:8222
             exp_annotations:
               summary: The configuration file of a:8222 is invalid
-              description: a:8222 continues with its old configuration, and would not start again.
+              description: a:8222 continues with its old configuration, and would fail to restart.
               runbook: docs/guides/alerts.md#natterreloadrefused

@@ -1,5 +1,5 @@
-# The files of a release. They are the same in every build, so only a release tests them. README.md of the folder above
-# has the commands for arm64 and for the second build.
+# The files of a release. They are the same in every build, so only a release tests them. README.md of the directory
+# above has the commands for arm64 and for the second build.
 if(NATTER_SANITIZE)
     return()
 endif()

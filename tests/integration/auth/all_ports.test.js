@@ -41,14 +41,14 @@ it('keeps the no_auth_user of MQTT behind its certificate', async (t) => {
     await until(() => socket.isClosed || socket.text !== '');
     assert.equal(socket.text, '');
     assert.ok(!(await logIn(node.port, { user: 'lamp' })).isIn);
-    assert.match(check(`${options} websocket { port: 80, no_tls: true, mqtt: true }`), /could avoid the certificate/);
-    assert.doesNotMatch(check(`${options} websocket { port: 80, mqtt: true, ${tls('verify')} }`), /could avoid/);
+    assert.match(check(`${options} websocket { port: 80, no_tls: true, mqtt: true }`), /could bypass the certificate/);
+    assert.doesNotMatch(check(`${options} websocket { port: 80, mqtt: true, ${tls('verify')} }`), /could bypass/);
 });
 
 it('keeps leaf nodes behind their certificate', async (t) => {
     const hub = await httpNode(t, `leafnodes { port: -1, ${tls('verify')} }`);
     await httpNode(t, `leafnodes { remotes: [ { url: "ws://127.0.0.1:${hub.websocketPort}" } ] }`);
-    await until(() => /leafnodes.tls demands a certificate/.test(hub.log));
+    await until(() => /leafnodes.tls requires a certificate/.test(hub.log));
     assert.equal((await hub.page('leafz')).leafnodes, 0);
 });
 

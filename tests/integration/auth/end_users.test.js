@@ -1,5 +1,5 @@
 'use strict';
-// People with tokens share one account. One of them can hurt neither the others nor the backend.
+// End users with tokens share one account. One of them can hurt neither the others nor the backend.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -37,7 +37,7 @@ const backend = (node, text) => join(node, { user: 'backend', pass: 'x' }, text)
 const post = (node, subject, body, headers = BACKEND) => fetch(`http://127.0.0.1:${node.websocketPort}/publish/${subject}`,
     { method: 'POST', body, headers });
 
-it('gives a private message to its person alone, by HTTP, Redis and MQTT', async (t) => {
+it('gives a private message to its end user alone, by HTTP, Redis and MQTT', async (t) => {
     const node = await startMember(t, guideConfig());
     const names = ['ann', 'ann.smith', 'ann~2Esmith', 'ann%2Esmith', 'ann+a@example.com', 'ann/b', 'ann?c', 'ann#d', 'auth0|7'];
     const people = await Promise.all(names.map((name) => person(node, name, `SUB user.${encode(name)}.> 1\r\nSUB news.end 2\r\n`)));
@@ -58,13 +58,13 @@ it('gives a private message to its person alone, by HTTP, Redis and MQTT', async
     }
 });
 
-it('logs the limit that refuses a subscription of a page', async (t) => {
+it('logs the limit that refuses a subscription of a browser', async (t) => {
     const node = await startMember(t, guideConfig());
     assert.match(await say(await person(node, 'eve'), times(1001, (i) => `SUB $SYS.READ.ALL.news.a ${i}\r\n`).join('')), /refused/);
     await until(() => /end_user\.limited.*max_subscriptions/.test(node.log));
 });
 
-it('limits the subscriptions of all connections of a person, also after a reload', async (t) => {
+it('limits the subscriptions of all connections of an end user, also after a reload', async (t) => {
     const node = await startMember(t, guideConfig());
     const subscribe = times(600, (i) => `SUB news.> ${i}\r\n`).join('');
     const [first, second] = [await person(node, 'eve', subscribe), await person(node, 'eve')];
@@ -142,7 +142,7 @@ it('names the sender of each message, for a backend at another node', async (t) 
     for (const name of ['ann\r\nA: b', ' ann', 'ann\u00a0']) assert.ok(!(await logIn(node.port, { auth_token: tokenOf(name) })).isIn);
 });
 
-it('never pauses the backend for a person who has stopped reading', async (t) => {
+it('never pauses the backend for an end user who has stopped reading', async (t) => {
     const node = await startMember(t, `write_deadline: "10m"\n${guideConfig()}`);
     const [publisher, eve] = [await backend(node), await person(node, 'eve', 'SUB user.eve.> 1\r\n')];
     eve.pause();
@@ -153,7 +153,7 @@ it('never pauses the backend for a person who has stopped reading', async (t) =>
     assert.deepEqual([after - before, connections], [0, 2]);
 });
 
-it('closes nobody for a burst of 10 MB to people who read late', async (t) => {
+it('closes nobody for a burst of 10 MB to end users who read late', async (t) => {
     const node = await startMember(t, `write_deadline: "10m", max_memory: ${process.env.NATTER_SANITIZED ? 0 : '100mb'}\n${guideConfig()}`);
     const crowd = await Promise.all(times(30, (i) => person(node, `reader${i}`, 'SUB news.> 1\r\n')));
     let bytes = 0;
@@ -163,7 +163,7 @@ it('closes nobody for a burst of 10 MB to people who read late', async (t) => {
     await until(() => bytes >= 30 * 10_000 * 1021);
 });
 
-it('closes a stalled person with many copies before memory is short', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+it('closes a stalled end user with many copies before there is memory pressure', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
     const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
     const publisher = await backend(node);
     for (let i = 0; i < 10; i++) (await person(node, 'eve', times(100, (k) => `SUB news.> ${i}.${k}\r\n`).join(''))).pause();
@@ -172,7 +172,7 @@ it('closes a stalled person with many copies before memory is short', { skip: Bo
     assert.doesNotMatch(node.log, /slow_publishers/);
 });
 
-it('drops the output of the ended connections of a person before memory is short', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+it('drops the output of the ended connections of an end user before there is memory pressure', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
     const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
     const publisher = await backend(node);
     for (let i = 0; i < 15; i++) {
@@ -184,7 +184,7 @@ it('drops the output of the ended connections of a person before memory is short
     assert.doesNotMatch(node.log, /memory.pressure/);
 });
 
-it('lets a person who changes subscriptions wait alone', async (t) => {
+it('lets an end user who changes subscriptions wait alone', async (t) => {
     const node = await startMember(t, guideConfig(), [(await startMember(t, guideConfig())).routePort]);
     const round = times(500, (i) => `SUB news.${i} ${i}\r\n`).join('') + times(500, (i) => `UNSUB ${i}\r\n`).join('');
     const begin = Date.now();
@@ -193,7 +193,7 @@ it('lets a person who changes subscriptions wait alone', async (t) => {
     assert.doesNotMatch(node.log, /account.throttled/);
 });
 
-it('hides the logins of an auth callout from people', async (t) => {
+it('hides the logins of an auth callout from end users', async (t) => {
     const issuer = new Key('A');
     const node = await startMember(t, guideConfig().replace('"news.>"', () => '"$SYS.>", "news.>"')
         .replace('tokens:', `auth_callout { issuer: ${issuer.public}, account: WEB, auth_users: [ backend ] }\n$&`));
@@ -205,7 +205,7 @@ it('hides the logins of an auth callout from people', async (t) => {
     assert.doesNotMatch(eve.text, /SYS/);
 });
 
-it('does not let a person answer the job of a user with the same name', async (t) => {
+it('does not let an end user answer the job of a user with the same name', async (t) => {
     const node = await startMember(t, guideConfig().replace('WEB {', '$& work_queues: [ { subject: jobs, group: all } ],'));
     const worker = await backend(node, 'SUB jobs all 1\r\n');
     const caller = await backend(node, 'SUB _INBOX.a 1\r\nPUB jobs _INBOX.a 0\r\n\r\n');

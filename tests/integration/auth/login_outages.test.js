@@ -121,7 +121,7 @@ it('takes a push through an export of the system account, at all nodes', async (
     await Promise.all([node.stores(shop), other.stores(shop)]);
 });
 
-it('lives through an update while the provider is down, and holds back a changed URL', async (t) => {
+it('lives through an upgrade while the provider is down, and holds back a changed URL', async (t) => {
     const { privateKey, publicKey } = crypto.generateKeyPairSync('ed25519',
         { publicKeyEncoding: { type: 'spki', format: 'pem' }, privateKeyEncoding: { type: 'pkcs8', format: 'pem' } });
     const token = await new jose.SignJWT({ iss: 'a', aud: 'b', sub: 'ann' }).setProtectedHeader({ alg: 'EdDSA' })

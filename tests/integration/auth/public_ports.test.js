@@ -80,7 +80,7 @@ it('keeps a daemon within max_memory, with long subjects and answers that nobody
     await until(async () => (await fetch(daemon.url + target, { method: 'HEAD' })).ok);
 }));
 
-it('admits 3,000 people with large tokens who arrive at the same moment', { skip }, async (t) => {
+it('admits 3,000 end users with large tokens who arrive at the same moment', { skip }, async (t) => {
     const node = await startMember(t, NODE);
     const tokens = Array.from({ length: 3000 }, (_, i) => tokenOf(`person${i}`, { groups: 'x'.repeat(11_000) }));
     const sockets = tokens.map(() => listen(dial(node.port)));

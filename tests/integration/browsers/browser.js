@@ -1,5 +1,5 @@
 'use strict';
-// browser: a Chromium that looks at the web page of a lookup daemon.
+// browser: a Chromium that looks at the web UI of a lookup daemon.
 //
 //     const browser = await openBrowser();
 //     const page = await browser.look(daemon, 'nodes');            // closes the last page, and waits for the view
@@ -80,7 +80,7 @@ class Look {
         }), 'the view is complete');
     }
 
-    // Returns the milliseconds of processor time that the page needs until act() is done. Other work on the machine
+    // Returns the milliseconds of CPU time that the page needs until act() is done. Other work on the machine
     // does not count.
     async busyMs(act) {
         const session = await this.page.createCDPSession();
@@ -103,7 +103,7 @@ class Look {
 // Puppeteer turns the throttling of hidden tabs off. Chromium's strongest throttling usually begins after five minutes.
 const NO_THROTTLING = ['--disable-background-timer-throttling'];
 const EARLY_THROTTLING = ['--enable-features=IntensiveWakeUpThrottling:grace_period_seconds/10'];
-// Each window would load these, which takes more than a second of processor time.
+// Each window would load these, which takes more than a second of CPU time.
 const NO_ADDRESS_BAR_PAGES = '--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI';
 
 async function openBrowser({ hasScrollbars = true, throttlesHiddenTabs = false } = {}) {

@@ -13,7 +13,7 @@ const { ROOT, startExample, startLink } = require('./chat_example');
 const PROXIES = ['nginx', 'caddy', 'traefik'];
 const KEEP = 1000; // of each subject, in node.conf
 const GRACE_MS = 15_000; // in node.conf
-const SILENCE_MS = 60_000; // a node closes a silent page within this time
+const SILENCE_MS = 60_000; // a node closes a silent browser within this time
 const ANSWER = fs.readFileSync(`${ROOT}/deploy/examples/chat/backend`, 'utf8').match(/"""(.*)"""/s)[1].replaceAll('\n', ' ');
 // Nodes die, and on a busy machine a token can expire before it is used.
 const FAILED_REQUEST = /WebSocket connection to|ERR_CONNECTION_|ERR_EMPTY_RESPONSE|status of (40[01]|50[023])/;
@@ -22,13 +22,13 @@ let browser;
 before(async () => { browser = await openBrowser({ throttlesHiddenTabs: true }); });
 after(() => browser?.close());
 
-// --- people
+// --- end users
 
 // Returns a tab, in a profile of its own. Without <name> it shows the login.
 async function openChatNow({ url }, name) {
     const newTab = await browser.newProfile(FAILED_REQUEST);
     const tab = await newTab();
-    if (name) await tab.page.evaluateOnNewDocument((name) => { sessionStorage.person = name; }, name);
+    if (name) await tab.page.evaluateOnNewDocument((name) => { sessionStorage.username = name; }, name);
     await tab.page.goto(url, { timeout: TIMEOUT_MS });
     if (name) await tab.sees(`Logged in as ${name}`, '#state');
     return Object.assign(tab, { newTab });
@@ -46,7 +46,7 @@ async function say(tab, text) {
     await tab.sees(text.replace(/^@\w+ /, ''), '#chat');
 }
 
-// A person without a browser.
+// An end user without a browser.
 async function fetchAs({ url }, name, target, body) {
     const token = await (await fetch(`${url}/token/${name}`, { method: 'POST' })).text();
     return fetch(target, { method: body ? 'POST' : 'GET', headers: { Authorization: `Bearer ${token}` }, body });
@@ -56,11 +56,11 @@ async function fetchAs({ url }, name, target, body) {
 const textsOf = (tab, name, list = '#chat') => tab.evaluate((name, list) => [...document.querySelector(list).children]
     .filter((item) => item.firstChild.textContent === name).map((item) => item.lastChild.textContent.trim()), name, list);
 
-// For long waits: many pages that are asked every 10 ms would keep the machine busy.
+// For long waits: many browsers that are asked every 10 ms would keep the machine busy.
 const eventually = (isTrue, what, timeout) => until(async () => await isTrue() || pause(200), what, timeout);
 const seesOnline = (tab, names, timeout) => eventually(async () => await tab.text('#online b') === names.join('\n'), `online are ${names}`, timeout);
 
-// Returns a function that gives each list of people that the page has shown since now, however briefly.
+// Returns a function that gives each list of members that the browser has shown since now, however briefly.
 async function watchOnline(tab) {
     await tab.evaluate(() => {
         window.lists = [];
@@ -151,7 +151,7 @@ async function chat(t) {
         await eve.sees('Wrong door.', '#notifications');
     });
 
-    await t.test('nobody writes or reads as another person', async () => {
+    await t.test('nobody writes or reads as another user', async () => {
         for (const subject of ['room.lobby.ann', 'room.lobby.bot', 'answer.lobby.1', 'room.staff.eve', 'notify.bob.ann', 'online.ann'])
             assert.equal((await fetchAs(example, 'eve', `${example.url}/publish/${subject}`, 'forged')).status, 403, subject);
         for (const query of ['subject=notify.bob.*', 'subject=notify.*.*', 'subject=online.*&presence=online.dan'])
@@ -159,7 +159,7 @@ async function chat(t) {
         assert.equal((await fetch(`${example.url}/subscribe?subject=online.*`)).status, 401);
     });
 
-    await t.test('a person is online until their last tab closes', async () => {
+    await t.test('a member is online until their last tab closes', async () => {
         const lists = await watchOnline(ann);
         const second = await openChat(example, 'bob');
         await second.sees('The cake', '#notifications');
@@ -172,8 +172,8 @@ async function chat(t) {
     await close(ann, bob);
 }
 
-// Kills the node of the page while messages flow. <choose> gets that node, and returns the nodes with publishers.
-// The page may get a message that only the killed node had. Then its id is ahead of the cluster, which is a gap.
+// Kills the node of the browser while messages flow. <choose> gets that node, and returns the nodes with publishers.
+// The browser may get a message that only the killed node had. Then its id is ahead of the cluster, which is a gap.
 async function killNodeOfPage(t, delaysMs, choose) {
     const example = await startExample(t);
     const ann = await openChat(example, 'ann');
@@ -206,15 +206,15 @@ async function leaveDuringReconnect(t) {
     const ann = await openChat({ url: `http://${network.address}` }, 'ann');
     const bob = await openChat(example, 'bob');
     await seesOnline(ann, ['ann', 'bob']);
-    const hasPeople = (node, count) => eventually(async () => ((await node.ask('varz')).natter.last_values?.values ?? 0) === count);
-    for (const node of example.nodes) await hasPeople(node, 2);
+    const hasMembers = (node, count) => eventually(async () => ((await node.ask('varz')).natter.last_values?.values ?? 0) === count);
+    for (const node of example.nodes) await hasMembers(node, 2);
 
     network.to = undefined;
     const victim = await nodeOf(example.nodes, 'ann');
     await victim.stop('SIGKILL');
     await ann.sees('reconnecting', '#state');
     await close(bob);
-    for (const node of example.nodes.filter((other) => other !== victim)) await hasPeople(node, 0);
+    for (const node of example.nodes.filter((other) => other !== victim)) await hasMembers(node, 0);
 
     network.to = port;
     await ann.sees('Logged in as ann', '#state');
@@ -313,16 +313,16 @@ async function reloadUpdateAndKill(t, proxy) {
 // These tests mostly wait, so several run side by side.
 describe('the chat', { concurrency: true }, () => {
     for (const proxy of PROXIES)
-        it(`${proxy}: a person without a network is offline within 75 s, and a hidden tab stays online`, (t) => loseNetwork(t, proxy));
+        it(`${proxy}: an end user without a network is offline within 75 s, and a hidden tab stays online`, (t) => loseNetwork(t, proxy));
 
     describe('meanwhile', { concurrency: 1 }, () => {
         describe('with tokens of an hour', { concurrency: 3 }, () => {
-            it('people chat in rooms, get notifications, and see who is online', { concurrency: 1 }, chat);
-            it('a person who leaves while the page reconnects goes offline', leaveDuringReconnect);
-            it('when its node is killed, the page misses no message and shows none twice', (t) => killNodeOfPage(t, [0, 0, 0], (victim, nodes) => [nodes.find((node) => node !== victim)]));
+            it('end users chat in rooms, get notifications, and see who is online', { concurrency: 1 }, chat);
+            it('an end user who leaves while the browser reconnects goes offline', leaveDuringReconnect);
+            it('when its node is killed, the browser misses no message and shows none twice', (t) => killNodeOfPage(t, [0, 0, 0], (victim, nodes) => [nodes.find((node) => node !== victim)]));
             it('the same with publishers at all nodes, and delays between the nodes', (t) => killNodeOfPage(t, [40, 150, 300], (victim, nodes) => nodes));
         });
-        describe('with tokens of 10 s, through a reload, a rolling update and a killed node', { concurrency: true }, () => {
+        describe('with tokens of 10 s, through a reload, a rolling upgrade and a killed node', { concurrency: true }, () => {
             for (const proxy of PROXIES)
                 it(`${proxy}: each word and notification comes once and in order, and nobody goes offline`, (t) => reloadUpdateAndKill(t, proxy));
         });

@@ -1,5 +1,5 @@
 'use strict';
-// The configuration and the pages of docs/guides/browsers.md and README.md, as they are written there.
+// The configuration and the pages of docs/guides/browsers.md and getting-started.md, as they are written there.
 
 const assert = require('node:assert/strict');
 const { spawnSync } = require('node:child_process');
@@ -92,7 +92,7 @@ async function startSite(t, html) {
     });
 }
 
-test('the script gets each notification once, through new tokens and an outage', async (t) => {
+test('the JavaScript client gets each notification once, through new tokens and an outage', async (t) => {
     const site = await startSite(t, `<body><script type="module">${blocks('js').join('')}</script>`);
     const sent = [];
     async function notify(count) {
@@ -159,10 +159,10 @@ test('the Turbo page applies stored and live actions', async (t) => {
     await tab.sees('Tea: 6 left');
 });
 
-test('the page of the README, opened as a file, shows kept and live messages', async (t) => {
+test('the page of the tutorial, opened as a file, shows kept and live messages', async (t) => {
     const folder = newFolder(), port = await freePort();
-    const readme = fs.readFileSync(`${__dirname}/../../../README.md`, 'utf8');
-    for (const [, name, text] of readme.matchAll(/^cat >(\S+) <<'END'\n(.*?)^END$/gms)) {
+    const tutorial = fs.readFileSync(`${__dirname}/../../../docs/guides/getting-started.md`, 'utf8');
+    for (const [, name, text] of tutorial.matchAll(/^cat >(\S+) <<'END'\n(.*?)^END$/gms)) {
         fs.writeFileSync(`${folder}/${name}`, text.replace('8080', port));
     }
     await startProcess(t, programs.node, ['-c', 'node.conf', '--addr', '127.0.0.1', '--port', -1], { cwd: folder, ports: [port] }).isUp();
@@ -177,7 +177,7 @@ test('the page of the README, opened as a file, shows kept and live messages', a
     await tab.sees('first\nsecond\n<b>third</b>');
 });
 
-test('the types of the script pass strict TypeScript, also with the package ws', () => {
+test('the types of the JavaScript client pass strict TypeScript, also with the package ws', () => {
     const folder = newFolder();
     fs.symlinkSync(`${__dirname}/node_modules`, `${folder}/node_modules`);
     fs.writeFileSync(`${folder}/page.mts`, `import WebSocket from 'ws';

@@ -1,6 +1,6 @@
 'use strict';
-// The example in deploy/examples/prices, as its README describes it. With NATTER_PICTURE=docs/images/prices.png it also makes
-// that picture.
+// The example in deploy/examples/prices, as its README describes it. With NATTER_PICTURE=docs/images/prices.png it also
+// makes that picture.
 
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');

@@ -1,5 +1,6 @@
 'use strict';
-// docs/guides/browsers.md in a cluster: the lines for each proxy, the streamed answer, and the script in Chromium.
+// docs/guides/browsers.md in a cluster: the lines for each proxy, the streamed answer, and the JavaScript client in
+// Chromium.
 
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
@@ -322,15 +323,15 @@ async function publishThroughFaults(t) {
 }
 
 describe('the guide in production', { concurrency: 4 }, () => {
-    it('an answer of 5,000 words is right in old and new tabs, through an update, kills and stalls', streamLongAnswer);
+    it('an answer of 5,000 words is right in old and new tabs, through an upgrade, kills and stalls', streamLongAnswer);
     for (const proxy of Object.keys(PROXIES))
-        it(`${proxy} refuses no idle page during a quick update`, (t) => updateWithIdlePages(t, proxy));
+        it(`${proxy} refuses no idle browser during a quick upgrade`, (t) => updateWithIdlePages(t, proxy));
     it('15 publishes per second keep up, and none fails in a hang or a rolling upgrade', publishThroughFaults);
     for (const proxy of ['haproxy', 'caddy', 'traefik'])
         it(`${proxy} avoids a hung node, and keeps the connections of a draining one`, (t) => steerNewConnections(t, proxy));
     it('streamAnswer() reports refusals and errors of its source', failAnswers);
-    it('a page places parts by number, and says if an answer is incomplete', missParts);
-    it('a page in the back/forward cache has no connection, and catches up when it returns', followLinks);
-    it('a page reconnects as soon as its browser is online', comeOnline);
-    it('a page of another origin logs in with a token, but not with the cookie', useForeignOrigin);
+    it('a browser places parts by number, and says if an answer is incomplete', missParts);
+    it('a web page in the back/forward cache has no connection, and catches up when it returns', followLinks);
+    it('a web page reconnects as soon as its browser is online', comeOnline);
+    it('a web page of another origin logs in with a token, but not with the cookie', useForeignOrigin);
 });

@@ -93,10 +93,10 @@ test('--compare shows the change since an earlier result', async () => {
     fs.writeFileSync(file('other.json'), '{"messages": 5}')
     const same = await broker.run(['bench', 'pub', 'a', '-n', '100', '--compare', file('same.json')])
     const shown = Math.floor(rate).toLocaleString('en')
-    assert.match(same.stdout, new RegExp(`NOW +EARLIER +CHANGE\nmessages a second +[\\d,]+ +${shown} +[-+\\d.]+ (%|times)\n`))
+    assert.match(same.stdout, new RegExp(`NOW +EARLIER +CHANGE\nmessages/s +[\\d,]+ +${shown} +[-+\\d.]+ (%|times)\n`))
     const faster = await broker.run(['bench', 'pub', 'a', '-n', '100', '--compare', file('slow.json')])
-    assert.match(faster.stdout, /messages a second .* \d{4,} times\n/)
-    assert.match(faster.stderr, /the earlier result has another value of "clients"/)
+    assert.match(faster.stdout, /messages\/s .* \d{4,} times\n/)
+    assert.match(faster.stderr, /the earlier result has a different value for "clients"/)
     for (const name of ['other.json', 'missing.json']) {
         const refused = await broker.run(['bench', 'pub', 'a', '--compare', file(name)])
         assert.equal(refused.status, 2)

@@ -22,7 +22,7 @@ test('server kick closes a client of another server', async () => {
 
     const unnamed = await asAdmin('server', 'kick', cid)
     assert.deepEqual([unnamed.status, unnamed.stderr], [2, "natter: SERVER is missing, and there are several; see 'natter server list'\n"])
-    assert.match((await asAdmin('server', 'kick', cid, 'N')).stderr, /'N' fits 2 servers/)
+    assert.match((await asAdmin('server', 'kick', cid, 'N')).stderr, /'N' matches 2 servers/)
     assert.equal((await asAdmin('server', 'kick', cid, 'east')).status, 6)
     const tenant = await run(['server', 'kick', cid, 'east-2', '-s', cluster.servers[1].url])
     assert.deepEqual([tenant.status, tenant.stderr], [1, 'natter: only users of the system account may do this; log in as one\n'])

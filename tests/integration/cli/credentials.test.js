@@ -184,7 +184,7 @@ const errors = [
     [['pub', 'a', 'x', '--password', 'SECRET'], /--password needs --user/],
     [['pub', 'a', 'x', '--user', 'me', '--token', 'SECRET'], /use only one of --user, --token and --nkey/],
     [['pub', 'a', 'x', '--creds', 'a', '--nkey', 'b'], /use only one of/],
-    [['context', 'add', 'both', '--creds', 'a', '--token', 'SECRET'], /a context has one way to log in/],
+    [['context', 'add', 'both', '--creds', 'a', '--token', 'SECRET'], /a context has one authentication method/],
     [['--nkey', 'me.nk', 'nodes'], /'nodes' does not support --nkey and --creds/],
     [['pub', 'a', 'x', '--nkey', path.join(folder, 'none')], /--nkey: cannot read .*none: No such file/],
     [['pub', 'a', 'x', '--nkey', folder], /--nkey: cannot read .*: Is a directory/],

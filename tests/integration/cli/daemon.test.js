@@ -114,10 +114,10 @@ const invalidAnswers = [
     ['an error without JSON', { status: 500, body: 'oops' }, 1, /answered with HTTP status 500; is it a lookup daemon/],
     ['an unknown path', refusal(404, 'NOT_FOUND'), 1, /answered with HTTP status 404; is it a lookup daemon/],
     ['a redirection', { status: 302, body: '' }, 1, /answered with HTTP status 302/],
-    ['HTML', { status: 200, body: '<html>' }, 1, /cannot read the answer of .* is it a lookup daemon/],
+    ['HTML', { status: 200, body: '<html>' }, 1, /cannot read the response from .* is it a lookup daemon/],
     ['an array', { status: 200, body: '[1]' }, 1, /not a JSON object/],
-    ['incomplete JSON', { status: 200, body: '{"nodes":[{"id"' }, 1, /cannot read the answer/],
-    ['deep JSON', { status: 200, body: '['.repeat(100000) }, 1, /cannot read the answer/],
+    ['incomplete JSON', { status: 200, body: '{"nodes":[{"id"' }, 1, /cannot read the response/],
+    ['deep JSON', { status: 200, body: '['.repeat(100000) }, 1, /cannot read the response/],
     ['an error with control characters', refusal(400, 'A\u001b[2J\u009b'), 1, /rejected the request: A\?\[2J\?\? \(400\)/],
 ]
 
@@ -143,8 +143,8 @@ test('a server that does not speak HTTP is reported', async () => {
 test('a missing or incomplete answer exits with 1', async () => {
     const head = 'HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n'
     for (const [bytes, expected] of [
-        ['', /it closed the connection without an answer/],
-        [`${head}{"nodes":`, /its answer was cut off/],
+        ['', /it closed the connection without a response/],
+        [`${head}{"nodes":`, /its response was truncated/],
     ]) {
         const server = await bluntServer(bytes)
         const refused = await run(['nodes', '-l', server.url])
@@ -198,7 +198,7 @@ test('an answer larger than 64 MiB is rejected', async () => {
     const refused = await run(['nodes', '-l', d.url, '--timeout', '60s'])
     d.close()
     assert.equal(refused.status, 1)
-    assert.match(refused.stderr, /the answer of .* is larger than 64 MiB; use --limit to request less/)
+    assert.match(refused.stderr, /the response from .* is larger than 64 MiB; use --limit to request less/)
 })
 
 test('a full disk exits with 1', async () => {
@@ -243,10 +243,10 @@ test('options, the URL and variables log in, in this order', async () => {
 })
 
 for (const [code, message, expected] of [
-    [401, 'LOGIN_REQUIRED', /needs a login: set --user and --password, or --token, or write them in the address: --lookupd http:/],
+    [401, 'LOGIN_REQUIRED', /needs credentials: set --user and --password, or --token, or write them in the address: --lookupd http:/],
     [401, 'WRONG_CREDENTIALS', /does not accept this user, password or token$/m],
-    [403, 'NOT_AN_OPERATOR', /lets this user only read; log in as a user with role: operator$/m],
-    [403, 'NO_USERS', /only answers reads, because it has no users; add an operator to http\.users/],
+    [403, 'NOT_AN_OPERATOR', /gives this user read-only access; log in as a user with role: operator$/m],
+    [403, 'NO_USERS', /is read-only, because it has no users; add an operator to http\.users/],
     [429, 'TOO_MANY_FAILED_LOGINS', /has seen too many failed logins; try again in a minute$/m],
 ]) {
     test(`${message} is explained`, async () => {

@@ -97,7 +97,7 @@ test('TLS options require TLS of the nodes', async (t) => {
 test('errors say what the daemon lacks', async () => {
     for (const [answer, error] of [
         [refusal(503, 'NO_NODES'), /has no node for clients/],
-        [refusal(401, 'LOGIN_REQUIRED'), /a login of its own: set NATTER_LOOKUPD_USER/],
+        [refusal(401, 'LOGIN_REQUIRED'), /its own credentials: set NATTER_LOOKUPD_USER/],
         [{ urls: [7] }, /lists no nodes/],
     ]) {
         const daemon = await fakeLookupd(() => answer)

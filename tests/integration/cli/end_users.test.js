@@ -1,5 +1,5 @@
 'use strict'
-// People with ES256 tokens at two nodes: many logins at once, and closing the connections of one person.
+// End users with ES256 tokens at two nodes: many logins at once, and closing the connections of one end user.
 const assert = require('node:assert/strict')
 const crypto = require('node:crypto')
 const { once } = require('node:events')
@@ -51,7 +51,7 @@ async function logIn(server, token) {
 const isOpen = (socket) => socket.readyState === 'open'
 const post = (query, headers = { authorization: `Basic ${btoa('op:pw')}` }) => fetch(`${api}/clients/kick?${query}`, { method: 'POST', headers })
 
-test('many people log in at once among forged tokens, and no log or page shows a token', async () => {
+test('many end users log in at once among forged tokens, and no log or page shows a token', async () => {
     const tokens = Array.from({ length: 60 }, (_, i) => tokenOf(`p${i}`, i % 3 ? key : newKey()))
     const answers = await Promise.all(tokens.map((token) => logIn(0, token)))
     answers.forEach(({ heard }, i) => assert.match(heard, i % 3 ? /PONG/ : /Authorization Violation/))
@@ -62,7 +62,7 @@ test('many people log in at once among forged tokens, and no log or page shows a
     for (const token of tokens) assert.ok(!(page + server.log).includes(token.split('.')[2]))
 })
 
-test('account kick closes one person at all nodes, who can come back', async () => {
+test('account kick closes one end user at all nodes, who can come back', async () => {
     const token = tokenOf('eve@example.com')
     const eves = [await logIn(0, token), await logIn(1, token), await logIn(1, token)]
     const bob = await logIn(1, tokenOf('bob'))

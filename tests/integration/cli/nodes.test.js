@@ -239,7 +239,7 @@ test('the beginning of an id is enough if it is unique', async () => {
     const none = await ask('drain', 'NX')
     d.close()
     assert.deepEqual([several.status, several.stdout, none.status], [6, '', 6])
-    assert.equal(several.stderr, `natter: 'NBVS' matches 2 nodes; write more of the id: ${nodes[0].id.slice(0, 12)} ${nodes[1].id.slice(0, 12)}\n`)
+    assert.equal(several.stderr, `natter: 'NBVS' matches 2 nodes; use a longer id prefix: ${nodes[0].id.slice(0, 12)} ${nodes[1].id.slice(0, 12)}\n`)
     assert.match(none.stderr, /no node has the name or id 'NX'/)
     const posts = d.requests.filter(({ method }) => method === 'POST').map(({ path }) => path)
     assert.deepEqual(posts, ['/nodes/NC/drain', `/nodes/${nodes[2].id}/drain`, '/nodes/NBVS/drain', '/nodes/NX/drain'])

@@ -91,7 +91,7 @@ test('an instance answers and leaves while its check hangs, and the check fails 
     assert.deepEqual(await checkOf('patient'), { check: 'passing' })
     await patient.signalled('SIGTERM')
     const hasty = await register('hasty', '--check', 'sleep 600', '--check-timeout', '50ms')
-    await failsWith('hasty', /did not end in time/)
+    await failsWith('hasty', /command timed out/)
     await hasty.signalled('SIGTERM')
 })
 
@@ -221,7 +221,7 @@ test('a user without permission is told so, and its program keeps running', asyn
     wrapper.child.stdin.end('still here')
     assert.deepEqual([(await wrapper.ends()).status, wrapper.stdout], [0, 'still here'])
     const own = strict.start(['register', 'web', ...login])
-    await own.says('stderr', /will get no answer: Permissions Violation.*\n.*registered web/)
+    await own.says('stderr', /will get no reply: Permissions Violation.*\n.*registered web/)
     await own.signalled('SIGTERM')
     await strict.stop()
 })

@@ -35,7 +35,7 @@ test('rtt reports addresses that do not answer, and measures the others', async 
     assert.match(unknown.stderr, /cannot resolve nowhere\.invalid: /)
     const wrong = await broker.run(['rtt', 'many'])
     assert.equal(wrong.status, 2)
-    assert.match(wrong.stderr, /COUNT is a number from 1, not 'many'/)
+    assert.match(wrong.stderr, /COUNT must be a positive number, not 'many'/)
 })
 
 test('rtt checks the certificate for the name, not for its address', async () => {

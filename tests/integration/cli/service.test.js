@@ -1,5 +1,5 @@
 'use strict'
-// natter reply --command: programs answer requests, as micro-services that tools can find.
+// natter reply --command: programs answer requests, as microservices that tools can find.
 const assert = require('node:assert/strict')
 const { execFileSync } = require('node:child_process')
 const fs = require('node:fs')
@@ -67,7 +67,7 @@ test('a failing command replies with an error, and counts as one', async () => {
 test('a command that does not end is killed', async () => {
     const reply = await broker.listen(['reply', 'hang', '--command', 'sleep 1000 & wait', '--command-timeout', '100ms'])
     const [{ headers }] = await ask('hang')
-    assert.deepEqual(headers['Nats-Service-Error'], ['the command did not end in time'])
+    assert.deepEqual(headers['Nats-Service-Error'], ['the command timed out'])
     await reply.signalled('SIGTERM')
 })
 

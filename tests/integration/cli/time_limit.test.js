@@ -1,5 +1,5 @@
 'use strict'
-// --timeout and Ctrl-C while a command waits for a server. silent_dns.js tests the same for DNS.
+// --timeout and Ctrl-C while a command waits for a server. silent_dns.test.js tests the same for DNS.
 const assert = require('node:assert/strict')
 const { once } = require('node:events')
 const net = require('node:net')

@@ -93,7 +93,7 @@ The message would reach 2 subscribers. It was not delivered; --deliver does that
         assert.equal(confirmed.status, 4)
         const text = plain(confirmed)
         assert.match(text, /^n1: orders.eu.paid in account SHOP\n└─ ✗ nobody subscribes to orders.eu.paid\n\nThe message reached nobody\.$/m)
-        assert.match(text, /^ {4}orders\.\* of client "natter sub" \(cid\) at n1: \* stands for exactly one token/m)
+        assert.match(text, /^ {4}orders\.\* of client "natter sub" \(cid\) at n1: \* matches exactly one token/m)
         assert.match(text, /^ {4}Orders\.eu\.paid of .*: upper and lower case differ$/m)
         assert.match(text, /^ {4}orders> of .*: only \* and > are wildcards/m)
         assert.match(text, /^ {4}odrers\.eu\.paid of /m)
@@ -221,7 +221,7 @@ test('it does not wait for an old peer, but for a silent one', async () => {
     const error = 'Message delivered but remote does not support message tracing so no trace event generated from there'
     const old = await withEvents([event('', [{ kind: 1, name: 'old', hop: '1', error }])], ['pub', 'a', '', '--confirm', '-t', '1h'])
     assert.equal(old.status, 0)
-    assert.match(old.stdout, /\? route to old: that server wants the subject, but does not trace/)
+    assert.match(old.stdout, /\? route to old: that server has interest, but does not trace/)
     const silent = await withEvents([event('', [{ kind: 1, name: 'n2', hop: '1' }])], ['trace', 'a', '-t', '3s'])
     assert.equal(silent.status, 5)
     assert.match(silent.stdout, /\? route to n2: no trace from there/)
@@ -233,7 +233,7 @@ test('reasons, slow receivers and members elsewhere are explained', async () => 
         { kind: 1, cid: 2, name: 'n2', error: 'x', reason: 'out_of_memory' },
         { kind: 1, cid: 3, name: 'n3', error: 'x', reason: 'from_the_future' },
     ], { members: [{ kind: 0, cid: 1, queue: 'q' }, { kind: 1, cid: 2, name: 'n2', queue: 'q', count: 3 }], omitted: 4 })], ['trace', 'a'])
-    assert.match(stdout, /✓ client \(cid 1\), for queue group q; it is behind: 5\.0+ MB wait for it/)
+    assert.match(stdout, /✓ client \(cid 1\), for queue group q; it is behind: 5\.0+ MB pending/)
     assert.match(stdout, /✗ route to n2: .*memory/)
     assert.match(stdout, /✗ route to n3: from_the_future/)
     assert.match(stdout, /and 4 more/)
@@ -251,7 +251,7 @@ test('a slow route is blamed, not the subscriber behind it', async () => {
     assert.doesNotMatch(stdout, /is behind|reads too slowly/)
 })
 
-test('hostile events neither control the terminal nor flood it', async () => {
+test('malicious events neither control the terminal nor flood it', async () => {
     const chain = Array.from({ length: 100 }, (_, i) => event(`d${i}`, [{ kind: 1, hop: `d${i + 1}` }, { kind: 1, hop: 'd0' }]))
     const crowd = Array.from({ length: 1000 }, (_, cid) => ({ kind: 0, cid, name: `\x1b[2J\n${'x'.repeat(500)}` }))
     const { status, stdout } = await withEvents([...chain, event('d100', []), event('', [{ kind: 1, hop: 'd0' }, { kind: [], ts: 5, name: {} }, ...crowd])], ['trace', 'a'])

@@ -308,7 +308,7 @@ test('pub to a port for servers says which port clients use', async () => {
     const pub = await run(['pub', 'a', 'x', '-s', `127.0.0.1:${server.address().port}`])
     server.close()
     assert.equal(pub.status, 3)
-    assert.match(pub.stderr, /; that port is not for clients, who use 4222 by default\n$/)
+    assert.match(pub.stderr, /; that port is not for clients, which use 4222 by default\n$/)
 })
 
 test('the help of a group shows all names of its commands', async () => {

@@ -103,7 +103,7 @@ describe('the WebSocket port', () => {
         await server.ended;
     });
 
-    it('answers everything that came before a goodbye', async () => {
+    it('answers everything that came before a close', async () => {
         const server = await websocketNode('no_tls: true');
         const count = 8;
         const payload = 'x'.repeat(1_000_000);

@@ -132,7 +132,7 @@ describe('cluster.allow_non_tls', () => {
         assert.match(stderr, /anybody could join/);
     });
 
-    it('rolling updates switch TLS on and off, and every request is answered', withCluster(async (cluster) => {
+    it('rolling upgrades switch TLS on and off, and every request is answered', withCluster(async (cluster) => {
         const daemon = await daemonWith(cluster, linesOf('plain'));
         const daemonConfig = fs.readFileSync(daemon.config, 'utf8');
         const failures = [];

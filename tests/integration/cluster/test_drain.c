@@ -342,7 +342,7 @@ Test(drain, node_that_others_refuse_has_started_but_is_not_ready)
     cr_expect(probe_becomes("/readyz", true), "the first node needs no other");
     snprintf(routes, sizeof routes, "routes: [\"nats://127.0.0.1:%u\"]", (unsigned)port);
     second = start_member(node_free_port(), "wrong", routes);
-    cr_expect(is_unready_because("refuse"));
+    cr_expect(is_unready_because("reject"));
     cr_expect(probe("/startupz"));
     cr_expect(node_stop(second));
     cr_expect(node_stop(first));

@@ -1,8 +1,8 @@
 /* Publish, subscribe, queue groups and requests across several servers must work as on one: each message arrives
  * whole, once, in order, and only where there is a subscription.
  *
- * With NATTER_NATS_SERVER, which tests/integration/interop/with_nats_server sets, every other server is a nats-server. Otherwise all are natter
- * nodes. */
+ * With NATTER_NATS_SERVER, which tests/integration/interop/with_nats_server sets, every other server is a nats-server.
+ * Otherwise all are natter nodes. */
 #include "tests/support/c/mixed.h"
 
 #include "tests/support/c/node.h"

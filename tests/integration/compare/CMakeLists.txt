@@ -12,7 +12,7 @@ natter_add_test(integration/compare/seeds LABELS compare slow TIMEOUT 1200
     COMMAND ${with_node} ${CMAKE_CURRENT_SOURCE_DIR}/run --jobs 4
         1-5 7-23 25-87 89-92 94-150 152-182 184-194 196-200)
 
-# In these set-ups, the choice of a queue member cannot change the result.
+# In these setups, the choice of a queue member cannot change the result.
 natter_add_test(integration/compare/operator LABELS compare slow
     COMMAND ${with_packages} ${CMAKE_CURRENT_SOURCE_DIR}/run --jobs 4 --operator
         1 3 5 8 21 25 43 45 59 64 70 77 81 115 171 173 182 189 201 203 205 208 209 215 216 224 227 228 249 256 257)

@@ -20,7 +20,7 @@ function textOfStep(step) {
     return `HPUB ${subjects} ${HEADER.length} ${HEADER.length + payload.length}\r\n${HEADER}${payload}\r\n`;
 }
 
-// Returns the first lines that a client of the set-up sends. It has an inbox if it makes requests.
+// Returns the first lines that a client of the setup sends. It has an inbox if it makes requests.
 function greeting(setup, { name, hasEcho }, login = { user: name, pass: 'secret' }) {
     const options = {
         ...login,

@@ -1,5 +1,5 @@
 'use strict';
-// compare: runs a set-up with nats-servers only, and with natter in its places, and finds the differences.
+// compare: runs a setup with nats-servers only, and with natter in its places, and finds the differences.
 
 const { runExperiment } = require('./experiment');
 const { withoutKnownCauses, knownAmong } = require('./known');
@@ -31,7 +31,7 @@ function differencesOf(reference, natter) {
         .sort((a, b) => a.round - b.round || a.key.localeCompare(b.key));
 }
 
-// Returns { setup, faults, known, unstable, compared, failure }: the set-up as it ran, three lists of differences, the
+// Returns { setup, faults, known, unstable, compared, failure }: the setup as it ran, three lists of differences, the
 // number of observations of the reference, and the failure that ended the reference early, if any.
 async function compare(wholeSetup, programs, repeats = REFERENCE_REPEATS) {
     const setup = withoutKnownCauses(wholeSetup);

@@ -1,5 +1,5 @@
 'use strict';
-// experiment: runs a set-up with real servers, and records what happens.
+// experiment: runs a setup with real servers, and records what happens.
 //
 // The result is a list of observations: { round, kind, ..., values }. A round is a group of steps after which the
 // experiment waits until all servers are idle. <values> has one text for each time that it happened.

@@ -1,5 +1,5 @@
 'use strict';
-// generate: makes a set-up from a seed. setup.js describes the result.
+// generate: makes a setup from a seed. setup.js describes the result.
 
 const { SMALL_PAYLOAD, serversOf, usersOf } = require('./setup');
 const { overlap } = require('./subjects');

@@ -27,7 +27,7 @@ const { covers, overlap } = require('./subjects');
 
 const PAGE = path.join(__dirname, '../../../docs/reference/differences.md');
 
-// --- questions about a set-up
+// --- questions about a setup
 
 // Returns the rules, and each default permission of an account as a permission of each user that it may apply to.
 function allRules(setup) {
@@ -174,7 +174,7 @@ const KNOWN = [
         omits: (step, setup) => step.isRequest && hasOption(setup, 'allow_responses', step.client),
     },
     {
-        line: 'A client with `allow_responses` may also answer a request that it has received twice.',
+        line: 'A client with `allow_responses` may also reply to a request that it has received twice.',
         omits: (step, setup) =>
             !step.kind &&
             step.action === 'subscribe' &&
@@ -221,7 +221,7 @@ const KNOWN = [
         omits: (rule, setup) => rule.when && ownersOf(setup, rule).some((owner) => named(setup.remotes, owner)),
     },
     {
-        line: 'A new token of an account closes a client at its limit of subscriptions only if the limit is lower than before.',
+        line: 'A new account JWT disconnects a client at its subscription limit only if it lowers that limit.',
         omits: (rule, setup) =>
             rule.key === 'subs' &&
             !(rule.account && rule.when) &&
@@ -233,12 +233,12 @@ const KNOWN = [
             key === 'conn' && setup.remotes.some((remote) => remote.hub === owner && remote.hubAccount === account),
     },
     {
-        line: "A connection to a hub does not count towards an account's limit of connections.",
+        line: "A connection to a hub does not count towards an account's connection limit.",
         omits: ({ key, owner, account }, setup) =>
             key === 'conn' && setup.remotes.some((remote) => remote.site === owner && remote.account === account),
     },
     {
-        line: 'The response to an imported service crosses a leaf connection once.',
+        line: 'The reply from an imported service crosses a leaf connection once.',
         explains: (difference, setup) =>
             difference.kind === 'answer' &&
             difference.sid !== INBOX_SID &&
@@ -275,7 +275,7 @@ const KNOWN = [
             ),
     },
     {
-        line: 'If a mapping or a service import renames a message of the other side, all queue groups of the new subject receive it.',
+        line: 'If a mapping or a service import renames a message from the other side, all queue groups on the new subject receive it.',
         explains: (difference, setup) =>
             difference.queue &&
             natterDeliversMore(difference) &&
@@ -284,7 +284,7 @@ const KNOWN = [
             membersFor(setup, difference).some(({ queue }) => queue !== difference.queue),
     },
     {
-        line: "A response from a hub also reaches subscribers of its subject in the hub's other account.",
+        line: "A reply from a hub also reaches subscribers of its subject in the hub's other account.",
         explains: (difference, setup) =>
             difference.kind === 'answer' &&
             difference.sid !== INBOX_SID &&
@@ -328,7 +328,7 @@ const KNOWN = [
             ),
     },
     {
-        line: "The answers to a server's service imports (`_R_.>`) cross a leaf connection even if `allow` does not list them.",
+        line: "The replies to a server's service imports (`_R_.>`) cross a leaf connection even if `allow` does not list them.",
         explains: (difference, setup) =>
             difference.kind === 'answer' &&
             natterDeliversMore(difference) &&
@@ -340,7 +340,7 @@ const KNOWN = [
             ),
     },
     {
-        line: 'If two stream imports give a message two names, it crosses a leaf connection under both.',
+        line: 'If two stream imports map a message to two subjects, it crosses a leaf connection under both.',
         explains: (difference, setup) =>
             natterDeliversMore(difference) &&
             setup.remotes.some((remote) =>
@@ -366,7 +366,7 @@ const KNOWN = [
                 .some((denied) => interestOf(part).some((pattern) => seemsCovered(denied, pattern))),
     },
     {
-        line: 'A message goes to a queue member that it may reach.',
+        line: 'A message goes to a queue member that is allowed to receive it.',
         explains: (difference, setup) =>
             difference.queue &&
             difference.expected.length === 0 &&
@@ -409,7 +409,7 @@ const KNOWN = [
             }),
     },
     {
-        line: 'A message for a queue group ends if all members are denied its subject.',
+        line: 'A message for a queue group is dropped if all members are denied its subject.',
         explains: ({ name, actual }, setup) => {
             const isDenied = ({ queue, client, subject }) =>
                 queue && deniedTo(setup, { name: client }, 'subscribe').some((denied) => overlap(denied, subject));
@@ -472,7 +472,7 @@ const KNOWN = [
             setup.steps.some(({ id, size }) => id === difference.round && size > 0),
     },
     {
-        line: 'With the `jwt`, a small request can exceed a limit of payload, and nats-server closes the leaf connection.',
+        line: 'nats-server includes the `jwt`, so a small request can exceed a payload limit and close the leaf connection.',
         explains: (difference, setup) =>
             isClosedOnlyByNatsServers(difference, setup) &&
             [...difference.expected, ...difference.actual].includes('closed after a large token') &&
@@ -547,7 +547,7 @@ function knownAmong(differences, setup) {
     ];
 }
 
-// Returns the lines of the entries that the page does not have.
+// Returns the lines of the entries that the document does not have.
 function undocumented(page = fs.readFileSync(PAGE, 'utf8')) {
     const text = page.replace(/\s+/g, ' ');
     return KNOWN.map((entry) => entry.line).filter((line) => !text.includes(line));

@@ -1,5 +1,5 @@
 'use strict';
-// print: shows a set-up as files and commands for bash, and its differences as comments.
+// print: shows a setup as files and commands for bash, and its differences as comments.
 
 const { greeting, textOfStep } = require('./client');
 const { configText } = require('./config');

@@ -20,7 +20,7 @@ function firstSetup(isSuitable) {
 
 const has = (setup, kind) => setup.rules.some((rule) => rule.kind === kind);
 
-test('a seed always gives the same set-up, and another seed another one', () => {
+test('a seed always gives the same setup, and another seed another one', () => {
     assert.deepEqual(generate(7), generate(7));
     assert.notDeepEqual(generate(7), generate(8));
     assert.deepEqual(generate(7, true), generate(7, true));

@@ -46,7 +46,7 @@ const usersOf = (setup, site, account) =>
     ].map(({ name }) => name);
 
 // Returns all connections between servers: { name, from, to, remote }. Routes have no remote. A server dials only
-// servers that come before it in the set-up.
+// servers that come before it in the setup.
 function linksOf(setup) {
     const links = [];
     for (const { name: from, site } of setup.servers) {
@@ -62,7 +62,7 @@ function linksOf(setup) {
     return links;
 }
 
-// Returns the set-up without the parts that refer to something missing.
+// Returns the setup without the parts that refer to something missing.
 function pruned(setup) {
     const sites = setup.servers.map((server) => server.site);
     const remotes = setup.remotes.filter((remote) => sites.includes(remote.site) && sites.includes(remote.hub));

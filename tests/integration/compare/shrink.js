@@ -1,5 +1,5 @@
 'use strict';
-// shrink: makes a set-up smaller while it still shows a fault.
+// shrink: makes a setup smaller while it still shows a fault.
 
 const { compare } = require('./compare');
 const { pruned } = require('./setup');
@@ -12,7 +12,7 @@ const SIMPLER = {
     steps: [{ isRequest: false }, { hasHeader: false }, { queue: null }],
 };
 
-// Returns a set-up from which no single part can be removed. <hasFault> is asynchronous.
+// Returns a setup from which no single part can be removed. <hasFault> is asynchronous.
 async function shrink(start, hasFault) {
     let setup = start;
     const attempt = async (list, parts) => {
@@ -52,7 +52,7 @@ async function shrink(start, hasFault) {
     return setup;
 }
 
-// Takes a result of compare() that has faults, and returns the result of a small set-up with the same kind of fault.
+// Takes a result of compare() that has faults, and returns the result of a small setup with the same kind of fault.
 async function shrinkFault(result, programs) {
     const signOf = ({ kind, queue, expected, actual }) =>
         `${kind} ${!queue} ${Math.sign(expected.length - actual.length)}`;

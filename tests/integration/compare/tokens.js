@@ -13,7 +13,7 @@ const JETSTREAM = { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1
 const ACCOUNT_TAGS = ['first:c', 'last:x', 'last:y'];
 const USER_TAGS = ['first:a', 'first:b', 'last:y'];
 
-// The other set-ups need no npm packages.
+// The other setups need no npm packages.
 const library = () => require('../../support/js/operator.js');
 
 const keys = new Map();

@@ -20,7 +20,7 @@ async function startWeb(t, node, text, metadata = {}) {
     return connection;
 }
 
-// Runs a program until the test ends. <makeArgs> gets a folder for its files.
+// Runs a program until the test ends. <makeArgs> gets a directory for its files.
 const toolAt = (t, program, port, makeArgs) => startProcess(t, program, makeArgs(newFolder()), { ports: [port] }).isUp();
 
 function get(port, target, headers = {}) {

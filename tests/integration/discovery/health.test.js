@@ -1,5 +1,5 @@
 'use strict';
-// Two lookup daemons judge the health of micro-services that are made with the JavaScript client library.
+// Two lookup daemons judge the health of microservices that are made with the JavaScript client library.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');

@@ -193,7 +193,7 @@ describe('an instance', { concurrency: true }, () => {
 });
 
 // This keeps the test's process busy, so it runs after the others.
-describe('an instance beside a crowd', () => {
+describe('an instance among many clients', () => {
     it('enters although another user has filled the directory', withCluster(async (cluster, t) => {
         const daemon = await cluster.daemon();
         const node = await readyNode(cluster, { config: 'authorization { timeout: 60, users: [ { user: web, password: x }, { user: fat, password: x } ] }' });

@@ -1,5 +1,5 @@
 'use strict';
-// Every node of a cluster has the same values and kept messages, also through updates and failures.
+// Every node of a cluster has the same values and history messages, also through upgrades and failures.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -39,7 +39,7 @@ async function grow(nodes, count, start) {
     return nodes;
 }
 
-// Replaces the oldest node: one step of a rolling update.
+// Replaces the oldest node: one step of a rolling upgrade.
 async function replaceOldest(nodes, start) {
     await nodes.shift().stop();
     await grow(nodes, 1, start);
@@ -87,7 +87,7 @@ async function openPage(node, query, headers) {
     return page;
 }
 
-// Returns a page that has closed when it became live.
+// Returns a browser that has closed when it became live.
 async function visit(...args) {
     const page = await openPage(...args);
     page.close();
@@ -108,7 +108,7 @@ it('a new node has the whole history when it is ready', async (t) => {
     await expectHistory(await grow(nodes, 1, members(t)), numbers(20));
 });
 
-it('a rolling update of nodes with 12 shards keeps the history, and causes no gap', async (t) => {
+it('a rolling upgrade of nodes with 12 shards keeps the history, and causes no gap', async (t) => {
     const start = members(t, ['--shards', 12]);
     const nodes = await grow([], 3, start);
     await say(nodes, numbers(40));
@@ -132,7 +132,7 @@ it('an expiry on another subject causes no gap', async (t) => {
     await expectHistory([node], ['after'], since(page));
 });
 
-it('a returning page gets a new list without the person who has left', async (t) => {
+it('a returning browser gets a new list without the end user who has left', async (t) => {
     const [first, second] = await grow([], 2, members(t));
     const join = (node, name) => openPage(node, `subject=online.*&presence=online.${name}&presence_value=${name}`);
     const [bob, eve] = [await join(first, 'bob'), await join(second, 'eve')];
@@ -157,7 +157,7 @@ it('confirmed messages keep their order, at whichever node they enter', async (t
     await expectHistory(nodes, numbers(20));
 });
 
-it('a page can start from Nats-Event-Id at any node', async (t) => {
+it('a browser can start from Nats-Event-Id at any node', async (t) => {
     const nodes = await grow([], 2, members(t));
     await say(nodes, numbers(4));
     const id = (await post(nodes[0], 'chat.bob', 'question')).headers['nats-event-id'];
@@ -200,7 +200,7 @@ it('a message that was delivered but not stored gets 507', async (t) => {
     await expectHistory([node], ['small']);
 });
 
-it('the large messages of one person evict neither the history nor the presence of others', async (t) => {
+it('the large messages of one end user evict neither the history nor the presence of others', async (t) => {
     const entry = tokenEntry('permissions { subscribe: [ "chat.*", "online.*" ], publish: [ "chat.{{sub}}", "online.{{sub}}" ] }');
     const node = await singleNode(t, `${RULES}\nauthorization { timeout: 45, tokens: [ ${entry} ], limits { max_last_value_bytes: 1mb } }`);
     const [ann, eve] = ['ann', 'eve'].map((name) => ({ Authorization: `Bearer ${tokenOf(name)}` }));
@@ -211,7 +211,7 @@ it('the large messages of one person evict neither the history nor the presence 
     assert.deepEqual((await visit(node, 'subject=online.*', eve)).seen, ['reset', 'here', 'live']);
 });
 
-// Starts a node at which people may publish to everything. Returns it, and the headers of Ann.
+// Starts a node at which end users may publish to everything. Returns it, and the headers of Ann.
 async function nodeWithPeople(t) {
     const entry = tokenEntry('permissions { subscribe: ">", publish: ">" }, limits { max_connections: 100 }');
     const node = await singleNode(t, `${RULES}\nauthorization { timeout: 45, tokens: [ ${entry} ], limits { max_last_value_bytes: 40kb } }`);
@@ -227,19 +227,19 @@ async function sayAsEve(node, operations) {
     return answers;
 }
 
-it('the many connections of one person leave room for the presence of others', async (t) => {
+it('the many connections of one end user leave room for the presence of others', async (t) => {
     const [node, ann] = await nodeWithPeople(t);
     for (let i = 0; i < 90; i++) await sayAsEve(node, numbers(25).map((n) => `PUB online.${n} 1\r\nx\r\n`).join(''));
     await visit(node, 'presence=online.ann', ann);
 });
 
-it('a person cannot appear online through a request, which would never end', async (t) => {
+it('an end user cannot appear online through a request, which would never end', async (t) => {
     const [node] = await nodeWithPeople(t);
     assert.match(await sayAsEve(node, 'PUB online.eve _INBOX._user.eve.a 1\r\nx\r\n'), /Permissions Violation.*ends_with_client/);
     assert.doesNotMatch(await sayAsEve(node, 'PUB chat.eve _INBOX._user.eve.a 1\r\nx\r\n'), /-ERR/);
 });
 
-it('a person cannot publish to a wildcard, which a page could take for any subject', async (t) => {
+it('an end user cannot publish to a wildcard, which a browser could take for any subject', async (t) => {
     const [node, ann] = await nodeWithPeople(t);
     for (const subject of ['chat.>', 'chat.*', '>.eve'])
         assert.match(await sayAsEve(node, `PUB ${subject} 1\r\nx\r\n`), /Permissions Violation.*wildcard/);
@@ -269,6 +269,6 @@ async function expectValueAfter(t, disturb) {
 it('with an operator, values outlive the only node at which their account had clients',
     (t) => expectValueAfter(t, (nodes) => nodes.shift().stop()));
 
-it('with an operator, the values of an account without clients survive a rolling update', (t) => expectValueAfter(t, async (nodes, start) => {
+it('with an operator, the values of an account without clients survive a rolling upgrade', (t) => expectValueAfter(t, async (nodes, start) => {
     for (let step = 0; step < 3; step++) await replaceOldest(nodes, start);
 }));

@@ -45,7 +45,7 @@ static void stop(void)
     cr_expect(node_stop(node));
 }
 
-/* The first number with this name on a monitoring page. */
+/* The first number with this name in a monitoring endpoint. */
 static long monitored(const char *path, const char *name)
 {
     char *page = wire_request_page(http_port, path);
@@ -181,7 +181,7 @@ static void note_age(struct ages *ages, const struct price *price, long publishe
     ages->count++;
 }
 
-Test(real_time, reader_of_100_messages_a_second_gets_fresh_prices_from_a_feed_of_100000)
+Test(real_time, reader_of_100_messages_per_second_gets_fresh_prices_from_a_feed_of_100000)
 {
     const char *seconds = getenv("NATTER_SECONDS");
     long ticks = (seconds == NULL ? 3 : strtol(seconds, NULL, 10)) * 1000 / TICK_MS;

@@ -1,5 +1,5 @@
 'use strict';
-// natter.js against a cluster behind a round-robin proxy, and other libraries that read kept messages.
+// natter.js against a cluster behind a round-robin proxy, and other libraries that read history messages.
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -113,7 +113,7 @@ class Site {
         return numbers(count);
     }
 
-    // Returns a client of Ann, with the list <states>. <constants> replace those of the script.
+    // Returns a client of Ann, with the list <states>. <constants> replace those of the JavaScript client.
     async connect(claims = () => ({}), constants = {}, options = {}) {
         const source = SOURCE.replace(/^const (\w+) = (\w+)/gm, (_, name, value) => `const ${name} = ${constants[name] ?? value}`);
         const { connect } = await import(`data:text/javascript,${encodeURIComponent(`${source}//# sourceURL=natter.js`)}`);

@@ -1,4 +1,4 @@
-/* Every JSON field on the monitoring pages of nats-server must be on those of natter-node, with the same type.
+/* Every JSON field in the monitoring endpoints of nats-server must be on those of natter-node, with the same type.
  *
  * Both run in one cluster with the same configuration and clients. If a newer nats-server adds a field, this test
  * prints it. Add it to natter's page, or to <omitted>. */
@@ -252,7 +252,7 @@ static void stop_cluster(void)
     mixed_end();
 }
 
-Test(monitoring, pages_have_all_fields_of_nats_server)
+Test(monitoring, endpoints_have_all_fields_of_nats_server)
 {
     int64_t end;
 
@@ -288,7 +288,7 @@ static void end_at_once(int status, void *arg)
     _exit(status);
 }
 
-Test(monitoring, pages_have_all_tls_fields_of_nats_server)
+Test(monitoring, endpoints_have_all_tls_fields_of_nats_server)
 {
     struct cluster_place places[SERVERS];
     struct node *nodes[SERVERS];

@@ -1,5 +1,5 @@
 'use strict';
-// A hub admits each honest leaf node, however many connect at once, and whatever one with permissions announces.
+// A hub admits each legitimate leaf node, however many connect at once, and whatever one with permissions announces.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');

@@ -1,5 +1,5 @@
 'use strict';
-// Users of the HTTP API: with curl and the command line, as operators and Prometheus use it.
+// Users of the HTTP API: with curl and the CLI, as operators and Prometheus use it.
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -45,7 +45,7 @@ describe('a lookup daemon without users', () => {
         assert.equal(await ask(daemon, '/nodes/a/drain', ...drain), '403 NO_USERS');
         const refused = await natter(daemon, 'drain', 'a');
         assert.equal(refused.status, 1);
-        assert.match(refused.stderr, /only answers reads, because it has no users; add an operator to http\.users/);
+        assert.match(refused.stderr, /is read-only, because it has no users; add an operator to http\.users/);
         assert.equal((await daemon.json('/nodes/a')).state, 'up');
     }));
 
@@ -77,7 +77,7 @@ describe('a lookup daemon with users', () => {
         assert.equal(JSON.parse(shown.stdout).state, 'draining', shown.stderr);
         await until(() => /http\.action user="admin" ip=127\.0\.0\.1 path="\/nodes\/a\/drain" status=200/.test(daemon.log));
         const viewer = await natter(daemon, 'undrain', 'a', '--token', TOKEN);
-        assert.match(viewer.stderr, /lets this user only read/);
+        assert.match(viewer.stderr, /gives this user read-only access/);
         await until(() => /http\.action_refused user="ali"/.test(daemon.log));
         assert.doesNotMatch(daemon.log, /secret|secreT|sesame|3f2a9c01/);
     }));
@@ -139,7 +139,7 @@ describe('a user who is limited to an account', () => {
             const byCid = clients.map(({ info }) => `/clients?node=${info.server_name}&cid=${info.client_id}`);
             for (const path of ['/clients?state=all', '/clients?state=closed', '/clients?search=program', '/traffic', '/accounts', '/subjects', '/incidents', ...byCid])
                 assert.doesNotMatch(await read(path), /other/i, path);
-            assert.match((await natter(daemon, 'nodes', '--user', 'shop', '--password', 'secret')).stderr, /limits this user to accounts/);
+            assert.match((await natter(daemon, 'nodes', '--user', 'shop', '--password', 'secret')).stderr, /limits this user to specific accounts/);
         } finally {
             await Promise.all(clients.map((client) => client.close()));
         }

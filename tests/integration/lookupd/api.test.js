@@ -221,7 +221,7 @@ describe('the event stream', () => {
     }));
 });
 
-describe('a micro-service', () => {
+describe('a microservice', () => {
     it('is listed when it starts, and removed within a second after it was killed', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
         const node = await cluster.node();

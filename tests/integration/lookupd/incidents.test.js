@@ -1,5 +1,5 @@
 'use strict';
-// The memory for incidents: after a restart, and on the command line.
+// The memory for incidents: after a restart, and in the CLI.
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
@@ -21,7 +21,7 @@ test('a restarted daemon forgets incidents, but still reports lost nodes', withC
     await until(async () => (await first.tombstones()).length === 1, 'b is lost');
     await cutOffSlowConsumer(a, 'mailer');
     await first.post('/nodes/a/drain');
-    const story = ['a joined', 'b joined', 'b was lost: it disconnected without notice', 'mailer was cut off: Slow Consumer (Pending Bytes)', 'a began to drain, asked by admin'];
+    const story = ['a joined', 'b joined', 'b was lost: it disconnected without notice', 'mailer was disconnected: Slow Consumer (Pending Bytes)', 'a started draining, requested by admin'];
     await until(async () => (await storyOf(first)).includes(story[4]), 'a is drained');
     await until(async () => (await storyOf(first)).length >= story.length, 'the daemon knows everything');
     assert.deepEqual(await storyOf(first), story);
@@ -32,7 +32,7 @@ test('a restarted daemon forgets incidents, but still reports lost nodes', withC
     await until(async () => (await storyOf(second)).includes(story[3]), 'a has reported its client again');
     assert.ok(!(await storyOf(second)).includes(story[4]));
 
-    assert.match((await natter(second, 'events', '--since', '1h', '--kind', 'client')).stdout, /^TIME .*\n.* a +mailer +\d+ +\$G +- +was cut off: Slow Consumer .*\n$/);
+    assert.match((await natter(second, 'events', '--since', '1h', '--kind', 'client')).stdout, /^TIME .*\n.* a +mailer +\d+ +\$G +- +was disconnected: Slow Consumer .*\n$/);
     assert.equal((await natter(second, 'dismiss', 'b')).status, 0);
     assert.deepEqual(await second.tombstones(), []);
     assert.match((await natter(second, 'dismiss', 'b')).stderr, /no former node/);

@@ -1,12 +1,12 @@
 'use strict';
-// Requests for which the lookup daemon asks nodes and micro-services; publishing and listening through it.
+// Requests for which the lookup daemon asks nodes and microservices; publishing and listening through it.
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const nats = require('nats');
 const { TIMEOUT_MS, until, withCluster } = require('../../support/harness');
 
-// Starts a micro-service with one endpoint, which fails for the payload "bad".
+// Starts a microservice with one endpoint, which fails for the payload "bad".
 async function startAdder(url, options = {}) {
     const connection = await nats.connect({ servers: url, ...options });
     const service = await connection.services.add({ name: 'adder', version: '1.2.0' });
@@ -24,7 +24,7 @@ async function sendRequests(connection) {
     for (const payload of ['1', '2', 'bad']) await connection.request('sum', payload, { timeout: TIMEOUT_MS });
 }
 
-describe('statistics of micro-services', { concurrency: true }, () => {
+describe('statistics of microservices', { concurrency: true }, () => {
     const checkStatistics = async (daemon, server) => {
         const connection = await startAdder(server.url);
         const instances = async () => (await daemon.json('/services/adder')).instances;

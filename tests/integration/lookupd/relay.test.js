@@ -1,5 +1,5 @@
 'use strict';
-// POST /relay: people use the cluster through the lookup daemon, with their own credentials. No
+// POST /relay: end users use the cluster through the lookup daemon, with their own credentials. No
 // node here serves HTTP itself.
 
 const { describe, it } = require('node:test');
@@ -74,7 +74,7 @@ describe('publishing', () => {
 
     it('fails without a node, and works with a nats-server', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();
-        assert.equal(await post(daemon, ''), 'no node takes clients');
+        assert.equal(await post(daemon, ''), 'no node accepts clients');
         await cluster.natsServer();
         await until(async () => (await daemon.get('/connect')).status === 200);
         const listener = await relay(daemon, { listen: 'a' });
@@ -86,7 +86,7 @@ describe('publishing', () => {
 });
 
 describe('listening', () => {
-    it('shows messages until the page leaves', withCluster(async (cluster) => {
+    it('shows messages until the web UI leaves', withCluster(async (cluster) => {
         const { daemon, node } = await daemonAndNode(cluster);
         const listener = await relay(daemon, { listen: 'orders.>', user: ANN });
         assert.equal((await listener.next('node')).node, (await daemon.nodes())[0].id);

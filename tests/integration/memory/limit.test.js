@@ -87,7 +87,7 @@ it('serves its clients at full speed when idle ones fill it, and sends new ones 
     closeAll([...crowd, ...next].filter((socket) => !socket.destroyed));
 }));
 
-it('refuses people first, then backends, but no operator, node or request', async (t) => {
+it('refuses end users first, then backends, but no operator, node or request', async (t) => {
     const options = `${GUIDE}\naccounts { SYS { users: [ { user: operator, password: example } ] } }, system_account: SYS`;
     const node = await startMember(t, `max_memory: 32mb\n${options}`);
     const people = await fill((i) => join(node, person(`u${i}`), `SUB user.u${i}.> 1\r\n`));
@@ -116,7 +116,7 @@ it('refuses people first, then backends, but no operator, node or request', asyn
 
 // --- the store
 
-it('accepts large messages and new people when small messages have filled its store', async (t) => {
+it('accepts large messages and new end users when small messages have filled its store', async (t) => {
     const node = await startMember(t, `max_memory: 384mb\n${GUIDE}`);
     const backends = await Promise.all(times(4, () => join(node)));
     // The messages of rooms stay longer, and so cut the memory of evicted notifications into small holes.

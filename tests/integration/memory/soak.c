@@ -211,7 +211,7 @@ static void *crowd_run(void *arg)
     for (unsigned turn = 0; now_ms() < crowd->end_ms; turn++) {
         run_random_action(crowd, &crowd->members[random_below(crowd, CROWD_SIZE)]);
         if (turn % 32 == 0)
-            sleep_ms(1); /* leave some processor time to others */
+            sleep_ms(1); /* leave some CPU time to others */
     }
     for (int i = 0; i < CROWD_SIZE; i++) {
         if (crowd->members[i].is_connected)

@@ -1,4 +1,4 @@
-/* A burst of messages must not cost a node its clients, or its speed afterwards. These tests need much processor time,
+/* A burst of messages must not cost a node its clients, or its speed afterwards. These tests need much CPU time,
  * so test_pressure.c does not have them. */
 #include "tests/support/c/tls_node.h"
 

@@ -62,7 +62,7 @@ it('it refuses the options of each module, and says how to get it', async () => 
     await assert.rejects(run(program, ['--redis_port', '6379']), { stderr: /-DNATTER_WITH_REDIS=ON/ });
 });
 
-it('the protocol in CONTRIBUTING.md needs one folder and one line, and has the rules of the broker', async (t) => {
+it('the protocol in CONTRIBUTING.md needs one directory and one line, and has the rules of the broker', async (t) => {
     const recipe = fs.readFileSync(`${source}/CONTRIBUTING.md`, 'utf8').split('\n## Add a protocol\n')[1];
     const [code, row] = [...recipe.matchAll(/```c\n([^]*?)```/g)].map((match) => match[1]);
     const list = fs.readFileSync(`${copy}/node/modules.c`, 'utf8');

@@ -1,5 +1,5 @@
 'use strict';
-// MQTT over WebSocket, with mqtt.js in Chromium as the client; and devices on the web page.
+// MQTT over WebSocket, with mqtt.js in Chromium as the client; and devices in the web UI.
 
 const assert = require('node:assert/strict');
 const path = require('node:path');
@@ -11,7 +11,7 @@ const { openBrowser } = require('../browsers/browser');
 
 // Chromium always offers compression.
 for (const [protocolVersion, compression] of [[4, false], [5, true]]) {
-    test(`a page with protocol level ${protocolVersion} talks to a NATS client; compression: ${compression}`, async (t) => {
+    test(`a browser with protocol level ${protocolVersion} talks to a NATS client; compression: ${compression}`, async (t) => {
         const server = await startNode(`mqtt { listen: "127.0.0.1:${await freePort()}" }
             authorization { user: web, password: secret, timeout: 45 }`, `no_tls: true, mqtt: true, compression: ${compression}`);
         t.after(() => server.stop());
@@ -47,7 +47,7 @@ for (const [protocolVersion, compression] of [[4, false], [5, true]]) {
     });
 }
 
-test('the web page shows a device that asks for a session', withCluster(async (cluster, t) => {
+test('the web UI shows a device that asks for a session', withCluster(async (cluster, t) => {
     const daemon = await cluster.daemon();
     const node = await cluster.node({ config: ({ mqttPort }) => `mqtt { listen: "127.0.0.1:${mqttPort}", authorization { timeout: 45 } }` });
     await node.logs('node.ready');
@@ -58,6 +58,6 @@ test('the web page shows a device that asks for a session', withCluster(async (c
     const page = await browser.look(daemon, 'clients');
     await page.sees('session, qos');
     await page.press('lamp', 'link');
-    await page.sees('hears nothing until it subscribes again', '.unsupported');
+    await page.sees('receives nothing until it subscribes again', '.unsupported');
     await page.page.close();
 }));

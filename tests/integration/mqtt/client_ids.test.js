@@ -123,7 +123,7 @@ it('ignores failed logins, other accounts and the holders of tokens', async () =
     assert.ok(await isOpen(device));
 });
 
-it('does not count the delayed wills of a person as connections', async () => {
+it('does not count the delayed wills of an end user as connections', async () => {
     for (let i = 0; i < 4; i++) {
         const will = { topic: 'gone/later', payload: '', properties: '\x18\0\x01\0\0' };
         const device = await join(nodes[0], `phone ${i}`, { password: tokenOf('eve'), will });

@@ -173,6 +173,6 @@ Test(healthcheck, gives_up_on_a_server_that_hangs)
     cr_expect_eq(process_run(program, (const char *const[]){"--healthcheck", "-m", port, NULL},
                              output, sizeof output),
                  EXIT_FAILURE);
-    cr_expect_not_null(strstr(output, "no complete answer in time"), "%s", output);
+    cr_expect_not_null(strstr(output, "no complete response in time"), "%s", output);
     close(fd);
 }

@@ -1,5 +1,5 @@
 'use strict';
-// New tokens and the end of an account: their effect on leaf connections and on the monitoring pages.
+// New tokens and the end of an account: their effect on leaf connections and in the monitoring endpoints.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');

@@ -1,7 +1,7 @@
 'use strict';
 // How the JavaScript clients log in to a node in operator mode, and what they learn when a token expires.
 //
-// The set-up is the smallest that nats-server accepts: it has no system account, and its accounts name only two limits.
+// The setup is the smallest that nats-server accepts: it has no system account, and its accounts name only two limits.
 
 const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');

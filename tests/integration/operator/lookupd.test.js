@@ -1,5 +1,5 @@
 'use strict';
-// Operator mode: the lookup daemon, the monitoring of a node, and the command line.
+// Operator mode: the lookup daemon, the monitoring of a node, and the CLI.
 
 const assert = require('node:assert/strict');
 const fs = require('node:fs');

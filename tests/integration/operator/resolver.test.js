@@ -1,5 +1,5 @@
 'use strict';
-// The resolvers full, cache and MEMORY, with natter nodes only. See also mixed_resolver.test.js.
+// The resolvers full, cache and MEMORY, with natter nodes only. See also ../interop/resolver.test.js.
 
 const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');

@@ -1,5 +1,6 @@
 'use strict';
-// A burst from one node reaches a large honest crowd at another, with each protocol: every message, once and in order.
+// A burst from one node reaches many legitimate subscribers at another, with each protocol: every message, once and in
+// order.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -82,7 +83,7 @@ async function reachesAll(t, protocol, { hasOtherAccount }) {
 }
 
 for (const [name, protocol] of Object.entries(protocols))
-    it(`delivers a burst to a crowd of ${name} readers`, (t) => reachesAll(t, protocol, { hasOtherAccount: false }));
+    it(`delivers a burst to many ${name} readers`, (t) => reachesAll(t, protocol, { hasOtherAccount: false }));
 
 // Devices need a plan for each subject, so their account is throttled.
 it('delivers it beside another account, too', (t) => reachesAll(t, protocols.MQTT, { hasOtherAccount: true }));

@@ -1,5 +1,5 @@
 'use strict';
-// One message to all subscriptions that a person may have costs little processor time and memory, in each protocol.
+// One message to all subscriptions that an end user may have costs little CPU time and memory, in each protocol.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');

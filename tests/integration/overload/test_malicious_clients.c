@@ -1,4 +1,4 @@
-/* Hostile and broken clients. Whatever they send, only their own connection may suffer. A well-behaved pair must
+/* Malicious and broken clients. Whatever they send, only their own connection may suffer. A well-behaved pair must
  * go on undisturbed, and afterwards the node must have freed their memory and files.
  *
  * NATTER_LONG=1 runs the attacks at full size. */

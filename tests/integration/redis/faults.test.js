@@ -1,5 +1,6 @@
 'use strict';
-// Redis clients that are wrong, hostile or slow, and a node that dies. Each fault costs only the client that causes it.
+// Redis clients that are wrong, malicious or slow, and a node that dies. Each fault costs only the client that causes
+// it.
 
 const assert = require('node:assert/strict');
 const { test } = require('node:test');

@@ -43,7 +43,7 @@ it('the password of the default user may be the token', async (t) => {
     assert.equal(await talk(node, 'AUTH no', 'AUTH eve secret', 'AUTH secret', 'PING'), '-WRONGPASS -WRONGPASS +OK +PONG');
 });
 
-it('it may be a JWT, and a new one for the same person may follow', async (t) => {
+it('it may be a JWT, and a new one for the same end user may follow', async (t) => {
     const secret = 's'.repeat(32);
     const token = (sub, seconds) => {
         const text = [{ alg: 'HS256' }, { sub, exp: Math.floor(Date.now() / 1000) + seconds }]

@@ -79,7 +79,7 @@ enum flag {
     SHARES = 1,  /* each message goes to one of several subscribers */
     ANSWERS = 2, /* it sends the payload back */
     CHANGES = 4, /* it unsubscribes and subscribes again, so it misses messages */
-    READS = 8    /* it is a reader of kept messages */
+    READS = 8    /* it is a reader of history messages */
 };
 
 static const struct role {

@@ -16,7 +16,7 @@ struct traffic_counts {
     uint64_t received;
     uint64_t skipped;   /* by subscribers that have stayed */
     uint64_t confirmed; /* messages that depended on confirm_subscriptions */
-    uint64_t gaps;      /* that readers of kept messages were told of */
+    uint64_t gaps;      /* that readers of history messages were told of */
 };
 
 /* Connects all clients. Call nodes_start() first. */

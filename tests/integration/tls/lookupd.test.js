@@ -14,7 +14,7 @@ const key = (name) => path.join(folder, name);
 const tlsBlock = (name, more = '') =>
     `tls { cert_file: "${key(`${name}.pem`)}", key_file: "${key(`${name}.key`)}", ca_file: "${key('ca.pem')}" ${more} }`;
 
-// Runs the command line client over HTTPS and returns its JSON output.
+// Runs the CLI over HTTPS and returns its JSON output.
 async function ask(daemon, ...words) {
     const { status, stdout, stderr } = await run(programs.natter,
         [...words, '--json', '--lookupd', `https://127.0.0.1:${daemon.httpPort}`, '--tlsca', key('ca.pem')]);
@@ -36,7 +36,7 @@ describe('a lookup daemon with TLS', () => {
         assert.match((await curl('relay', '-d', 'CONNECT {}\r\nPING\r\nEND\r\n')).stdout, /"PONG"/);
     }));
 
-    it('publishes for people at a node with TLS', withCluster(async (cluster) => {
+    it('publishes for end users at a node with TLS', withCluster(async (cluster) => {
         const args = ['--tlscert', key('server.pem'), '--tlskey', key('server.key')];
         const publish = async (daemon, url, ca) => {
             await cluster.node({ args, daemons: [daemon] });
@@ -90,7 +90,7 @@ describe('a lookup daemon with TLS', () => {
         const otherAuthority = `tls { cert_file: "${key('stranger.pem')}", key_file: "${key('stranger.key')}", ca_file: "${key('ca.pem')}" }`;
         await cluster.natsServer({ name: 'other-authority', lines: `cluster { ${otherAuthority} }` });
         await cluster.natsServer({ name: 'plain' });
-        for (const reason of [/handshake_failed .*not correctly signed/, /handshake_failed .*does not encrypt/])
+        for (const reason of [/handshake_failed .*not correctly signed/, /handshake_failed .*does not use TLS/])
             await until(() => reason.test(daemon.log));
         await waitForNodes(daemon, 2);
         const { nodes } = await ask(daemon, 'nodes');

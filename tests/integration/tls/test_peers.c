@@ -37,7 +37,7 @@ static struct heard of_tool; /* what it has printed */
 static struct heard of_peer; /* what has arrived over TLS */
 static struct stream stream;
 
-/* Runs <command> in the folder with the keys. */
+/* Runs <command> in the directory with the keys. */
 static void start_tool(const char *command)
 {
     int input[2], output[2];

@@ -115,7 +115,7 @@ Test(tls_renewal, leaf_node_whose_key_is_unpinned_at_the_websocket_port_is_disco
 
 /* --- renewed certificate files --- */
 
-/* Writes a folder as Kubernetes mounts a secret: files link to ..data, which links to the current folder. */
+/* Writes a directory as Kubernetes mounts a secret: files link to ..data, which links to the current directory. */
 static void write_secret(const char *certificate, const char *cut)
 {
     char line[2048];

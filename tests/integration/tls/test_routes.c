@@ -109,7 +109,7 @@ Test(cluster_tls, routes_without_tls_or_with_another_ca_are_rejected)
     cluster_start_all(cluster);
     node = cluster_node(cluster, 0);
     cr_expect(node_logs(node, "not correctly signed by the trusted CA"));
-    cr_expect(node_logs(node, "the other side refused: it does not trust the CA"));
+    cr_expect(node_logs(node, "the peer rejected the handshake: it does not trust the CA"));
     cr_expect(node_logs(node, "the other side does not encrypt"));
     cr_expect(node_logs(cluster_node(cluster, 2), "not correctly signed by the trusted CA"));
     cr_expect(node_logs(cluster_node(cluster, 3), "if it requires TLS, configure cluster.tls"));

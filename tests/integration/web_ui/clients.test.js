@@ -1,5 +1,5 @@
 'use strict';
-// Clients, subjects, services and requests on the web page, in a small cluster with several accounts.
+// Clients, subjects, services and requests in the web UI, in a small cluster with several accounts.
 
 const assert = require('node:assert/strict');
 const { createHmac } = require('node:crypto');
@@ -125,7 +125,7 @@ test('listener in another account gets a hint, and stops when another subject is
     await page.sees(/^(?=[^]*invoices-1)(?=[^]*audit)/, '.interest'); // until then, the buttons below it move
     await logInAtNodes('web');
     await page.press('Start');
-    await page.sees('You listen in the account WEB.', '.listen');
+    await page.sees('You are listening in the account WEB.', '.listen');
     await logInAtNodes('shop');
     await page.keys('Enter');
     await page.sees('orders.eu.paid', '.listen .messages');
@@ -133,7 +133,7 @@ test('listener in another account gets a hint, and stops when another subject is
     await until(async () => await listeners() === 0, 'the listener has left');
 });
 
-test('person with a token appears by name, and with the protocol HTTP', async () => {
+test('end user with a token appears by name, and with the protocol HTTP', async () => {
     const stream = await scene.read('ann@example.com', 'news.today');
     await page.goTo('clients?account=WEB');
     await page.sees(/HTTP client \d+[^]*ann@example\.com/, '.clients');
@@ -195,7 +195,7 @@ test('failed request keeps the rows, and says that they are old', async () => {
         window.fetch = async (url, options) => (String(url).includes('/clients?') ? new Response('{"message":"TOO_MANY_REQUESTS"}', { status: 503 }) : fetch(url, options));
     });
     await choose('Sort by', 'Oldest connection');
-    await page.sees(/These figures are \d+ s old\. The lookup daemon is waiting/, '.old');
+    await page.sees(/These figures are \d+ s old\. The lookup daemon has too many pending/, '.old');
     await page.sees('flood', 'tbody');
 });
 
@@ -208,7 +208,7 @@ test('the answers of a full daemon are called incomplete, and not empty', async 
     for (const [view, part] of [['services', '#app'], ['subjects/orders', '.subscribers'], ['services/pay', '#app'], ['subjects', '#app']]) {
         await page.goTo(`${view}?account=FULL`);
         await page.sees(/This is incomplete/, part);
-        await until(() => page.evaluate(() => !/Nobody subscribes|No service is running|is not running/.test(document.body.innerText)));
+        await until(() => page.evaluate(() => !/Nobody subscribes|There are no subscriptions|No service is running|is not running/.test(document.body.innerText)));
     }
 });
 

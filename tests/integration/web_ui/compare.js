@@ -1,9 +1,9 @@
 'use strict';
-// compare: the figures on the page against the nodes. Messages of clients come from /connz, traffic between nodes from
-// /routez and /leafz, and the rest from /varz.
+// compare: the figures in the web UI against the nodes. Messages of clients come from /connz, traffic between nodes
+// from /routez and /leafz, and the rest from /varz.
 //
-// The page and the nodes measure at other moments, and a busy machine delays both. So each figure has to agree once, in
-// some time.
+// The web UI and the nodes measure at other moments, and a busy machine delays both. So each figure has to agree once,
+// in some time.
 
 const assert = require('node:assert/strict');
 const { until } = require('../../support/harness');
@@ -21,7 +21,7 @@ function numberOf(text) {
 
 const milliseconds = (text) => parseFloat(text) * (text.endsWith('ms') ? 1 : /[µu]s$/.test(text) ? 1e-3 : text.endsWith('ns') ? 1e-6 : 1e3);
 
-// An expectation has a value, and how far the page may be from it. The lookup daemon and the nodes exchange a few
+// An expectation has a value, and how far the web UI may be from it. The lookup daemon and the nodes exchange a few
 // messages, too.
 const exactly = (value) => ({ value, slack: 0 });
 const about = (value, more = 0) => ({ value, slack: value * 0.1 + more });
@@ -37,7 +37,7 @@ function withRates(now, first) {
     return { ...now, rate: (list, counter, isWanted = () => true) => (total(now, list, counter, isWanted) - total(first, list, counter, isWanted)) / (now.at - first.at) * 1000 };
 }
 
-// --- what the page should show: { name of the figure: expectation }
+// --- what the web UI should show: { name of the figure: expectation }
 
 const rateOf = (nodes, list, counter) => about(sum(nodes, (node) => node.rate(list, counter)), 1);
 const processorOf = (nodes) => about(sum(nodes, ({ varz }) => varz.cpu), nodes.length);
@@ -59,7 +59,7 @@ const ofLinks = (node, list) => node[list].map((link) => {
     const rate = (counter) => node.rate(list, counter, (other) => (other.remote_name ?? other.name) === name);
     return {
         [`${name} In/s`]: about(rate('in_msgs'), 1), [`${name} Out/s`]: about(rate('out_msgs'), 1), [`${name} Data/s`]: about(rate('in_bytes') + rate('out_bytes'), 20),
-        [`${name} Round trip`]: about(milliseconds(link.rtt), 0.01), [`${name} Waiting`]: exactly(link.pending_size),
+        [`${name} Round trip`]: about(milliseconds(link.rtt), 0.01), [`${name} Pending`]: exactly(link.pending_size),
         [`${name} Subs`]: exactly(link.subscriptions), [`${name} Dropped`]: exactly(link.dropped_msgs),
     };
 });
@@ -90,10 +90,10 @@ const clientsOf = (nodes) => nodes.flatMap((node) => node.connections.map((clien
 
 const ofClient = (client) => ({
     [`${client.name} Sent`]: about(client.in_msgs), [`${client.name} Received`]: about(client.out_msgs),
-    [`${client.name} Subs`]: exactly(client.subscriptions), [`${client.name} Waiting`]: exactly(client.pending_bytes),
+    [`${client.name} Subs`]: exactly(client.subscriptions), [`${client.name} Pending`]: exactly(client.pending_bytes),
 });
 
-// Several clients send equally much, so the page says which of them are compared.
+// Several clients send equally much, so the web UI says which of them are compared.
 function ofTalkers(nodes, shown) {
     const talkers = clientsOf(nodes).filter(({ name }) => `${name} Messages/s` in shown);
     return talkers.length === 0 ? [{ 'top talkers': exactly(5) }]

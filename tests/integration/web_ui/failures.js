@@ -1,5 +1,6 @@
 'use strict';
-// run failures.js FOLDER: stages three failures, takes pictures of the page, and prints the faults of its layout.
+// tests/integration/run web_ui/failures.js DIR: stages three failures, takes pictures of the web UI, and prints the
+// faults of its layout.
 
 const path = require('node:path');
 const { connect } = require('nats');

@@ -1,9 +1,9 @@
 'use strict';
-// crowd: many pretended nodes, each only a connection to the lookup daemon that registers, reports a load, and lists
-// routes.
+// fake_nodes: many simulated nodes, each only a connection to the lookup daemon that registers, reports a load, and
+// lists routes.
 //
-//     const crowd = await startCrowd(daemon, { count: 200, subjects: 10_000 });
-//     crowd.end();
+//     const nodes = await startFakeNodes(daemon, { count: 200, subjects: 10_000 });
+//     nodes.end();
 
 const net = require('node:net');
 
@@ -56,7 +56,7 @@ class PretendedNode {
 
 // The nodes are called <prefix>-1, <prefix>-2 and so on. Each subject is like "plant-3.line-14.machine-7", and belongs
 // to one node. routeOf(a, b) gets the numbers of two nodes, and returns null, or { rate } and any fields of /routez.
-function startCrowd(daemon, { count, subjects = 0, zones = 6, prefix = 'node', routeOf = () => ({}) }) {
+function startFakeNodes(daemon, { count, subjects = 0, zones = 6, prefix = 'node', routeOf = () => ({}) }) {
     const routesOf = (from) => Array.from({ length: count }, (_, i) => i + 1).filter((to) => to !== from && routeOf(from, to) !== null).map((to) => ({ to, ...routeOf(from, to) }));
     const names = Array.from({ length: subjects }, (_, i) => `plant-${i % 10}.line-${Math.floor(i / 10) % 50}.machine-${Math.floor(i / 500)}`);
     const nodes = Array.from({ length: count }, (_, i) => new PretendedNode(daemon, { number: i + 1, prefix, zones, routes: () => routesOf(i + 1),
@@ -64,4 +64,4 @@ function startCrowd(daemon, { count, subjects = 0, zones = 6, prefix = 'node', r
     return { nodes, end() { for (const node of nodes) node.end(); } };
 }
 
-module.exports = { startCrowd };
+module.exports = { startFakeNodes };

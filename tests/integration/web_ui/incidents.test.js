@@ -1,5 +1,5 @@
 'use strict';
-// The web page during an incident: a node is killed, and a slow consumer is cut off. Also: names of accounts.
+// The web UI during an incident: a node is killed, and a slow consumer is disconnected. Also: names of accounts.
 
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
@@ -36,7 +36,7 @@ after(async () => {
 test('the overview names the lost node and the client, and links to it', async () => {
     await page.sees(/n2\s+The node disconnected without notice[^]*n1\s+The node has disconnected 1 slow consumer in the last ten minutes\. Latest: mailer/, '.problems');
     await page.sees('1 of 2 nodes', '.heading');
-    await page.sees(/mailer on n1 was cut off: Slow Consumer[^]*n2 was lost/, '.latest');
+    await page.sees(/mailer on n1 was disconnected: Slow Consumer[^]*n2 was lost/, '.latest');
     const { incidents: [{ node_id: id, cid }] } = await daemon.json('/incidents?kind=client');
     assert.equal(await page.evaluate(() => document.querySelector('.problems .text a').hash), `#/clients/${id}/${cid}`);
 });

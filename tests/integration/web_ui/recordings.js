@@ -1,7 +1,7 @@
 'use strict';
-// Records the command line on a terminal, as animated pictures in docs/images:
+// Records the CLI on a terminal, as animated pictures in docs/images:
 //
-//     tests/integration/run recordings.js
+//     tests/integration/run web_ui/recordings.js
 //
 // It starts a cluster of its own with traffic, types the commands in tmux, and takes less than a minute. Needs tmux.
 

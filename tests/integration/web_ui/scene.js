@@ -1,11 +1,11 @@
 'use strict';
 // scene: a cluster with something to see: nodes in zones, clients that publish and subscribe, services, and leaf nodes.
 //
-//     const scene = await startScene(cluster);       // a Cluster of ../lookupd/cluster.js
+//     const scene = await startScene(cluster);       // a Cluster of tests/support/harness
 //     ...
 //     await scene.end();                             // ends the clients; the cluster ends its own processes
 //
-// `run scene.js` starts one, prints the address of the page, and keeps it running until Ctrl-C.
+// `run scene.js` starts one, prints the address of the web UI, and keeps it running until Ctrl-C.
 
 const { once } = require('node:events');
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');

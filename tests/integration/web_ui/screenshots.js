@@ -1,7 +1,7 @@
 'use strict';
-// Makes the pictures of the web page in docs/images, of a cluster with traffic:
+// Makes the pictures of the web UI in docs/images, of a cluster with traffic:
 //
-//     tests/integration/run pictures.js [MINUTES]
+//     tests/integration/run web_ui/screenshots.js [MINUTES]
 //
 // MINUTES is how long the cluster runs before (default: 10, so that the charts are full). Needs pngquant.
 

@@ -43,7 +43,7 @@ async function startTenants(cluster) {
     return {
         daemon,
         connect: (user, name) => connect({ servers: a.url, user, pass: 'sesame', name }),
-        // Opens a stream of a person with a token.
+        // Opens a stream of an end user with a token.
         read: (person, subject) => fetch(`http://127.0.0.1:${a.websocketPort}/subscribe?subject=${subject}`, { headers: { authorization: `Bearer ${tokenOf(person)}` } }),
         // Sends three messages to "audit", whose rule lets only one pass at once.
         async hurryAudit() {

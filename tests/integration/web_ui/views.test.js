@@ -1,5 +1,5 @@
 'use strict';
-// The web page in a real browser, with a cluster under load.
+// The web UI in a real browser, with a cluster under load.
 
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
@@ -7,10 +7,10 @@ const { Cluster, OPERATOR, until } = require('../../support/harness');
 const { openBrowser } = require('../browsers/browser');
 const { accessibilityFaults, overlappingLabels, tooWide } = require('./checks');
 const { compareFigures } = require('./compare');
-const { startCrowd } = require('./fake_nodes');
+const { startFakeNodes } = require('./fake_nodes');
 const { startScene } = require('./scene');
 
-const STEP_MS_MAX = 1500; // processor time for one step of a person; usually a tenth of it
+const STEP_MS_MAX = 1500; // CPU time for one user action; usually a tenth of it
 
 const cluster = new Cluster();
 let scene;
@@ -130,7 +130,7 @@ test('address may contain the login', async () => {
 test('node is drained only after a confirmation', async () => {
     const page = await browser.look(daemon, 'nodes/eu-2-d');
     await page.press('Drain…');
-    await page.sees(/Its \d+ clients will move.* 4 nodes will still take clients/, 'dialog');
+    await page.sees(/Its \d+ clients will move.* 4 nodes will still accept clients/, 'dialog');
     await page.keys('Escape');
     await page.seesNot('Drain eu-2-d?');
     assert.equal(await stateOf('eu-2-d'), 'up');
@@ -243,7 +243,7 @@ test('published message arrives at a listener', async () => {
     await page.seesNot('too warm', '.listen');
 });
 
-test('page says when the daemon is gone, and reconnects', async () => {
+test('the web UI says when the daemon is gone, and reconnects', async () => {
     const other = await cluster.daemon();
     const page = await browser.look(other);
     page.expectErrors(/ERR_CONNECTION|ERR_INCOMPLETE|ERR_EMPTY_RESPONSE/);
@@ -256,10 +256,10 @@ test('page says when the daemon is gone, and reconnects', async () => {
     assert.equal(await page.text('.connection'), 'live');
 });
 
-test('page asks for a login if the daemon wants one', async () => {
+test('the web UI asks for a login if the daemon wants one', async () => {
     const closed = await cluster.daemon({ http: 'users: [ { user: admin, password: sesame, role: operator } ]' });
     const page = await browser.look(closed, '', { user: 'admin:wrong', expected: /status of 401/ });
-    await page.sees('The lookup daemon wants a login.');
+    await page.sees('The lookup daemon requires a login.');
     await page.logInAs(OPERATOR);
     await page.press('Log in');
     await page.sees('No node is registered.', '.problems');
@@ -275,7 +275,7 @@ test('right node is drained if two clusters have one of the same name', async ()
     await page.sees('twin of cluster west', '.heading');
     await page.press('Drain…');
     await page.sees('Drain twin of cluster west?', 'dialog');
-    await page.sees('No other node of this cluster takes clients.', 'dialog .caution');
+    await page.sees('No other node of this cluster accepts clients.', 'dialog .caution');
     await page.press('Drain');
     await page.sees('empty: safe to stop', '.heading');
     assert.deepEqual((await both.nodes()).map((node) => `${node.cluster} ${node.state}`).sort(), ['east up', 'west draining']);
@@ -318,7 +318,7 @@ test('phone shows nodes as a list, and either the subjects or the chosen one', a
 // Calls <look> with a lookup daemon of its own and many pretended nodes.
 async function withCrowd(size, look) {
     const large = await cluster.daemon();
-    const crowd = startCrowd(large, size);
+    const crowd = startFakeNodes(large, size);
     try {
         await look(large);
     } finally {

@@ -1,5 +1,5 @@
 'use strict';
-// A work queue does all that a plain queue group does. mixed_work_queues.test.js tests what it does beyond that.
+// A work queue does all that a plain queue group does. cluster.test.js tests what it does beyond that.
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');

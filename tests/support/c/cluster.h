@@ -1,6 +1,6 @@
 /* cluster: several servers that form a cluster, each a natter-node or a nats-server.
  *
- * A cluster has a fixed number of places. Each has a name ("n0", "n1", ...), a folder, and its own client and route
+ * A cluster has a fixed number of places. Each has a name ("n0", "n1", ...), a directory, and its own client and route
  * port on 127.0.0.1, reserved from the start. So servers can start, end and return in any order. A struct cluster_place
  * full of zeros is the program under test (node.h), in the cluster "test", with a route to every other place.
  *
@@ -12,7 +12,7 @@
  *     cr_assert(cluster_end(cluster));
  *
  * Functions that wait check what a client can observe, for up to CLUSTER_DEADLINE_MS. Then they print what is missing
- * and return false. If a server does not start, the test program ends.
+ * and return false. If a server does not start, the test binary ends.
  *
  * Logs     cluster_end() removes them. For failed tests call cluster_abandon() in .fini: it prints and keeps them.
  * Threads  One at a time. Any thread may read ports and URLs of a server while it is not restarted. */
@@ -93,7 +93,7 @@ unsigned cluster_advertised_in(const struct cluster *cluster, const char *line);
 /* Ends all servers and frees the cluster. False: node_stop() found a problem, and has printed it. */
 bool cluster_end(struct cluster *cluster);
 
-/* For failed tests: kills all servers, prints the ends of their logs, keeps their folders, and frees the cluster.
+/* For failed tests: kills all servers, prints the ends of their logs, keeps their directories, and frees the cluster.
  * Accepts NULL. */
 void cluster_abandon(struct cluster *cluster);
 

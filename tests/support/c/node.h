@@ -8,9 +8,9 @@
  * Each test should also pass with nats-server, the reference, so that it checks the protocol and not our reading of it.
  * Tests use node_is_reference() where the two differ on purpose.
  *
- * Each node has its own folder for configuration, log and sanitizer reports. node_stop() removes it.
+ * Each node has its own directory for configuration, log and sanitizer reports. node_stop() removes it.
  *
- * Threads  One at a time. Failures of the machine (no port, no process) end the test program. */
+ * Threads  One at a time. Failures of the machine (no port, no process) end the test binary. */
 #ifndef NATTER_TESTS_SUPPORT_C_NODE_H
 #define NATTER_TESTS_SUPPORT_C_NODE_H
 
@@ -25,7 +25,7 @@ enum {
     NODE_STILL_RUNNING = PROCESS_STILL_RUNNING
 };
 
-struct node; /* opaque: a process and its folder */
+struct node; /* opaque: a process and its directory */
 
 /* Zero fields have their defaults. */
 struct node_options {
@@ -36,11 +36,11 @@ struct node_options {
 };
 
 /* Starts a node on a free port of 127.0.0.1, and returns when it listens. <config> is the text of its
- * configuration file, or NULL. If the node does not start, the test program ends. */
+ * configuration file, or NULL. If the node does not start, the test binary ends. */
 struct node *node_start(const char *config);
 struct node *node_start_with(const struct node_options *options);
 
-/* Starts a node again that has ended, in the same folder and with the same program. Fields of <options> that are
+/* Starts a node again that has ended, in the same directory and with the same program. Fields of <options> that are
  * not zero replace the old ones. */
 void node_start_again(struct node *node, const struct node_options *options);
 
@@ -49,7 +49,7 @@ void node_start_again(struct node *node, const struct node_options *options);
 bool node_end(struct node *node);
 bool node_stop(struct node *node);
 
-/* For failed tests: kills the node, prints the end of its log, and keeps its folder. */
+/* For failed tests: kills the node, prints the end of its log, and keeps its directory. */
 void node_abandon(struct node *node);
 
 const char *node_program_path(void);

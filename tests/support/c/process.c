@@ -242,7 +242,7 @@ static int print_reports(struct process *process)
     return reports;
 }
 
-/* The same, and removes the folder with its files. */
+/* The same, and removes the directory with its files. */
 static int clean_folder(struct process *process)
 {
     int reports = print_reports(process);

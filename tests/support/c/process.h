@@ -1,7 +1,7 @@
-/* process: a program under test, in its own temporary folder.
+/* process: a program under test, in its own temporary directory.
  *
- * Starts the program with its output in a log file, and sanitizer reports in the folder. Then waits for it, signals it
- * and ends it. The process dies with the test that started it. node.h builds on this.
+ * Starts the program with its output in a log file, and sanitizer reports in the directory. Then waits for it, signals
+ * it and ends it. The process dies with the test that started it. node.h builds on this.
  *
  * Threads  One at a time. */
 #ifndef NATTER_TESTS_SUPPORT_C_PROCESS_H
@@ -17,9 +17,9 @@ enum {
     PROCESS_KILLED_BY_SIGNAL = 128 /* exit status after a signal: this plus the signal's number */
 };
 
-struct process; /* opaque: a process and its folder */
+struct process; /* opaque: a process and its directory */
 
-/* Creates the folder; starts nothing. <what> is the name in messages and of the log file, "<what>.log". Both
+/* Creates the directory; starts nothing. <what> is the name in messages and of the log file, "<what>.log". Both
  * texts must outlive the process. */
 struct process *process_new(const char *what, const char *program);
 
@@ -36,7 +36,7 @@ bool process_listens(const struct process *process, uint16_t port);
 /* Waits until it listens on all <ports>. False: it has ended, or takes too long. */
 bool process_comes_up(struct process *process, const uint16_t ports[], size_t count);
 
-/* Prints why it does not start, and ends the test program. */
+/* Prints why it does not start, and ends the test binary. */
 _Noreturn void process_give_up(struct process *process);
 
 bool process_has_ended(struct process *process); /* if so, its exit status is known */
@@ -53,13 +53,13 @@ bool process_kill(struct process *process);
  * exit status. <may_exit_1>: accept exit status 1 too. */
 bool process_end(struct process *process, bool may_exit_1);
 
-/* Removes the folder and frees <process>. Prints sanitizer reports; false: there were some. */
+/* Removes the directory and frees <process>. Prints sanitizer reports; false: there were some. */
 bool process_free(struct process *process);
 
-/* For failed tests: kills the process, prints the end of its log and sanitizer reports, and keeps the folder. */
+/* For failed tests: kills the process, prints the end of its log and sanitizer reports, and keeps the directory. */
 void process_abandon(struct process *process);
 
-/* Replaces a file in the folder. */
+/* Replaces a file in the directory. */
 void process_write(struct process *process, const char *name, const char *text);
 
 /* Waits until a line of the log contains <text>. False: none did within <deadline_ms>. */

@@ -1,5 +1,5 @@
 'use strict'
-// cli: runs the command line and a broker for tests.
+// cli: runs the CLI and a broker for tests.
 //
 // Everything waits for a condition: a line of output, the end of a process, an open port. If it is not met within
 // TIMEOUT_MS, the test fails and shows the output so far.

@@ -1,5 +1,5 @@
 'use strict';
-// files: temporary files and certificates. They are removed when the test program ends.
+// files: temporary files and certificates. They are removed when the test process ends.
 
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');

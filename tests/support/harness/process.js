@@ -1,5 +1,5 @@
 'use strict';
-// process: child processes that never outlive the test program.
+// process: child processes that never outlive the test process.
 
 const assert = require('node:assert/strict');
 const { execFile, spawn } = require('node:child_process');
@@ -20,13 +20,13 @@ const isReference = isNatsServer(programs.node);
 
 const running = new Map(); // the signal that ends each child
 
-// Ends all children. One that still runs keeps the test program from ending.
+// Ends all children. One that still runs keeps the test process from ending.
 function endAll() {
     running.forEach((signal, child) => child.kill(signal));
 }
 process.on('exit', endAll);
 
-// Like spawn() of Node.js. The kernel sends <endSignal> to the child when the test program ends, even after a crash.
+// Like spawn() of Node.js. The kernel sends <endSignal> to the child when the test process ends, even after a crash.
 function spawnChild(program, args, { endSignal = 'SIGKILL', ...options } = {}) {
     const child = spawn('setpriv', ['--pdeathsig', endSignal, program, ...args.map(String)], options);
     running.set(child, endSignal);

@@ -23,7 +23,8 @@ async function until(isTrue, what = String(isTrue), timeout = TIMEOUT_MS) {
     throw new Error(`still not true after ${timeout} ms: ${what}`, { cause: last });
 }
 
-// Use this for every upper limit on a duration. It checks only if tests/tools/timed runs the test, alone on an idle machine.
+// Use this for every upper limit on a duration. It checks only if tests/tools/timed runs the test, alone on an idle
+// machine.
 function assertInTime(tookMs, maxMs) {
     if (process.env.NATTER_TIMED) assert.ok(tookMs <= maxMs, `it took ${tookMs} ms; the limit is ${maxMs} ms`);
 }

@@ -49,7 +49,7 @@ async function fill(connect, max = 15_000) {
     return sockets;
 }
 
-// Publishes <count> messages of <size> bytes to the subjects of <users> people.
+// Publishes <count> messages of <size> bytes to the subjects of <users> end users.
 async function notify(socket, count, size, users) {
     const portion = Math.ceil(200_000 / size);
     for (let sent = 0; sent < count; sent += portion)

@@ -1,5 +1,5 @@
 'use strict';
-// Runs a micro-service made with the client library until it is killed: node service.js URL
+// Runs a microservice made with the client library until it is killed: node service.js URL
 
 const { connect } = require('nats');
 

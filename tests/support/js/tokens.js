@@ -1,5 +1,5 @@
 'use strict';
-// tokens: people with tokens, under the rules of docs/guides/tokens.md.
+// tokens: end users with tokens, under the rules of docs/guides/tokens.md.
 
 const crypto = require('node:crypto');
 const fs = require('node:fs');

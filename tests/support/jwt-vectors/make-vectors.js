@@ -1,6 +1,6 @@
 "use strict";
-// Writes the other files of this folder. The output is the same on every run: seeds are hashes of labels, the clock is
-// fixed, and Ed25519 uses no random numbers. The expected results are written by hand.
+// Writes the other files of this directory. The output is the same on every run: seeds are hashes of labels, the clock
+// is fixed, and Ed25519 uses no random numbers. The expected results are written by hand.
 const { createRequire } = require("node:module");
 const { createHash } = require("node:crypto");
 const { writeFileSync } = require("node:fs");

@@ -1,5 +1,5 @@
-# Rules that can be checked in a single C file. tests/tools/tidy/run calls this in the root folder with the files' paths.
-# Prints "file:line: [rule] what is wrong".
+# Rules that can be checked in a single C file. tests/tools/tidy/run calls this in the root directory with the files'
+# paths. Prints "file:line: [rule] what is wrong".
 
 function error(line, rule, text)
 {
@@ -80,7 +80,8 @@ function calls(code, names)
 
 # --- the rules
 
-# Declares a folder and the lower folders that it may include. These must be declared before, so there are no circles.
+# Declares a directory and the lower directories that it may include. These must be declared before, so there are no
+# circles.
 function layer(name, lower,    i, n, names)
 {
     n = split(lower, names, " ")
@@ -184,7 +185,7 @@ function check_system_include(line,    target)
     target = line
     sub(/^[^<]*</, "", target)
     sub(/>.*/, "", target)
-    # One folder reads addresses as text.
+    # One directory reads addresses as text.
     if (is_pure && !(folder == "lookupd/discovery/directory" && target == "arpa/inet.h") &&
         target ~ /^(sys\/(socket|epoll|select|eventfd|time|timerfd)\.h|netdb\.h|netinet\/.*|arpa\/.*|poll\.h|pthread\.h|threads\.h|ev\.h|unistd\.h|signal\.h|fcntl\.h)$/)
         error(FNR, "pure-core", "<" target ">: " folder " does no I/O; this belongs in a runtime or server folder")
@@ -220,8 +221,8 @@ function check_log_format(line, code)
         in_log_call = 0
 }
 
-# "%.*s" stops at a NUL, which subjects may contain. That harms no text for people. A text counts as protocol if it has
-# CR LF, begins like an operation or a reserved subject, goes into a buffer, or if its length is used.
+# "%.*s" stops at a NUL, which subjects may contain. That harms no human-readable text. A text counts as protocol if it
+# has CR LF, begins like an operation or a reserved subject, goes into a buffer, or if its length is used.
 function check_cut_text(line, code)
 {
     if (print_call != "" || calls(code, "[a-z_]*printf"))
@@ -248,7 +249,7 @@ function check_function_length(line,    lines)
     }
 }
 
-# A module may have its folder's name in front: tls/context.h is tls_context.
+# A module may have its directory's name in front: tls/context.h is tls_context.
 function check_header_line(line,    last_folder)
 {
     last_folder = folder

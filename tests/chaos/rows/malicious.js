@@ -1,5 +1,5 @@
 'use strict';
-// hostile: one person tries to hurt backends and other people. The rows `handlers` and `crowd` share their account.
+// malicious: one end user attacks backends and other end users, who all share an account.
 
 const net = require('node:net');
 const { REQUEST_TIMEOUT_MS, connectNats, inTime, makeToken, openStream, several } = require('../clients.js');
@@ -14,9 +14,9 @@ const ATTACKS = [
 ];
 
 // Returns a socket that ends after a while. A node that stops may end it earlier.
-function attack(site, person, text) {
+function attack(site, endUser, text) {
     const socket = net.connect(...site.nats.split(':').reverse()).on('error', () => {});
-    socket.write(`CONNECT {"verbose":false,"headers":true,"auth_token":"${makeToken(site, person)}"}\r\n${text}PING\r\n`, 'latin1');
+    socket.write(`CONNECT {"verbose":false,"headers":true,"auth_token":"${makeToken(site, endUser)}"}\r\n${text}PING\r\n`, 'latin1');
     setTimeout(() => socket.destroy(), REQUEST_TIMEOUT_MS / 2);
     return socket;
 }

@@ -1,5 +1,5 @@
 'use strict';
-// pages: a chat with history and presence, on natter.js. Residents stay all day, visitors load the page and leave.
+// browsers: a chat with history and presence, on natter.js. Residents stay connected, while visitors come and go.
 
 const WebSocket = require('ws');
 const { pause, until } = require('../../support/harness');
@@ -9,7 +9,7 @@ const { ANY_NODE, SPREAD_MS } = require('../promises.js');
 
 const AUTHORS = 8; // `keep` counts for each subject
 const FIRST_TOKEN_SECONDS = 20; // of some residents, who then renew it while a node hangs
-const pages = new Map(); // by person
+const browsers = new Map(); // by user
 
 // Returns a class of WebSockets that note their node in <connection>. That node counts from the handshake's start on.
 const watchedWebSocket = (row, connection) => class extends WebSocket {
@@ -25,46 +25,46 @@ const watchedWebSocket = (row, connection) => class extends WebSocket {
     }
 };
 
-// The nodes that these pages have used. The list of people outlasts a connection.
+// The nodes that these browsers have used. The list of members outlasts a connection.
 const nodesOf = (...some) => some.flatMap(({ connection }) => connection.nodesIn(0));
 
-// Returns a page, with the people that it shows as <online>.
-async function openPage(row, site, person, reader, firstTokenSeconds) {
+// Returns a browser, with the members that it shows as <online>.
+async function openBrowser(row, site, user, reader, firstTokenSeconds) {
     const { connect } = await import('../../../node/protocols/http/js_client/natter.js');
     const { connection } = reader;
-    const page = { person, connection, online: new Set() };
+    const browser = { user, connection, online: new Set() };
     const onstate = (state) => {
         if (state === 'live') connection.up();
-        else if (!page.isClosed) connection.down();
+        else if (!browser.isClosed) connection.down();
     };
-    const token = () => makeToken(site, person, connection.node ? undefined : firstTokenSeconds);
-    pages.set(person, page);
-    page.natter = connect({ url: site.web, token, onstate, WebSocket: watchedWebSocket(row, connection) });
-    page.natter.subscribe(`user.${person}.>`, ({ subject }) => row.fault('messages wrong', `${person} got ${subject}`));
-    page.natter.subscribe('room.chat.>', { ongap: () => noteGap(row, reader, person) }, ({ data }) => reader.receive(data));
-    page.natter.presence('online.*', { as: `online.${person}` }, (people) => {
-        for (const name of page.online) {
-            if (name.startsWith('resident') && !people.has(`online.${name}`))
-                row.fault('people missing', `${person} lost ${name}`, { nodes: nodesOf(page, pages.get(name)) });
+    const token = () => makeToken(site, user, connection.node ? undefined : firstTokenSeconds);
+    browsers.set(user, browser);
+    browser.natter = connect({ url: site.web, token, onstate, WebSocket: watchedWebSocket(row, connection) });
+    browser.natter.subscribe(`user.${user}.>`, ({ subject }) => row.fault('messages wrong', `${user} got ${subject}`));
+    browser.natter.subscribe('room.chat.>', { ongap: () => noteGap(row, reader, user) }, ({ data }) => reader.receive(data));
+    browser.natter.presence('online.*', { as: `online.${user}` }, (members) => {
+        for (const name of browser.online) {
+            if (name.startsWith('resident') && !members.has(`online.${name}`))
+                row.fault('members missing', `${user} lost ${name}`, { nodes: nodesOf(browser, browsers.get(name)) });
         }
-        page.online = new Set([...people.keys()].map((subject) => subject.slice('online.'.length)));
+        browser.online = new Set([...members.keys()].map((subject) => subject.slice('online.'.length)));
     });
-    return page;
+    return browser;
 }
 
 // A visitor must get the whole history, and see and be seen by all residents.
-async function visit(row, site, person, chat, residents) {
+async function visit(row, site, user, chat, residents) {
     const at = Date.now();
     const unread = new Set(chat.messages.filter(({ isConfirmed }) => isConfirmed));
-    const page = await openPage(row, site, person, { connection: row.connection(), receive: (payload) => unread.delete(chat.messages[Number(payload)]) });
-    const unseen = () => residents.filter((resident) => !page.online.has(resident.person) || !resident.online.has(person));
-    await until(() => unread.size === 0 && unseen().length === 0, 'the page is complete', REQUEST_TIMEOUT_MS).catch(() => {});
+    const browser = await openBrowser(row, site, user, { connection: row.connection(), receive: (payload) => unread.delete(chat.messages[Number(payload)]) });
+    const unseen = () => residents.filter((resident) => !browser.online.has(resident.user) || !resident.online.has(user));
+    await until(() => unread.size === 0 && unseen().length === 0, 'the browser has caught up', REQUEST_TIMEOUT_MS).catch(() => {});
     for (const node of new Set([...unread].flatMap(({ nodes }) => nodes)))
-        row.fault('histories incomplete', person, { at, nodes: [node, ...nodesOf(page)] });
-    for (const resident of unseen()) row.fault('people missing', `${person} and ${resident.person}`, { at, nodes: nodesOf(page, resident) });
-    page.isClosed = true;
-    page.connection.up(); // its last break ends here
-    page.natter.close();
+        row.fault('histories incomplete', user, { at, nodes: [node, ...nodesOf(browser)] });
+    for (const resident of unseen()) row.fault('members missing', `${user} and ${resident.user}`, { at, nodes: nodesOf(browser, resident) });
+    browser.isClosed = true;
+    browser.connection.up(); // its last break ends here
+    browser.natter.close();
 }
 
 // All visitors have left. Neither the nodes nor the residents may show one.
@@ -72,15 +72,15 @@ async function findLeftOvers(site, residents) {
     const headers = { authorization: `Bearer ${makeToken(site, 'checker')}` };
     const read = async () => (await fetch(`${site.web}/subscribe?subject=online.*&until=now`, { headers })).text();
     const stored = (await several(6, read)).join().match(/visitor\d+/);
-    if (stored) return { measure: 'people left over', example: `a node has ${stored}` };
+    if (stored) return { measure: 'members left over', example: `a node has ${stored}` };
     await pause(SPREAD_MS);
-    return residents.flatMap(({ person, online }) => [...online].filter((name) => name.startsWith('visitor'))
-        .map((name) => ({ measure: 'people left over', example: `${person} shows ${name}` })));
+    return residents.flatMap(({ user, online }) => [...online].filter((name) => name.startsWith('visitor'))
+        .map((name) => ({ measure: 'members left over', example: `${user} shows ${name}` })));
 }
 
 module.exports = async (row, site) => {
     const chat = new Feed(row, 'kept messages', { isKept: true });
-    const residents = await several(24, (i) => openPage(row, site, `resident${i}`, chat.reader(row.connection()),
+    const residents = await several(24, (i) => openBrowser(row, site, `resident${i}`, chat.reader(row.connection()),
         row.column.delaysConnections && i < 9 ? FIRST_TOKEN_SECONDS : undefined));
     await until(() => residents.every(({ online }) => online.size === residents.length));
 

@@ -1,5 +1,5 @@
 'use strict';
-// crowd: 10,000 people read the news with EventSource, each with a token. Each message has a new subject.
+// fanout: 10,000 end users read the news with EventSource, each with a token. Each message has a new subject.
 
 const os = require('node:os');
 const { pause, until } = require('../../support/harness');
@@ -13,12 +13,12 @@ const PAUSE_MS = 5000;
 
 module.exports = async (row, site) => {
     const feed = new Feed(row, 'kept messages', { isKept: true });
-    os.setPriority(Math.min(os.getPriority() + 5, 19)); // real browsers take no processor time from other clients
+    os.setPriority(Math.min(os.getPriority() + 5, 19)); // real browsers take no CPU time from other clients
     Error.stackTraceLimit = 0; // each reconnect makes errors
 
     for (let i = 1; i <= READERS; i++) {
         const reader = feed.reader(row.connection());
-        openStream(row, { ...site, web: site.webForCrowd }, `reader${i}`, 'room.news.>', reader);
+        openStream(row, { ...site, web: site.webForFanout }, `reader${i}`, 'room.news.>', reader);
         if (i % LOGINS_AT_ONCE === 0) await until(() => reader.connection.isUp, `reader ${i} is connected`);
     }
 
