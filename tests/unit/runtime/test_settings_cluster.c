@@ -435,7 +435,7 @@ Test(settings_cluster, unsupported_options_are_reported_by_name)
                          "tokens or several users for routes; set one user and password"));
     cr_expect_not_null(config("cluster { pool_size: 3, accounts: [A], compression: s2_fast }"));
     cr_expect_not_null(strstr(err_text, "warning: n.conf:1:11: cluster.pool_size has no effect in "
-                                        "natter-node: nodes open connections as"));
+                                        "natter-node: nodes open connections on"));
     cr_expect_not_null(strstr(err_text, "cluster.accounts has no effect"));
     cr_expect_not_null(strstr(err_text, "cluster.compression has no effect"));
     cr_expect_null(flags("-t", "-c", "n.conf", NULL));

@@ -115,7 +115,7 @@
 {{- end -}}
 {{- end }}
 
-{{/* Why anybody can connect with these users, or nothing. Takes a list of users, or of blocks like `authorization`. */}}
+{{/* Why anybody can connect with these users, or nothing. Takes a list of users or blocks like `authorization`. */}}
 {{- define "natter.openUsers" -}}
 {{- $reason := empty . | ternary "there are no users" "" -}}
 {{- range . -}}
