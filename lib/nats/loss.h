@@ -69,7 +69,7 @@
     X(LOSS_SYSTEM_BUSY, "system_busy", "too many system account requests are pending",             \
       "Send fewer monitoring requests at once.")                                                   \
     X(LOSS_ABANDONED, "abandoned",                                                                 \
-      "the node has stalled, and the sender of the POST has disconnected meanwhile",               \
+      "the node has stalled, and the publisher has disconnected or may have timed out",            \
       "Have senders wait for the response and retry, and find out why the node stalled.")          \
     X(LOSS_OUT_OF_MEMORY, "out_of_memory", "the node has run out of memory",                       \
       "Give the node more memory.")                                                                \

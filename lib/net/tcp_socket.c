@@ -134,13 +134,17 @@ bool tcp_socket_is_quiet(int fd, unsigned ms)
     return unacknowledged_bytes == 0 && info.tcpi_last_data_sent >= ms;
 }
 
-bool tcp_socket_is_abandoned(int fd, uint64_t ms)
+bool tcp_socket_has_peer_closed(int fd)
+{
+    return poll(&(struct pollfd){.fd = fd, .events = POLLRDHUP}, 1, 0) > 0;
+}
+
+bool tcp_socket_has_old_input(int fd, uint64_t ms)
 {
     struct tcp_info info = {0};
     socklen_t len = sizeof info;
 
-    return poll(&(struct pollfd){.fd = fd, .events = POLLRDHUP}, 1, 0) > 0 &&
-           getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
            info.tcpi_last_data_recv >= ms;
 }
 

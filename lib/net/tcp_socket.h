@@ -60,9 +60,12 @@ bool tcp_socket_has_write_progress(int fd, struct tcp_progress *progress);
  * has no such statistics. */
 bool tcp_socket_is_quiet(int fd, unsigned ms);
 
-/* Whether the peer has closed its side or reset the connection, and its last data arrived at least <ms> milliseconds
- * ago. That data may still be unread. False if the system has no such statistics. */
-bool tcp_socket_is_abandoned(int fd, uint64_t ms);
+/* Whether the peer has closed its side or reset the connection, even if input is still unread. */
+bool tcp_socket_has_peer_closed(int fd);
+
+/* Whether the peer's last data, read or not, arrived at least <ms> milliseconds ago. False if the system has no such
+ * statistics. */
+bool tcp_socket_has_old_input(int fd, uint64_t ms);
 
 /* Stops <watcher>, and takes its socket out of the epoll set of <loop> now. Call it before another thread gets the
  * socket. After ev_io_stop() alone, libev does that at the socket's next event, when the other thread may have closed

@@ -198,7 +198,8 @@ void client_wake(struct client *client);
 void client_watch_for_close(struct client *client, bool is_on);
 
 /* Whether the node has just stalled, the client's last input has waited over a second for that, and the client has
- * closed its side of the connection. With TLS, any wait counts. System calls are made only for 10 s after a stall. */
+ * closed its side of the connection. With TLS or WebSocket, any wait counts, and a WebSocket counts as closed after a
+ * stall of 10 s. System calls are made only for 10 s after a stall. */
 bool client_is_abandoned(const struct client *client);
 
 /* With <is_http>: closes the client. A new one gets the connection, and the input that input() leaves now. No

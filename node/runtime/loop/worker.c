@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
+#include "lib/websocket/websocket_stream.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
@@ -448,12 +449,20 @@ static void on_pause_timer(struct ev_loop *loop, ev_timer *timer, int events)
 #define HEARTBEAT_SECONDS 0.5
 #define STALL_NS CLOCK_NS_PER_SEC              /* a longer time between two heartbeats is a stall */
 #define AFTER_STALL_NS (10 * CLOCK_NS_PER_SEC) /* how long sockets are checked after a stall */
+#define LONG_STALL_NS (10 * CLOCK_NS_PER_SEC)  /* the JavaScript client gives up after 12 s */
 #define TCP_CLOCK_ERROR_NS (20 * CLOCK_NS_PER_MS)
 
 /* Returns when the last stall ended. After a stall, any worker may run before the overdue heartbeat. */
 static uint64_t last_stall_end_ns(const struct worker *home, uint64_t at_ns)
 {
     return at_ns > home->heartbeat_ns + STALL_NS ? at_ns : home->stall_ended_ns;
+}
+
+static bool was_last_stall_long(const struct worker *home, uint64_t at_ns)
+{
+    uint64_t beat_ns = home->heartbeat_ns;
+
+    return at_ns > beat_ns + STALL_NS ? at_ns > beat_ns + LONG_STALL_NS : home->was_stall_long;
 }
 
 static void on_heartbeat(struct ev_loop *loop, ev_timer *timer, int events)
@@ -464,20 +473,27 @@ static void on_heartbeat(struct ev_loop *loop, ev_timer *timer, int events)
     (void)loop;
     (void)events;
     home->stall_ended_ns = last_stall_end_ns(home, at_ns);
+    home->was_stall_long = was_last_stall_long(home, at_ns);
     home->heartbeat_ns = at_ns;
 }
 
 /* Implements is_abandoned of struct shard. A TLS client sends an alert when it closes, which hides the age of the data
- * before it. So with TLS, it is enough that the last data arrived before the stall ended. */
+ * before it. So with TLS, it is enough that the last data arrived before the stall ended.
+ *
+ * A WebSocket client that gives up leaves its TCP connection open, and its CLOSE frame is behind the messages. After a
+ * long stall, it therefore counts as closed. */
 static bool is_abandoned(const struct peer *p)
 {
     const struct stream *stream = &((const struct connection *)p->owner)->stream;
     uint64_t waited_ns = stream->transport == NULL ? STALL_NS : TCP_CLOCK_ERROR_NS;
     uint64_t at_ns = clock_now_ns();
-    uint64_t ended_ns = last_stall_end_ns(worker_of(p->shard) - p->shard->index, at_ns);
+    const struct worker *home = worker_of(p->shard) - p->shard->index;
+    uint64_t ended_ns = last_stall_end_ns(home, at_ns);
 
     return at_ns < ended_ns + AFTER_STALL_NS &&
-           tcp_socket_is_abandoned(stream->fd, (at_ns + waited_ns - ended_ns) / CLOCK_NS_PER_MS);
+           ((websocket_stream_is(stream) && was_last_stall_long(home, at_ns)) ||
+            tcp_socket_has_peer_closed(stream->fd)) &&
+           tcp_socket_has_old_input(stream->fd, (at_ns + waited_ns - ended_ns) / CLOCK_NS_PER_MS);
 }
 
 /* --- start and stop -------------------------------------------------------------------------- */

@@ -68,6 +68,7 @@ struct worker {
     ev_timer heartbeat;
     _Atomic uint64_t heartbeat_ns;
     _Atomic uint64_t stall_ended_ns; /* 0: there has been no stall */
+    _Atomic bool was_stall_long;
 
     double trim_seconds; /* CPU time of the last trim */
     ev_timer trimmer;    /* returns free memory to the system after connections have closed */

@@ -596,6 +596,40 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
         assert.equal(countPosts(site), 1);
     });
 
+    it('does not let a publish that has failed at a hung node overwrite a newer value', async (t) => {
+        const site = await Site.start(t, 2);
+        const { natter } = await connectWithTap(site);
+        const [hung] = site.nodes;
+        const tasks = `/proc/${hung.pid}/task`;
+        hung.signal('SIGSTOP');
+        await until(() => fs.readdirSync(tasks).every((id) => /\) T /.test(fs.readFileSync(`${tasks}/${id}/stat`, 'utf8'))));
+        await assert.rejects(natter.publish('price.a', 'old'), /the node is silent/);
+        await site.publish('price.a', 'new');
+        await pause(500); // the node cannot tell data from the last 20 ms of a stall from newer data
+        hung.signal('SIGCONT');
+        await until(async () => /reason="abandoned"\} 1/.test(await (await hung.fetch('metrics')).text()));
+        await receives(await subscribe(natter, 'price.a'), ['new']);
+    });
+
+    it('limits the bytes in flight, so that a login does not wait behind rate-limited messages', async (t) => {
+        const tap = await connectWithTap(await Site.start(t));
+        tap.held = [];
+        const published = publishAll(tap.natter, 'plain.a', Array(5).fill('x'.repeat(20_000)));
+        await until(() => tap.held.some((bytes) => Buffer.from(bytes).includes('+ACK')));
+        assert.equal(tap.sent.match(/PUB /g).length, 2);
+        tap.release();
+        await published;
+    });
+
+    it('sends headers as UTF-8, as a POST does', async (t) => {
+        const site = await Site.start(t);
+        const [browser, backend, values] = [await site.connect(), await site.connect(), []];
+        browser.subscribe('plain.a', ({ headers }) => values.push(...Object.values(headers)));
+        for (const natter of [browser, backend]) await natter.publish('plain.a', 'x', { headers: { price: 'é€' } });
+        await until(() => values.length === 2);
+        assert.deepEqual(values, ['é€', 'é€']);
+    });
+
     it('keeps the order while it switches to POST and back', async (t) => {
         const site = await Site.start(t);
         const { natter, deliver } = await connectWithTap(site);

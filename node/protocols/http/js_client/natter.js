@@ -13,6 +13,7 @@ const SILENCE_MS = 44_000; // the node sends something at least every 20 s
 const ACK_SILENCE_MS = 12_000; // while a publish is unconfirmed; the node may wait 11 s for a work queue
 const RECONNECT_WAIT_MS = 5000; // after this time without a connection, publishes use POST
 const UNCONFIRMED_MAX = 64; // under a rate limit, more publishes would hold up subscriptions, logins and a drain
+const UNCONFIRMED_BYTES_MAX = 32_768; // for the same reason; the last message may exceed it
 const HEARTBEAT_MS = 15_000; // the node's PING may wait behind many messages, so a busy client sends heartbeats
 const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
 const MISSING_MS = 2000; // a value that changes while the node lists all values comes after that list
@@ -84,7 +85,9 @@ function resolveBaseUrl(address) {
     return url;
 }
 
-const basicAuthorization = ({ user, pass = "" }) => `Basic ${btoa(String.fromCharCode(...bytesOf(`${user}:${pass}`)))}`;
+// btoa() and HTTP headers take one character per byte.
+const asByteString = (text) => String.fromCharCode(...bytesOf(`${text}`));
+const basicAuthorization = ({ user, pass = "" }) => `Basic ${btoa(asByteString(`${user}:${pass}`))}`;
 
 // --- the protocol
 
@@ -118,8 +121,8 @@ function heldValue(data) {
     return bytes;
 }
 
-function writeHeaders(headers = {}) {
-    const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
+function writeHeaders(headers) {
+    const lines = Object.entries(headers ?? {}).map(([name, value]) => `${name}: ${value}\r\n`);
     if (!lines.every((line) => /^[!-9;-~]+: [^\r\n]*\r\n$/.test(line))) throw new TypeError("invalid header");
     return bytesOf(lines.length === 0 ? "" : `NATS/1.0\r\n${lines.join("")}\r\n`);
 }
@@ -142,7 +145,7 @@ class Connection {
     expiresAt = Infinity; // the end of its login, on the clock of performance.now()
     payloadMax = Infinity;
     canPublish = false; // the node acknowledges publishes, and the connection is not about to end
-    unconfirmed = new Map(); // the number of a publish -> { subject, result, resolve }
+    unconfirmed = new Map(); // the number of a publish -> { size, result, resolve }
     subs = new Map(); // by sid
     #socket;
     #events;
@@ -197,9 +200,14 @@ class Connection {
         if (!fitsLine(subject) || subject.startsWith("$SYS.HOLD.")) return errorWith("invalid subject", 400);
         if (head.length + body.length > this.payloadMax) return errorWith("the message is too large", 413);
         if (this.unconfirmed.size === 0) this.#expectData(ACK_SILENCE_MS);
-        const publish = { subject };
+        const publish = { size: head.length + body.length };
         this.unconfirmed.set(this.#sendMessage(subject, body, head), publish);
         return (publish.result = new Promise((resolve) => (publish.resolve = resolve)));
+    }
+
+    get isWindowFull() {
+        const bytes = [...this.unconfirmed.values()].reduce((sum, { size }) => sum + size, 0);
+        return this.unconfirmed.size >= UNCONFIRMED_MAX || bytes >= UNCONFIRMED_BYTES_MAX;
     }
 
     // Closes the connection once its publishes have ended, and resolves then.
@@ -550,7 +558,7 @@ class Client {
             } else if (login === deniedLogin) {
                 await (this.#renewal ??= this.#renew());
                 deniedLogin = undefined;
-            } else if (connection.unconfirmed.size >= UNCONFIRMED_MAX) {
+            } else if (connection.isWindowFull) {
                 await connection.unconfirmed.values().next().value.result;
             } else {
                 onsent(login);
@@ -595,7 +603,7 @@ class Client {
     async #post(path, body, fields, waitMs) {
         for (let isRepeat = false; ; isRepeat = true) {
             const { token } = isRepeat || !this.#latest ? await this.#fetchToken() : this.#latest;
-            const headers = Object.entries(fields ?? {}).map(([name, value]) => [`Nats-Header-${name}`, value]);
+            const headers = Object.entries(fields ?? {}).map(([name, value]) => [`Nats-Header-${name}`, asByteString(value)]);
             if (token) headers.push(["Authorization", `Bearer ${token}`]);
             else if (this.#options.user) headers.push(["Authorization", basicAuthorization(this.#options)]);
             const response = await this.#fetch(path, { method: "POST", headers, body }, waitMs);
