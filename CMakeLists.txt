@@ -6,7 +6,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS lib/nats/version.
 project(natter VERSION ${release} LANGUAGES C)
 
 option(NATTER_TESTS "Build the unit and system tests (needs Criterion); the presets turn this on" OFF)
-option(NATTER_CLI "Build the command line (needs libnats, libcurl and libsmartcols)" ON)
+option(NATTER_CLI "Build the CLI (needs libnats, libcurl and libsmartcols)" ON)
 option(NATTER_WERROR "Treat warnings as errors; tests/run --all turns this on" OFF)
 option(NATTER_STATIC "Link natter-node and natter-lookupd without shared libraries" OFF)
 option(NATTER_BUNDLE "Install natter with its shared libraries, for a release (needs Debian and NATTER_STATIC)" OFF)
@@ -16,7 +16,7 @@ set(NATTER_SANITIZE "" CACHE STRING "Sanitizers for every target, as -fsanitize=
 
 if(NOT NATTER_CLI AND (NATTER_TESTS OR NATTER_FUZZ OR NATTER_BUNDLE))
     message(FATAL_ERROR
-        "NATTER_TESTS, NATTER_FUZZ and NATTER_BUNDLE need the command line: turn them off, or NATTER_CLI on")
+        "NATTER_TESTS, NATTER_FUZZ and NATTER_BUNDLE need the CLI: turn them off, or NATTER_CLI on")
 endif()
 
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)

@@ -38,8 +38,8 @@ if(writes_manuals AND NATTER_CLI)
         RENAME natter COMPONENT cli)
     install(FILES ${written}/natter.fish DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d COMPONENT cli)
     # Debian's zsh reads site-functions in /usr/local, and vendor-completions in /usr.
-    foreach(folder site-functions vendor-completions)
-        install(FILES ${written}/natter.zsh DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/${folder}
+    foreach(dir site-functions vendor-completions)
+        install(FILES ${written}/natter.zsh DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/${dir}
             RENAME _natter COMPONENT cli)
     endforeach()
 endif()

@@ -5,8 +5,8 @@
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr" AND SYSCONFDIR STREQUAL "etc")
     set(SYSCONFDIR /etc)
 endif()
-foreach(folder BINDIR DOCDIR SYSCONFDIR)
-    get_filename_component(${folder} "${${folder}}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}")
+foreach(dir BINDIR DOCDIR SYSCONFDIR)
+    get_filename_component(${dir} "${${dir}}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}")
 endforeach()
 
 # systemd reads these directories in /usr and in /usr/local, whatever CMAKE_INSTALL_LIBDIR is.

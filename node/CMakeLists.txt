@@ -1,26 +1,26 @@
 # The broker and its modules call each other through tables, so they form one library. tests/tools/tidy/run checks which
-# folder may include which.
+# directory may include which.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS config/*.c broker/*.c monitor/*.c)
 add_library(natter_broker STATIC modules.c ${sources})
 target_link_libraries(natter_broker
     PUBLIC natter_flags natter_nats natter_jwt natter_login natter_settings natter_websocket
     PRIVATE natter::ev natter::sodium natter::mbedx509)
 
-# Each folder in protocols and features is a module, and has an option such as NATTER_WITH_REDIS.
-option(NATTER_MODULES "The default of all NATTER_WITH_ options, in a new build folder" ON)
-file(GLOB folders CONFIGURE_DEPENDS protocols/* features/*)
-foreach(folder ${folders})
-    if(NOT IS_DIRECTORY ${folder})
+# Each directory in protocols and features is a module, and has an option such as NATTER_WITH_REDIS.
+option(NATTER_MODULES "The default of all NATTER_WITH_ options, in a new build directory" ON)
+file(GLOB dirs CONFIGURE_DEPENDS protocols/* features/*)
+foreach(dir ${dirs})
+    if(NOT IS_DIRECTORY ${dir})
         continue()
     endif()
-    get_filename_component(name ${folder} NAME)
+    get_filename_component(name ${dir} NAME)
     string(TOUPPER NATTER_WITH_${name} with)
     option(${with} "Build natter-node with the module ${name}" ${NATTER_MODULES})
     set_property(SOURCE modules.c APPEND PROPERTY COMPILE_DEFINITIONS HAS_${name}=$<BOOL:${${with}}>)
     if(${with})
-        file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.c)
+        file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${dir}/*.c)
         target_sources(natter_broker PRIVATE ${sources})
-        include(${folder}/module.cmake OPTIONAL)
+        include(${dir}/module.cmake OPTIONAL)
     elseif(NATTER_TESTS)
         message(FATAL_ERROR "The tests need all modules: add -DNATTER_TESTS=OFF, or -D${with}=ON")
     endif()

@@ -30,7 +30,7 @@ static const struct {
      "the same while one of --subs is stopped: remaining rate of the others"},
     {"request", mode_request, false, "request and reply: --pairs, --outstanding"},
     {"jobs", mode_jobs, false, "empty jobs through a work queue: --subs, --beanstalkd"},
-    {"paced", mode_paced, true, "latency at --rate messages a second"},
+    {"paced", mode_paced, true, "latency at --rate messages per second"},
     {"neighbour", mode_neighbour, false,
      "latency at --rate, while a client of another account attacks the node"},
     {"handshake", mode_handshake, false, "logins one after another: --tls, --resumed"},

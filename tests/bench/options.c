@@ -40,7 +40,7 @@ static const struct row {
     [LOAD_PAIRS] = {"pairs", 1, 5000, "pairs of a requester and a responder"},
     [LOAD_OUTSTANDING] = {"outstanding", 1, 64,
                           "open requests of each pair; readers, fanout: size of a burst"},
-    [LOAD_RATE] = {"rate", 50000, 1000000, "messages a second"},
+    [LOAD_RATE] = {"rate", 50000, 1000000, "messages per second"},
     [LOAD_CONNECTIONS] = {"connections", 1, 19000, "connections to open"},
     [LOAD_SUBSCRIPTIONS] = {"subscriptions", 1000000, 100000000, "subscriptions to make"},
     [LOAD_ROUNDS] = {"rounds", 3, 1000, "rounds of a comparison within one mode"},

@@ -29,7 +29,7 @@ metadata:
 {{- if .Values.serviceAccount.create }}{{ include "natter.objects" (list . "natter.serviceAccount") }}{{ end }}
 
 {{/* The option pod_tokens, as YAML. The first entry that fits a token applies, so grants come before that for all pods.
-     Micro-services need the broadcasts $SRV.*. Lookup daemons send none, so these register nothing.
+     Microservices need the broadcasts $SRV.*. Lookup daemons send none, so these register nothing.
      Inboxes can be guessed, except those of HTTP requests, so other responses rely on allow_responses. */}}
 {{- define "natter.podTokens" -}}
 pod_tokens:

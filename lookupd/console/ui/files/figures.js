@@ -10,7 +10,7 @@ import { historyOf } from './history.js';
 import { linkToNode } from './parts.js';
 
 // Large clusters use many cores.
-const processor = (value) => (value >= 1000 ? `${short(value / 100)} cores` : percent(value));
+const cpuUsage = (value) => (value >= 1000 ? `${short(value / 100)} cores` : percent(value));
 
 const eventsOf = (node) => cluster.events.filter((event) => event.service === null && (node === undefined || (event.node.name === node.name && event.node.cluster === node.cluster)))
     .map(({ at, what, client, node: where, severity }) => ({ at, isBad: severity === 'critical' || severity === 'warning',
@@ -32,7 +32,7 @@ export function charts(node, lead) {
             chartCard({ time, title: 'Data', unit: '/s', series: ofClients('bytes'), format: size, base: 1024 }),
             chartCard({ time, title: 'Between nodes', unit: '/s', series: ofRoutes, format: short, note: 'messages over routes' }),
             chartCard({ time, title: 'Clients', series: [series('connections')], format: short }),
-            chartCard({ time, title: 'CPU', series: [series('cpu')], format: processor, note: '100% is one core' }),
+            chartCard({ time, title: 'CPU', series: [series('cpu')], format: cpuUsage, note: '100% is one core' }),
             chartCard({ time, title: 'Memory', series: [series('mem')], format: size, base: 1024 })),
     ];
 }
