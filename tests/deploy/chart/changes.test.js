@@ -374,7 +374,7 @@ describe("the table of the guide", () => {
       const old = before ? await install(base, before) : apply(usual);
       const next = await upgrade(base, before ?? {}, change);
       let effect = "at once";
-      if (!Array.isArray(next)) effect = !next.includes("kubernetes-changes.md") ? next : / 1\. .* 2\. /.test(next) ? "steps" : "refused";
+      if (!Array.isArray(next)) effect = !next.includes("kubernetes-upgrades.md") ? next : / 1\. .* 2\. /.test(next) ? "steps" : "refused";
       else if (!isDeepStrictEqual(servers(next), servers(old))) effect = "rolling update";
       else if (!isDeepStrictEqual(files(next), files(old))) effect = "reload";
       if (effect !== claimOf(name)) wrong.push(`${name}: ${effect}`);
