@@ -52,7 +52,8 @@ static bool configure_store(void *state, struct store_settings *settings, struct
     bool has_changed = false;
     bool is_complete;
 
-    node->settings = settings;
+    if (node->settings == NULL) /* other shards read it during a reload */
+        node->settings = settings;
     node->loading.max = SIZE_MAX / 2;
     retains = retains && settings->retained_bytes_max != 0 && !option->retains_nothing;
     if (is_new && option->rule_count == 0 && !retains)
