@@ -502,7 +502,7 @@ enum command_status connection_open(struct connection *c, const struct command_c
         result = s == NATS_OK ? COMMAND_DONE : explain_failure(&a, s);
         natsOptions_Destroy(options);
     }
-    if (result == COMMAND_DONE && use == CONNECTION_TO_REGISTER)
+    if (result == COMMAND_DONE && use == CONNECTION_TO_REGISTER && a.count > 0)
         c->first_url = strdup(a.urls[0]);
     while (a.count > 0)
         secret_free(a.urls[--a.count]);
