@@ -1,10 +1,10 @@
 #include "lib/net/proxy_header.h"
 
 #include "lib/base/ip_network.h"
+#include "lib/net/tcp_socket.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <poll.h>
 
 #define V1_START "PROXY "
 #define V1_BYTES_MAX 107
@@ -97,7 +97,7 @@ enum proxy_header proxy_header_read(int fd, struct address_ip *client)
 {
     char text[PROXY_HEADER_BYTES_MAX];
     /* Ask before looking: the last bytes may arrive together with the end. */
-    bool has_ended = poll(&(struct pollfd){.fd = fd, .events = POLLRDHUP}, 1, 0) > 0;
+    bool has_ended = tcp_socket_has_peer_closed(fd);
     ssize_t n = recv(fd, text, sizeof text, MSG_PEEK);
     enum proxy_header header;
     int low_water_mark;

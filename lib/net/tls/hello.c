@@ -1,10 +1,10 @@
 #include "lib/net/tls/hello.h"
 
+#include "lib/net/tcp_socket.h"
 #include "lib/net/tls/records.h"
 #include "lib/net/tls/stream.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/ioctl.h>
@@ -37,13 +37,6 @@ static int record_bytes(const unsigned char *head, size_t len)
     return is_record ? HEAD_BYTES + (head[3] << 8 | head[4]) : HEAD_BYTES;
 }
 
-static bool has_peer_closed(int fd)
-{
-    struct pollfd end = {.fd = fd, .events = POLLRDHUP};
-
-    return poll(&end, 1, 0) > 0;
-}
-
 /* Waits for <needed> bytes. If the socket was readable with fewer although we asked for that many, then no more will
  * come: the receive buffer is full. */
 static enum tls_hello wait_for_record(int fd, int needed)
@@ -51,7 +44,7 @@ static enum tls_hello wait_for_record(int fd, int needed)
     int mark = get_low_water_mark(fd);
     int available = 0;
 
-    if (has_peer_closed(fd))
+    if (tcp_socket_has_peer_closed(fd))
         return TLS_HELLO_ENDED;
     if (ioctl(fd, FIONREAD, &available) == 0 && available < needed && mark != needed) {
         set_low_water_mark(fd, needed);
