@@ -1,4 +1,4 @@
-/* What the JavaScript client needs of the NATS protocol: readers of one subscription, holds, and heartbeats. */
+/* The protocol extensions of the JavaScript client: resumable subscriptions, holds, heartbeats and publish_acks. */
 #include "tests/unit/features/values/value_lines.h"
 
 static struct client *backend;
