@@ -229,10 +229,10 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
 
         if (to == NULL || !receives(d, to, form))
             continue;
-        /* The plan has checked only the subject on the wire. As for a client, "deny" also covers the stored one. */
+        /* The plan has checked only the subject on the wire. */
         if (d->source.stored_subject.len > 0 && to->type == PEER_LEAF &&
-            !permissions_may_receive(&leaf_of(to)->rules.permissions, d->source.stored_subject,
-                                     bytes_of("", 0))) {
+            !leaf_rules_send_stored_subject(&leaf_of(to)->rules, d->source.stored_subject,
+                                            form->queues)) {
             delivery_lose(shard, LOSS_ROUTE_DENIED, what.count, to);
             continue;
         }

@@ -180,6 +180,25 @@ bool leaf_rules_accept_stored_subject(const struct leaf *leaf, struct bytes repl
                                : permissions_find_publish_denial(p, stored) == NULL);
 }
 
+static bool group_may_receive(const struct leaf_rules *rules, struct bytes subject,
+                              struct bytes queue)
+{
+    return permissions_may_receive(&(struct permissions){.subscribe_deny = rules->denied_groups},
+                                   subject, queue);
+}
+
+bool leaf_rules_send_stored_subject(const struct leaf_rules *rules, struct bytes subject,
+                                    struct bytes queues)
+{
+    struct bytes queue;
+
+    while (bytes_take_word(&queues, &queue)) {
+        if (!group_may_receive(rules, subject, queue))
+            return false;
+    }
+    return permissions_may_receive(&rules->permissions, subject, bytes_of("", 0));
+}
+
 /* Whether <sub> is the subscription, such as "_R_.x1Yz0a.>", with which the other side awaits the responses of the
  * services that it imports. These responses cross without an entry in "allow", so an eavesdropper must not qualify.
  * A server subscribes to its random prefix before anybody else can know it. So the subscription is genuine if no
@@ -203,8 +222,7 @@ bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
         return awaits_own_answers(sub) &&
                permissions_may_receive(&rules->permissions, subject, bytes_of("", 0));
     return rules->denied_groups.count == 0 || subscription_is_plain(sub) ||
-           permissions_may_receive(&(struct permissions){.subscribe_deny = rules->denied_groups},
-                                   subject, subscription_queue(sub));
+           group_may_receive(rules, subject, subscription_queue(sub));
 }
 
 bool leaf_rules_deny(const struct leaf_rules *rules, struct bytes subject)

@@ -64,6 +64,11 @@ bool leaf_rules_is_answer(struct bytes subject);
  * On a dialled connection this node is the subscriber, so only "deny" applies, as for a client. */
 bool leaf_rules_accept_stored_subject(const struct leaf *leaf, struct bytes reply);
 
+/* Whether a message that JetStream has stored under <subject> may go to the other side, for the queue groups in
+ * <queues> (separated by spaces). As for a client, only "deny" applies. One denied group blocks the whole message. */
+bool leaf_rules_send_stored_subject(const struct leaf_rules *rules, struct bytes subject,
+                                    struct bytes queues);
+
 /* Whether every message may go to the other side, unless its subject begins with '$'. */
 static inline bool leaf_rules_allow_all(const struct leaf_rules *rules)
 {

@@ -315,6 +315,21 @@ Test(leaf_rules, leaf_node_receives_no_stored_subject_that_is_denied)
     cr_expect(count_of(greeting, "@secret") == 0 && count_of(greeting, "@orders") == 1);
 }
 
+Test(leaf_rules, queue_group_of_a_leaf_node_receives_no_stored_subject_that_is_denied_to_it)
+{
+    struct leaf *leaf;
+
+    configure(SHOP("subscribe: { deny: \"secret guests\" }", "") "}");
+    leaf = leaf_joins_as("site", "west", "");
+    fake_leaf_say(leaf, "LS+ in guests 1\r\nLS+ in staff 1\r\n");
+    fake_leaf_heard(leaf);
+    fake_route_say(node_joins(), "RMSG SHOP in + " ACK "@secret guests 0\r\n\r\n"
+                                 "RMSG SHOP in + " ACK "@orders guests 0\r\n\r\n"
+                                 "RMSG SHOP in + " ACK "@secret staff 0\r\n\r\n");
+    cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG in + " ACK "@orders guests 0\r\n\r\n"
+                                            "LMSG in + " ACK "@secret staff 0\r\n\r\n");
+}
+
 Test(leaf_rules, hub_sends_no_stored_subject_that_is_denied)
 {
     struct leaf *hub = fake_hub_accepts(",\"import\":{\"allow\":[\"in\"],\"deny\":[\"secret\"]}");
