@@ -53,7 +53,6 @@ struct lanes_shared {
 
     _Atomic uint32_t arrived;  /* lanes that wait at a barrier */
     _Atomic uint32_t expected; /* lanes of the barrier at which the route waits; 0: it does not */
-    _Atomic bool is_hurried;   /* from HURRY until the next barrier ends */
 
     /* The last MARK, by the other node's index of the account. NULL until the first incoming lane. */
     _Atomic uint64_t *marks;

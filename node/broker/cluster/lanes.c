@@ -501,9 +501,7 @@ enum status lanes_on_line(struct route *route, struct bytes args)
         return on_mark(lanes, args);
     if (bytes_equal_str(verb, "BARRIER"))
         return on_barrier(lanes, args);
-    if (bytes_equal_str(verb, "HURRY")) {
-        atomic_store(&lanes->shared.is_hurried, true);
-    } else if (bytes_equal_str(verb, "FENCE") && lanes->sending != 0) {
+    if (bytes_equal_str(verb, "FENCE") && lanes->sending != 0) {
         lanes->is_barrier_asked = true;
         peer_wait(&route->peer, WAIT_LANES);
         stop_soon(route->cluster);
@@ -517,15 +515,6 @@ enum status lanes_on_line(struct route *route, struct bytes args)
         dial(lanes, LANE_IN, (unsigned)sender);
     }
     return STATUS_OK;
-}
-
-bool lanes_are_hurried(const struct peer *p)
-{
-    const struct route *link = (const struct route *)p;
-
-    if (link->lane != NULL)
-        return link->lane->shared != NULL && atomic_load(&link->lane->shared->is_hurried);
-    return link->lanes != NULL && atomic_load(&link->lanes->shared.is_hurried);
 }
 
 /* --- while all shards are stopped: receiving -------------------------------------------------- */
@@ -590,7 +579,6 @@ static void end_barrier_if_reached(struct lanes *lanes)
         return;
     lanes->barrier = 0;
     atomic_store(&lanes->shared.expected, 0);
-    atomic_store(&lanes->shared.is_hurried, false);
     for (uint32_t i = 0; i < count; i++)
         pass_barrier(arrived[i]);
 }
@@ -663,25 +651,11 @@ static uint64_t change_lanes(struct lanes *lanes)
     return sending;
 }
 
-/* Whether a barrier would keep other accounts waiting for long, if slow subscribers set the pace until then. */
-static bool delays_others(const struct lanes *lanes)
-{
-    const struct cluster *cluster = lanes->route->cluster;
-    size_t pending = pending_on(lanes->route);
-
-    for (unsigned i = 0; i < SHARDS_MAX; i++)
-        pending += pending_on(lane_at(lanes, LANE_OUT, i));
-    return pending > LANES_BEHIND_BYTES && !cluster->ends_lanes &&
-           !sharing_was_always_alone(&cluster->home->broker->sharing);
-}
-
-static void send_barrier(struct lanes *lanes, uint64_t senders, bool is_forced)
+static void send_barrier(struct lanes *lanes, uint64_t senders)
 {
     unsigned long long number = ++lanes->sent_barrier;
     struct route *route = lanes->route;
 
-    if (is_forced && delays_others(lanes))
-        lane_send(route, "HURRY"); /* This line overtakes the queued messages */
     peer_refill(&route->peer, REFILL_ALL);
     lane_send(route, "BARRIER %llu %d", number, __builtin_popcountll(senders));
     for (unsigned i = 0; i < SHARDS_MAX; i++) {
@@ -706,7 +680,7 @@ static void update_sending(struct lanes *lanes, bool has_moved)
     if (must_end || !is_behind(lanes))
         lanes->sending = change_lanes(lanes);
     if (lanes->sending != before || (before != 0 && (has_moved || lanes->is_barrier_asked)))
-        send_barrier(lanes, before | lanes->sending, must_end || lanes->is_barrier_asked);
+        send_barrier(lanes, before | lanes->sending);
     if (lanes->is_flush_asked && lanes->route != NULL)
         send_flush(lanes->route);
     lanes->is_barrier_asked = lanes->is_flush_asked = false;

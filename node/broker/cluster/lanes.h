@@ -102,9 +102,6 @@ void lanes_ask_for_barrier(struct route *route);
 /* Handles the words behind LANE on a registered route. May let it wait. Ignores unknown verbs. */
 enum status lanes_on_line(struct route *route, struct bytes args);
 
-/* For struct peer_kind, of a route or a lane, on its shard: whether it is between HURRY and the end of that barrier. */
-bool lanes_are_hurried(const struct peer *p);
-
 /* Ends a dial of struct lane_callbacks. Returns its route, or NULL if that has closed. */
 struct route *lanes_end_dial(struct cluster *cluster, const struct lane_request *request);
 

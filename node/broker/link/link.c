@@ -83,6 +83,17 @@ uint64_t link_ping(struct link *link)
     return link->pongs + link->peer.pongs_due;
 }
 
+bool link_request_pause(struct peer *p)
+{
+    struct link *link = link_of(p);
+
+    if (link_has_answered(link, link->backlog_ping)) {
+        link->backlog_ping = link_ping(link);
+        link->backlog_ping_ns = p->shard->now_ns;
+    }
+    return p->shard->now_ns < link->backlog_ping_ns + LINK_BACKLOG_NS;
+}
+
 bool link_is_unauthenticated(const struct peer *p)
 {
     const struct link *link = (const struct link *)p;

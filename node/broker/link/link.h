@@ -80,6 +80,8 @@ struct link {
     size_t sent_payload_max; /* the other side's limit, as far as known; otherwise SIZE_MAX */
     uint64_t dropped;        /* messages, in either direction */
     uint64_t pongs;          /* PINGs that the other side has answered */
+    uint64_t backlog_ping;   /* the last PING of link_request_pause(), and when it was sent */
+    uint64_t backlog_ping_ns;
     struct skipped_operation skipped;
     /* The bytes of interest that were sent at once. They raise the limits of the outbox, until it has been empty. */
     size_t interest_bytes;
@@ -146,6 +148,12 @@ static inline bool link_has_answered(const struct link *link, uint64_t ping)
 {
     return link->pongs >= ping || link->peer.is_closing;
 }
+
+/* For struct peer_kind: whether the link may be paused for its consumers. It measures the backlog with a PING, whose
+ * PONG follows all messages that the other side has queued. While that PONG is more than LINK_BACKLOG_NS late, the
+ * answer is no, so pauses delay a message by at most twice that time. */
+#define LINK_BACKLOG_NS UINT64_C(250000000)
+bool link_request_pause(struct peer *p);
 
 /* For struct peer_kind. */
 bool link_is_unauthenticated(const struct peer *p);

@@ -17,9 +17,10 @@ struct pace_watch {
 };
 
 enum report_kind {
-    REPORT_BEHIND,   /* all consumers that a publisher's input has reached on the shard */
-    REPORT_KEEPS_UP, /* that is no longer true */
-    REPORT_CAUGHT_UP /* a watched consumer; for all publishers */
+    REPORT_BEHIND,    /* all consumers that a publisher's input has reached on the shard */
+    REPORT_KEEPS_UP,  /* that is no longer true */
+    REPORT_CAUGHT_UP, /* a watched consumer; for all publishers */
+    REPORT_CONGESTED  /* a route that the publisher feeds is more than half full */
 };
 
 struct report {
@@ -30,6 +31,7 @@ struct report {
     uint8_t kind;
     bool is_link; /* the consumer */
     bool is_intake;
+    bool is_full_leaf;
 };
 
 /* --- publishers ------------------------------------------------------------------------------- */
@@ -44,7 +46,7 @@ static void pause_if_all_behind(struct peer *p)
 {
     if (p->receiver_shards == 0 || (p->receiver_shards & ~p->shards_behind) != 0)
         return;
-    if (p->kind->is_hurried != NULL && p->kind->is_hurried(p))
+    if (p->kind->request_pause != NULL && !p->kind->request_pause(p))
         return;
     p->ticks_left = p->pause_ticks;
     peer_pause(p);
@@ -64,10 +66,14 @@ static unsigned ticks_for(const struct peer *p, const struct report *report)
     return report->ticks < max ? report->ticks : max;
 }
 
-/* A full work queue does not pause workers or routes. It only drains by their input, so a pause would make it worse. */
+/* A full work queue does not pause workers or routes. It only drains by their input, so a pause would make it worse.
+ * A leaf connection that is nearly full pauses only clients. It is never closed for being slow, so it would delay all
+ * other messages of a link indefinitely. */
 static bool is_exempt(const struct peer *p, const struct report *report)
 {
-    return report->is_intake && (p->is_worker || p->type == PEER_ROUTE);
+    if (report->is_intake)
+        return p->is_worker || p->type == PEER_ROUTE;
+    return p->type != PEER_CLIENT && report->is_full_leaf;
 }
 
 static void handle_report(struct shard *shard, unsigned from, const struct report *report)
@@ -77,6 +83,11 @@ static void handle_report(struct shard *shard, unsigned from, const struct repor
     if (report->kind == REPORT_CAUGHT_UP) {
         shard->pace.behind &= (uint16_t)~report->bit;
         shard->pace.has_ended_pauses = true;
+    } else if (report->kind == REPORT_CONGESTED) {
+        if (p != NULL && (p->type == PEER_CLIENT || p->type == PEER_LEAF) && p->ticks_left == 0) {
+            p->ticks_left = 1;
+            peer_pause(p);
+        }
     } else if (p != NULL && (report->kind == REPORT_KEEPS_UP || is_exempt(p, report))) {
         p->shards_behind &= ~(UINT64_C(1) << from);
         p->ticks_left = 0;
@@ -162,13 +173,19 @@ static bool watch(struct pace *pace, const struct pace_consumer *consumer, bool 
     return true;
 }
 
+static bool has_stopped(const struct peer *consumer)
+{
+    return consumer->blocked_ns != 0 &&
+           consumer->shard->now_ns >= consumer->blocked_ns + PACE_STOPPED_NS;
+}
+
 static uint8_t ticks_wanted(const struct peer *consumer, size_t pending)
 {
     const struct shard *shard = consumer->shard;
     size_t max = (size_t)(consumer->type == PEER_ROUTE ? shard->options->cluster_max_pending
                                                        : shard->options->max_pending);
 
-    if (consumer->blocked_ns != 0 && shard->now_ns >= consumer->blocked_ns + PACE_STOPPED_NS)
+    if (has_stopped(consumer))
         return 1;
     return (uint8_t)(pending >= max ? PACE_TICKS_MAX : 1 + pending * PACE_TICKS_MAX / max);
 }
@@ -196,6 +213,8 @@ static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t
         report.bit = bit_of(fastest);
         report.ticks = ticks_wanted(consumer, pending);
         report.account = consumer->type == PEER_LEAF ? consumer->kind->account_of(consumer) : NULL;
+        report.is_full_leaf =
+            consumer->type == PEER_LEAF && pending > (size_t)shard->options->max_pending / 4 * 3;
     }
     send_report(shard, to, &report);
 }
@@ -244,6 +263,17 @@ void pace_note_record(struct shard *shard, unsigned from, const struct client_re
         pace->last.seems_behind = false;
         send_report(shard, from, &(struct report){.kind = REPORT_KEEPS_UP, .cid = publisher->cid});
     }
+}
+
+void pace_note_route(const struct peer *route, size_t pending, const struct source *from)
+{
+    struct shard *shard = route->shard;
+    struct report report = {.kind = REPORT_CONGESTED,
+                            .cid = from->peer != NULL ? from->peer->cid : from->client_ref.cid};
+
+    if (report.cid != 0 && pending > (size_t)shard->options->cluster_max_pending / 2 &&
+        !has_stopped(route))
+        send_report(shard, from->peer != NULL ? shard->index : from->client_ref.shard, &report);
 }
 
 void pace_turn_end(struct shard *shard)

@@ -19,8 +19,11 @@
  * - Each of N lanes from one node waits up to N ticks, so that together they are read as often as one route. That would
  *   delay other accounts on these lanes, so it applies only until a second account has been active on the node.
  *
- * A route and its lanes are not paused between LANE HURRY and the end of that barrier (cluster/lanes.h), because all
- * accounts wait for the barrier.
+ * Links carry the messages of many clients, so two more rules protect them:
+ *
+ * - A link is not paused while it has a backlog (link_request_pause()). Otherwise one slow subscriber would delay all
+ *   other messages on it, and finally make the sending server drop them.
+ * - A route that is half full pauses its publishers for one tick even if their other consumers keep up.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
  * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
@@ -37,6 +40,7 @@ struct account;
 struct client_ref;
 struct peer;
 struct shard;
+struct source;
 
 /* A consumer with more pending bytes is behind, until it has no more than PACE_CAUGHT_UP_BYTES. */
 #define PACE_BEHIND_BYTES ((size_t)1 << 20)
@@ -90,6 +94,10 @@ void pace_note_input(struct peer *p, uint64_t shards, size_t least_pending,
 /* Call this after each record with messages from the shard <from>. <mark> is the result of pace_mark() there. */
 void pace_note_record(struct shard *shard, unsigned from, const struct client_ref *publisher,
                       uint16_t mark, size_t least_pending, const struct pace_consumer *fastest);
+
+/* Call this before appending messages to a route or lane that has more than PACE_BEHIND_BYTES <pending> for their
+ * account. */
+void pace_note_route(const struct peer *route, size_t pending, const struct source *from);
 
 /* Returns what a record with messages of <p> has to carry to the shard <to>. <p> may be NULL. */
 uint16_t pace_mark(const struct peer *p, unsigned to);

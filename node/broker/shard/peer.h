@@ -125,8 +125,8 @@ struct peer_kind {
     size_t (*queued_bytes)(const struct peer *p, const struct account *account);
     /* How many connections share the messages of its sender, and may therefore wait longer: see pace.h. NULL: one. */
     unsigned (*parallel_count)(const struct peer *p);
-    /* Whether it must be read on although its consumers are behind: see pace.h. NULL: never. */
-    bool (*is_hurried)(const struct peer *p);
+    /* Called before a pause for its consumers, which false prevents: see pace.h. NULL: it may always be paused. */
+    bool (*request_pause)(struct peer *p);
     /* Called when the time of peer_wait_until() has come, and that wait has ended. May be NULL. */
     void (*resumed)(struct peer *p);
     /* keepalive_watch() calls it after queue_member_timeout of silence, and when that ends. Only for clients. */

@@ -542,47 +542,27 @@ Test(lanes, paused_lanes_take_turns_unless_a_barrier_or_another_account_would_wa
     cr_expect_eq(paused_ticks(&one->route->peer), 1);
 }
 
-Test(lanes, slow_subscriber_pauses_neither_route_nor_lane_between_hurry_and_its_barrier)
+Test(lanes, slow_subscriber_stops_pausing_a_lane_with_a_backlog)
 {
     struct fake_route *lane = open_incoming();
 
     fixture.options.max_pending = 8 << 20;
-    fake_route_say(b, "LANE HURRY\r\n");
     for (int i = 0; i < 3; i++)
         fake_route_sayf(lane, "RMSG $G in 900000\r\n%s\r\n", large('x', 900000));
-    fake_route_say(b, "RMSG $G in 0\r\n\r\n");
-    cr_expect_eq(paused_ticks(&lane->route->peer), 0);
-    cr_expect_eq(paused_ticks(&b->route->peer), 0);
-    fake_route_say(lane, "LANE BARRIER 2\r\n");
-    fake_route_say(b, "LANE BARRIER 2 1\r\n");
-    cluster_stop_shards(false);
-    fake_route_say(lane, "RMSG $G in 0\r\n\r\n");
-    fake_route_say(b, "RMSG $G in 0\r\n\r\n");
     cr_expect_eq(paused_ticks(&lane->route->peer), 1);
-    cr_expect_eq(paused_ticks(&b->route->peer), 1);
+    pass(0.3);
+    fake_route_say(lane, "RMSG $G in 0\r\n\r\n");
+    cr_expect_eq(paused_ticks(&lane->route->peer), 0);
 }
 
-static const char *answer_to_fence(void)
-{
-    fake_route_say(b, "LANE FENCE\r\n");
-    cluster_stop_shards(false);
-    return fake_route_heard(b);
-}
-
-static void flood_the_lane(void)
-{
-    for (size_t bytes = 0; bytes <= LANES_BEHIND_BYTES; bytes += 500000)
-        say_large(publisher, "out", 'x', 500000);
-}
-
-Test(lanes, barrier_is_hurried_only_behind_a_flood_that_delays_other_accounts)
+Test(lanes, pong_follows_the_backlog_of_a_lane)
 {
     struct fake_route *lane = open_outgoing();
+    const char *pong;
 
-    flood_the_lane();
-    cr_expect_str_eq(answer_to_fence(), "LANE BARRIER 2 1\r\n");
-    fixture_share();
-    cr_expect_str_eq(answer_to_fence(), "LANE HURRY\r\nLANE BARRIER 3 1\r\n");
-    fake_route_takes(lane, SIZE_MAX);
-    cr_expect_str_eq(answer_to_fence(), "LANE BARRIER 4 1\r\n");
+    for (int i = 0; i < 4; i++)
+        say_large(publisher, "out", 'x', 100000);
+    fake_route_say(lane, "PING\r\n");
+    pong = strstr(fake_route_heard(lane), "PONG\r\n");
+    cr_expect(pong != NULL && strstr(pong, "RMSG") == NULL);
 }

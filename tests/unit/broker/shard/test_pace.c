@@ -147,3 +147,66 @@ Test(pace, route_waits_for_one_tick_only)
     fake_route_say(b, "RMSG $G foo 0\r\n\r\n");
     cr_expect_eq(paused_ticks(&b->route->peer), 1);
 }
+
+/* <message> is for a subscriber of "foo" that does not read. */
+static void expect_bounded_pauses(struct peer *link, const char *message)
+{
+    consumer(1, "foo");
+    fill(join(0), "foo");
+    peer_hears(link);
+    for (int round = 0; round < 2; round++) {
+        for (int i = 0; i < 3; i++) {
+            peer_says(link, bytes_of_str(message));
+            cr_expect_eq(paused_ticks(link), i < 2 ? 1 : 0);
+            pass(i < 2 ? 0.15 : 0);
+        }
+        while (link->pongs_due > 0)
+            peer_says(link, bytes_of_str("PONG\r\n"));
+    }
+}
+
+Test(pace, route_is_not_paused_while_it_has_a_backlog)
+{
+    expect_bounded_pauses(&b->route->peer, "RMSG $G foo 0\r\n\r\n");
+}
+
+Test(pace, leaf_connection_is_not_paused_while_it_has_a_backlog)
+{
+    fake_leafs_begin();
+    expect_bounded_pauses(&fake_leaf_joins("west")->peer, "LMSG foo 0\r\n\r\n");
+}
+
+Test(pace, route_is_not_paused_for_a_full_leaf_connection)
+{
+    struct client *from = join(1);
+
+    fixture.options.max_pending = 2 << 20;
+    fake_leafs_begin();
+    fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
+    fill(from, "foo");
+    fill(from, "foo");
+    cr_expect_gt(paused_ticks(&from->peer), 1);
+    fake_route_say(b, "RMSG $G foo 0\r\n\r\n");
+    cr_expect_eq(paused_ticks(&b->route->peer), 0);
+}
+
+Test(pace, congested_route_pauses_a_publisher_whose_other_consumer_keeps_up)
+{
+    fixture.options.cluster_max_pending = 4 << 20;
+    for (unsigned shard = 0; shard < 2; shard++) {
+        struct client *fast = consumer(shard, "far");
+        struct client *from = join(shard);
+
+        for (int i = 0; i < 5; i++) {
+            say_large(from, "far", 'x', 900000);
+            take(fast, SIZE_MAX);
+            cr_expect_eq(paused_ticks(&from->peer), i < 3 ? 0 : 1);
+        }
+        fake_route_takes(b, 1);
+        pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
+        say(from, "PUB far 0\r\n\r\n");
+        cr_expect_eq(paused_ticks(&from->peer), 0, "a hung node slows down nobody");
+        fake_route_takes(b, SIZE_MAX);
+        leave(fast);
+    }
+}
