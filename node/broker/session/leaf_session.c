@@ -173,16 +173,21 @@ static bool may_replace(const struct leaf *leaf, const struct leaf *earlier)
 }
 
 /* A leaf node that connects again replaces its earlier connection, which may be dead. Old nats-servers do not name
- * their account: they may have several connections that look alike. */
-static void close_duplicates(const struct leaf *leaf)
+ * their account: they may have several connections that look alike. Returns false if the leaf node was asked to move,
+ * and must try another node instead. */
+static bool close_duplicates(const struct leaf *leaf)
 {
     for (struct leaf *l = leaf->leafnodes->first; l != NULL; l = l->next) {
         if (l != leaf && l->account != NULL && l->account == leaf->account && l->dial == NULL &&
             (l->view.origin == leaf->view.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
             strcmp(l->name, leaf->name) == 0 &&
-            strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l))
+            strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l)) {
+            if (l->handover == HANDOVER_ASKED && !l->peer.is_closing)
+                return false;
             peer_close(&l->peer, STATUS_DUPLICATE_LEAF);
+        }
     }
+    return true;
 }
 
 static const char *text_or_empty(const char *text)
@@ -246,7 +251,8 @@ static enum status accept_leaf(struct leaf *leaf)
     st = enter_account(leaf, account, cluster);
     if (st != STATUS_OK)
         return st;
-    close_duplicates(leaf);
+    if (!close_duplicates(leaf))
+        return STATUS_SHUTDOWN;
     st = leaf_login_enter(leaf);
     if (st != STATUS_OK)
         return st;

@@ -163,6 +163,22 @@ Test(leaf_handover, leaf_node_connects_again_at_once_only_if_it_was_handed_over)
 
 /* --- a leaf node that moves, as its hub sees it ----------------------------------------------- */
 
+Test(leaf_handover, leaf_node_cannot_move_to_the_node_that_hands_it_over)
+{
+    const char *connect =
+        "CONNECT {\"name\":\"west\",\"remote_account\":\"$G\",\"natter_proto\":1}\r\n";
+    struct leaf *first = fake_leaf_connects();
+    struct leaf *second;
+
+    fake_leaf_say(first, connect);
+    leaf_handover_begin(fixture.broker.leafnodes);
+    pass(0.1);
+    second = fake_leaf_connects();
+    fake_leaf_say(second, connect);
+    cr_expect_eq(first->peer.status, STATUS_OK);
+    cr_expect_eq(second->peer.status, STATUS_SHUTDOWN);
+}
+
 static struct leaf *moving_site_is_asked(void)
 {
     struct leaf *leaf = fake_leaf_connects();
