@@ -11,6 +11,7 @@
 #include "node/broker/client/silent_member.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
@@ -456,7 +457,7 @@ void client_set_checked(struct client *c)
                     atomic_load(&c->account->mappings) != NULL ||
                     (c->permission_cache != NULL &&
                      (!permission_cache_is_steady(c->permission_cache) ||
-                      c->login.permissions->is_strict || c->account->has_last_values));
+                      c->login.permissions->is_strict || storable_checks_replies(c->account)));
 }
 
 void client_options_changed(struct peer *p)

@@ -5,6 +5,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/link/link.h"
@@ -58,6 +59,14 @@ static bool is_harmless_reply(struct bytes reply)
     return reply.len == 0 || storable_is_inbox(reply) || jetstream_is_ack(reply);
 }
 
+bool storable_checks_replies(const struct account *account)
+{
+    const struct imports *imports = atomic_load(&account->imports);
+
+    return account->has_last_values ||
+           (store_callbacks != NULL && imports != NULL && imports->of[IMPORT_SERVICE].count > 0);
+}
+
 bool storable_allows_reply(struct shard *shard, const struct account *account,
                            const struct permissions *p, struct bytes reply)
 {
@@ -80,7 +89,8 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
             return false;
     }
     return permissions_may_publish(p, reply) ||
-           (!p->is_strict && !store_callbacks->overlaps(account, reply));
+           (!p->is_strict && !store_callbacks->overlaps(account, reply) &&
+            !service_import_matches(account, reply));
 }
 
 static bool needs_check(const struct message *m)

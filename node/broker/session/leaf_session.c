@@ -596,7 +596,7 @@ static bool has_interest_in(struct leaf *leaf, struct bytes subject)
 static bool may_use_reply(struct leaf *leaf, struct bytes reply)
 {
     return leaf_rules_accept_stored_subject(leaf, reply) &&
-           (!leaf->account->has_last_values ||
+           (!storable_checks_replies(leaf->account) ||
             storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
                                   reply));
 }

@@ -115,6 +115,19 @@ Test(storable, requester_cannot_steer_a_response_to_a_value_that_it_may_not_chan
     cr_expect_eq(eve->account->losses.by_reason[LOSS_PUBLISH_DENIED], 8);
 }
 
+Test(storable, requester_cannot_steer_a_response_through_a_service_import)
+{
+    configure("no_auth_user: eve\naccounts { B { " VALUES ", exports: [ {service: \"v.>\"} ] }\n"
+              "A { imports: [ {service: {account: B, subject: \"v.>\"}} ], users: [ {user: ann, "
+              "password: x},"
+              "{user: eve, password: x, permissions: {publish: ask}} ] } }");
+    ann = join_as(1, "ann");
+    say(ann, "SUB ask 1\r\n");
+    say(join_as(0, "eve"), "PUB ask other 0\r\n\r\nPUB ask v.tea 0\r\n\r\n");
+    fake_leaf_say(fake_leaf_joins("west"), "LMSG ask v.tea 0\r\n\r\n");
+    cr_expect_str_eq(heard(ann), "MSG ask 1 other 0\r\n\r\n");
+}
+
 Test(storable, reply_subjects_are_checked_only_while_the_account_has_the_option)
 {
     struct client *eve;
