@@ -832,8 +832,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         queue_key_ignore_affinity(p, cache, key_rules);
     sort_matches(cache);
     plain_count = add_groups(p, cache);
-    if (plain_count >= PLAN_COPIES_MIN)
-        plan_note_copies(p, cache, (uint32_t)plain_count);
+    if (plain_count > 1)
+        plan_note_subscribers(p, shard, (uint32_t)plain_count);
     if (plain_count < 0 || !add_queues(p, cache, (uint32_t)plain_count))
         return false;
     plan_limit_batches(p, cache);

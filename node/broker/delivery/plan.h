@@ -279,7 +279,7 @@ void plan_free_all_except(struct plan_cache *cache, const struct plan *kept);
 
 /* For plan.c, at the end of a build: set <copies> from the first <plain_count> matches, and limit the batches. */
 #define PLAN_COPIES_MIN 1000 /* fewer deliveries are never heavy work */
-void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count);
+void plan_note_subscribers(struct plan *p, struct shard *shard, uint32_t plain_count);
 void plan_limit_batches(struct plan *p, const struct plan_cache *cache);
 
 /* For plan.c, after each attempt to build <p>: counts that work for the step. */

@@ -23,7 +23,7 @@
 /* Detects clients that multiply each message by many matching subscriptions: on average four or more for each
  * client. Such messages are delivered one by one, and each copy counts as work. Clients are counted by setting one
  * bit for the hash of each cid, so their number is an estimate. */
-void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count)
+static void note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count)
 {
     uint64_t seen[COPIES_SEEN_BITS / 64] = {0};
     uint32_t deliveries = 0;
@@ -43,6 +43,15 @@ void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t p
         return;
     p->copies = deliveries;
     p->delivers_singly = true;
+}
+
+void plan_note_subscribers(struct plan *p, struct shard *shard, uint32_t plain_count)
+{
+    if (plain_count >= PLAN_COPIES_MIN)
+        note_copies(p, &shard->delivery->plans, plain_count);
+    /* Matching a subscriber is ordinary work, just like delivering the message to it. */
+    if (p->copies == 0)
+        step_excuse_matches(&shard->step, plain_count);
 }
 
 static bool has_importer_with_values(const struct plan_cache *cache)

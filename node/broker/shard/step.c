@@ -120,7 +120,7 @@ static void charge_if_heavy(struct shard *shard, uint64_t now_ns, uint64_t ordin
     uint64_t absent_ns;
     uint64_t until_ns;
 
-    if (step_visits(step) - step->last.visits >= STEP_ORDINARY_VISITS_MAX)
+    if (step_visits(step) - step->last.visits >= STEP_ORDINARY_VISITS_MAX + step->ordinary_visits)
         ordinary_ns = 0;
     ordinary_ns += STEP_ORDINARY_NS_PER_OPERATION;
     if (spent_ns <= ordinary_ns)
@@ -164,6 +164,7 @@ void step_read_clock(struct shard *shard)
     step->last.ns = now_ns;
     step->last.ordinary_ns = ordinary_ns;
     step->last.visits = step_visits(step);
+    step->ordinary_visits = 0;
     step->visits_left = STEP_VISITS_PER_CLOCK_CHECK;
 }
 

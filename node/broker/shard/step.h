@@ -68,8 +68,9 @@ struct shard_step {
     struct end_user_usage *end_user; /* whose input or stored messages these are; or NULL */
     const struct peer *sender;       /* of the input, or NULL */
     uint64_t begun_ns;
-    uint64_t added_ns;    /* to the deadline: see step_count_and_renew() */
-    uint64_t ordinary_ns; /* for all operations so far that no other counter shows */
+    uint64_t added_ns;        /* to the deadline: see step_count_and_renew() */
+    uint64_t ordinary_ns;     /* for all operations so far that no other counter shows */
+    uint64_t ordinary_visits; /* since the last reading: see step_excuse_matches() */
 
     struct { /* at the last reading */
         uint64_t ns;
@@ -94,6 +95,13 @@ static inline uint64_t step_visits(const struct shard_step *step)
 static inline uint64_t step_ordinary_ns(uint64_t operations, uint64_t bytes)
 {
     return operations * STEP_ORDINARY_NS_PER_OPERATION + bytes * STEP_ORDINARY_NS_PER_BYTE;
+}
+
+/* Declares <count> of the next visits to be matches of ordinary subscribers. */
+static inline void step_excuse_matches(struct shard_step *step, uint64_t count)
+{
+    step->ordinary_visits += count;
+    step->ordinary_ns += count * STEP_ORDINARY_NS_PER_DELIVERY;
 }
 
 /* Reads the clock: charges the payer, and finds out whether the step is over. See also step_is_over() and the other

@@ -125,6 +125,17 @@ Test(work_budget, known_subjects_need_no_rest)
     cr_expect_eq(received(), 1001);
 }
 
+Test(work_budget, new_subjects_for_many_ordinary_subscribers_are_not_heavy)
+{
+    for (int i = 0; i < 999; i++)
+        add_line("SUB stock.* %d\r\n", i);
+    say(subscriber, lines); /* too few to count as copies, so they stand for as many clients */
+    for (int i = 0; i < 50; i++)
+        sayf(publisher, "PUB stock.%d 0\r\n\r\n", i);
+    cr_expect_eq(received(), 50 * 999);
+    cr_expect_eq(publisher->account->work_budget.heavy_ns, 0);
+}
+
 Test(work_budget, many_cheap_operations_are_all_done)
 {
     for (int i = 0; i < 20000; i++)
