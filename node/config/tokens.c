@@ -1,6 +1,7 @@
 #include "node/config/tokens.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "lib/base/utf8.h"
 #include "node/config/auth.h"
 #include "node/config/templates.h"
@@ -10,6 +11,7 @@
 #include <stdlib.h>
 
 #define SWEEP_END_USERS_MIN 64
+#define DUPLICATES_MIN 100
 #define INTEGER_TEXT_SIZE 24
 
 struct end_user {
@@ -25,6 +27,7 @@ struct token_user {
     struct token_issuer *issuer;
     struct end_user *end_user; /* NULL: it has not entered yet */
     uint32_t subscriptions;    /* this connection's part of end_user->usage.subscriptions */
+    uint32_t duplicates;       /* likewise */
     enum connection_type type;
     uint64_t expires_wall_ns;          /* of the token */
     json_t *pod;                       /* see tokens_pod_of() */
@@ -90,6 +93,12 @@ static struct end_user *add_end_user(struct token_issuer *issuer, struct bytes n
     return end_user;
 }
 
+static void set_duplicates(struct token_user *t, uint32_t count)
+{
+    atomic_fetch_add(&t->user.usage->duplicates, count - t->duplicates);
+    t->duplicates = count;
+}
+
 enum status tokens_enter(const struct user *user, const struct user *replaced, bool takes_over,
                          uint64_t now_ns)
 {
@@ -115,6 +124,8 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
     atomic_fetch_add(&end_user->usage.connections, 1);
     t->end_user = end_user;
     t->user.usage = &end_user->usage;
+    if (before != NULL)
+        set_duplicates(t, before->duplicates);
     if (user->rate_limit != NULL)
         t->user.rate_limit = &end_user->rate_limit;
     return STATUS_OK;
@@ -128,6 +139,21 @@ void tokens_count_subscriptions(const struct user *user, uint32_t count)
         return;
     atomic_fetch_add(&user->usage->subscriptions, count - t->subscriptions);
     t->subscriptions = count;
+    if (t->duplicates > count)
+        set_duplicates(t, count);
+}
+
+bool tokens_admit_duplicates(const struct user *user, uint32_t count)
+{
+    struct token_user *t = token_user_of(user);
+    uint32_t of_others = atomic_load(&user->usage->duplicates) - t->duplicates;
+
+    if (count <= t->duplicates)
+        return true;
+    if (of_others + count > max_of(DUPLICATES_MIN, (uint32_t)user->max_subscriptions / 10))
+        return false;
+    set_duplicates(t, count);
+    return true;
 }
 
 uint32_t tokens_other_subscriptions(const struct user *user)

@@ -103,6 +103,11 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
  * and users without <usage>. */
 void tokens_count_subscriptions(const struct user *user, uint32_t count);
 
+/* Whether the connection of an end user may add a subscription that duplicates <count> of its others. Each duplicate
+ * adds work to a publisher's messages, so the highest counts of the user's connections may add up to a tenth of
+ * max_subscriptions, or to 100 if that is more. Call it on that connection's thread, after tokens_enter(). */
+bool tokens_admit_duplicates(const struct user *user, uint32_t count);
+
 /* Returns the subscriptions of the other connections with the same user name, such as the replicas of a backend; 0 for
  * a user without <usage>. */
 uint32_t tokens_other_subscriptions(const struct user *user);

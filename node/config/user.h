@@ -54,6 +54,7 @@ struct end_user_usage {
     _Atomic uint32_t connections; /* grows only in tokens_enter() */
     _Atomic uint32_t held; /* those of them that have ended, and only wait to publish a will */
     _Atomic uint32_t subscriptions;
+    _Atomic uint32_t duplicates;         /* see tokens_admit_duplicates() */
     _Atomic uint64_t throttled_until_ns; /* see node/broker/shard/step.h */
 };
 

@@ -370,6 +370,10 @@ static enum status add_subscription(struct client *c, const struct subscribing *
     if (added.pattern.len + added.queue.len > c->peer.limits.control_line_max ||
         added.sid.len > UINT16_MAX || subject_token_count(added.pattern) > INTEREST_TOKENS_MAX)
         return STATUS_LINE_TOO_LONG;
+    /* A sid can be a Redis glob, after one byte for its kind. */
+    if (client_end_user(c) != NULL && c->login.user->max_subject >= 0 &&
+        added.sid.len > (size_t)c->login.user->max_subject + 1)
+        return STATUS_DENIED;
     st = client_session_check_subscription(c, added.pattern, added.queue,
                                            client_subscription_count(c) + planned,
                                            request->is_own_inbox);

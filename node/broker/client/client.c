@@ -2,6 +2,7 @@
 
 #include "lib/jwt/jwt.h"
 #include "lib/nats/route_url.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_auth.h"
@@ -326,15 +327,38 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
 }
 
 #define END_USER_NS_PER_SUBSCRIPTION UINT64_C(20000)
+#define DUPLICATES_SEARCH_MAX 2000 /* subscriptions */
+
+/* Counts the client's subscriptions that overlap <pattern>, and are equal to it up to the first wildcard. */
+static uint32_t count_duplicates(const struct client *c, struct bytes pattern)
+{
+    struct bytes prefix = subject_literal_prefix(pattern);
+    const struct subscription *sub;
+    uint32_t count = 0;
+
+    for (uint32_t n = 0, at = 0;
+         n < DUPLICATES_SEARCH_MAX && (sub = table_next(&c->subs, &at)) != NULL; n++) {
+        struct bytes other = subscription_pattern(sub);
+
+        if (bytes_start_with(other, prefix) && subject_literal_prefix(other).len == prefix.len &&
+            subject_overlap(other, pattern))
+            count++;
+    }
+    return count;
+}
 
 enum status client_add_subscription(struct client *c, const struct subscription_request *request)
 {
-    struct subscription *sub = subscription_new(&c->peer, request);
     const struct message_format *format = c->peer.kind->format;
     struct interest_source source = {
         .members = 1, .is_coverable = format == NULL || !format->needs_exact_interest};
+    struct subscription *sub;
     enum status st;
 
+    if (client_end_user(c) != NULL && c->login.user->max_subscriptions >= 0 &&
+        !tokens_admit_duplicates(c->login.user, count_duplicates(c, request->pattern)))
+        return STATUS_TOO_MANY_SUBSCRIPTIONS;
+    sub = subscription_new(&c->peer, request);
     if (sub == NULL)
         return STATUS_OUT_OF_MEMORY;
     silent_member_end(c);

@@ -280,11 +280,12 @@ static size_t find_portion_end(const struct client *c)
 
 #define JOINING_RETRY_NS (50 * CLOCK_NS_PER_MS)
 #define SEARCH_NS_PER_VISIT 400
+#define REPLAY_NS_PER_BYTE 4
 
 /* Lets the store send a portion. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
  *
- * A search that has found nothing yet continues by a timer, and so does not take turns with other clients. An end user
- * is charged for such a search, and so cannot keep the shard busy with it. */
+ * An end user is charged for the search and for the bytes, and so cannot keep the shard busy by asking again and
+ * again. */
 static uint64_t send_portion(struct client *c)
 {
     struct shard *shard = c->peer.shard;
@@ -295,9 +296,11 @@ static uint64_t send_portion(struct client *c)
 
     shard->step.end_user = client_end_user(c);
     wait_ns = store_callbacks->refill(c);
-    if (shard->step.end_user != NULL && wait_ns == 0 && c->peer.outbox.pending == pending &&
-        client_has_room(c))
-        step_charge(shard, c->account, (step_visits(&shard->step) - visits) * SEARCH_NS_PER_VISIT);
+    if (shard->step.end_user != NULL) {
+        step_charge(shard, c->account,
+                    (step_visits(&shard->step) - visits) * SEARCH_NS_PER_VISIT +
+                        (max_of(c->peer.outbox.pending, pending) - pending) * REPLAY_NS_PER_BYTE);
+    }
     shard->step.end_user = before;
     if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
         c->waiting->portion.mark = waiting_mark_outbox(c);

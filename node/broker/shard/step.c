@@ -2,10 +2,11 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/user.h"
+#include "node/config/tokens.h"
 
 #define SAMPLE_NS CLOCK_NS_PER_MS
 #define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_PER_SEC)
@@ -83,15 +84,16 @@ uint64_t step_end_user_wait_ns(const struct end_user_usage *end_user, uint64_t n
 }
 
 /* A leaky bucket: work moves <throttled_until_ns> ahead by END_USER_SHARE times its duration. The end user waits only
- * for the part that is more than END_USER_CREDIT_NS in the future. */
-static void charge_end_user(struct shard_step *step, uint64_t now_ns, uint64_t work_ns)
+ * for the part that is more than END_USER_CREDIT_NS in the future. More connections than the default limit allows mean
+ * that many visitors share one name, so their share grows accordingly. */
+void step_charge_end_user(struct end_user_usage *end_user, uint64_t now_ns, uint64_t work_ns)
 {
-    uint64_t before_ns = atomic_load(&step->end_user->throttled_until_ns);
-    uint64_t until_ns = (before_ns > now_ns ? before_ns : now_ns) + END_USER_SHARE * work_ns;
-    uint64_t latest_ns = now_ns + WORK_PAUSE_MAX_MS * CLOCK_NS_PER_MS;
+    uint64_t connections = max_of(atomic_load(&end_user->connections), END_USER_CONNECTIONS);
+    uint64_t until_ns = max_of(atomic_load(&end_user->throttled_until_ns), now_ns) +
+                        END_USER_SHARE * work_ns * END_USER_CONNECTIONS / connections;
 
-    atomic_store(&step->end_user->throttled_until_ns, until_ns < latest_ns ? until_ns : latest_ns);
-    step->is_over |= step_end_user_wait_ns(step->end_user, now_ns) > 0;
+    atomic_store(&end_user->throttled_until_ns,
+                 min_of(until_ns, now_ns + WORK_PAUSE_MAX_MS * CLOCK_NS_PER_MS));
 }
 
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
@@ -100,7 +102,8 @@ void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
     uint64_t now_ns = step_now_ns(shard);
 
     if (shard->step.end_user != NULL) {
-        charge_end_user(&shard->step, now_ns, work_ns);
+        step_charge_end_user(shard->step.end_user, now_ns, work_ns);
+        shard->step.is_over |= step_end_user_wait_ns(shard->step.end_user, now_ns) > 0;
         return;
     }
     account_add_to(account, ACCOUNTS_TROUBLED);

@@ -123,6 +123,10 @@ void step_excuse_parsing(struct shard *shard, size_t bytes);
  * cannot measure, because other shards or nodes will do it. */
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns);
 
+/* Charges an end user for work that has ended at <now_ns>. The runtime calls it for all input, even if it is not heavy,
+ * because a flood of cheap operations can keep a shard just as busy. */
+void step_charge_end_user(struct end_user_usage *end_user, uint64_t now_ns, uint64_t work_ns);
+
 /* Returns how long the input of an end user has to wait; usually 0. */
 uint64_t step_end_user_wait_ns(const struct end_user_usage *end_user, uint64_t now_ns);
 

@@ -14,6 +14,7 @@
 #define NAMES_BYTES_MAX (1u << 20)        /* of a command, besides its longest string */
 #define ANONYMOUS_PENDING_MAX (64u << 10) /* unwritten answers before a required login */
 #define TRANSACTION_BYTES_MAX (8u << 20)
+#define SMALL_PAYLOAD_BYTES (64u << 10)
 #define TRANSACTION_COMMANDS_MAX 65536
 
 /* A transaction is parsed twice. After MULTI, each command is only checked and answered with QUEUED. It is not copied,
@@ -282,6 +283,13 @@ static void refuse_unknown(struct redis_client *r, struct bytes name, struct buf
         redis_note_command(r, name, out);
 }
 
+/* A client with a small payload limit, such as an end user, must not hold much more memory by a transaction. */
+static size_t transaction_bytes_max(const struct redis_client *r)
+{
+    return session_view(r->client).payload_max <= SMALL_PAYLOAD_BYTES ? 8 * SMALL_PAYLOAD_BYTES
+                                                                      : TRANSACTION_BYTES_MAX;
+}
+
 /* Writes an error unless the command may run. <row> is NULL for an unknown one. */
 static void check_command(struct redis_client *r, const struct command_row *row,
                           const struct resp_command *command, struct buffer *out)
@@ -304,7 +312,7 @@ static void check_command(struct redis_client *r, const struct command_row *row,
         return;
     } else if ((row->flags & QUEUED) == 0) {
         resp_put_error(out, "ERR Command not allowed inside a transaction");
-    } else if (t->kept_bytes > TRANSACTION_BYTES_MAX || t->count == TRANSACTION_COMMANDS_MAX) {
+    } else if (t->kept_bytes > transaction_bytes_max(r) || t->count == TRANSACTION_COMMANDS_MAX) {
         resp_put_error(out, "ERR transaction is too large");
     }
 }
@@ -422,7 +430,7 @@ static bool read_command(struct redis_client *r, struct input *in)
     else if (t != NULL && t->is_running)
         in->rest = bytes_of(in->rest.data - t->kept_bytes, in->rest.len + t->kept_bytes);
     else if (t != NULL) /* empty lines never reach check_command() */
-        t->is_spoiled |= t->kept_bytes > TRANSACTION_BYTES_MAX;
+        t->is_spoiled |= t->kept_bytes > transaction_bytes_max(r);
     if (t != NULL && !was_running && (t->is_running || t->is_spoiled))
         t->kept_bytes = 0;
     return result != RESP_MORE;

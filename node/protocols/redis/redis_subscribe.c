@@ -11,6 +11,8 @@
  * Threads    The client's shard. No batch may be pending. */
 #include "node/protocols/redis/redis_client.h"
 
+#include "lib/base/minmax.h"
+#include "node/config/permissions.h"
 #include "node/protocols/redis/redis_names.h"
 
 #include <stdlib.h>
@@ -28,11 +30,13 @@
  *
  * Matching a glob can take quadratic time, so the work is limited. *steps counts the comparisons of all patterns for
  * this subject, which share FILTER_STEPS_MAX. Beyond that, each still gets a small budget of its own, so that one
- * costly pattern does not starve ordinary ones. A pattern that exceeds its budget is FILTER_UNDECIDED. */
+ * costly pattern does not starve ordinary ones. The patterns of users with tokens get only a small budget in any
+ * case. A pattern that exceeds its budget is FILTER_UNDECIDED. */
 static enum filter_result filter(const struct options *options, const struct subscription *sub,
                                  struct bytes subject, uint64_t *steps)
 {
-    struct bytes sid = subscription_view(sub).sid;
+    struct subscription_view view = subscription_view(sub);
+    struct bytes sid = view.sid;
     uint64_t steps_max = *steps + FILTER_STEPS_PER_BYTE * (sid.len + subject.len);
     char text[CONTROL_LINE_BYTES_MAX];
     struct bytes channel;
@@ -47,7 +51,10 @@ static enum filter_result filter(const struct options *options, const struct sub
     if (subject.len > sizeof text ||
         !redis_subject_to_channel(subject, redis_separator(options)[0], text, &channel))
         return FILTER_REJECTS;
-    steps_max = steps_max < FILTER_STEPS_MAX ? FILTER_STEPS_MAX : steps_max;
+    if (view.permissions != NULL && view.permissions->is_strict)
+        steps_max = min_of(steps_max, *steps + sid.len + FILTER_STEPS_PER_BYTE * subject.len);
+    else
+        steps_max = max_of(steps_max, FILTER_STEPS_MAX);
     if (redis_pattern_matches(bytes_after(sid, 1), channel, steps, steps_max))
         return FILTER_ACCEPTS;
     return *steps > steps_max ? FILTER_UNDECIDED : FILTER_REJECTS;

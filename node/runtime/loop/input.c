@@ -1,6 +1,7 @@
 #include "node/runtime/loop/input.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "lib/net/tls/stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -29,6 +30,38 @@
 #define READ_SHARED_NS (CLOCK_NS_PER_MS / 4)
 #define READ_FANOUT_NS CLOCK_NS_PER_MS
 #define FANOUT_MIN 8 /* deliveries of a message */
+
+/* --- end users --------------------------------------------------------------------------------- */
+
+static struct end_user_usage *end_user_of(const struct connection *conn)
+{
+    return conn->peer->is_end_user ? client_end_user(client_of(conn->peer)) : NULL;
+}
+
+/* Charges an end user for the time since <begun_ns>, which includes decryption and decompression. The charge is capped,
+ * because the thread may not have run meanwhile. step.h measures longer work exactly. */
+static void charge_end_user(const struct connection *conn, uint64_t begun_ns)
+{
+    uint64_t now_ns;
+
+    if (end_user_of(conn) == NULL)
+        return;
+    now_ns = clock_now_ns();
+    step_charge_end_user(end_user_of(conn), now_ns, min_of(now_ns - begun_ns, 2 * STEP_NS));
+}
+
+/* The session checks the throttle too, but some input never reaches it, such as WebSocket's control frames. */
+static bool pause_throttled_end_user(struct connection *conn, uint64_t now_ns)
+{
+    uint64_t wait_ns =
+        end_user_of(conn) == NULL ? 0 : step_end_user_wait_ns(end_user_of(conn), now_ns);
+
+    if (wait_ns > 0) {
+        conn->paused_until_ns = now_ns + wait_ns;
+        peer_pause(conn->peer);
+    }
+    return wait_ns > 0;
+}
 
 /* --- incomplete operations --------------------------------------------------------------------- */
 
@@ -148,9 +181,12 @@ void input_put_back(struct connection *conn, struct bytes received)
 
 void input_resume(struct connection *conn)
 {
+    uint64_t begun_ns = conn->worker->shard.now_ns;
+
     conn->was_waiting = false;
     if (conn->cut_len > 0)
         process_gathered(conn);
+    charge_end_user(conn, begun_ns);
     connection_update_watch(conn);
 }
 
@@ -345,8 +381,11 @@ bool input_read(struct connection *conn)
     struct block *input = input_block(worker);
     uint64_t in_msgs = conn->peer->in_msgs;
     uint64_t out_msgs = worker->shard.stats.out_msgs;
+    uint64_t begun_ns = worker->shard.now_ns;
     ssize_t n;
 
+    if (pause_throttled_end_user(conn, begun_ns))
+        return false;
     if (input == NULL) {
         peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
         return false;
@@ -354,6 +393,7 @@ bool input_read(struct connection *conn)
     n = conn->cut_need > 0              ? read_gathered(conn, input)
         : conn->cut_len >= GATHER_BYTES ? read_growing(conn)
                                         : read_next(conn, input);
+    charge_end_user(conn, begun_ns);
     if (n >= LONG_READ_BYTES_MIN) {
         uint64_t now_ns = clock_now_ns();
 

@@ -3,6 +3,7 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
+const fs = require('node:fs');
 const http = require('node:http');
 const { once } = require('node:events');
 const nats = require('nats');
@@ -66,7 +67,7 @@ it('logs the limit that refuses a subscription of a browser', async (t) => {
 
 it('limits the subscriptions of all connections of an end user, also after a reload', async (t) => {
     const node = await startMember(t, guideConfig());
-    const subscribe = times(600, (i) => `SUB news.> ${i}\r\n`).join('');
+    const subscribe = times(600, (i) => `SUB news.${i}.> ${i}\r\n`).join('');
     const [first, second] = [await person(node, 'eve', subscribe), await person(node, 'eve')];
     assert.equal((await say(second, subscribe)).match(/exceeded; see limits.max_subscriptions/g).length, 200);
     await person(node, 'ann', subscribe);
@@ -164,7 +165,7 @@ it('closes nobody for a burst of 10 MB to end users who read late', async (t) =>
 });
 
 it('closes a stalled end user with many copies before there is memory pressure', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
-    const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
+    const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`.replace('limits {', '$& max_subscriptions: -1,'));
     const publisher = await backend(node);
     for (let i = 0; i < 10; i++) (await person(node, 'eve', times(100, (k) => `SUB news.> ${i}.${k}\r\n`).join(''))).pause();
     for (let i = 0; i < 300; i++) await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`);
@@ -191,6 +192,58 @@ it('lets an end user who changes subscriptions wait alone', async (t) => {
     await person(node, 'eve', round.repeat(20));
     assert.ok(Date.now() - begin > 1500);
     assert.doesNotMatch(node.log, /account.throttled/);
+});
+
+const cpuMs = (node) => fs.readdirSync(`/proc/${node.pid}/task`)
+    .reduce((sum, thread) => sum + parseInt(fs.readFileSync(`/proc/${node.pid}/task/${thread}/schedstat`)) / 1e6, 0);
+
+// These return a socket of the end user, and what it sends again and again.
+const floods = {
+    'CONNECT lines': async (node) => [await person(node, 'eve'), 'CONNECT {}\r\n'],
+    'WebSocket control frames': async (node) => {
+        const socket = listen(dial(node.websocketPort));
+        const login = `CONNECT {"auth_token":"${tokenOf('eve')}"}\r\nPING\r\n`;
+        socket.write('GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n'
+            + `Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${btoa('0123456789abcdef')}\r\n\r\n`);
+        await socket.hears(/INFO/);
+        socket.write(`\x82\xfe${mqtt.string(login).replace(/../s, '$&\0\0\0\0')}`, 'latin1');
+        await socket.hears(/PONG/);
+        return [socket, '\x8a\x80\0\0\0\0'];
+    },
+    'requests for stored values': async (node) => {
+        await backend(node, times(5000, (i) => `PUB news.${i} 1\r\nx\r\n`).join(''));
+        const socket = dial(node.mqttPort);
+        socket.write(mqtt.encode.connect({ level: 4, user: 'eve', password: tokenOf('eve') }), 'latin1');
+        return [socket, mqtt.encode.subscribe('news/+', { level: 4 })];
+    },
+};
+for (const [name, prepare] of Object.entries(floods)) {
+    it(`limits the CPU time of an end user who floods the node with ${name}`, async (t) => {
+        const node = await startMember(t, guideConfig().replace('WEB {', '$& last_value: [ "news.>" ],'));
+        const [socket, text] = await prepare(node);
+        const chunk = Buffer.from(text.repeat(1e6 / text.length), 'latin1');
+        const send = () => socket.write(chunk, (error) => error || setImmediate(send));
+        const [begin, before] = [Date.now(), cpuMs(node)];
+        socket.removeAllListeners('data').resume();
+        send();
+        await until(() => cpuMs(node) - before > 200);
+        socket.destroy();
+        assert.ok(process.env.NATTER_SANITIZED || Date.now() - begin > 500, `200 ms of CPU time in ${Date.now() - begin} ms`);
+    });
+}
+
+it('limits the Redis patterns and transactions of an end user', async (t) => {
+    const node = await startMember(t, guideConfig());
+    const eve = listen(dial(node.redisPort));
+    eve.write(resp.encode('AUTH', tokenOf('eve')) + resp.encode('MULTI')
+        + resp.encode('PUBLISH', 'chat.red', 'x'.repeat(60_000)).repeat(12) + resp.encode('DISCARD')
+        + [300, 200].map((length) => resp.encode('PSUBSCRIBE', `news.*[${'z'.repeat(length)}]`)).join('')
+        + resp.encode('PSUBSCRIBE', 'news.*[0-9]-end'));
+    await eve.hears(/-end/);
+    assert.match(eve.text, /transaction is too large[^]*NOPERM/);
+    await backend(node, `PUB news.${'a'.repeat(40)}7-end 0\r\n\r\n`);
+    await eve.hears(/pmessage/);
+    await until(async () => (await node.page('varz')).natter.lost_msgs.too_many_wildcards === 1);
 });
 
 it('hides the logins of an auth callout from end users', async (t) => {

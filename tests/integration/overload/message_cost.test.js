@@ -1,5 +1,5 @@
 'use strict';
-// One message to all subscriptions that an end user may have costs little CPU time and memory, in each protocol.
+// One message to a thousand subscriptions of an end user costs little CPU time and memory, in each protocol.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -15,7 +15,7 @@ const SUBSCRIPTIONS = 1000;
 const BYTES = 65_000;
 const TOKEN = tokenOf('eve');
 const CONFIG = `write_deadline: "45s", authorization { timeout: 45
-    tokens: [ ${tokenEntry('permissions { subscribe: ["a.>", "a.> *"], publish: "a.>" }')} ] }`;
+    tokens: [ ${tokenEntry('limits { max_subscriptions: -1 }, permissions { subscribe: ["a.>", "a.> *"], publish: "a.>" }')} ] }`;
 
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
 const procFile = (node, name) => fs.readFileSync(`/proc/${node.pid}/${name}`, 'utf8');

@@ -102,6 +102,45 @@ Test(end_users, hundred_messages_per_second_to_2000_subscribers_are_not_throttle
     }
 }
 
+/* --- duplicate subscriptions ----------------------------------------------------------------- */
+
+/* Returns how many of <count> subscriptions to <pattern> the node accepts. */
+static unsigned subscribe_often(struct client *c, const char *pattern, unsigned count)
+{
+    static unsigned sid;
+
+    for (unsigned i = 0; i < count; i++)
+        sayf(c, "SUB %s %u\r\n", pattern, sid++);
+    return count - count_of(heard(c), "limits.max_subscriptions");
+}
+
+Test(end_users, duplicate_subscriptions_are_limited_across_connections_and_renewals)
+{
+    struct client *first, *second;
+
+    trust("permissions { subscribe: \"stock.>\" }");
+    first = end_user("ann", "");
+    second = end_user("ann", "");
+    cr_expect_eq(subscribe_often(first, "stock.*", 61), 61);
+    say(first, connect_with(token_until(4000000001)));
+    cr_expect_eq(subscribe_often(second, "stock.*", 20), 20);
+    cr_expect_eq(subscribe_often(second, "stock.>", 200), 21);
+    leave(first);
+    cr_expect_eq(subscribe_often(second, "stock.>", 200), 60);
+}
+
+Test(end_users, few_duplicates_of_many_subjects_in_many_tabs_are_accepted)
+{
+    trust("permissions { subscribe: \"stock.>\" }");
+    for (int tab = 0; tab < 5; tab++) {
+        struct client *c = end_user("ann", "");
+
+        for (int i = 0; i < 60; i++)
+            cr_assert_eq(subscribe_often(c, text_of("stock.%d", i), 3), 3);
+        cr_assert_eq(subscribe_often(c, "stock.*", 3), 3);
+    }
+}
+
 /* --- a second CONNECT ------------------------------------------------------------------------ */
 
 Test(end_users, connection_cannot_change_to_another_user)
