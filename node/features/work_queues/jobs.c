@@ -29,9 +29,10 @@
 /* A request is dropped once its inbox has had no subscriber for this long. The delay lets a requester reconnect. */
 #define UNWANTED_NS (5 * CLOCK_NS_PER_SEC)
 
-#define BEHIND_NS (500 * CLOCK_NS_PER_MS) /* a queue is behind once a job waits so long */
-#define BACKLOG_SHARE 10                  /* the backlog gets at least one of so many turns */
-#define PASSING_CHOICES_MAX 128           /* a worker looks at so many jobs behind the backlog */
+#define BEHIND_NS (500 * CLOCK_NS_PER_MS)   /* a queue is behind once a job waits so long */
+#define RECONNECT_NS (5 * CLOCK_NS_PER_SEC) /* a shorter time without workers is no outage */
+#define BACKLOG_SHARE 10                    /* the backlog gets at least one of so many turns */
+#define PASSING_CHOICES_MAX 128             /* a worker looks at so many jobs behind the backlog */
 
 static size_t bytes_of_job(const struct job *job)
 {
@@ -132,8 +133,19 @@ void jobs_note_new_worker(struct work_queue *q)
     if (oldest == NULL ||
         queue_now_ns(q) < max_of(oldest->arrived_ns, q->owned_since_ns) + BEHIND_NS)
         return;
-    q->had_no_worker = !workers_match(q, oldest) || (q->had_no_worker && is_backlog(q, oldest));
+    q->had_no_worker =
+        (!workers_match(q, oldest) &&
+         queue_now_ns(q) >= max_of(q->worker_left_ns, q->owned_since_ns) + RECONNECT_NS) ||
+        (q->had_no_worker && is_backlog(q, oldest));
     q->backlog_until_ns = q->waiting.newest->arrived_ns + 1;
+}
+
+void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t delay_ns)
+{
+    if (delay_ns < BEHIND_NS)
+        return;
+    q->had_no_worker &= q->waiting.oldest != NULL && is_backlog(q, q->waiting.oldest);
+    q->backlog_until_ns = max_of(q->backlog_until_ns, job->arrived_ns + 1);
 }
 
 /* Returns the oldest job that is not in the backlog, or NULL. */

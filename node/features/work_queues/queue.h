@@ -41,7 +41,7 @@ struct job {
     struct job *next_alike; /* in flight: a ring of the jobs with this digest */
     struct job *previous_alike;
     struct job_sender sender;
-    /* The remote workers that have no permission for this job, as a set of their <bit> numbers. */
+    /* The remote workers that may not take this job or cannot reply, as a set of their <bit> numbers. */
     uint64_t refused;
     uint32_t serial; /* in flight: tells it from the others in that ring */
     uint32_t subject_len;
@@ -145,7 +145,10 @@ struct queue_node {
     uint64_t unconfirmed; /* jobs sent to that node, which it has not yet acknowledged with GOT */
     uint64_t got;         /* jobs received from that node, which we have not yet acknowledged */
     uint64_t report_ns;   /* when to send GOT for these */
-    uint64_t bypass_ns;   /* from when must_bypass() holds; 0: not planned */
+    uint64_t peers;       /* from its last PEERS line */
+    uint64_t told_peers;  /* what it knows of ours */
+    uint64_t clock_offset_ns; /* see transit_delay_ns() */
+    uint64_t last_job_ns;     /* when that was updated; 0: never */
 };
 
 struct work_queue {
@@ -190,6 +193,7 @@ struct work_queue {
 
     /* The backlog: see jobs_note_new_worker(). */
     uint64_t owned_since_ns;
+    uint64_t worker_left_ns;   /* when a worker has last left */
     uint64_t backlog_until_ns; /* requests that arrived before this time are the backlog */
     uint64_t last_request_ns;  /* when the newest request has arrived */
     uint64_t passed_ns;        /* when a job has last overtaken the backlog */
@@ -212,7 +216,8 @@ struct work_queue {
     bool announces; /* this node sends interest in the group to other servers */
     /* Until then job_offer() does nothing, since the queue of another node might be mistaken for a plain member. */
     uint64_t settled_ns;
-    uint64_t withdraw_ns; /* when to stop announcing the group; 0: not planned */
+    uint64_t broken_link_ns; /* from when has_broken_link() holds; 0: no node has more peers */
+    uint64_t withdraw_ns;    /* when to stop announcing the group; 0: not planned */
 };
 
 /* The module's state in the node. Any shard may use the atomic members. */
@@ -220,6 +225,7 @@ struct work_node {
     struct work_account *first; /* the accounts that have had a rule */
     _Atomic bool has_work;      /* for the end of the home shard's turn */
     uint64_t due_ns;
+    uint64_t now_ns; /* at the end of the last turn; valid even when the shards are gone */
     uint64_t stopping_since_ns; /* only with <is_stopping> */
     unsigned rank;              /* of this node, at the end of the last turn */
     bool moves_workers;         /* the node drains, and closes each worker that is idle */
@@ -328,6 +334,9 @@ struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes 
 /* Call it before a worker is enlisted. If the queue is behind, the waiting requests without a time to live
  * become the backlog. Their callers may have given up, so other jobs can pass them. */
 void jobs_note_new_worker(struct work_queue *q);
+
+/* Call it for a job from another node. If it took much longer than usual, the requests up to it become the backlog. */
+void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t delay_ns);
 
 /* <job> is the oldest job that the worker accepts. Returns that job, or a newer one that overtakes the backlog. */
 struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job);

@@ -7,12 +7,13 @@
  *
  *     NODE rank flags   the sender has the rule, and is in this state
  *     GONE              it no longer has the rule
+ *     PEERS count       it has routes to so many nodes with the rule
  *     CREDIT id total   the owner may send so many jobs in all to this worker
  *     LEFT id           this worker has left
  *     GOT count         so many more jobs have arrived; it only serves to count jobs that are perhaps lost
  *     TAKEN receipt     the owner has a job whose publisher waits: see receipts.c
  *
- * The ranks are, from lowest to highest: stopping, draining, unready (still joining the cluster), and ready.
+ * The ranks are, from lowest to highest: stopping, draining, unready (joining, or lacking a route), and ready.
  *
  * These fields of queue.h are easy to confuse:
  *
@@ -50,6 +51,7 @@
 
 /* A job waits for the subscription of its requester until it has this age. */
 #define INBOX_NS (500 * CLOCK_NS_PER_MS)
+#define INBOX_WITH_BROKEN_LINK_NS (20 * CLOCK_NS_PER_MS)
 
 /* A node's interest and its NODE line arrive one after the other. In between, its queue looks like a member. */
 #define SETTLING_NS (500 * CLOCK_NS_PER_MS)
@@ -57,8 +59,8 @@
 /* A node that stops waits so long for another node to load the account. */
 #define LOADING_NS (5 * CLOCK_NS_PER_SEC)
 
-/* An owner that has not learned of any worker after this time has no route to their nodes. */
-#define BYPASS_NS (5 * CLOCK_NS_PER_SEC)
+/* A node that has had fewer peers than another one for this long has a broken link. */
+#define BROKEN_LINK_NS (5 * CLOCK_NS_PER_SEC)
 
 /* One GOT covers the jobs of so much time. */
 #define REPORT_NS (100 * CLOCK_NS_PER_MS)
@@ -258,6 +260,8 @@ static void forget_refusals(struct work_queue *q)
     for (struct job *job = q->has_refusals ? q->waiting.oldest : NULL; job != NULL;
          job = job->newer)
         job->refused = 0;
+    for (struct job_worker *w = q->has_refusals ? q->workers : NULL; w != NULL; w = w->next)
+        w->cursor = NULL;
     q->has_refusals = false;
 }
 
@@ -327,27 +331,35 @@ static void settle_node(struct work_queue *q, struct queue_node *node)
     account_lock_write_end(q->owned_by->lock);
 }
 
-/* Whether a broken link separates <node>, which acts as the owner, from all workers. Jobs would expire there, so this
- * node leaves it out of the choice, as the workers' nodes do. A local worker ends that, since it can serve <node>. */
-static bool must_bypass(struct work_queue *q, struct queue_node *node)
+/* Tells the other nodes how many peers this one has, and notes whether any of them has more. */
+static void compare_peers(struct work_queue *q)
 {
-    bool is_partitioned = false;
+    uint64_t own = 0;
+    uint64_t most = 0;
 
-    if ((node->flags & (NODE_ANNOUNCES | NODE_HAS_WORKERS)) == NODE_ANNOUNCES &&
-        q->stats.workers == 0) {
-        for (const struct queue_node *other = q->nodes; other != NULL; other = other->next)
-            is_partitioned |= (other->flags & NODE_HAS_WORKERS) != 0 && link_to(q, other) != NULL;
+    for (const struct queue_node *node = q->nodes; node != NULL; node = node->next) {
+        if (link_to(q, node) != NULL) {
+            own++;
+            most = max_of(most, node->peers);
+        }
     }
-    if (!is_partitioned) {
-        node->bypass_ns = 0;
-        return false;
+    for (struct queue_node *node = q->nodes; node != NULL; node = node->next) {
+        if (own != max_of(node->told_peers, 1))
+            send_line(q, link_to(q, node), "PEERS", (uint64_t[]){own, 0}, NULL);
+        node->told_peers = own;
     }
-    if (node->bypass_ns == 0)
-        node->bypass_ns = queue_now_ns(q) + BYPASS_NS;
-    if (queue_now_ns(q) >= node->bypass_ns)
-        return true;
-    queue_wake_at(q, node->bypass_ns);
-    return false;
+    if (own >= most)
+        q->broken_link_ns = 0;
+    else if (q->broken_link_ns == 0)
+        q->broken_link_ns = queue_now_ns(q) + BROKEN_LINK_NS;
+    if (q->broken_link_ns > queue_now_ns(q))
+        queue_wake_at(q, q->broken_link_ns);
+}
+
+/* Such a node may not reach all workers and requesters, so it leaves the queue to a better connected one. */
+static bool has_broken_link(const struct work_queue *q)
+{
+    return q->broken_link_ns != 0 && queue_now_ns(q) >= q->broken_link_ns;
 }
 
 /* Drops the nodes that are gone, and chooses the owner. <rank> is this node's. A job only moves on to a node with a
@@ -356,7 +368,6 @@ static void choose_owner(struct work_queue *q, uint64_t rank)
 {
     uint64_t score =
         rank == RANK_STOPPING ? UINT64_MAX : score_of(q, shard_view(q->intake.home).server_id);
-    bool can_keep_jobs = rank == RANK_READY;
     struct queue_node *owner = NULL;
 
     for (struct queue_node **at = &q->nodes, *node; (node = *at) != NULL;) {
@@ -365,8 +376,7 @@ static void choose_owner(struct work_queue *q, uint64_t rank)
             continue;
         }
         settle_node(q, node);
-        if (!(must_bypass(q, node) && can_keep_jobs) &&
-            (node->rank > rank || (node->rank == rank && node->score > score))) {
+        if (node->rank > rank || (node->rank == rank && node->score > score)) {
             owner = node;
             rank = node->rank;
             score = node->score;
@@ -457,6 +467,9 @@ void queue_owner_update(struct work_queue *q)
      * over meanwhile. */
     if (q->retire_ns != 0 && rank > RANK_DRAINING)
         rank = RANK_DRAINING;
+    compare_peers(q);
+    if (has_broken_link(q) && rank == RANK_READY)
+        rank = RANK_UNREADY;
     choose_owner(q, (uint64_t)rank);
     for (struct queue_node *node = q->nodes; node != NULL; node = node->next)
         report_jobs(q, node);
@@ -640,6 +653,10 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         return STATUS_OK;
     if (bytes_equal_str(verb, "CREDIT"))
         return on_credit(q, *at, numbers, words);
+    if (bytes_equal_str(verb, "PEERS")) {
+        (*at)->peers = numbers[0];
+        forget_refusals(q); /* its workers may reach more requesters now */
+    }
     if (bytes_equal_str(verb, "GONE"))
         drop_node(q, at);
     else if (bytes_equal_str(verb, "GOT"))
@@ -669,11 +686,36 @@ static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
     return arrived_ns;
 }
 
-/* Gives a job to the worker that the owner has chosen. False: it returns to the owner. */
+/* Returns how much longer than usual a job was in transit, for example because this node hung. The usual difference
+ * between the two clocks is the smallest one so far. It slowly rises, since clocks drift. */
+static uint64_t transit_delay_ns(const struct work_queue *q, struct queue_node *from,
+                                 const uint64_t numbers[FIELD_COUNT])
+{
+    uint64_t now_ns = queue_now_ns(q);
+    uint64_t offset_ns =
+        now_ns - numbers[FIELD_STAMP] - numbers[FIELD_AGE]; /* it may wrap around */
+
+    from->clock_offset_ns += (now_ns - from->last_job_ns) / 100;
+    if (from->last_job_ns == 0 || (int64_t)(offset_ns - from->clock_offset_ns) < 0)
+        from->clock_offset_ns = offset_ns;
+    from->last_job_ns = now_ns;
+    return offset_ns - from->clock_offset_ns;
+}
+
+/* Whether the sender of the job knew a subscriber of its reply subject, and this node does not. */
+static bool lacks_inbox(const struct work_queue *q, const struct job *job)
+{
+    return (job->flags & JOB_HAS_INBOX) != 0 &&
+           !account_has_interest(q->intake.home, q->intake.account, job_event(job).reply);
+}
+
+/* Gives a job to the worker that the owner has chosen. False: it returns to the owner. That includes a request from
+ * behind a broken link, whose reply would be lost. */
 static bool give_to_named(struct job_worker *w, struct job *job)
 {
     w->taken++;
-    if (worker_room(w) > 0 && worker_accepts(w, job)) {
+    if (worker_room(w) > 0 && worker_accepts(w, job) &&
+        !(has_broken_link(w->queue) && lacks_inbox(w->queue, job))) {
         worker_hand_over(w, job);
         return true;
     }
@@ -695,10 +737,10 @@ void queue_owner_hand_over(struct work_queue *q)
     while ((job = q->arriving.oldest) != NULL) {
         struct job_worker *w = find_worker(q, NULL, job->worker_id);
 
-        if ((job->worker_id == 0 || (w != NULL && worker_room(w) > 0)) &&
-            (job->flags & JOB_HAS_INBOX) != 0 && may_wait &&
-            !account_has_interest(q->intake.home, q->intake.account, job_event(job).reply)) {
-            if (job_age_ns(job, now_ns) < INBOX_NS) {
+        if ((job->worker_id == 0 || (w != NULL && worker_room(w) > 0)) && may_wait &&
+            lacks_inbox(q, job)) {
+            if (job_age_ns(job, now_ns) <
+                (has_broken_link(q) ? INBOX_WITH_BROKEN_LINK_NS : INBOX_NS)) {
                 queue_wake_at(q, now_ns + ROUTE_RETRY_NS);
                 return;
             }
@@ -723,6 +765,8 @@ static void receive_job(struct work_queue *q, struct link *link, struct job *job
 
     if (from != NULL && from->got++ == 0)
         from->report_ns = queue_now_ns(q) + REPORT_NS;
+    if (from != NULL)
+        jobs_note_transit(q, job, transit_delay_ns(q, from, numbers));
     job->worker_id = numbers[FIELD_WORKER];
     job->worker_bit = numbers[FIELD_BIT] % 64;
     job->flags = (uint8_t)numbers[FIELD_FLAGS];

@@ -185,6 +185,22 @@ Test(outage, only_requests_are_passed_after_a_scale_up)
     cr_expect_str_eq(all_jobs_of(c), "245673");
 }
 
+Test(outage, reconnect_of_the_only_worker_does_not_endanger_patient_callers)
+{
+    configure(RULE("max_wait: 10m"));
+    for (int seconds = 2; seconds < 10; seconds += 4) {
+        struct client *c;
+
+        leave(worker_on(0, "jobs.>"));
+        say(publisher, REQUEST("1") REQUEST("2"));
+        wait_for(seconds);
+        c = worker_on(0, "jobs.>");
+        say(publisher, REQUEST("3"));
+        cr_expect_str_eq(all_jobs_of(c), seconds == 2 ? "123" : "132");
+        leave(c);
+    }
+}
+
 Test(outage, busy_workers_are_no_outage)
 {
     struct client *c = worker_on(0, "jobs.>");

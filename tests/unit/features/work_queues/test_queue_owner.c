@@ -181,54 +181,90 @@ Test(shared_queue, node_owns_the_queue_again_when_the_owner_is_out_of_reach)
     cr_expect_str_eq(jobs_of(c), "1");
 }
 
-/* Returns a ready node with a higher score than this one. */
-static struct fake_route *ready_owner(const char *state)
+/* Returns a ready node with a lower score than this one, which also reaches a third node. */
+static struct fake_route *better_connected_node(void)
 {
     for (char name = 'd';; name++) {
-        struct fake_route *n = node_with_rule(text_of("%c", name), state);
+        struct fake_route *n = node_with_rule(text_of("%c", name), "3 0");
 
-        if (!stats().is_owner)
+        fake_route_say(n, WQ "PEERS 2 0\r\n");
+        if (stats().is_owner)
             return n;
         fake_route_leaves(n);
     }
 }
 
-Test(shared_queue, jobs_bypass_an_owner_without_a_route_to_the_workers)
+Test(shared_queue, owner_with_a_broken_link_leaves_the_queue_to_a_better_connected_node)
 {
-    struct fake_route *owner, *c;
+    struct fake_route *other;
+    const char *text;
 
     begin_with(RULE(""));
-    owner = ready_owner("3 1");
-    c = node_with_rule("c", "2 2");
+    other = better_connected_node();
+    say(publisher, JOB("a", "1"));
     wait_for(4);
-    cr_expect_not(stats().is_owner);
+    cr_expect(stats().is_owner);
     wait_for(1.1);
-    say(publisher, JOB("a", "1") JOB("a", "2"));
-    fake_route_say(c, WQ "CREDIT 7 1 5 0 jobs.a\r\n");
-    expect_part(fake_route_heard(c), " 1\r\n1\r\n");
-    fake_route_say(owner, WQ "NODE 3 3\r\n");
-    expect_part(fake_route_heard(owner), " 1\r\n2\r\n");
+    text = fake_route_heard(other);
+    expect_part(text, WQ "NODE 2 ");
+    expect_part(text, " 1\r\n1\r\n");
+    node_with_rule("c", "2 0");
+    expect_part(fake_route_heard(other), WQ "PEERS 2 0\r\n");
+    cr_expect(stats().is_owner);
 }
 
-Test(shared_queue, local_worker_serves_an_owner_that_was_bypassed)
+Test(shared_queue, node_with_a_broken_link_returns_requests_that_it_cannot_answer)
 {
     struct fake_route *owner;
+    struct client *c;
 
     begin_with(RULE(""));
-    owner = ready_owner("3 1");
-    node_with_rule("c", "2 2");
+    owner = better_connected_node();
     wait_for(5.1);
-    worker_on(0, "jobs.>");
-    expect_part(fake_route_heard(owner), WQ "CREDIT ");
+    c = worker_on(0, "jobs.>");
+    fake_route_say(owner, "MMSG $G jobs.a work_queues w 1 3 0 5 0 4 far 0 1\r\n1\r\n");
+    wait_for(0.03);
+    expect_part(fake_route_heard(owner), "MMSG $G jobs.a work_queues w 0 0 8 ");
+    fake_route_say(owner, "MMSG $G jobs.a work_queues w 1 3 0 6 0 4 in 0 1\r\n2\r\n");
+    cr_expect_str_eq(jobs_of(c), "2");
 }
 
-Test(shared_queue, node_that_passes_jobs_to_its_own_owner_is_not_bypassed)
+Test(shared_queue, refused_request_is_offered_again_when_the_link_is_back)
 {
+    struct fake_route *b;
+
     begin_with(RULE(""));
-    ready_owner("3 0");
-    node_with_rule("c", "2 2");
-    wait_for(5.1);
-    cr_expect_not(stats().is_owner);
+    b = node_with_rule("b", "2 2");
+    fake_route_say(
+        b, WQ "CREDIT 7 9 5 0 jobs.a\r\nMMSG $G jobs.a work_queues w 0 0 1 5 0 0 in 0 1\r\n1\r\n");
+    cr_expect_eq(stats().depth, 1);
+    fake_route_say(b, WQ "PEERS 2 0\r\n");
+    cr_expect_eq(stats().depth, 0);
+}
+
+static void send_request(struct fake_route *from, uint64_t sent_ms, char text)
+{
+    fake_route_sayf(from, "MMSG $G jobs.a work_queues w 0 0 0 %llu 0 0 in 0 1\r\n%c\r\n",
+                    (unsigned long long)(sent_ms * CLOCK_NS_PER_MS), text);
+}
+
+Test(shared_queue, requests_that_were_stuck_in_transit_are_overtaken)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin_with(RULE(""));
+    c = worker_on(0, "jobs.>");
+    b = node_with_rule("b", "2 0");
+    send_request(b, 1000, '1');
+    wait_for(3);
+    send_request(b, 1100, '2');
+    send_request(b, 3900, '3');
+    send_request(b, 4000, '4');
+    for (unsigned i = 0; i < 4; i++) {
+        cr_assert_eq(jobs_of(c)[0], "1342"[i]);
+        respond(c, i);
+    }
 }
 
 Test(shared_queue, node_that_has_hung_sends_no_job_into_a_route_that_may_be_dead)
