@@ -12,7 +12,6 @@
 #include "node/broker/client/silent_member.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
-#include "node/broker/delivery/storable.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
@@ -481,7 +480,7 @@ void client_set_checked(struct client *c)
                     atomic_load(&c->account->mappings) != NULL ||
                     (c->permission_cache != NULL &&
                      (!permission_cache_is_steady(c->permission_cache) ||
-                      c->login.permissions->is_strict || storable_checks_replies(c->account)));
+                      c->login.permissions->is_strict || stored_checks_replies(c->account)));
 }
 
 void client_options_changed(struct peer *p)

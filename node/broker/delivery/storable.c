@@ -59,14 +59,6 @@ static bool is_harmless_reply(struct bytes reply)
     return reply.len == 0 || storable_is_inbox(reply) || jetstream_is_ack(reply);
 }
 
-bool storable_checks_replies(const struct account *account)
-{
-    const struct imports *imports = atomic_load(&account->imports);
-
-    return account->has_last_values ||
-           (store_callbacks != NULL && imports != NULL && imports->of[IMPORT_SERVICE].count > 0);
-}
-
 bool storable_allows_reply(struct shard *shard, const struct account *account,
                            const struct permissions *p, struct bytes reply)
 {

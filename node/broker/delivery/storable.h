@@ -40,13 +40,10 @@ struct delivery;
 struct message;
 struct permissions;
 
-/* Whether a response in the account could change a last value: its own, or one behind a service import. */
-bool storable_checks_replies(const struct account *account);
-
 /* Whether a requester with <permissions> may use the reply subject <reply>. It may not if a response could change a
  * last value that the requester may not publish itself. A subject that the account maps, or imports as a service, could
  * lead to any value. An end user (a client with a token) may only name its own inbox, or a subject that it may publish
- * to. Call the function only if storable_checks_replies(), or for an end user. */
+ * to. Call the function only if stored_checks_replies(), or for an end user. */
 bool storable_allows_reply(struct shard *shard, const struct account *account,
                            const struct permissions *permissions, struct bytes reply);
 

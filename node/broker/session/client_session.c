@@ -292,7 +292,7 @@ static bool check_reply_permission(struct client *c, struct bytes reply)
          permissions_may_subscribe(p, reply, bytes_of("", 0)) == SUBSCRIBE_DENIED)) {
         advice = "; with allow_responses, it needs a publish permission, or a leading _ and a "
                  "subscribe permission";
-    } else if ((!p->is_strict && !storable_checks_replies(c->account)) ||
+    } else if ((!p->is_strict && !stored_checks_replies(c->account)) ||
                storable_allows_reply(c->peer.shard, c->account, p, reply)) {
         return true;
     }

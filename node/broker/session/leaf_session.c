@@ -10,6 +10,7 @@
 #include "lib/nats/version.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/broker/client/stored.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/fence.h"
 #include "node/broker/delivery/delivery.h"
@@ -596,7 +597,7 @@ static bool has_interest_in(struct leaf *leaf, struct bytes subject)
 static bool may_use_reply(struct leaf *leaf, struct bytes reply)
 {
     return leaf_rules_accept_stored_subject(leaf, reply) &&
-           (!storable_checks_replies(leaf->account) ||
+           (!stored_checks_replies(leaf->account) ||
             storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
                                   reply));
 }
