@@ -728,6 +728,7 @@ static bool give_to_named(struct job_worker *w, struct job *job)
 void queue_owner_hand_over(struct work_queue *q)
 {
     uint64_t now_ns = queue_now_ns(q);
+    uint64_t wait_ns = has_broken_link(q) ? INBOX_WITH_BROKEN_LINK_NS : INBOX_NS;
     bool may_wait = true;
     struct job *job;
 
@@ -739,8 +740,7 @@ void queue_owner_hand_over(struct work_queue *q)
 
         if ((job->worker_id == 0 || (w != NULL && worker_room(w) > 0)) && may_wait &&
             lacks_inbox(q, job)) {
-            if (job_age_ns(job, now_ns) <
-                (has_broken_link(q) ? INBOX_WITH_BROKEN_LINK_NS : INBOX_NS)) {
+            if (job_age_ns(job, now_ns) < wait_ns) {
                 queue_wake_at(q, now_ns + ROUTE_RETRY_NS);
                 return;
             }
