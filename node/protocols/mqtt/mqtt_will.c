@@ -65,6 +65,14 @@ static size_t will_bytes(const struct mqtt_will *will)
 
 /* --- while the device is connected ------------------------------------------------------------ */
 
+/* Returns now, or the beginning of a hang that has just ended. */
+static uint64_t earliest_send_ns(const struct mqtt_client *m)
+{
+    struct shard *shard = client_view(m->client).shard;
+
+    return shard_view(shard).now_ns - mqtt_input_age_ns(shard);
+}
+
 bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect)
 {
     struct mqtt_publish message = {.topic = connect->will_topic,
@@ -95,15 +103,17 @@ bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect)
     memcpy(m->will->text + will.topic_len + will.payload_len, message.properties.data,
            will.properties_len);
     client_charge(m->client, (int64_t)will_bytes(&will));
-    mqtt_will_note_input(m);
+    m->will->alive_ns = earliest_send_ns(m);
     return true;
 }
 
+/* On a connection that was accepted after a hang, only CONNECT and the packets that came with it can be old. */
 void mqtt_will_note_input(struct mqtt_client *m)
 {
-    struct shard *shard = client_view(m->client).shard;
+    uint64_t sent_ns = earliest_send_ns(m);
+    bool is_new = session_view(m->client).connected_ns > sent_ns + PULSE_NS;
 
-    m->will->alive_ns = shard_view(shard).now_ns - mqtt_input_age_ns(shard);
+    m->will->alive_ns = is_new ? shard_view(client_view(m->client).shard).now_ns : sent_ns;
 }
 
 void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic)
@@ -120,7 +130,7 @@ void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic)
 
     if (is_status)
         m->will->has_status = true;
-    if (may_have_left || (is_status && age_ns > 0))
+    if (may_have_left || (is_status && age_ns > 0 && m->will->alive_ns <= sent_ns + PULSE_NS))
         client_backdate(m->client, sent_ns);
 }
 

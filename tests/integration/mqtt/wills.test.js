@@ -100,6 +100,16 @@ describe('wills in a cluster', { concurrency: true }, () => {
         }
     });
 
+    it('a device that moves to a node just after that has hung is online', async (t) => {
+        const { first, second, moved } = await twoNodes(t);
+        second.signal('SIGSTOP');
+        moved.close();
+        await (await mqtt.connect(first.mqttPort, { keepAlive: 2 })).closed(); // after three seconds
+        second.signal('SIGCONT');
+        await goOnline(second, 'moved');
+        for (const node of [second, first]) await hasStatus(node, 'moved', 'online');
+    });
+
     it('a node in lame duck mode publishes only the will of the dead device, before it exits', async (t) => {
         const { first, second, moved, dead } = await twoNodes(t, 'lame_duck_grace_period: 1s, lame_duck_duration: 30s');
         const watcher = await watch(second, '+');
