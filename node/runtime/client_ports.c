@@ -102,8 +102,7 @@ static bool listen_on_port(struct client_port *port)
     if (!acceptor_open(&port->acceptor, port->node->workers[0].loop, options.host,
                        (int)options.port, client_protocols[port->kind].label))
         return false;
-    if (port->kind == PORT_WEBSOCKET && options.port > 0 &&
-        all->seeds.count + all->lookupds.count > 0)
+    if (port->kind != PORT_NATS && options.port > 0 && all->seeds.count + all->lookupds.count > 0)
         listener_suspend(port->acceptor.listener);
     port->node->broker.ports[port->kind] = (uint16_t)listener_port(port->acceptor.listener);
     acceptor_reserve_files(&port->acceptor);
@@ -127,7 +126,6 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
 {
     struct node *node = watcher->data;
     const struct cluster *cluster = node->broker.cluster;
-    const struct acceptor *web = &node->client_ports[PORT_WEBSOCKET].acceptor;
     bool is_ready = cluster == NULL || cluster->admission.is_ready;
     /* An unready node counts as "cannot join" in three cases: the other nodes refuse it or do not answer, it waits for
      * their keys (key_sharing.h), or it waits for a module that lets it serve clients meanwhile. */
@@ -143,19 +141,20 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
      * early. */
     if (expects_to_join && !cluster->admission.greets_clients)
         return;
-    if (!expects_to_join && web->listener != NULL && web->accept == NULL &&
-        !listener_resume(web->listener)) {
-        log_event(LOG_ERROR, "listener.lost", "for=websocket reason=\"%s\"", strerror(errno));
-        node_leave(node);
-        return;
-    }
-    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+    /* The NATS port comes last, because it logs that the node is ready. */
+    for (enum port_kind kind = client_protocol_count; kind-- > 0;) {
         struct client_port *port = &node->client_ports[kind];
 
         /* Skip the ports that are not open, that accept already, or that must still wait. */
         if (port->acceptor.listener == NULL || port->acceptor.accept != NULL ||
             (expects_to_join && kind != PORT_NATS))
             continue;
+        if (!listener_resume(port->acceptor.listener)) {
+            log_event(LOG_ERROR, "listener.lost", "for=%s reason=\"%s\"",
+                      client_protocols[kind].label, strerror(errno));
+            node_leave(node);
+            return;
+        }
         acceptor_serve(&port->acceptor, open_on_worker, port);
         if (kind == PORT_NATS)
             ports_file_log(node);

@@ -37,8 +37,8 @@ struct client_port {
  *                            refuse them with STATUS_NOT_JOINED
  *     it is ready            all ports serve clients
  *
- * In the first state, a WebSocket port with a fixed number refuses connections instead, so a proxy tries another node.
- * A POST could otherwise outwait its sender, and would then be published after the sender's newer messages.
+ * In the first state, the other ports refuse connections instead if they have fixed numbers, so that a proxy tries
+ * another node. A POST or an MQTT will could otherwise outwait its sender, and follow the sender's newer messages.
  *
  * The node logs "Server is ready" when the NATS port begins to accept. */
 bool client_ports_open(struct node *node);

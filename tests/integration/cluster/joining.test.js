@@ -68,6 +68,18 @@ it('refuses connections to its WebSocket port while it joins, so that a proxy tr
     assert.equal((await post({ websocketPort })).status, 204);
 });
 
+it('refuses MQTT and Redis connections while it joins, so that it executes no abandoned input later', async (t) => {
+    const patience = 'authorization { timeout: 45 }';
+    const old = await startMember(t, '', [], patience);
+    const ports = [await freePort(), await freePort()];
+    const blocks = `mqtt { listen: "127.0.0.1:${ports[0]}" }\nredis { listen: "127.0.0.1:${ports[1]}" }`;
+    old.signal('SIGSTOP');
+    await startServer({ killAfter: t, config: (node) => `${blocks}\n${clusterBlock(node, [old.routePort], patience)}` });
+    for (const port of ports) assert.equal(await accepts(port), false);
+    old.signal('SIGCONT');
+    for (const port of ports) await until(() => accepts(port));
+});
+
 it('refuses HTTP, Redis and MQTT while the cluster refuses it, and serves them afterwards', async (t) => {
     const old = await startMember(t, '', [], 'authorization { user: a, password: right }');
     const node = await startMember(t, '', [old.routePort], 'authorization { user: a, password: wrong }');
