@@ -243,7 +243,7 @@ it('limits the Redis patterns and transactions of an end user', async (t) => {
     assert.match(eve.text, /transaction is too large[^]*NOPERM/);
     await backend(node, `PUB news.${'a'.repeat(40)}7-end 0\r\n\r\n`);
     await eve.hears(/pmessage/);
-    await until(async () => (await node.page('varz')).natter.lost_msgs.too_many_wildcards === 1);
+    await until(async () => (await node.page('varz')).natter.lost_msgs.too_many_wildcards > 0); // each shard counts it
 });
 
 it('hides the logins of an auth callout from end users', async (t) => {
