@@ -88,7 +88,9 @@ uint64_t step_end_user_wait_ns(const struct end_user_usage *end_user, uint64_t n
  * that many visitors share one name, so their share grows accordingly. */
 void step_charge_end_user(struct end_user_usage *end_user, uint64_t now_ns, uint64_t work_ns)
 {
-    uint64_t connections = max_of(atomic_load(&end_user->connections), END_USER_CONNECTIONS);
+    uint64_t ended = atomic_load(&end_user->held);
+    uint64_t connections =
+        max_of(atomic_load(&end_user->connections), ended + END_USER_CONNECTIONS) - ended;
     uint64_t until_ns = max_of(atomic_load(&end_user->throttled_until_ns), now_ns) +
                         END_USER_SHARE * work_ns * END_USER_CONNECTIONS / connections;
 

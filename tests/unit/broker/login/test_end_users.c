@@ -102,6 +102,17 @@ Test(end_users, hundred_messages_per_second_to_2000_subscribers_are_not_throttle
     }
 }
 
+Test(end_users, share_grows_with_open_connections_but_not_with_pending_wills)
+{
+    struct end_user_usage shared = {.connections = 1000};
+    struct end_user_usage with_wills = {.connections = 1000, .held = 990};
+
+    step_charge_end_user(&shared, fixture.now_ns, 50 * CLOCK_NS_PER_MS);
+    step_charge_end_user(&with_wills, fixture.now_ns, 50 * CLOCK_NS_PER_MS);
+    cr_expect_eq(step_end_user_wait_ns(&shared, fixture.now_ns), 0);
+    cr_expect_gt(step_end_user_wait_ns(&with_wills, fixture.now_ns), 0);
+}
+
 /* --- duplicate subscriptions ----------------------------------------------------------------- */
 
 /* Returns how many of <count> subscriptions to <pattern> the node accepts. */
