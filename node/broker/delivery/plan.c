@@ -4,7 +4,7 @@
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/client/client.h"
+#include "node/broker/client/stored.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"
@@ -217,7 +217,7 @@ static bool collect_imported(struct builder *builder, const struct stream_import
     if (match == NULL)
         return false;
     match->name = name;
-    match->importer = importer->has_last_values ? importer->index + 1 : 0;
+    match->importer = stored_checks_replies(importer) ? importer->index + 1 : 0;
     note_waiting(builder, match);
     return true;
 }

@@ -232,7 +232,7 @@ struct plan_match {
     uint64_t variant;             /* of that format */
     const struct slow_rule *rule; /* of such a client */
     struct plan_name name;
-    /* 1 + the index of its account, if that imports the subject and has last values; or 0 */
+    /* 1 + the index of its account, if that imports the subject and checks replies; or 0 */
     uint32_t importer;
 };
 

@@ -4,6 +4,7 @@
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/broker/client/stored.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
@@ -110,7 +111,7 @@ bool storable_replies_reach(struct shard *shard, const struct account *importer)
     static const struct permissions none = {.answers_only = true};
     const struct batch *batch = &shard->delivery->batch;
 
-    for (uint32_t i = 0; i < batch->count && importer->has_last_values; i++) {
+    for (uint32_t i = 0; i < batch->count && stored_checks_replies(importer); i++) {
         const struct message *m = &batch->messages[i];
 
         if (m->reply_len > 0 &&

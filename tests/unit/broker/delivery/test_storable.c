@@ -221,6 +221,17 @@ Test(storable, imported_stream_loses_a_reply_subject_that_the_importer_stores)
     cr_expect_str_eq(heard(ann), "MSG news 1 _INBOX.1 0\r\n\r\nMSG news 1 in 0\r\n\r\n");
 }
 
+Test(storable, imported_stream_loses_a_reply_subject_that_leads_to_an_imported_service)
+{
+    configure("accounts { A { users: [ {user: ann, password: x} ], imports: [\n"
+              "{stream: {account: B, subject: news}}, {service: {account: C, subject: v.tea}} ] }\n"
+              "B { users: [ {user: bob, password: x} ], exports: [ {stream: news} ] }\n"
+              "C { " VALUES ", exports: [ {service: v.tea} ] } }");
+    say(ann = join_as(1, "ann"), "SUB news 1\r\n");
+    say(join_as(0, "bob"), "PUB news v.tea 0\r\n\r\nPUB news in 0\r\n\r\n");
+    cr_expect_str_eq(heard(ann), "MSG news 1 0\r\n\r\nMSG news 1 in 0\r\n\r\n");
+}
+
 Test(storable, other_requests_of_an_imported_batch_keep_their_reply_subjects)
 {
     static const char expected[] =
