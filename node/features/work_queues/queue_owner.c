@@ -59,8 +59,9 @@
 /* A node that stops waits so long for another node to load the account. */
 #define LOADING_NS (5 * CLOCK_NS_PER_SEC)
 
-/* A node that has had fewer peers than another one for this long has a broken link. */
-#define BROKEN_LINK_NS (5 * CLOCK_NS_PER_SEC)
+/* A node that has had fewer peers than another one for this long has a broken link. The ping interval is added,
+ * because nodes notice a hung peer at different times. */
+#define BROKEN_LINK_NS (2 * CLOCK_NS_PER_SEC)
 
 /* One GOT covers the jobs of so much time. */
 #define REPORT_NS (100 * CLOCK_NS_PER_MS)
@@ -334,6 +335,7 @@ static void settle_node(struct work_queue *q, struct queue_node *node)
 /* Tells the other nodes how many peers this one has, and notes whether any of them has more. */
 static void compare_peers(struct work_queue *q)
 {
+    uint64_t ping_ns = (uint64_t)shard_view(q->intake.home).options->cluster_ping_interval_ns;
     uint64_t own = 0;
     uint64_t most = 0;
 
@@ -351,7 +353,7 @@ static void compare_peers(struct work_queue *q)
     if (own >= most)
         q->broken_link_ns = 0;
     else if (q->broken_link_ns == 0)
-        q->broken_link_ns = queue_now_ns(q) + BROKEN_LINK_NS;
+        q->broken_link_ns = queue_now_ns(q) + BROKEN_LINK_NS + ping_ns;
     if (q->broken_link_ns > queue_now_ns(q))
         queue_wake_at(q, q->broken_link_ns);
 }
