@@ -219,6 +219,7 @@ struct subscription_view {
     struct bytes group;
     uint64_t cid; /* this and the rest are those of its client */
     const struct permissions *permissions;
+    bool is_end_user;
     bool gets_replies; /* its messages have their reply subjects */
 };
 

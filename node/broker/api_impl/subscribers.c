@@ -21,6 +21,7 @@ struct subscription_view subscription_view(const struct subscription *sub)
         view.client = (struct client *)sub->peer;
         view.cid = sub->peer->cid;
         view.permissions = view.client->login.permissions;
+        view.is_end_user = view.client->login.user != NULL && view.client->login.user->is_end_user;
         view.gets_replies =
             (sub->peer->kind->format == NULL || sub->peer->kind->format->write != NULL) &&
             !permissions_hide_replies(view.permissions);

@@ -49,8 +49,8 @@ void plan_note_subscribers(struct plan *p, struct shard *shard, uint32_t plain_c
 {
     if (plain_count >= PLAN_COPIES_MIN)
         note_copies(p, &shard->delivery->plans, plain_count);
-    /* Matching a subscriber is ordinary work, just like delivering the message to it. */
-    if (p->copies == 0)
+    /* Matching a subscriber is ordinary work, just like delivering the message to it. An end user pays for it. */
+    if (p->copies == 0 && shard->step.end_user == NULL)
         step_excuse_matches(&shard->step, plain_count);
 }
 

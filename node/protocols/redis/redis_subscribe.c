@@ -12,7 +12,6 @@
 #include "node/protocols/redis/redis_client.h"
 
 #include "lib/base/minmax.h"
-#include "node/config/permissions.h"
 #include "node/protocols/redis/redis_names.h"
 
 #include <stdlib.h>
@@ -24,13 +23,14 @@
 #define FILTER_STEPS_PER_BYTE 8
 #define FILTER_STEPS_OF_MANY (8 * FILTER_STEPS_MAX)
 #define FILTER_STEPS_PER_LATE_PATTERN 512 /* from then on, whatever the lengths */
+#define END_USER_STEPS_PER_BYTE 16        /* of the subject; enough for "*[a-zA-Z0-9_]" */
 
 /* Decides whether a subscription gets a subject. The pattern "news.s*" subscribes to "news.>", so "news.weather" must
  * be filtered out here.
  *
  * Matching a glob can take quadratic time, so the work is limited. *steps counts the comparisons of all patterns for
  * this subject, which share FILTER_STEPS_MAX. Beyond that, each still gets a small budget of its own, so that one
- * costly pattern does not starve ordinary ones. The patterns of users with tokens get only a small budget in any
+ * costly pattern does not starve ordinary ones. The patterns of end users get only a small budget in any
  * case. A pattern that exceeds its budget is FILTER_UNDECIDED. */
 static enum filter_result filter(const struct options *options, const struct subscription *sub,
                                  struct bytes subject, uint64_t *steps)
@@ -51,8 +51,8 @@ static enum filter_result filter(const struct options *options, const struct sub
     if (subject.len > sizeof text ||
         !redis_subject_to_channel(subject, redis_separator(options)[0], text, &channel))
         return FILTER_REJECTS;
-    if (view.permissions != NULL && view.permissions->is_strict)
-        steps_max = min_of(steps_max, *steps + sid.len + FILTER_STEPS_PER_BYTE * subject.len);
+    if (view.is_end_user)
+        steps_max = *steps + sid.len + END_USER_STEPS_PER_BYTE * subject.len;
     else
         steps_max = max_of(steps_max, FILTER_STEPS_MAX);
     if (redis_pattern_matches(bytes_after(sid, 1), channel, steps, steps_max))

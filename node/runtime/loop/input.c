@@ -39,7 +39,7 @@ static struct end_user_usage *end_user_of(const struct connection *conn)
 }
 
 /* Charges an end user for the time since <begun_ns>, which includes decryption and decompression. The charge is capped,
- * because the thread may not have run meanwhile. step.h measures longer work exactly. */
+ * because the thread may not have run meanwhile. Heavy work is charged in addition: see step.h. */
 static void charge_end_user(const struct connection *conn, uint64_t begun_ns)
 {
     uint64_t now_ns;

@@ -238,7 +238,7 @@ it('limits the Redis patterns and transactions of an end user', async (t) => {
     eve.write(resp.encode('AUTH', tokenOf('eve')) + resp.encode('MULTI')
         + resp.encode('PUBLISH', 'chat.red', 'x'.repeat(60_000)).repeat(12) + resp.encode('DISCARD')
         + [300, 200].map((length) => resp.encode('PSUBSCRIBE', `news.*[${'z'.repeat(length)}]`)).join('')
-        + resp.encode('PSUBSCRIBE', 'news.*[0-9]-end'));
+        + resp.encode('PSUBSCRIBE', 'news.*[a-zA-Z0-9_]-end'));
     await eve.hears(/-end/);
     assert.match(eve.text, /transaction is too large[^]*NOPERM/);
     await backend(node, `PUB news.${'a'.repeat(40)}7-end 0\r\n\r\n`);

@@ -140,6 +140,17 @@ Test(end_users, duplicate_subscriptions_are_limited_across_connections_and_renew
     cr_expect_eq(subscribe_often(second, "stock.>", 200), 60);
 }
 
+Test(end_users, duplicates_at_different_depths_add_up_in_any_order)
+{
+    struct client *c;
+
+    trust("permissions { subscribe: \"u.>\" }");
+    c = end_user("ann", "");
+    cr_expect_eq(subscribe_often(c, "u.a.>", 40), 40);
+    cr_expect_eq(subscribe_often(c, "u.a.b.c", 40), 40);
+    cr_expect_eq(subscribe_often(c, "u.>", 40), 21);
+}
+
 Test(end_users, few_duplicates_of_many_subjects_in_many_tabs_are_accepted)
 {
     trust("permissions { subscribe: \"stock.>\" }");
