@@ -18,7 +18,6 @@
  *   JOIN, READY   The handshake of a lane, with that secret in place of a password.
  *   BARRIER       A barrier. On a lane that ends, it is LAST, and the receiver answers with END.
  *   FENCE         Asks the other node for a barrier.
- *   HURRY         Asks it not to pause for slow subscribers until the barrier has ended.
  *   MARK, AFTER   Keep messages behind the interest of their account: see lane.h.
  *
  * lanes_tick() decides which shards should have a lane. lanes_while_stopped() carries that out, because only then may

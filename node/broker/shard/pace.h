@@ -21,7 +21,7 @@
  *
  * Links carry the messages of many clients, so two more rules protect them:
  *
- * - A link is not paused while it has a backlog (link_request_pause()). Otherwise one slow subscriber would delay all
+ * - Consumers do not pause a link that has a backlog (link_request_pause()). Otherwise a slow one would delay all
  *   other messages on it, and finally make the sending server drop them.
  * - A route that is half full pauses its publishers for one tick even if their other consumers keep up.
  *
