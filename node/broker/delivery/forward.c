@@ -111,13 +111,14 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
         route == NULL ? &to->outbox : route_queue_outbox(&route->queue, to, account);
     bool must_wait = outbox != &to->outbox;
     size_t pending = to->outbox.pending + (must_wait ? outbox->pending : 0);
+    bool has_room = must_wait ? route_make_room(route, outbox, bytes) : link_has_room(link, bytes);
 
     /* slows down a publisher that reaches only slow links */
     delivery_note_pending(shard->delivery, pending, to, account);
-    if (pending > PACE_BEHIND_BYTES && route != NULL &&
-        shard->delivery->current.rule.paces_publisher)
-        pace_note_route(to, pending, &shard->delivery->source);
-    if (!(must_wait ? route_make_room(route, outbox, bytes) : link_has_room(link, bytes))) {
+    if (pending > PACE_BEHIND_BYTES && shard->delivery->current.rule.paces_publisher)
+        pace_note_link(to, &link->congestion, pending, has_room ? bytes : 0,
+                       &shard->delivery->source);
+    if (!has_room) {
         drop_for_link(shard, link, route == NULL ? LOSS_LEAFNODE_FULL : LOSS_ROUTE_FULL,
                       what->count);
         return;

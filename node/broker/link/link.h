@@ -16,6 +16,7 @@
 #include "node/broker/account/account.h"
 #include "node/broker/api/store.h"
 #include "node/broker/shard/fences.h"
+#include "node/broker/shard/pace.h"
 #include "node/broker/shard/peer.h"
 
 /* Maximum length of a line that we read: INFO with many URLs, messages with many queue groups. */
@@ -82,6 +83,7 @@ struct link {
     uint64_t pongs;          /* PINGs that the other side has answered */
     uint64_t backlog_ping;   /* the last PING of link_request_pause(), and when it was sent */
     uint64_t backlog_ping_ns;
+    struct pace_bucket congestion;
     struct skipped_operation skipped;
     /* The bytes of interest that were sent at once. They raise the limits of the outbox, until it has been empty. */
     size_t interest_bytes;

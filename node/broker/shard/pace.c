@@ -20,7 +20,7 @@ enum report_kind {
     REPORT_BEHIND,    /* all consumers that a publisher's input has reached on the shard */
     REPORT_KEEPS_UP,  /* that is no longer true */
     REPORT_CAUGHT_UP, /* a watched consumer; for all publishers */
-    REPORT_CONGESTED  /* a route that the publisher feeds is more than half full */
+    REPORT_CONGESTED  /* a link that the publisher feeds is more than half full */
 };
 
 struct report {
@@ -76,6 +76,15 @@ static bool is_exempt(const struct peer *p, const struct report *report)
     return p->type != PEER_CLIENT && report->is_full_leaf;
 }
 
+/* A congested route pauses clients and leaf connections. A congested leaf connection pauses the clients of its
+ * account. */
+static bool yields_to_link(const struct peer *p, const struct report *report)
+{
+    if (report->account == NULL)
+        return p->type == PEER_CLIENT || p->type == PEER_LEAF;
+    return p->type == PEER_CLIENT && report->account == p->kind->account_of(p);
+}
+
 static void handle_report(struct shard *shard, unsigned from, const struct report *report)
 {
     struct peer *p = shard_find(shard, report->cid);
@@ -84,8 +93,8 @@ static void handle_report(struct shard *shard, unsigned from, const struct repor
         shard->pace.behind &= (uint16_t)~report->bit;
         shard->pace.has_ended_pauses = true;
     } else if (report->kind == REPORT_CONGESTED) {
-        if (p != NULL && (p->type == PEER_CLIENT || p->type == PEER_LEAF) && p->ticks_left == 0) {
-            p->ticks_left = 1;
+        if (p != NULL && report->ticks > p->congestion_ticks && yields_to_link(p, report)) {
+            p->congestion_ticks = report->ticks;
             peer_pause(p);
         }
     } else if (p != NULL && (report->kind == REPORT_KEEPS_UP || is_exempt(p, report))) {
@@ -124,7 +133,9 @@ bool pace_is_over(struct peer *p, bool is_tick)
 {
     if (is_tick && p->ticks_left > 0)
         p->ticks_left--;
-    return p->ticks_left == 0 || has_caught_up(p);
+    if (is_tick && p->congestion_ticks > 0)
+        p->congestion_ticks--;
+    return p->congestion_ticks == 0 && (p->ticks_left == 0 || has_caught_up(p));
 }
 
 void pace_resume(struct peer *p)
@@ -132,7 +143,7 @@ void pace_resume(struct peer *p)
     if (has_caught_up(p))
         p->shards_behind = 0;
     p->awaited_consumers = 0;
-    p->ticks_left = 0;
+    p->ticks_left = p->congestion_ticks = 0;
     p->is_paused = false;
 }
 
@@ -179,11 +190,17 @@ static bool has_stopped(const struct peer *consumer)
            consumer->shard->now_ns >= consumer->blocked_ns + PACE_STOPPED_NS;
 }
 
+static size_t pending_max(const struct peer *consumer)
+{
+    const struct options *options = consumer->shard->options;
+
+    return (size_t)(consumer->type == PEER_ROUTE ? options->cluster_max_pending
+                                                 : options->max_pending);
+}
+
 static uint8_t ticks_wanted(const struct peer *consumer, size_t pending)
 {
-    const struct shard *shard = consumer->shard;
-    size_t max = (size_t)(consumer->type == PEER_ROUTE ? shard->options->cluster_max_pending
-                                                       : shard->options->max_pending);
+    size_t max = pending_max(consumer);
 
     if (has_stopped(consumer))
         return 1;
@@ -265,14 +282,23 @@ void pace_note_record(struct shard *shard, unsigned from, const struct client_re
     }
 }
 
-void pace_note_route(const struct peer *route, size_t pending, const struct source *from)
+void pace_note_link(const struct peer *link, struct pace_bucket *bucket, size_t pending,
+                    size_t added, const struct source *from)
 {
-    struct shard *shard = route->shard;
+    struct shard *shard = link->shard;
     struct report report = {.kind = REPORT_CONGESTED,
                             .cid = from->peer != NULL ? from->peer->cid : from->client_ref.cid};
+    uint64_t wait_ns = bucket->empty_ns > shard->now_ns ? bucket->empty_ns - shard->now_ns : 0;
 
-    if (report.cid != 0 && pending > (size_t)shard->options->cluster_max_pending / 2 &&
-        !has_stopped(route))
+    if (report.cid == 0 || pending <= pending_max(link) / 2 || has_stopped(link))
+        return;
+    wait_ns += added * PACE_TICK_NS / PACE_CONGESTED_BYTES;
+    if (wait_ns > PACE_TICKS_MAX * PACE_TICK_NS)
+        wait_ns = PACE_TICKS_MAX * PACE_TICK_NS;
+    bucket->empty_ns = shard->now_ns + wait_ns;
+    report.ticks = (uint8_t)(wait_ns / PACE_TICK_NS);
+    report.account = link->type == PEER_LEAF ? link->kind->account_of(link) : NULL;
+    if (report.ticks > 0)
         send_report(shard, from->peer != NULL ? shard->index : from->client_ref.shard, &report);
 }
 

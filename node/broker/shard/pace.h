@@ -23,7 +23,9 @@
  *
  * - Consumers do not pause a link that has a backlog (link_request_pause()). Otherwise a slow one would delay all
  *   other messages on it, and finally make the sending server drop them.
- * - A route that is half full pauses its publishers for one tick even if their other consumers keep up.
+ * - A link that is half full is *congested*. A leaky bucket then limits the total rate of its publishers, even if their
+ *   other consumers keep up. A link that is slower than this rate fills up. Since dropped messages do not enter the
+ *   bucket, it then no longer limits anybody.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
  * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
@@ -50,7 +52,11 @@ struct source;
  * many subscriptions, and so cannot slow down a backend by not reading. */
 #define PACE_HIGH_FANOUT 1000
 
+#define PACE_TICK_NS UINT64_C(10000000)
 #define PACE_TICKS_MAX 50 /* for a consumer that is full */
+
+/* What the publishers of a congested link may send together per tick: 6.5 MB/s. */
+#define PACE_CONGESTED_BYTES 65536
 
 /* A consumer that has accepted no data for this long may be dead. Its publishers wait for one tick only. */
 #define PACE_STOPPED_NS UINT64_C(1000000000)
@@ -61,6 +67,11 @@ struct source;
 struct pace_consumer {
     uint64_t cid;                  /* 0: it is no connection, so it cannot be watched */
     const struct account *account; /* whose turn the messages wait for on a route; otherwise NULL */
+};
+
+/* A link's leaky bucket. Zeroed: it is empty. */
+struct pace_bucket {
+    uint64_t empty_ns; /* when it will have drained */
 };
 
 /* A shard's part. Zeroed: nobody is behind. */
@@ -95,9 +106,10 @@ void pace_note_input(struct peer *p, uint64_t shards, size_t least_pending,
 void pace_note_record(struct shard *shard, unsigned from, const struct client_ref *publisher,
                       uint16_t mark, size_t least_pending, const struct pace_consumer *fastest);
 
-/* Call this before appending messages to a route or lane that has more than PACE_BEHIND_BYTES <pending> for their
- * account. */
-void pace_note_route(const struct peer *route, size_t pending, const struct source *from);
+/* Call this before appending messages to a link that has more than PACE_BEHIND_BYTES <pending> for their account.
+ * <added> is their size in bytes, or 0 if they are dropped. */
+void pace_note_link(const struct peer *link, struct pace_bucket *bucket, size_t pending,
+                    size_t added, const struct source *from);
 
 /* Returns what a record with messages of <p> has to carry to the shard <to>. <p> may be NULL. */
 uint16_t pace_mark(const struct peer *p, unsigned to);

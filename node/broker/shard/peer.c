@@ -515,7 +515,7 @@ bool peer_move(struct peer *p, struct shard *to)
     p->receiver_shards = 0;
     p->shards_behind = 0;
     p->awaited_consumers = 0;
-    p->ticks_left = 0;
+    p->ticks_left = p->congestion_ticks = 0;
     add_to_shard(p);
     timers_set(&to->timers, &p->deadline.timer, due_ns);
     if (was_marked || p->outbox.pending > 0)

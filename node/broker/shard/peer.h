@@ -158,7 +158,7 @@ struct peer {
     struct shard *shard;
     const struct peer_kind *kind;
     enum peer_type type;        /* copy of kind->type, to save a load for each message */
-    uint8_t ticks_left;         /* of its pause: see pace.h */
+    uint8_t ticks_left;         /* of its pause for consumers that are behind: see pace.h */
     uint16_t awaited_consumers; /* bits as in struct pace */
     bool is_closing;
     bool is_dirty;             /* see peer_mark_dirty() */
@@ -208,9 +208,10 @@ struct peer {
     uint64_t shards_behind;      /* where all receivers of its last messages are behind */
 
     uint64_t cid;
-    enum status status; /* why it closes: see peer_close() and peer_close_in_order() */
-    uint16_t pings_out; /* PINGs unanswered since it last showed signs of life */
-    bool is_lookupd;    /* a route to a lookup daemon, which carries no messages of users */
+    enum status status;       /* why it closes: see peer_close() and peer_close_in_order() */
+    uint16_t pings_out;       /* PINGs unanswered since it last showed signs of life */
+    bool is_lookupd;          /* a route to a lookup daemon, which carries no messages of users */
+    uint8_t congestion_ticks; /* what is left of its pause for a congested link: see pace.h */
     struct peer *next;
     struct peer **back; /* see list.h */
     uint64_t number;    /* order in the shard's list, where the highest comes first */

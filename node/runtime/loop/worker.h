@@ -139,7 +139,7 @@ void worker_trim_soon(struct worker *worker);
  * worker_add_paused() puts it into the list <paused>. worker_release_paused() resumes the connections of that list
  * whose reasons have all ended. A timer calls it every WORKER_PAUSE_MS, with <is_tick>; pace.h measures pauses in
  * these ticks. */
-#define WORKER_PAUSE_MS 10
+#define WORKER_PAUSE_MS ((int)(PACE_TICK_NS / 1000000))
 void worker_add_paused(struct worker *worker, struct connection *connection);
 void worker_release_paused(struct worker *worker, bool is_tick);
 

@@ -200,7 +200,7 @@ Test(pace, congested_route_pauses_a_publisher_whose_other_consumer_keeps_up)
         for (int i = 0; i < 5; i++) {
             say_large(from, "far", 'x', 900000);
             take(fast, SIZE_MAX);
-            cr_expect_eq(paused_ticks(&from->peer), i < 3 ? 0 : 1);
+            cr_expect_eq(paused_ticks(&from->peer) > 0, i >= 3);
         }
         fake_route_takes(b, 1);
         pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
@@ -209,4 +209,40 @@ Test(pace, congested_route_pauses_a_publisher_whose_other_consumer_keeps_up)
         fake_route_takes(b, SIZE_MAX);
         leave(fast);
     }
+}
+
+/* Publishes ten ticks' worth of data from a new client, and returns the length of its pause. */
+static unsigned pause_of_new_publisher(struct client *fast, unsigned shard, const char *subject)
+{
+    struct client *from = join(shard);
+
+    say_large(from, subject, 'x', (size_t)10 * PACE_CONGESTED_BYTES);
+    take(fast, SIZE_MAX);
+    return paused_ticks(&from->peer);
+}
+
+static void expect_shared_rate(const char *subject)
+{
+    struct client *fast = consumer(1, subject);
+
+    fixture.options.cluster_max_pending = fixture.options.max_pending = 5000000;
+    for (unsigned i = 0; i < 4; i++)
+        cr_expect_eq(pause_of_new_publisher(fast, 1, subject), 0);
+    for (unsigned i = 0; i < SHARDS; i++)
+        cr_expect_eq(pause_of_new_publisher(fast, i, subject), 10 * (i + 1));
+    pause_of_new_publisher(fast, 1, subject);
+    pass(0.5);
+    cr_expect_eq(pause_of_new_publisher(fast, 1, subject), 0, "the link is full, so it is slow");
+}
+
+Test(pace, publishers_of_a_congested_route_share_one_rate)
+{
+    expect_shared_rate("far");
+}
+
+Test(pace, publishers_of_a_congested_leaf_connection_share_one_rate)
+{
+    fake_leafs_begin();
+    fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
+    expect_shared_rate("foo");
 }
