@@ -98,6 +98,9 @@ struct protocol {
     /* Whether its login as <user> will end another connection of that end user at this node. The end user may then
      * exceed its max_connections by one. */
     bool (*takes_over)(struct client *client, const struct user *user);
+    /* Whether a client whose token has expired may stay connected. The broker then asks again every second. The
+     * protocol must not begin another operation for it: see <has_expired> in struct client_view. */
+    bool (*outlives_token)(const struct client *client);
     /* Memory in which it keeps the parts of messages. It counts under memory pressure. */
     size_t (*held_bytes)(const struct client *client);
     /* Gets the reason for a denial or an error, as a line for humans, before the result or send_error(). With it, a

@@ -663,6 +663,13 @@ static void protocol_send_error(struct peer *p, enum status st)
         protocol_of(c)->send_error(c, st);
 }
 
+static uint64_t protocol_expired(struct peer *p)
+{
+    uint64_t stay_ns = client_expired(p);
+
+    return protocol_of(client_of(p))->outlives_token(client_of(p)) ? CLOCK_NS_PER_SEC : stay_ns;
+}
+
 static void protocol_explain(struct peer *p, const char *reason)
 {
     protocol_of(client_of(p))->explain(client_of(p), reason);
@@ -795,6 +802,7 @@ __attribute__((constructor)) static void make_kinds(void)
         own->resumed = protocol_resumed;
         own->free = protocol_free;
         own->writable = delayed_pongs_writable;
+        own->expired = protocol->outlives_token == NULL ? client_expired : protocol_expired;
         own->explain = protocol->explain == NULL ? NULL : protocol_explain;
         own->regroup = protocol->moved == NULL ? client_regroup : protocol_regroup;
         own->ping = protocol->notify == NULL ? NULL : protocol_ping;

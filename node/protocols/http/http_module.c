@@ -34,6 +34,15 @@ static size_t held_bytes(const struct client *c)
     return x == NULL ? 0 : x->message.cap + x->body.cap;
 }
 
+/* A POST that is already published still gets its response. An idle connection stays open too, because a proxy may be
+ * about to reuse it for another user. Its next request has to log in again. */
+static bool outlives_token(const struct client *c)
+{
+    const struct http_exchange *x = ((const struct http_client *)client_state(c))->exchange;
+
+    return x != NULL && x->phase != HTTP_IN_BEGIN && x->phase != HTTP_IN_BODY;
+}
+
 void http_note_admission(struct http_client *h, enum http_admission admission)
 {
     struct http_node *node = module_state(client_view(h->client).shard, http_slot);
@@ -79,6 +88,7 @@ static const struct protocol protocols[] = {
      .state_bytes = sizeof(struct http_client),
      .input = http_input,
      .held_bytes = held_bytes,
+     .outlives_token = outlives_token,
      .explain = http_explain,
      .send_error = http_send_error,
      .notify = http_notify,

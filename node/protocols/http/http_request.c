@@ -184,8 +184,8 @@ static void add_to_digest(crypto_generichash_state *state, struct bytes text)
 }
 
 /* The first request logs in. A proxy may send the requests of different end users over one connection. So if the
- * credentials or the forwarded address change, or the request is a WebSocket upgrade, a new client takes over the
- * connection, and reads this request again. */
+ * credentials or the forwarded address change, the token has expired, or the request is a WebSocket upgrade, a new
+ * client takes over the connection, and reads this request again. */
 static bool log_in(struct http_client *h, const struct http_request *request,
                    const struct http_login *login)
 {
@@ -209,7 +209,8 @@ static bool log_in(struct http_client *h, const struct http_request *request,
         memcpy(x->login, digest, sizeof digest);
         return client_login(h->client, &shown) == STATUS_OK;
     }
-    if (memcmp(x->login, digest, sizeof digest) == 0 && http_claims(request))
+    if (memcmp(x->login, digest, sizeof digest) == 0 && http_claims(request) &&
+        !client_view(h->client).has_expired)
         return true;
     if (await_output(h, 0)) {
         x->phase = HTTP_IS_OVER;

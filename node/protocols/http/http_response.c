@@ -437,9 +437,14 @@ bool http_refuse(struct http_client *h, int status, const char *reason)
     return false;
 }
 
+static bool has_published(const struct http_exchange *x)
+{
+    return x->lines > 0 || (x->phase == HTTP_IN_REPLY && x->status < 300 && !x->has_no_responders);
+}
+
 /* The broker closes the client. A reply that has already arrived is still sent. If the message is published but its
- * result is unknown, the status is 504. A 503 would tell the caller that nothing has run, and that it is safe to
- * retry. */
+ * result is unknown, the status is 504. A 401 or 503 would tell the caller that nothing has run, and that it is
+ * safe to retry. */
 void http_send_error(struct client *c, enum status why)
 {
     struct http_client *h = client_state(c);
@@ -450,8 +455,7 @@ void http_send_error(struct client *c, enum status why)
         h->exchange->has_expired = true;
         http_set_reason(h, status_text(why));
     }
-    if (status == 503 && x != NULL && x->phase == HTTP_IN_REPLY && x->status == 0 &&
-        !x->has_no_responders)
+    if ((status == 401 || status == 503) && x != NULL && has_published(x))
         status = 504;
     send_last(h, x != NULL && x->status == 200 ? 200 : status);
 }

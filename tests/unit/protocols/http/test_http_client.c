@@ -1,6 +1,7 @@
 /* HTTP clients at a node without sockets: their responses, and the messages that a NATS client sees. */
 #include "node/broker/client/subscriber.h"
 #include "node/broker/session/turn.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/protocols/http/http_client.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/support/out_of_memory.h"
@@ -418,6 +419,48 @@ Test(http, reader_gets_jobs_with_their_reply_subjects)
     subscription_deliver(
         sub, &(struct outgoing){.subject = bytes_of_str("a"), .reply = bytes_of_str("r")});
     cr_expect_str_eq(heard(c), "{\"subject\":\"a\",\"data\":\"\",\"reply\":\"r\"}\n");
+}
+
+static void expire_token(struct client *c)
+{
+    c->peer.expires_ns = c->peer.shard->now_ns + 1;
+    keepalive_set_timer(&c->peer);
+    pass(0.1);
+}
+
+Test(http, published_request_outlives_its_token_but_nothing_else_does)
+{
+    struct client *c = page(HEAD("POST /request/a", "Content-Length: 0\r\n"));
+    char inbox[200];
+
+    cr_assert_eq(sscanf(heard(watcher), "%*s a 1 %199s", inbox), 1);
+    expire_token(c);
+    sayf(watcher, "PUB %s 0\r\n\r\n", inbox);
+    pass(0.1);
+    cr_expect_str_eq(statuses(c), "200 ");
+    pass(2);
+    cr_expect_not(peer_is_closing(&c->peer), "a proxy may reuse the connection");
+    say(c, HEAD("POST /publish/a", "Content-Length: 0\r\n"));
+    cr_expect(c->hands_over);
+    cr_expect_str_eq(heard(watcher), "");
+
+    c = page(HEAD("POST /publish/a", "Content-Length: 1\r\n"));
+    expire_token(c);
+    cr_expect_str_eq(statuses(c), "401 ");
+    c = reader(SSE);
+    expire_token(c);
+    expect_in(last_words(c), "Expired");
+}
+
+Test(http, status_after_a_revocation_does_not_invite_a_second_publish)
+{
+    struct client *c = page(HEAD("POST /request/a", "Content-Length: 0\r\n"));
+
+    client_close(c, STATUS_AUTH_REVOKED);
+    cr_expect_str_eq(statuses(c), "504 ");
+    c = page(HEAD("POST /publish", "Content-Length: 99\r\n") "{\"subject\":\"a\",\"data\":\"\"}\n");
+    client_close(c, STATUS_AUTH_REVOKED);
+    cr_expect_str_eq(statuses(c), "504 ");
 }
 
 Test(http, stream_ends_with_the_reason)
