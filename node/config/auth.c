@@ -415,6 +415,24 @@ static void check_accounts_of_issuers(struct auth_reading *r)
     }
 }
 
+/* Warns if all users have moved to other accounts, but the top-level option last_value has not. */
+static void warn_if_rules_are_unused(struct auth_reading *r, const struct conf_value *rules)
+{
+    const struct auth *auth = r->auth;
+    bool is_used =
+        auth->kind != AUTH_USERS || auth->authority != NULL || auth->no_auth_user != NULL;
+
+    for (size_t i = 0; i < auth->user_count; i++)
+        is_used |= strcmp(auth->users[i].account, AUTH_GLOBAL_ACCOUNT) == 0;
+    for (const struct token_issuer *issuer = auth->issuers; issuer != NULL; issuer = issuer->next)
+        is_used |= strcmp(issuer->user.account, AUTH_GLOBAL_ACCOUNT) == 0;
+    if (rules != NULL && !is_used) {
+        auth_warn(r, rules->place,
+                  "last_value: these rules apply only to the global account, which has no users; "
+                  "move them into the block of your account");
+    }
+}
+
 static void read_sources(struct auth_reading *r, const struct auth_sources *sources)
 {
     const struct conf_value *authorization = sources->authorization;
@@ -458,6 +476,7 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
     auth_read_jetstream(r, sources);
     read_slow_rules(r, sources->slow_subscribers);
     choose_no_auth_user(r, sources);
+    warn_if_rules_are_unused(r, sources->last_value);
 }
 
 struct auth *auth_build(const struct auth_sources *sources, const struct auth_listener *listener)
