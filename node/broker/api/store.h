@@ -109,6 +109,17 @@ enum link_event {
     LINK_WAS_LIMITED /* a rate limit has dropped a message with a stamp from a leaf connection */
 };
 
+/* A batch of STORED_FOR_READERS, as the broker offers it to one subscription. */
+struct reader_offer {
+    const struct account *account;
+    uint64_t number;    /* of the last message */
+    struct bytes reply; /* of the last message */
+    bool is_slow;       /* the client's rule of slow_subscribers would let messages wait */
+    bool may_copy;      /* there is memory for a separate copy of the batch */
+    /* The store adds the parts of the event id for other accounts. The client then needs a separate copy. */
+    struct buffer id_suffix;
+};
+
 /* None may be NULL. */
 struct store_callbacks {
     /* Applies the account's new <options>. <retains>: it may have retained messages. Runs on the thread of the home
@@ -155,11 +166,9 @@ struct store_callbacks {
     /* Whether <sub> must not get history messages of <account> on their ordinary way. Within a delivery. */
     bool (*is_reader)(struct client *client, const struct subscription *sub,
                       const struct account *account);
-    /* Whether it gets a batch of STORED_FOR_READERS, whose last message has <number> and <reply>. <is_slow>: its rule
-     * of slow_subscribers would let messages wait. Within a delivery. */
+    /* Whether it gets a batch of STORED_FOR_READERS. Within a delivery. */
     bool (*reader_takes)(struct client *client, const struct subscription *sub,
-                         const struct account *account, uint64_t number, struct bytes reply,
-                         bool is_slow);
+                         struct reader_offer *offer);
     /* Sends stored messages while client_has_room(). Returns the nanoseconds after which it wants to go on, or
      * UINT64_MAX. The broker also calls it after each write. */
     uint64_t (*refill)(struct client *client);

@@ -41,6 +41,16 @@ static void set_charge(struct waiting *w, size_t bytes)
     w->portion.charged_bytes = bytes;
 }
 
+void stored_charge_output(struct client *c, size_t pending_before)
+{
+    struct stored_portion *portion = &c->waiting->portion;
+
+    if (c->peer.outbox.pending <= pending_before)
+        return;
+    portion->mark = waiting_mark_outbox(c);
+    set_charge(c->waiting, portion->charged_bytes + c->peer.outbox.pending - pending_before);
+}
+
 static bool reads_slowly(const struct client *c)
 {
     return c->peer.blocked_ns != 0 && c->peer.shard->now_ns > c->peer.blocked_ns + SLOW_READER_NS;
@@ -302,11 +312,8 @@ static uint64_t send_portion(struct client *c)
                         (max_of(c->peer.outbox.pending, pending) - pending) * REPLAY_NS_PER_BYTE);
     }
     shard->step.end_user = before;
-    if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
-        c->waiting->portion.mark = waiting_mark_outbox(c);
-        set_charge(c->waiting,
-                   c->waiting->portion.charged_bytes + c->peer.outbox.pending - pending);
-    }
+    if (c->waiting->portion.pending_max > 0)
+        stored_charge_output(c, pending);
     return wait_ns;
 }
 

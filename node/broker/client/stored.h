@@ -57,6 +57,9 @@ void stored_serve_queue(struct shard *shard);
  * client. With <is_urgent>, the portion does not wait for the allowance. */
 void stored_refill(struct client *c, bool is_urgent);
 
+/* Charges the allowance for the output that was added since the outbox had <pending_before> bytes. */
+void stored_charge_output(struct client *c, size_t pending_before);
+
 /* Call it before waiting_follow_client(). */
 void stored_follow_client(struct client *c);
 

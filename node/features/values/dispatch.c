@@ -1,6 +1,7 @@
 #include "node/features/values/dispatch.h"
 
 #include "node/features/values/event_id.h"
+#include "node/features/values/scan.h"
 
 #include <stdlib.h>
 
@@ -8,6 +9,10 @@
 #define RELEASED_BYTES_MAX ((size_t)256 << 10)
 #define BATCHES_MIN 10 /* more than the messages of one arrival need */
 #define REPLY_MAX (sizeof CATCH_UP_PREFIX + EVENT_ID_MAX)
+/* Beyond these limits, as after a partition, all readers rewind without probes. */
+#define PROBED_AGE_NS (10 * CLOCK_NS_PER_SEC)
+#define PROBE_VISITS_MAX 50000
+#define PROBED_BYTES_MAX ((size_t)1 << 20) /* of subjects */
 
 const char *const value_end_names[] = {"expired", "evicted", "client_gone", "node_lost"};
 
@@ -254,12 +259,77 @@ static struct sequence *find_next(const struct store *store, struct queued_messa
     return earliest;
 }
 
+/* Adds the subject to <out> if the next rewind releases this message. False if the message is too old for a probe. */
+static bool list_if_unreleased(const struct store *store, const struct subject *s,
+                               uint32_t sequence_id, uint64_t time_ns, struct buffer *out)
+{
+    const struct sequence *sequence = sequences_find(&store->sequences, sequence_id);
+
+    if (sequence == NULL || !sequence_is_kept(sequence_id) || time_ns <= sequence->released_ns ||
+        sequence->released_ns == sequence->settled_ns)
+        return true;
+    BUFFER_FORMAT(out, "%\n", subject_name(s));
+    return time_ns + PROBED_AGE_NS > store->sequences.clock_ns;
+}
+
+/* Lists the subjects of the entries and tombstones that the next rewind releases, one per line. Returns false if some
+ * are unknown, or if there are too many. */
+static bool list_unreleased(struct store *store, struct buffer *out)
+{
+    const struct sequences *sequences = &store->sequences;
+    uint64_t start_ns = NEVER;
+    uint64_t change = NEVER;
+    uint32_t visits = 0;
+    struct scan scan;
+
+    for (uint32_t i = 0; i < sequences->count; i++) {
+        const struct sequence *sequence = &sequences->items[i];
+
+        if (!sequence_is_kept(sequence->id) || sequence->released_ns == sequence->settled_ns)
+            continue;
+        if (max_of(sequence->forgotten_ns, sequences->tombstone_ns) > sequence->released_ns)
+            return false;
+        start_ns = min_of(start_ns, max_of(sequence->released_ns, sequence->first_ns - 1));
+        if (sequence->tombstone_ns > sequence->released_ns)
+            change = min_of(change, sequence->released_change);
+    }
+    scan_init(&scan, store, SCAN_HISTORY, NULL);
+    scan_begin(&scan, entry_key_behind(start_ns), SCAN_FORWARD);
+    for (const struct entry *e; (e = scan_next(&scan)) != NULL;) {
+        if (++visits > PROBE_VISITS_MAX ||
+            !list_if_unreleased(store, e->subject, e->sequence_id, e->time_ns, out))
+            return false;
+    }
+    for (const struct tombstone *t; (t = tombstone_after(store, change)) != NULL;
+         change = t->change) {
+        if (++visits > PROBE_VISITS_MAX ||
+            !list_if_unreleased(store, t->subject, t->sequence_id, t->time_ns, out))
+            return false;
+    }
+    return !out->has_failed;
+}
+
+static void publish_probes(struct store *store, struct shard *home, uint64_t number,
+                           struct bytes subjects)
+{
+    struct event probe = {.subject = bytes_of("", 0), .payload = bytes_of("", 0)};
+
+    while (subjects.len > 0) {
+        struct bytes previous = probe.subject;
+
+        probe.subject = bytes_take_until(&subjects, '\n');
+        if (!bytes_equal(probe.subject, previous))
+            delivery_publish_stored(home, store->account, STORED_FOR_READERS, number, &probe, 1);
+    }
+}
+
 /* Unlocks the store, and makes the live readers on all shards rewind. A live reader does not track its own position,
  * so the note tells it what had been released before. */
 static void rewind_readers(struct store *store, struct shard *home)
 {
     const struct sequences *sequences = &store->sequences;
     struct note note = {.kind = NOTE_REWIND, .id = ++store->released};
+    struct buffer subjects = {.max = PROBED_BYTES_MAX};
     struct rewind from;
     size_t len = offsetof(struct rewind, items) + sequences->count * sizeof *from.items;
 
@@ -268,8 +338,13 @@ static void rewind_readers(struct store *store, struct shard *home)
         from.items[i] =
             (struct vector_item){sequences->items[i].released_ns, sequences->items[i].id};
     note.message.payload = bytes_of((const char *)&from, len);
+    note.detail = list_unreleased(store, &subjects) ? REWIND_PROBED : REWIND_ALL;
     dispatch_release_all(store);
+    store->refreshes_left = DISPATCH_REFRESH_TURNS;
     store_write_end(store, home);
+    if (note.detail == REWIND_PROBED)
+        publish_probes(store, home, note.id, buffer_bytes(&subjects));
+    buffer_fini(&subjects);
     store_send_notes(store, home, shard_view(home).used_shards, note);
 }
 

@@ -5,8 +5,10 @@
  * hole precedes it. All live readers get the same id with it, so the broker renders it only once. The queue has
  * copies, because a burst beyond `keep` can remove an entry before its release.
  *
- * Some messages have no copy, such as those fetched from another node. They cause a *rewind*: each live reader goes
- * back to reading from the store, where it finds the messages or a reason for a gap.
+ * Some messages have no copy, such as those fetched from another node. They cause a *rewind*: live readers go
+ * back to reading from the store, where they find the messages or a reason for a gap. While a link is broken, that
+ * happens every second, so it must not involve every reader. The home shard therefore first publishes a *probe*, an
+ * empty message without an id, to each affected subject. Only the readers that a probe reaches rewind.
  *
  * Values. Subscribers get the stored value if it was fetched, or if they have just received a live message that lost
  * against it. So the last message that they see is the value.
@@ -34,6 +36,9 @@ struct rewind {
     uint64_t horizon_ns;
     struct vector_item items[SEQUENCES_MAX];
 };
+
+/* The detail of NOTE_REWIND. */
+enum rewind_scope { REWIND_ALL, REWIND_PROBED };
 
 /* The name of each enum value_end, as notices and HOLD lines have it. */
 extern const char *const value_end_names[];

@@ -453,6 +453,8 @@ void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
     struct sequence *known = sequences_find(&store->sequences, sequence_id);
     uint64_t *tombstone_ns = known != NULL ? &known->tombstone_ns : &store->sequences.tombstone_ns;
 
+    if (known != NULL && known->tombstone_ns <= known->released_ns)
+        known->released_change = store->change;
     *tombstone_ns = max_of(*tombstone_ns, time_ns);
     while (tombstone != NULL && tombstone->sequence_id != sequence_id)
         tombstone = tombstone->next;

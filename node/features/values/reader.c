@@ -73,6 +73,7 @@ static void free_cursors(struct reader *reader)
         search_drop(c->store, &c->search);
         LIST_REMOVE(c);
         account_unref(c->store->account);
+        free(c->id);
         free(c);
     }
     reader->cursor_count = 0;
@@ -661,16 +662,24 @@ static bool send_entries(struct portion *p)
     return true;
 }
 
+static void write_cursor_id(struct cursor *c, struct buffer *out)
+{
+    if (c->is_live) {
+        buffer_put_str(out, c->id == NULL ? "" : c->id);
+        return;
+    }
+    account_lock_read(&c->store->lock);
+    if (version_vector_align(&c->position, &c->store->sequences))
+        event_id_write(c->store, &c->position, out);
+    account_lock_read_end(&c->store->lock);
+}
+
 /* Appends the id of all cursors but one, which may be NULL. */
 static void write_id(struct reader *reader, const struct cursor *except, struct buffer *out)
 {
     for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        if (c == except)
-            continue;
-        account_lock_read(&c->store->lock);
-        if (version_vector_align(&c->position, &c->store->sequences))
-            event_id_write(c->store, &c->position, out);
-        account_lock_read_end(&c->store->lock);
+        if (c != except)
+            write_cursor_id(c, out);
     }
 }
 
@@ -719,12 +728,39 @@ static bool read_store(struct cursor *c)
     return is_done;
 }
 
+static void remember_id(struct cursor *c, struct bytes id)
+{
+    char *copy = realloc(c->id, id.len + 1);
+
+    if (copy == NULL) {
+        client_close(c->reader->owner->client, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    *(char *)mempcpy(copy, id.data, id.len) = '\0';
+    c->id = copy;
+}
+
+static void make_cursor_live(struct cursor *c)
+{
+    char text[EVENT_ID_MAX];
+    struct buffer id = buffer_over(text, sizeof text);
+
+    if (c->reader->cursor_count > 1) {
+        write_cursor_id(c, &id);
+        remember_id(c, buffer_bytes(&id));
+    }
+    version_vector_clear(&c->position);
+    c->is_live = true;
+}
+
 static void go_live(struct reader *reader)
 {
     char text[EVENT_ID_MAX];
     struct buffer id = buffer_over(text, sizeof text);
 
     write_id(reader, NULL, &id);
+    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling)
+        make_cursor_live(c);
     if (!reader->was_live || reader->needs_id)
         notify(reader, reader->was_live ? NOTICE_ID : NOTICE_LIVE, buffer_bytes(&id));
     QUEUE_REMOVE(&reader->owner->reader_queue, reader);
@@ -732,8 +768,6 @@ static void go_live(struct reader *reader)
     reader->was_live = true;
     reader->needs_id = false;
     end_range(reader);
-    if (reader->cursor_count == 1)
-        version_vector_clear(&reader->cursors->position);
     if (reader->cursor_count == 0 || reader->is_snapshot)
         end_reader(reader);
 }
@@ -759,7 +793,7 @@ static uint64_t refill_reader(struct reader *reader)
         return SEEKING_PAUSE_NS;
     }
     for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        if (!read_store(c))
+        if (!c->is_live && !read_store(c))
             return 0;
     }
     go_live(reader);
@@ -800,29 +834,50 @@ bool reader_reads(struct client *client, const struct subscription *sub,
 
 static void fall_behind(struct reader *reader, enum reader_state state)
 {
+    if (reader->state == READER_LIVE)
+        QUEUE_ADD(&reader->owner->reader_queue, reader);
     reader->state = state;
-    QUEUE_ADD(&reader->owner->reader_queue, reader);
     client_ask_for_refill(reader->owner->client);
 }
 
-bool reader_takes(struct client *client, const struct subscription *sub,
-                  const struct account *account, uint64_t number, struct bytes reply, bool is_slow)
+/* Makes the reader resume from its cursors' ids, as after a reconnect. */
+static void seek_again(struct reader *reader)
+{
+    struct buffer id = {.max = SIZE_MAX / 2};
+
+    write_id(reader, NULL, &id);
+    reader->last_id = buffer_finish(&id);
+    if (reader->last_id == NULL)
+        client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
+    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
+        search_drop(c->store, &c->search);
+        c->is_live = false;
+    }
+    fall_behind(reader, READER_SEEKING);
+}
+
+bool reader_takes(struct client *client, const struct subscription *sub, struct reader_offer *offer)
 {
     struct reader *reader = reader_find(store_client_of(client), sub);
-    struct cursor *c =
-        reader != NULL && reader->state == READER_LIVE ? find_cursor(reader, account) : NULL;
+    struct cursor *c = reader == NULL ? NULL : find_cursor(reader, offer->account);
 
-    if (c == NULL || number <= c->released)
+    if (c == NULL || !c->is_live || offer->number <= c->released)
         return false;
-    if (reader->cursor_count > 1) {
-        fall_behind(reader, READER_BEHIND);
+    if (offer->reply.len == 0) { /* a probe: see dispatch.h */
+        c->has_missed = true;
         return false;
     }
-    c->released = number;
+    if (reader->cursor_count > 1 && !offer->may_copy) {
+        seek_again(reader);
+        return false;
+    }
+    c->released = offer->number;
+    write_id(reader, c, &offer->id_suffix);
+    if (reader->cursor_count > 1 || offer->is_slow)
+        remember_id(c, bytes_after(offer->reply, sizeof CATCH_UP_PREFIX - 1));
     /* slow_subscribers must not drop history messages. A slow client takes this batch, and then resumes from its id. */
-    if (is_slow &&
-        (reader->last_id = bytes_dup(bytes_after(reply, sizeof CATCH_UP_PREFIX - 1))) != NULL)
-        fall_behind(reader, READER_SEEKING);
+    if (offer->is_slow)
+        seek_again(reader);
     return true;
 }
 
@@ -847,6 +902,31 @@ static bool has_refresh_turn(const struct cursor *c, uint64_t turn)
             c->reader->sub == NULL);
 }
 
+static void refresh_id(struct cursor *c, const struct note *note)
+{
+    char text[EVENT_ID_MAX];
+    struct buffer id = buffer_over(text, sizeof text);
+
+    c->released = note->id;
+    if (c->reader->cursor_count > 1)
+        remember_id(c, note->message.payload);
+    buffer_put(&id, note->message.payload);
+    write_id(c->reader, c, &id);
+    notify(c->reader, NOTICE_ID, buffer_bytes(&id));
+}
+
+static void rewind_cursor(struct cursor *c, const struct version_vector *position)
+{
+    if (position->items == NULL)
+        client_close(c->reader->owner->client, STATUS_OUT_OF_MEMORY);
+    else
+        c->position = version_vector_share(position);
+    c->checked = 0;
+    c->is_live = c->has_missed = false;
+    c->reader->needs_id = true;
+    fall_behind(c->reader, READER_BEHIND);
+}
+
 void reader_on_note(struct store *store, struct shard *shard, const struct note *note)
 {
     /* A position takes up to 8 KiB in an old cluster, so all readers share this one until it is their turn. */
@@ -855,26 +935,17 @@ void reader_on_note(struct store *store, struct shard *shard, const struct note 
     if (note->kind == NOTE_REWIND)
         rewound = parse_rewind(note->message.payload);
     for (struct cursor *c = store->readers[shard_view(shard).index], *next; c != NULL; c = next) {
-        struct reader *reader = c->reader;
+        bool is_concerned = note->kind == NOTE_ID ? has_refresh_turn(c, note->detail)
+                                                  : note->detail == REWIND_ALL || c->has_missed;
 
         next = c->next;
-        if ((note->kind == NOTE_ID && !has_refresh_turn(c, note->detail)) ||
-            note->id <= c->released || reader->state != READER_LIVE)
+        if (!is_concerned || !c->is_live || note->id <= c->released)
             continue;
         shard_count_messages(shard, 1, 0);
-        if (note->kind == NOTE_ID && reader->cursor_count == 1) {
-            c->released = note->id;
-            notify(reader, NOTICE_ID, note->message.payload);
-            continue;
-        }
-        if (reader->cursor_count == 1 && rewound.items == NULL) {
-            client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
-        } else if (reader->cursor_count == 1) {
-            c->checked = 0;
-            c->position = version_vector_share(&rewound);
-        }
-        reader->needs_id = true;
-        fall_behind(reader, READER_BEHIND);
+        if (note->kind == NOTE_ID)
+            refresh_id(c, note);
+        else
+            rewind_cursor(c, &rewound);
     }
     version_vector_clear(&rewound);
 }

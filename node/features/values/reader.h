@@ -11,7 +11,8 @@
  *
  * A reader that is behind reads from the store in portions, up to what the home shard has released. Then it is live,
  * and takes the messages that the home shard releases for all readers. The ids of those messages cover only one
- * account. So a reader with several cursors falls behind at each message, and reads it from the store.
+ * account. A reader with several cursors therefore remembers the last id of each, and gets its own copy of a message
+ * with all of them. A rewind concerns one cursor, and the others stay live.
  *
  * Ownership  The store_client owns its readers. A reader without cursors is freed when it becomes live. A cursor has
  *            a reference to the account of its store.
@@ -34,10 +35,13 @@ struct cursor {
     struct cursor **back;
     struct search *search;          /* see scan.h */
     uint64_t checked;               /* removals up to this change number were checked for a gap */
-    struct version_vector position; /* empty while a reader with one cursor is live */
-    bool is_full_scan;              /* it begins no further search until it has caught up */
-    uint8_t index;                  /* among those of its reader */
-    uint8_t refresh_turn;           /* see dispatch_refresh_ids() */
+    struct version_vector position; /* empty while it is live */
+    char *id; /* its part of the event id, while it is live and the reader has several cursors */
+    bool is_live;
+    bool has_missed;      /* it matches a message of the coming rewind */
+    bool is_full_scan;    /* it begins no further search until it has caught up */
+    uint8_t index;        /* among those of its reader */
+    uint8_t refresh_turn; /* see dispatch_refresh_ids() */
 };
 
 enum reader_state {
@@ -77,7 +81,7 @@ void reader_end_sid(struct client *client, struct bytes sid);
 bool reader_reads(struct client *client, const struct subscription *sub,
                   const struct account *account);
 bool reader_takes(struct client *client, const struct subscription *sub,
-                  const struct account *account, uint64_t number, struct bytes reply, bool is_slow);
+                  struct reader_offer *offer);
 
 /* Returns the reader that covers <sub>, or NULL. <sc> may be NULL. */
 struct reader *reader_find(const struct store_client *sc, const struct subscription *sub);

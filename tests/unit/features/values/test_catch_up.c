@@ -344,6 +344,56 @@ Test(catch_up, one_id_covers_imports_and_permissions_apply)
     cr_assert_str_eq(visit(">"), "reset live ");
 }
 
+Test(catch_up, reader_of_two_accounts_gets_a_burst_beyond_keep_and_resumes_after_it)
+{
+    struct client *own;
+    struct client *c;
+
+    begin("accounts { A { " CHAT
+          "exports: [ {stream: \"c.>\"} ], users: [ {user: ann, password: x} ] }\n"
+          "B { " CHAT "imports: [ {stream: {account: A, subject: \"c.>\"}, prefix: a} ]\n"
+          "users: [ {user: bob, password: x} ] } }");
+    own = join_as(0, "bob");
+    c = resume(">");
+    cr_assert_str_eq(events(c), "reset live ");
+    publish("c.a", "12345");
+    say(own, "PUB c.a 1\r\n6\r\n");
+    cr_assert_gt(fixture.shards[1]->refills.bytes, 0, "its copies count towards the allowance");
+    cr_assert_str_eq(events(c), "1 2 3 4 5 6 ");
+    cr_assert_eq(fixture.shards[1]->refills.bytes, 0);
+    cr_assert_str_eq(visit(">"), "reset live ");
+
+    fixture.shards[1]->refills.bytes_max = 0; /* so it has to read from the store */
+    publish("c.a", "abcd");
+    cr_assert_str_eq(events_after(c, 0.2), "gap b c d ");
+}
+
+Test(catch_up, fetched_messages_rewind_only_the_readers_of_their_subjects)
+{
+    struct client *readers[5];
+    struct fake_route *n;
+    unsigned long long at;
+    size_t others_len = 0;
+
+    begin(CHAT);
+    n = keeping_node();
+    for (int i = 0; i < 5; i++)
+        readers[i] = resume(text_of("c.%c", 'a' + i));
+    at = start_ns + 1000;
+    fake_route_sayf(n, "LVSYNC $G HAVE first 1 1280 %u:%llu:%llu:0\r\n", OF_B, at + 1, at + 1);
+    pass(0.2);
+    for (int i = 0; i < 5; i++)
+        events(readers[i]);
+    fake_route_sayf(n, "LVAL $G c.a message %llu 0 %u %llu 0 0 1\r\n1\r\n", at, OF_B, at);
+    fake_route_sayf(n, "LVAL $G c.b gone 0 0 %u %llu 0 0 0\r\n\r\n", OF_B, at + 1);
+    fake_route_sayf(n, "LVSYNC $G DONE 0 %u:%llu:%llu:0\r\n", OF_B, at + 1, at + 1);
+    cr_expect_str_eq(events_after(readers[0], 0.2), "1 id ");
+    cr_expect_str_eq(events(readers[1]), "gap id ");
+    for (int i = 2; i < 5; i++)
+        others_len += strlen(events(readers[i]));
+    cr_expect_leq(others_len, strlen("id "), "one idle reader may be due for a newer id");
+}
+
 Test(catch_up, long_history_comes_in_portions_and_a_slow_reader_with_a_rule_is_told_of_its_gap)
 {
     const char *text;
