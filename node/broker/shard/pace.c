@@ -76,15 +76,6 @@ static bool is_exempt(const struct peer *p, const struct report *report)
     return p->type != PEER_CLIENT && report->is_full_leaf;
 }
 
-/* A congested route pauses clients and leaf connections. A congested leaf connection pauses the clients of its
- * account. */
-static bool yields_to_link(const struct peer *p, const struct report *report)
-{
-    if (report->account == NULL)
-        return p->type == PEER_CLIENT || p->type == PEER_LEAF;
-    return p->type == PEER_CLIENT && report->account == p->kind->account_of(p);
-}
-
 static void handle_report(struct shard *shard, unsigned from, const struct report *report)
 {
     struct peer *p = shard_find(shard, report->cid);
@@ -93,7 +84,7 @@ static void handle_report(struct shard *shard, unsigned from, const struct repor
         shard->pace.behind &= (uint16_t)~report->bit;
         shard->pace.has_ended_pauses = true;
     } else if (report->kind == REPORT_CONGESTED) {
-        if (p != NULL && report->ticks > p->congestion_ticks && yields_to_link(p, report)) {
+        if (p != NULL && report->ticks > p->congestion_ticks) {
             p->congestion_ticks = report->ticks;
             peer_pause(p);
         }
@@ -282,24 +273,33 @@ void pace_note_record(struct shard *shard, unsigned from, const struct client_re
     }
 }
 
+/* A congested route pauses clients and leaf connections. A congested leaf connection pauses the clients of its account.
+ * Other traffic stays out of the bucket, since these publishers would have to wait for it too. */
+static bool yields_to_link(const struct source *from, const struct peer *link)
+{
+    if (link->type == PEER_ROUTE)
+        return from->client_ref.type != PEER_ROUTE;
+    return from->client_ref.type == PEER_CLIENT && from->account == link->kind->account_of(link) &&
+           from->left_accounts.len == 0;
+}
+
 void pace_note_link(const struct peer *link, struct pace_bucket *bucket, size_t pending,
                     size_t added, const struct source *from)
 {
     struct shard *shard = link->shard;
-    struct report report = {.kind = REPORT_CONGESTED,
-                            .cid = from->peer != NULL ? from->peer->cid : from->client_ref.cid};
+    struct report report = {.kind = REPORT_CONGESTED, .cid = from->client_ref.cid};
     uint64_t wait_ns = bucket->empty_ns > shard->now_ns ? bucket->empty_ns - shard->now_ns : 0;
 
-    if (report.cid == 0 || pending <= pending_max(link) / 2 || has_stopped(link))
+    if (report.cid == 0 || pending <= pending_max(link) / 2 || has_stopped(link) ||
+        !yields_to_link(from, link))
         return;
     wait_ns += added * PACE_TICK_NS / PACE_CONGESTED_BYTES;
     if (wait_ns > PACE_TICKS_MAX * PACE_TICK_NS)
         wait_ns = PACE_TICKS_MAX * PACE_TICK_NS;
     bucket->empty_ns = shard->now_ns + wait_ns;
     report.ticks = (uint8_t)(wait_ns / PACE_TICK_NS);
-    report.account = link->type == PEER_LEAF ? link->kind->account_of(link) : NULL;
     if (report.ticks > 0)
-        send_report(shard, from->peer != NULL ? shard->index : from->client_ref.shard, &report);
+        send_report(shard, from->client_ref.shard, &report);
 }
 
 void pace_turn_end(struct shard *shard)

@@ -326,7 +326,7 @@ void peer_close(struct peer *p, enum status why)
  * shard has handled our earlier records, and its earlier records have arrived here. */
 static void send_fences(struct peer *p, uint64_t shards)
 {
-    struct client_ref ref = {.cid = p->cid, .shard = p->shard->index};
+    struct client_ref ref = {.cid = p->cid, .shard = (uint16_t)p->shard->index};
 
     for (shards &= ~(UINT64_C(1) << ref.shard); shards != 0; shards &= shards - 1) {
         if (shard_messages_send_fence(p->shard, (unsigned)__builtin_ctzll(shards), &ref))

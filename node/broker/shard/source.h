@@ -88,7 +88,8 @@ enum message_flag {
 /* The publisher of messages, so that other shards can report back. */
 struct client_ref {
     uint64_t cid; /* 0: none */
-    uint32_t shard;
+    uint16_t shard;
+    uint8_t type;  /* enum peer_type */
     uint32_t copy; /* numbers what was sent to other shards: see no_responders.h */
 };
 

@@ -246,3 +246,17 @@ Test(pace, publishers_of_a_congested_leaf_connection_share_one_rate)
     fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
     expect_shared_rate("foo");
 }
+
+Test(pace, client_does_not_wait_for_what_a_route_sends_to_a_congested_leaf_connection)
+{
+    struct client *fast = consumer(1, "foo");
+
+    fake_leafs_begin();
+    fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
+    fixture.options.max_pending = 5000000;
+    for (int i = 0; i < 4; i++)
+        pause_of_new_publisher(fast, 1, "foo");
+    for (int i = 0; i < 200; i++)
+        fake_route_sayf(b, "RMSG $G foo 900\r\n%900s\r\n", "");
+    cr_expect_eq(pause_of_new_publisher(fast, 1, "foo"), 10);
+}
