@@ -17,6 +17,8 @@
 
 #define SLOW_READER_NS (250 * CLOCK_NS_PER_MS) /* for which its socket was full */
 
+#define LIVE_COPIES_BYTES_MAX ((size_t)4 << 20) /* of one client */
+
 /* --- the allowance ---------------------------------------------------------------------------- */
 
 uint64_t stored_queue_due_ns(const struct shard *shard)
@@ -41,13 +43,22 @@ static void set_charge(struct waiting *w, size_t bytes)
     w->portion.charged_bytes = bytes;
 }
 
+bool stored_may_copy(const struct client *c)
+{
+    const struct refill_allowance *refills = &c->peer.shard->refills;
+
+    return refills->bytes < refills->bytes_max && c->peer.outbox.pending < LIVE_COPIES_BYTES_MAX &&
+           c->peer.outbox.pending < refills->bytes_max / 4;
+}
+
 void stored_charge_output(struct client *c, size_t pending_before)
 {
     struct stored_portion *portion = &c->waiting->portion;
 
     if (c->peer.outbox.pending <= pending_before)
         return;
-    portion->mark = waiting_mark_outbox(c);
+    if (portion->charged_bytes == 0) /* live copies must not put off the next portion */
+        portion->mark = waiting_mark_outbox(c);
     set_charge(c->waiting, portion->charged_bytes + c->peer.outbox.pending - pending_before);
 }
 
@@ -312,8 +323,10 @@ static uint64_t send_portion(struct client *c)
                         (max_of(c->peer.outbox.pending, pending) - pending) * REPLAY_NS_PER_BYTE);
     }
     shard->step.end_user = before;
-    if (c->waiting->portion.pending_max > 0)
+    if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
+        c->waiting->portion.mark = waiting_mark_outbox(c);
         stored_charge_output(c, pending);
+    }
     return wait_ns;
 }
 

@@ -51,6 +51,10 @@ uint64_t stored_queue_due_ns(const struct shard *shard);
 /* Refills the clients that wait for the allowance, as far as it reaches. No batch may be pending. */
 void stored_serve_queue(struct shard *shard);
 
+/* Whether the client may get its own copy of live messages. It may not if the allowance is used up, or if the client
+ * already holds a large part of it. */
+bool stored_may_copy(const struct client *c);
+
 /* The rest needs c->waiting. */
 
 /* Sends the next portion. Removes subscriptions that reach their maximum, so no batch may be pending. May close the

@@ -343,7 +343,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
         if (c->peer.is_closing || subscription_is_exhausted(sub) || !stored_knows(c))
             continue;
         offer.is_slow = g->rule != NULL && c->peer.outbox.pending > WAITING_PASS_BYTES;
-        offer.may_copy = shard->refills.bytes < shard->refills.bytes_max;
+        offer.may_copy = stored_may_copy(c);
         offer.id_suffix = buffer_over(suffix, sizeof suffix);
         if (!store_callbacks->reader_takes(c, sub, &offer))
             continue;

@@ -13,6 +13,7 @@
 #define PROBED_AGE_NS (10 * CLOCK_NS_PER_SEC)
 #define PROBE_VISITS_MAX 50000
 #define PROBED_BYTES_MAX ((size_t)1 << 20) /* of subjects */
+#define RECENT_PROBES 1024                 /* slots of the cache that skips repeated subjects */
 
 const char *const value_end_names[] = {"expired", "evicted", "client_gone", "node_lost"};
 
@@ -312,14 +313,17 @@ static bool list_unreleased(struct store *store, struct buffer *out)
 static void publish_probes(struct store *store, struct shard *home, uint64_t number,
                            struct bytes subjects)
 {
-    struct event probe = {.subject = bytes_of("", 0), .payload = bytes_of("", 0)};
+    struct event probe = {.payload = bytes_of("", 0)};
+    struct bytes recent[RECENT_PROBES] = {0};
 
     while (subjects.len > 0) {
-        struct bytes previous = probe.subject;
+        struct bytes *slot;
 
         probe.subject = bytes_take_until(&subjects, '\n');
-        if (!bytes_equal(probe.subject, previous))
+        slot = &recent[bytes_digest(probe.subject, number) % RECENT_PROBES];
+        if (!bytes_equal(probe.subject, *slot))
             delivery_publish_stored(home, store->account, STORED_FOR_READERS, number, &probe, 1);
+        *slot = probe.subject;
     }
 }
 
