@@ -35,6 +35,7 @@
  * reconnects after three PING intervals at most, and may then try another node on the same machine. */
 #define REGISTER_PING_MS 1000
 #define REGISTER_TIMEOUT_MS 2000
+#define REGISTER_RECONNECTS_MAX 10 /* to each server: see set_reconnect() */
 
 static const char default_url[] = CONNECTION_DEFAULT_URL;
 
@@ -176,12 +177,16 @@ static void on_error(natsConnection *nats, natsSubscription *sub, natsStatus sta
         report_error("losing messages: they arrive faster than they can be printed");
 }
 
-static natsStatus set_reconnect(natsOptions *options, enum connection_use use)
+static natsStatus set_reconnect(natsOptions *options, enum connection_use use,
+                                const struct command_common *common)
 {
     static char missed[] = "; messages published in the meantime were missed";
     static char nothing[] = "";
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    natsStatus s = natsOptions_SetMaxReconnect(options, -1);
+    /* libnats neither asks a lookup daemon nor rereads a certificate. A sidecar does both after libnats gives up. */
+    bool gives_up =
+        use == CONNECTION_TO_REGISTER && (common->lookupd != NULL || common->tls_cert != NULL);
+    natsStatus s = natsOptions_SetMaxReconnect(options, gives_up ? REGISTER_RECONNECTS_MAX : -1);
 
     pthread_once(&once, begin_watching_handshakes);
     if (s == NATS_OK)
@@ -251,7 +256,7 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
     if (s == NATS_OK)
         s = natsOptions_SetSendAsap(options, a->use != CONNECTION_TO_PUBLISH);
     if (s == NATS_OK)
-        s = reconnects ? set_reconnect(options, a->use)
+        s = reconnects ? set_reconnect(options, a->use, common)
                        : natsOptions_SetAllowReconnect(options, false);
     return s;
 }
@@ -548,10 +553,13 @@ bool connection_open_standby(struct connection *c, const struct connection *firs
         c->options.tls_host = host;
     snprintf(url, sizeof url, "%.*s%s", BYTES_ARG(given.login), address);
     is_opening = true;
-    is_open = natsOptions_Create(&options) == NATS_OK && set_options(options, &a, 0) == NATS_OK &&
-              natsOptions_SetPingInterval(options, REGISTER_PING_MS) == NATS_OK &&
-              natsOptions_SetLameDuckModeCB(options, leave_draining_node, NULL) == NATS_OK &&
-              natsConnection_Connect(&c->nats, options) == NATS_OK;
+    is_open =
+        natsOptions_Create(&options) == NATS_OK && set_options(options, &a, 0) == NATS_OK &&
+        natsOptions_SetPingInterval(options, REGISTER_PING_MS) == NATS_OK &&
+        /* After a failed login, libnats would otherwise go on to a node that this one advertises. */
+        natsOptions_SetIgnoreDiscoveredServers(options, true) == NATS_OK &&
+        natsOptions_SetLameDuckModeCB(options, leave_draining_node, NULL) == NATS_OK &&
+        natsConnection_Connect(&c->nats, options) == NATS_OK;
     is_opening = false;
     c->options.tls_host = NULL; /* it would outlive <host> */
     natsOptions_Destroy(options);

@@ -5,6 +5,7 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
+const nats = require('nats');
 const { file, programs, spawnChild, until, withCluster, writeFile } = require('../../support/harness');
 
 const startNodes = (cluster, names, lines = '') => Promise.all([...names].map((name) => cluster.node({ name, zone: name,
@@ -97,4 +98,26 @@ it('rebalancing moves the connections of sidecars without removing an instance',
     await Promise.all([cluster.node(), cluster.node()]);
     await until(async () => (await count(nodes)).every((number) => number <= 20), 'both nodes have fewer');
     await expectNoLoss();
+}));
+
+it('a sidecar retries a node that has refused its standby connection', withCluster(async (cluster, t) => {
+    await cluster.daemon();
+    const [open] = await startNodes(cluster, 'a');
+    const [full] = await startNodes(cluster, 'b', 'max_connections: 1');
+    await cluster.isMeshed();
+    const occupant = await nats.connect({ servers: full.url, reconnect: false });
+    t.after(() => occupant.close());
+    register(t, '-s', `${open.url},${full.url}`);
+    await until(async () => (await full.page('connz?state=closed')).total > 0, 'the node refuses the sidecar');
+    await occupant.close();
+    await spreads([open, full], '1,1');
+}));
+
+it('a sidecar with --lookupd finds a node that has replaced all those it knew', withCluster(async (cluster, t) => {
+    const daemon = await cluster.daemon();
+    const [old] = await startNodes(cluster, 'a');
+    register(t, '--lookupd', daemon.url);
+    await spreads([old], '1');
+    await old.kill();
+    await spreads(await startNodes(cluster, 'b'), '1');
 }));
