@@ -117,6 +117,7 @@ struct api_reply {
     /* If set, there is no answer yet. Ask again with <has_blocked> after api_watch_has_changed(), or <wait_seconds>. */
     struct api_watch *watch;
     double wait_seconds;
+    bool is_last;     /* close the connection afterwards */
     char fields[128]; /* more header lines, each with CR LF */
 };
 

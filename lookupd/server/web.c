@@ -118,7 +118,8 @@ static void send_reply(const struct api_reply *reply, struct http_exchange *exch
                                                          .body = buffer_bytes(&reply->body),
                                                          .allow = reply->allow,
                                                          .authenticate = reply->authenticate,
-                                                         .fields = reply->fields});
+                                                         .fields = reply->fields,
+                                                         .is_last = reply->is_last});
 }
 
 /* Called by lookupd/discovery/api/blocked. */

@@ -159,11 +159,13 @@ void http_exchange_answer(struct http_exchange *exchange, const struct http_answ
 {
     struct http_connection *connection = exchange->connection;
     struct http_response_format manner = exchange->manner;
-    const char *option = !manner.keeps_alive ? "close" : manner.is_old ? "keep-alive" : NULL;
+    bool keeps_alive = manner.keeps_alive && !answer->is_last;
+    const char *option = !keeps_alive ? "close" : manner.is_old ? "keep-alive" : NULL;
     int error_status = check_length(connection->server, answer->body.len);
 
     assert(!exchange->is_answered);
     exchange->is_answered = true;
+    exchange->manner.keeps_alive = keeps_alive;
     if (error_status != 0)
         send_error(connection, error_status, !manner.is_head);
     else

@@ -51,6 +51,7 @@ struct http_answer {
     const char *authenticate; /* the WWW-Authenticate header of a 401 */
     const char *allow_origin; /* Access-Control-Allow-Origin, such as "*" */
     const char *fields;       /* more header lines, each with CR LF */
+    bool is_last;             /* close the connection afterwards */
 };
 
 /* Replaces the defaults above. */

@@ -102,6 +102,19 @@ it('a daemon with DNS is ready only while it has answers, also without nodes', w
     await until(async () => (await ask('/readyz')).status === 'ok');
 }));
 
+it('a daemon without nodes closes its connections, so that load balancers choose another', withCluster(async (cluster, t) => {
+    const daemon = await cluster.daemon();
+    const node = await cluster.node();
+    const answersWith = (option) => until(async () => {
+        const response = await fetch(`${daemon.url}/v1/health/service/db`);
+        return (await response.text()).includes('10.0.0.7') && response.headers.get('connection') === option;
+    }, `the Connection header is ${option}`);
+    await register(t, node, 'db', { address: '10.0.0.7' });
+    await answersWith(null);
+    await node.kill();
+    await answersWith('close');
+}));
+
 it('the output of a check is no part of public discovery', withCluster(async (cluster, t) => {
     const token = 'sesame-sesame-sesame';
     const daemon = await cluster.daemon({ http: `public_discovery: true, users: [ { user: v, token: ${token}, role: viewer } ]` });
