@@ -665,8 +665,9 @@ describe("configuration", () => {
 
   /** Starts a node as in the pod, but on free ports, and connects as another node. Returns the addresses that clients
    * are told. */
-  async function advertised(set) {
-    const { root, env } = prepare(rendered[set], pods(rendered[set]).find(({ name }) => name === "shop-natter"));
+  async function advertised(set, ...args) {
+    const objects = render(set, ...args);
+    const { root, env } = prepare(objects, pods(objects).find(({ name }) => name === "shop-natter"));
     const node = spawnChild(process.env.NATTER_NODE, ["-c", `${root}/etc/natter/configuration/node.conf`, "--port", "-1", "-m", "-1",
       "--cluster", "nats://127.0.0.1:-1"], { env, stdio: ["ignore", "ignore", "pipe"] });
     const ports = {};
@@ -723,13 +724,16 @@ describe("configuration", () => {
     assert.match(await namesake.page("/metrics"), /^natter_leafnode_up\{.*\} 0$/m, "NatterLeafNodeDown fires");
   });
 
-  it("tells clients outside the cluster only addresses that they can reach", async () => {
-    assert.deepEqual(await advertised("load-balancer"), []);
-    assert.deepEqual(await advertised("load-balancer-host"), ["nats.example.org:4222", "peer:4222"]);
-    assert.deepEqual(await advertised("node-port"), ["192.0.2.7:30422", "peer:4222"]);
+  it("advertises no external address by default, because pods would reconnect to it", async () => {
+    for (const set of ["default", "load-balancer", "load-balancer-host", "node-port"]) assert.deepEqual(await advertised(set), [], set);
+  });
+
+  it("advertises addresses that external clients can reach, if asked to", async () => {
+    const enable = ["--set", "config.cluster.no_advertise=false"];
+    assert.deepEqual(await advertised("load-balancer-host", ...enable), ["nats.example.org:4222", "peer:4222"]);
+    assert.deepEqual(await advertised("node-port", ...enable), ["192.0.2.7:30422", "peer:4222"]);
     downwardApi["status.hostIP"] = "2001:db8::1";
-    assert.deepEqual(await advertised("node-port"), ["[2001:db8::1]:30422", "peer:4222"]);
-    assert.deepEqual(await advertised("default"), [], "within the cluster, clients reconnect to the Service");
+    assert.deepEqual(await advertised("node-port", ...enable), ["[2001:db8::1]:30422", "peer:4222"]);
   });
 });
 

@@ -403,8 +403,8 @@ it("connects clients, nodes and lookup daemons with TLS", { timeout: 400_000 }, 
 it("serves clients outside the cluster at a port of the machine", { timeout: 400_000 }, async () => {
   const host = process.env.NODE_ADDRESS;
   await until(async () => {
-    const { connect_urls: urls = [] } = await info(host, 30422);
-    return urls.length > 0 && urls.every((url) => url === `${host}:30422`);
+    const { server_id: id, connect_urls: urls = [] } = await info(host, 30422);
+    return id !== undefined && urls.length === 0; // no address suits both pods and external clients
   });
   assert.match(run(process.env.NATTER_CLI, "pub", "orders.paid", "7", "--server", `tls://${host}:30422`, "--tlsca", join(work, "ca.crt")), /^$/);
 });

@@ -32,7 +32,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ $labels.node }} has disappeared without draining
-          description: The lookup daemons of cluster {{ $labels.cluster }} lost node {{ $labels.node }} at {{ $value | toTime }}. It has crashed, was killed, or its network has failed.
+          description: The lookup daemons of cluster {{ $labels.cluster }} lost node {{ $labels.node }} at {{ $value | humanizeTimestamp }}. It has crashed, was killed, or its network has failed.
           runbook: docs/guides/alerts.md#natternodelost
 
       - alert: NatterNodeCrashed

@@ -95,12 +95,8 @@ client_advertise: {{ . }}
   advertise: << $POD_IP >>
   # Nodes find each other even without lookup daemons.
   routes: ["nats-route://{{ include "natter.name" . }}-nodes:6222"]
-  {{- $known := list }}
-  {{- range include "natter.ports" . | fromYamlArray }}
-  {{- if and .isExternal .advertise }}{{ $known = append $known (hasKey . "address") }}{{ end }}
-  {{- end }}
-  # Clients reconnect to the address that they have, unless all outside addresses are known.
-  no_advertise: {{ or (empty $known) (has false $known) }}
+  # Clients reconnect to the address that they have. Pods would also try an external address.
+  no_advertise: true
 {{- include "natter.clientTls" . }}
 {{- with .Values.leafnodes }}
 {{- if or .port .remotes }}
