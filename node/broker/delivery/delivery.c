@@ -274,11 +274,12 @@ __attribute__((always_inline)) static inline bool open_batch(struct shard *shard
     struct delivery *d = shard->delivery;
     const struct source *from = &d->source;
 
-    if (from->peer != NULL)
+    if (from->peer != NULL) {
         d->source.client_ref = (struct client_ref){.cid = from->peer->cid,
                                                    .shard = (uint16_t)shard->index,
                                                    .type = from->peer->type,
                                                    .copy = copy};
+    }
     d->current.rule = *source_rule_of(from);
     d->current.origin_id = origin_id_of(from);
     d->batch.input_block = input_block;
