@@ -55,7 +55,7 @@ struct source;
 #define PACE_TICK_NS UINT64_C(10000000)
 #define PACE_TICKS_MAX 50 /* for a consumer that is full */
 
-/* What the publishers of a congested link may send together per tick: 6.5 MB/s. */
+/* The publishers of a congested link may together send this many bytes per tick, which is 6.5 MB/s. */
 #define PACE_CONGESTED_BYTES 65536
 
 /* A consumer that has accepted no data for this long may be dead. Its publishers wait for one tick only. */
