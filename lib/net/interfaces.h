@@ -26,7 +26,7 @@ struct interfaces {
 /* Lists the addresses at which other machines can reach this one, like nats-server: those of interfaces that are
  * up, without loopback and link-local addresses. If there are none, lists the loopback addresses.
  *
- * <family> is AF_INET, AF_INET6, or AF_UNSPEC for both. Use AF_INET for a server on 0.0.0.0.
+ * <family> is AF_INET, AF_INET6, or AF_UNSPEC for both.
  * False if the system call fails; then *error says why, and the list is empty. */
 bool interfaces_list(int family, struct interfaces *out, struct net_error *error);
 

@@ -582,8 +582,7 @@ static void choose_own_url(struct leaf_io *leaf_io, const struct options *option
             return;
         host = address.host;
     } else if (address_is_any(host)) {
-        if (!interfaces_list(strchr(host, ':') == NULL ? AF_INET : AF_UNSPEC, &all, &error) ||
-            all.count == 0)
+        if (!interfaces_list(AF_UNSPEC, &all, &error) || all.count == 0)
             return;
         host = all.ips[0];
     }

@@ -86,6 +86,20 @@ Test(addresses, new_address_reaches_clients_and_nodes)
     network_end();
 }
 
+Test(addresses, hub_with_only_ipv6_advertises_that_address_to_leaf_nodes)
+{
+    struct wire leaf;
+
+    network_new(1);
+    network_readdress(0, "fd00::1");
+    network_start_with(0, CLUSTER " }, leafnodes { port: 7422 }");
+    network_enter(0);
+    cr_assert(wire_open(&leaf, 7422, 0));
+    wait_for_url(&leaf, "\"[fd00::1]:7422\"");
+    wire_close(&leaf);
+    network_end();
+}
+
 /* --- DNS without an answer --- */
 
 static void write_file(const char *path, const char *text)
