@@ -324,8 +324,30 @@ void auth_choose_system_account(struct auth_reading *r, const struct auth_source
     }
 }
 
-static bool has_only_system_users(const struct auth *auth)
+/* True if the authorization block only has options of the global account, so that nobody takes it for protection. */
+static bool has_only_account_options(const struct conf_value *block)
 {
+    if (block->kind != CONF_MAP)
+        return false;
+    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
+        if (!auth_is_key(value, "confirm_subscriptions") && !auth_is_key(value, "limits"))
+            return false;
+    }
+    return block->first != NULL;
+}
+
+/* Whether the configuration only adds users of the system account to an open node. As in nats-server, another account
+ * or an authorization block closes the node, even without users. */
+static bool has_only_system_users(const struct auth *auth, const struct conf_value *authorization)
+{
+    if (authorization != NULL && !has_only_account_options(authorization))
+        return false;
+    for (size_t i = 0; i < auth->account_count; i++) {
+        const char *name = auth->accounts[i].name;
+
+        if (!auth_is_system_account(auth, name) && strcmp(name, AUTH_GLOBAL_ACCOUNT) != 0)
+            return false;
+    }
     for (size_t i = 0; i < auth->user_count; i++) {
         if (!auth_is_system_account(auth, auth->users[i].account))
             return false;
@@ -361,16 +383,8 @@ static void choose_no_auth_user(struct auth_reading *r, const struct auth_source
         return;
     r->auth->no_auth_user =
         find_no_auth_user(r, sources->no_auth_user, sources->no_auth_user_place);
-    if (r->auth->no_auth_user == NULL && has_only_system_users(r->auth))
+    if (r->auth->no_auth_user == NULL && has_only_system_users(r->auth, sources->authorization))
         r->auth->no_auth_user = &r->auth->sole;
-}
-
-/* True if the authorization block contains nothing but confirm_subscriptions. That is an option of the global
- * account, so nobody takes such a block for protection. */
-static bool only_confirms(const struct conf_value *block)
-{
-    return block->kind == CONF_MAP && block->first != NULL && block->first->next == NULL &&
-           auth_is_key(block->first, "confirm_subscriptions");
 }
 
 /* An empty list of users, or an empty block, is easily taken for protection. */
@@ -380,7 +394,7 @@ static void warn_if_open(struct auth_reading *r, const struct auth_sources *sour
         sources->authorization != NULL ? sources->authorization : sources->accounts;
 
     if (r->auth->kind == AUTH_OPEN && block != NULL &&
-        (r->has_users || (sources->authorization != NULL && !only_confirms(block))))
+        (r->has_users || (sources->authorization != NULL && !has_only_account_options(block))))
         auth_warn(r, block->place, "%s: there are no users, so anyone can connect", block->key);
 }
 

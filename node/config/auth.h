@@ -89,7 +89,7 @@ struct auth {
     const char *also_enters;
     struct auth_account *accounts;
     size_t account_count;
-    /* NULL: none. If every user is in this account, other clients may still connect without credentials. */
+    /* NULL: none. If only this account is configured, other clients may still connect without credentials. */
     const char *system_account;
     /* The node is in a cluster, and has a system account to reach its streams. */
     bool has_jetstream;

@@ -124,6 +124,17 @@ Test(auth, clients_need_no_credentials_if_only_the_system_account_has_users)
     cr_expect_null(auth->no_auth_user);
 }
 
+Test(auth, removing_the_last_ordinary_user_does_not_open_a_node_with_system_users)
+{
+#define SYSTEM_USER "$SYS { users: [ { user: a, password: x } ] }\n"
+    cr_expect_null(build_auth("accounts { " SYSTEM_USER "B { users: [] } }")->no_auth_user);
+    cr_expect_null(
+        build_auth("accounts { " SYSTEM_USER "}, authorization { users: [] }")->no_auth_user);
+    cr_expect_not_null(
+        build_auth("accounts { " SYSTEM_USER "}, authorization { limits { max_connections: 9 } }")
+            ->no_auth_user);
+}
+
 Test(auth, system_account_can_be_renamed_or_disabled)
 {
     cr_expect_str_eq(build_auth("")->system_account, "$SYS");
