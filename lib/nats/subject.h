@@ -93,14 +93,20 @@ static inline bool subject_is_generated_reply(struct bytes subject)
 }
 
 /* nats-servers with gateways put "_GR_.<cluster>.<server>." before a new reply subject, so that the response finds its
- * way before the interest is known. Returns the subject without such a prefix. */
+ * way before the interest is known. */
 #define GATEWAY_REPLY_PREFIX "_GR_."
+static inline bool subject_has_gateway(struct bytes subject)
+{
+    return bytes_start_with(subject, bytes_of_str(GATEWAY_REPLY_PREFIX));
+}
+
+/* Returns the subject without any of these prefixes. There can be several, and each server may remove one. */
 static inline struct bytes subject_without_gateway(struct bytes subject)
 {
     size_t len = sizeof GATEWAY_REPLY_PREFIX "123456.123456." - 1;
 
-    if (subject.len > len && bytes_start_with(subject, bytes_of_str(GATEWAY_REPLY_PREFIX)))
-        return bytes_after(subject, len);
+    while (subject.len > len && subject_has_gateway(subject))
+        subject = bytes_after(subject, len);
     return subject;
 }
 

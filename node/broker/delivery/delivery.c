@@ -770,8 +770,7 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
     if (peer->type == PEER_LEAF) {
         from.origin = link_of(peer)->source.cluster;
         /* The first server has mapped a rerouted message. A mapping must not rename an unchecked answer. */
-        if (from.reroutes == 0 &&
-            !((from.flags & MESSAGE_ANSWER) != 0 && leaf_rules_is_answer(m->subject)))
+        if (from.reroutes == 0 && !leaf_rules_is_unchecked(m->subject, from.flags))
             mappings = atomic_load(&account->mappings);
     }
     if (m->kind == EVENT_TRACED) {

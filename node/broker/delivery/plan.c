@@ -1,6 +1,7 @@
 #include "node/broker/delivery/plan.h"
 
 #include "lib/base/array.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
@@ -48,6 +49,7 @@ struct builder {
     enum queue_affinity affinity;
     bool has_intakes;            /* among the matches */
     bool has_overlaps;           /* a client that takes one copy has several matches */
+    bool is_unchecked;           /* see leaf_rules_is_unchecked() */
     bool goes_to_routes;         /* messages may go to other nodes */
     bool depends_on_subject;     /* other subjects may need another plan */
     const struct import *import; /* that was applied last; NULL: none, or a chain of imports */
@@ -310,8 +312,7 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     struct route *route = route_of(sub->peer);
     struct plan_match *match;
 
-    if ((builder->plan->marks & MESSAGE_ANSWER) != 0 &&
-        leaf_rules_is_answer(plan_subject(builder->plan)) &&
+    if (builder->is_unchecked &&
         subscription_pattern(sub).data[0] != plan_subject(builder->plan).data[0])
         return true; /* the pattern begins with a wildcard */
     if (route == NULL && sub->peer->type != PEER_LEAF && !subscription_has_sid(sub))
@@ -797,10 +798,12 @@ static void leave_out_members(struct plan_cache *cache)
 static bool plan_build(struct plan *p, struct shard *shard, struct account *account)
 {
     struct plan_cache *cache = &shard->delivery->plans;
+    bool is_unchecked = leaf_rules_is_unchecked(plan_subject(p), p->marks);
     struct builder builder = {.shard = shard,
                               .cache = cache,
                               .plan = p,
-                              .depends_on_subject = p->marks != 0,
+                              .is_unchecked = is_unchecked,
+                              .depends_on_subject = p->marks != 0 || is_unchecked,
                               .affinity = (enum queue_affinity)shard->options->queue_affinity,
                               .goes_to_routes =
                                   route_permissions_export(shard, account, plan_subject(p))};
@@ -888,6 +891,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
     bool fits;
 
     if (!p->is_general || shard->delivery->batch.count >= p->mixed_max ||
+        subject_has_gateway(subject) ||
         (atomic_load(&account->imports) != NULL && service_import_matches(account, subject)))
         return false;
     /* JetStream's subjects do not cross leaf connections, and the node answers others itself. */

@@ -109,8 +109,9 @@ static inline uint32_t next_accepting_member(const struct delivery *d, const str
 
 /* Completes <form> for the subscribers that get the same bytes as <sub>: see subscriber_set_form(). A message of a
  * JetStream consumer appears under its original subject, except in formats without write(), which keep the subject
- * that the client has subscribed to. An importer gets a request without its reply subject if a response could change
- * one of its last values. False when out of memory. */
+ * that the client has subscribed to. Only NATS clients, whose sid shows the subscription, see that subject from another
+ * account. An importer gets a request without its reply subject if a response could change one of its last values.
+ * False when out of memory. */
 static inline bool set_form(struct delivery *d, const struct subscription *sub,
                             struct plan_name name, struct form *form)
 {
@@ -118,7 +119,8 @@ static inline bool set_form(struct delivery *d, const struct subscription *sub,
     struct outgoing *message = &d->shard->renderer.message;
     struct bytes subject = plan_subject_for(d->current.plan, name);
 
-    if (d->source.stored_subject.len > 0 && (format == NULL || format->write != NULL))
+    if (d->source.stored_subject.len > 0 &&
+        (format == NULL || (format->write != NULL && name.len == 0)))
         subject = d->source.stored_subject;
     if (name.len > 0 && form->reply_cut == 0 && (d->source.flags & MESSAGE_FOR_READERS) == 0 &&
         storable_replies_reach(d->shard, client_of(sub->peer)->account))

@@ -426,6 +426,9 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
 
         if (!is_for_service(import, e->subject))
             continue;
+        if (leaf_rules_is_unchecked(e->subject, from->flags) &&
+            subject_transform_source(import->outward).data[0] != e->subject.data[0])
+            continue; /* the import begins with a wildcard */
         loss = find_service(shard, import, e->subject, text, &target);
         if (loss == LOSS_NONE &&
             (is_for_operators(shard, &target) || is_denied_to_client(from, &target) ||

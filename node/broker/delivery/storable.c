@@ -26,7 +26,8 @@ bool storable_is_inbox(struct bytes subject)
 {
     return bytes_start_with(subject, bytes_of_str("_INBOX.")) || authority_uses(subject) ||
            bytes_start_with(subject, bytes_of_str(PRIVATE_INBOX_PREFIX)) ||
-           bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX));
+           bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX)) ||
+           subject_has_gateway(subject);
 }
 
 uint8_t storable_answer_flags(struct bytes subject)
@@ -57,6 +58,7 @@ uint8_t storable_take_mark(struct bytes *queues)
 /* Whether a response can change no value, in any account. */
 static bool is_harmless_reply(struct bytes reply)
 {
+    reply = subject_without_gateway(reply);
     return reply.len == 0 || storable_is_inbox(reply) || jetstream_is_ack(reply);
 }
 
@@ -66,6 +68,7 @@ bool storable_allows_reply(struct shard *shard, const struct account *account,
     const struct mappings *mappings = atomic_load(&account->mappings);
     char out[TRANSFORM_RESULT_MAX];
 
+    reply = subject_without_gateway(reply); /* as a responder behind a leaf connection gets it */
     if (p->is_strict && storable_is_inbox(reply))
         return permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED ||
                (p->has_responses && permissions_may_publish(p, reply)); /* it passes a request on */

@@ -1,6 +1,7 @@
 #include "node/broker/delivery/unrouted.h"
 
 #include "lib/nats/headers.h"
+#include "lib/nats/subject.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/storable.h"
@@ -70,7 +71,7 @@ bool unrouted_publish(struct client *c, const struct event *e)
     char out[TRANSFORM_RESULT_MAX];
     struct mapped mapped;
 
-    if (unrouted == NULL)
+    if (unrouted == NULL || subject_has_gateway(e->subject))
         return true;
     /* No copy if a service import has stopped the message, for a denied reply subject or because it is only a trace.
      * The service may well have subscribers. */

@@ -6,6 +6,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/shard/source.h"
 
 #include <stdlib.h>
 
@@ -146,6 +147,12 @@ bool leaf_rules_is_answer(struct bytes subject)
            jetstream_is_ack(subject);
 }
 
+bool leaf_rules_is_unchecked(struct bytes subject, unsigned flags)
+{
+    return subject_has_gateway(subject) ||
+           ((flags & MESSAGE_ANSWER) != 0 && leaf_rules_is_answer(subject));
+}
+
 static bool is_permitted(const struct leaf_rules *rules, enum leaf_direction direction,
                          struct bytes subject)
 {
@@ -170,11 +177,8 @@ enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction
 bool leaf_rules_accept_stored_subject(const struct leaf *leaf, struct bytes reply)
 {
     const struct permissions *p = &leaf->rules.permissions;
-    struct bytes stored;
+    struct bytes stored = jetstream_stored_subject(subject_without_gateway(reply));
 
-    while (subject_without_gateway(reply).len < reply.len) /* each server may remove one prefix */
-        reply = subject_without_gateway(reply);
-    stored = jetstream_stored_subject(reply);
     return stored.len == 0 ||
            (leaf->dial == NULL ? permissions_may_publish(p, stored)
                                : permissions_find_publish_denial(p, stored) == NULL);

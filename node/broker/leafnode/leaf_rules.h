@@ -55,9 +55,13 @@ enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction
                                     struct bytes subject);
 
 /* Whether <subject> is for the response of an imported service, or acknowledges a JetStream message. Servers generate
- * these subjects, so they are accepted without a permission. Such a message is marked with MESSAGE_ANSWER, and then
- * matches no pattern that begins with a wildcard. */
+ * these subjects, so they are accepted without a permission. Such a message is marked with MESSAGE_ANSWER. */
 bool leaf_rules_is_answer(struct bytes subject);
+
+/* Whether the sender of a message with these <flags> may lack a permission for its whole <subject>: it is such an
+ * answer, or has the prefix of a gateway, which permissions ignore. The message is then not mapped, and must match no
+ * subscription or import that begins with a wildcard. */
+bool leaf_rules_is_unchecked(struct bytes subject, unsigned flags);
 
 /* Whether the other side may send a message with this <reply>, which can name the subject that subscribers see
  * (jetstream_stored_subject()). A connection that this node has accepted needs permission to publish to that subject.

@@ -189,8 +189,7 @@ static enum status on_unsubscribe(struct client *c, const struct event *e)
 
 static bool is_reserved_subject(struct bytes subject)
 {
-    return bytes_start_with(subject, bytes_of("_GR_.", 5)) ||
-           bytes_start_with(subject, bytes_of("$GR.", 4));
+    return subject_has_gateway(subject) || bytes_start_with(subject, bytes_of("$GR.", 4));
 }
 
 /* Whether the client must not publish to <subject>. As in nats-server, only the system account may use the subjects of
@@ -357,7 +356,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         /* the client gets an error, but the message is delivered */
         peer_error(&c->peer, STATUS_BAD_PUBLISH_SUBJECT);
     }
-    if (mappings != NULL && !map_subject(c, mappings, e))
+    if (mappings != NULL && !subject_has_gateway(e->subject) && !map_subject(c, mappings, e))
         return false;
     is_response = bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX));
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||

@@ -209,8 +209,9 @@ Test(leaf_rules, subjects_of_servers_need_permission_to_reach_a_hub)
                      "*.x down.x");
     fake_leaf_say(hub, "LS+ >\r\n");
     cr_expect_str_eq(sent(join(0), hub, "$LDS.x _R_.x.y $JS.ACK.S $JS.FC.S up.x"), "up.x");
+    say(server, "SUB _GR_.> gateway\r\n");
     cr_expect_str_eq(
-        accepted(hub, join(0),
+        accepted(hub, server,
                  "$LDS.x $GR.x _R_.x.y $JS.ACK.S _GR_.abcdef.ghijkl.x _GR_.abcdef.ghijkl.down.x"),
         "_GR_.abcdef.ghijkl.down.x");
     say(server, "SUB _R_.x.> 1\r\nSUB $JS.ACK.* 2\r\n");
@@ -363,6 +364,51 @@ Test(leaf_rules, answer_without_permission_reaches_no_wildcard_subscriber_on_any
     cr_expect_str_eq(heard(ali), "");
     fake_route_say(b, "RMSG SHOP x | _sys_. 0\r\n\r\nRMSG SHOP _R_.x | _sys_. 0\r\n\r\n");
     cr_expect_str_eq(heard(ali), "MSG x 1 0\r\n\r\n");
+}
+
+Test(leaf_rules, gateway_prefix_does_not_get_around_publish_permissions)
+{
+    struct client *ali, *site;
+    struct leaf *leaf;
+
+    configure(SHOP("publish: \"up.*\"", "mappings: { \"*.abcdef.*.up.m\": up.x }") "}");
+    leaf = leaf_joins_as("site", "west", "");
+    site = join_as(0, "site");
+    say(ali = join_as(0, "ali"), "SUB > 1\r\n");
+    say(site, "PUB up.a 0\r\n\r\nPUB " GATEWAY "up.a 0\r\n\r\nPUB " GATEWAY "up.m 0\r\n\r\n");
+    fake_leaf_say(leaf, "LMSG " GATEWAY "up.a 0\r\n\r\nLMSG " GATEWAY "up.m 0\r\n\r\n"
+                        "LMSG " GATEWAY "up.a | _sys_.* 1\r\nx\r\n");
+    fake_route_say(node_joins(),
+                   "RMSG SHOP b 0\r\n\r\nRMSG SHOP " GATEWAY "c 0\r\n\r\nRMSG SHOP d 0\r\n\r\n");
+    cr_expect_str_eq(heard(ali), "MSG up.a 1 0\r\n\r\nMSG b 1 0\r\n\r\nMSG d 1 0\r\n\r\n");
+}
+
+Test(leaf_rules, gateway_prefix_does_not_hide_a_stored_reply_subject)
+{
+    struct client *ali;
+
+    configure(SHOP("publish: ask", "last_value: [ stock ]") "}");
+    say(ali = join_as(0, "ali"), "SUB ask 1\r\n");
+    fake_leaf_say(leaf_joins_as("site", "west", ""),
+                  "LMSG ask " GATEWAY "stock 0\r\n\r\nLMSG ask " GATEWAY GATEWAY "stock 0\r\n\r\n"
+                  "LMSG ask " GATEWAY "_INBOX.1 0\r\n\r\n");
+    cr_expect_str_eq(heard(ali), "MSG ask 1 " GATEWAY "_INBOX.1 0\r\n\r\n");
+}
+
+Test(leaf_rules, unchecked_subject_calls_no_service_whose_import_begins_with_a_wildcard)
+{
+    struct client *api;
+
+    configure(
+        SHOP("publish: \"up.*\"", "imports: [ {service: {account: API, subject: \"api.*.>\"}, to: "
+                                  "\"$1.>\"} ]") "API { users: [ {user: api, password: x} ], "
+                                                 "exports: [ {service: \"api.>\"} ] } }");
+    say(api = join_as(0, "api"), "SUB api.> 1\r\n");
+    fake_leaf_say(leaf_joins_as("site", "west", ""),
+                  "LMSG " ACK " 0\r\n\r\nLMSG " GATEWAY "up.a 0\r\n\r\nLMSG up.a 0\r\n\r\n");
+    greeting = heard(api);
+    cr_expect(count_of(greeting, "MSG ") == 1 && count_of(greeting, "MSG api.up.a") == 1, "%s",
+              greeting);
 }
 
 Test(leaf_rules, leaf_node_learns_only_interest_that_it_may_publish_to)

@@ -2,6 +2,7 @@
 #include "node/monitor/system_account/client_moves.h"
 #include "node/protocols/http/http_client.h"
 #include "tests/unit/broker/auth_cases.h"
+#include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/features/values/store_probe.h"
 
 #include <criterion/criterion.h>
@@ -230,4 +231,21 @@ Test(http_stream, default_presence_value_does_not_replace_a_status)
     cr_expect_str_eq(heard(first), "");
     stream("subject=on.*&presence=on.a&presence_value=online");
     expect_in(heard(first), "online");
+}
+
+Test(http_stream, exporter_cannot_choose_the_subject_of_an_imported_message)
+{
+    struct client *c;
+    struct leaf *leaf;
+
+    fake_leafs_begin();
+    configure("no_auth_user: page\naccounts { B { users: [ {user: site, password: x} ], exports: [ "
+              "{stream: news} ] }\n"
+              "A { users: [ {user: page, password: x} ], imports: [ {stream: {account: B, subject: "
+              "news}} ] } }");
+    heard(c = get("/subscribe?subject=news"));
+    leaf = fake_leaf_connects();
+    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"user\":\"site\",\"pass\":\"x\"}\r\n"
+                        "LMSG news $JS.ACK.S.C.1.2.3.4.0@alert 1\r\nx\r\n");
+    cr_expect_eq(count_of(heard(c), "\"subject\":\"news\""), 1);
 }
