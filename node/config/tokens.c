@@ -131,6 +131,17 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
     return STATUS_OK;
 }
 
+bool tokens_may_delay_will(const struct user *user)
+{
+    uint32_t max;
+
+    if (user == NULL || !user->is_end_user || user->usage == NULL)
+        return true;
+    max =
+        (uint32_t)limit_for(user, tokens_issuer_of(user)->limits.connections, END_USER_CONNECTIONS);
+    return atomic_load(&user->usage->held) < max_of(max, END_USER_CONNECTIONS);
+}
+
 void tokens_count_subscriptions(const struct user *user, uint32_t count)
 {
     struct token_user *t = token_user_of(user);

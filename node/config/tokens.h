@@ -99,6 +99,10 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
 enum status tokens_enter(const struct user *user, const struct user *replaced, bool takes_over,
                          uint64_t now_ns);
 
+/* Whether <user>, which may be NULL, may leave another delayed MQTT will. All wills can fall due at once, so an end
+ * user may have as many as connections, or END_USER_CONNECTIONS if that is more. */
+bool tokens_may_delay_will(const struct user *user);
+
 /* Notes that the connection of <user> now has <count> subscriptions. Call it on that connection's thread. Ignores NULL,
  * and users without <usage>. */
 void tokens_count_subscriptions(const struct user *user, uint32_t count);

@@ -301,7 +301,14 @@ static size_t find_portion_end(const struct client *c)
 
 #define JOINING_RETRY_NS (50 * CLOCK_NS_PER_MS)
 #define SEARCH_NS_PER_VISIT 400
-#define REPLAY_NS_PER_BYTE 4
+
+static uint64_t replay_ns_per_byte(const struct client *c)
+{
+    bool may_compress =
+        c->peer.shard->options->websocket_compression && c->port_kind == PORT_WEBSOCKET;
+
+    return may_compress ? 30 : 4;
+}
 
 /* Lets the store send a portion. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
  *
@@ -320,7 +327,8 @@ static uint64_t send_portion(struct client *c)
     if (shard->step.end_user != NULL) {
         step_charge(shard, c->account,
                     (step_visits(&shard->step) - visits) * SEARCH_NS_PER_VISIT +
-                        (max_of(c->peer.outbox.pending, pending) - pending) * REPLAY_NS_PER_BYTE);
+                        (max_of(c->peer.outbox.pending, pending) - pending) *
+                            replay_ns_per_byte(c));
     }
     shard->step.end_user = before;
     if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {

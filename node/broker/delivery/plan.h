@@ -296,6 +296,10 @@ void plan_count_build(const struct plan *p, struct shard *shard);
 void plan_note_fanout(struct plan *p, struct shard *shard, const struct plan_cache *cache);
 void plan_charge_fanout(struct shard *shard, uint64_t receivers);
 
+/* Charges the step's end user for writing its <bytes> to many subscribers, which happens later, and perhaps on other
+ * nodes. The number of writes is free, since a busy node coalesces them. */
+void plan_charge_output(const struct plan *p, struct shard *shard, size_t bytes);
+
 /* For plan.c: whether the filter of a client's format accepts <subject>. Notes in <p> if it cannot decide. */
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,
                  struct bytes subject, uint64_t *steps);

@@ -5,6 +5,7 @@
  * receivers gets shorter batches. The functions here also report work to shard/step.h, in *visits* (units of less
  * than a microsecond), and choose the account that is charged for it. */
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
@@ -18,7 +19,9 @@
 #define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
 #define COPIES_SEEN_BITS 65536
 #define FANOUT_NS_PER_RECEIVER UINT64_C(10)
+#define OUTPUT_NS_PER_BYTE 2
 #define FANOUT_BATCH_MAX 32768 /* deliveries that are paid at once */
+#define UNBATCHED_MAX 16384    /* deliveries of one batch to unbatched groups */
 
 /* Detects clients that multiply each message by many matching subscriptions: on average four or more for each
  * client. Such messages are delivered one by one, and each copy counts as work. Clients are counted by setting one
@@ -134,6 +137,14 @@ void plan_charge_fanout(struct shard *shard, uint64_t receivers)
     if (receivers > 0 && (shard->delivery->current.rule.plain & TO_NODES) != 0 &&
         shard->step.payer != NULL && !sharing_was_always_alone(&shard->broker->sharing))
         step_charge(shard, shard->step.payer, receivers * FANOUT_NS_PER_RECEIVER);
+}
+
+void plan_charge_output(const struct plan *p, struct shard *shard, size_t bytes)
+{
+    uint64_t receivers = max_of(max_of(p->subscriber_count, p->member_count), p->fanout);
+
+    if (receivers >= RECEIVERS_COUNTED_MIN)
+        step_charge(shard, shard->step.payer, receivers * bytes * OUTPUT_NS_PER_BYTE);
 }
 
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,

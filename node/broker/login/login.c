@@ -1,5 +1,6 @@
 #include "node/broker/login/login.h"
 #include "lib/base/ip_network.h"
+#include "lib/base/minmax.h"
 #include "lib/jwt/jwt.h"
 #include "node/broker/account/stream_import.h"
 
@@ -13,6 +14,8 @@
 #include "node/config/credentials.h"
 
 #include <stdlib.h>
+
+#define VERIFICATION_NS (200 * CLOCK_NS_PER_US) /* estimated, for the signature of a token */
 
 static const struct auth *auth_of(struct peer *p)
 {
@@ -388,6 +391,7 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
 {
     struct peer *p = shard_find(shard, cid);
     struct login *login = p == NULL ? NULL : login_of(p);
+    uint64_t begun_ns = shard->step.clock.now_ns(shard);
     enum status st;
 
     if (login == NULL || login->verification == NULL)
@@ -399,6 +403,12 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
     if (!p->is_closing)
         keepalive_begin_pings(p, shard->now_ns);
     st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
+    /* This work is not part of the end user's input, and can be repeated at will. */
+    if (st == STATUS_OK && p->is_end_user && login->user != NULL && login->user->usage != NULL) {
+        step_charge_end_user(login->user->usage, shard->now_ns,
+                             VERIFICATION_NS +
+                                 min_of(shard->step.clock.now_ns(shard) - begun_ns, 2 * STEP_NS));
+    }
     if (st != STATUS_OK && !(st == STATUS_NOT_AUTHORIZED && login->may_retry))
         peer_refuse(p, st);
 }

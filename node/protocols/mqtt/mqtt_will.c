@@ -23,6 +23,7 @@
 #include "lib/base/minmax.h"
 #include "node/broker/api/history.h"
 #include "node/config/last_value_option.h"
+#include "node/config/tokens.h"
 #include "node/protocols/mqtt/mqtt_topics.h"
 
 #include <stdlib.h>
@@ -288,14 +289,16 @@ static bool begin_wait(struct mqtt_client *m, struct shard *shard)
 {
     struct mqtt_node *node = node_of(shard);
     struct mqtt_will *will = m->will;
+    bool is_full = node->delayed_bytes + *share_of(m) >= DELAYED_BYTES_MAX;
 
-    if (will->delay_s > 0 && node->delayed_bytes + *share_of(m) >= DELAYED_BYTES_MAX) {
+    if (will->delay_s > 0 && (is_full || !tokens_may_delay_will(client_view(m->client).user))) {
         log_ratelimited(LOG_WARN, "mqtt.will_not_delayed",
                         "account=\"%s\" name=\"%.100s\" reason=\"too many pending wills\"",
                         account_view(client_view(m->client).account).name,
                         session_view(m->client).name);
         will->delay_s = 0;
-        node->full_until_ns = shard_view(shard).now_ns + PROBLEM_NS;
+        if (is_full)
+            node->full_until_ns = shard_view(shard).now_ns + PROBLEM_NS;
     }
     will->deadline.act = on_will_timer;
     if (!keep_waiting(m))

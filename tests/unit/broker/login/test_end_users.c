@@ -1,4 +1,5 @@
 /* A user with a token cannot harm the others in its account, and the defences leave legitimate traffic alone. */
+#include "node/config/tokens.h"
 #include "tests/unit/broker/login/token_users.h"
 
 TestSuite(end_users, .init = begin, .fini = fixture_close);
@@ -99,6 +100,57 @@ Test(end_users, hundred_messages_per_second_to_2000_subscribers_are_not_throttle
         cr_assert_eq(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
         pass(0.01);
         cr_assert_not_null(strstr(heard(room), "MSG chat 1999 "));
+    }
+}
+
+Test(end_users, large_messages_to_many_subscribers_are_throttled)
+{
+    struct client *ann, *room;
+
+    trust(OWN);
+    ann = end_user("ann", "");
+    room = join_as(0, "backend");
+    for (int i = 0; i < 500; i++)
+        sayf(room, "SUB chat %d\r\n", i);
+    say_large(ann, "chat", 'x', 10000);
+    cr_expect_eq(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
+    say_large(ann, "chat", 'x', 60000);
+    cr_expect_gt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
+}
+
+Test(end_users, renewals_that_another_thread_verifies_are_throttled)
+{
+    struct client *eve;
+    int count = 0;
+
+    trust(OWN);
+    eve = end_user("eve", "");
+    for (; count < 1000 && step_end_user_wait_ns(client_end_user(eve), fixture.now_ns) == 0;
+         count++) {
+        eve->login.verification = (void *)&count;
+        peer_wait(&eve->peer, WAIT_LOGIN);
+        login_answer(eve->peer.shard, eve->peer.cid, STATUS_OK, eve->login.user, NULL);
+    }
+    cr_expect(count > END_USER_CONNECTIONS && count < 1000, "%d", count);
+}
+
+Test(end_users, replay_costs_more_with_compression)
+{
+    struct client *backend;
+
+    trust("permissions { subscribe: \"*.kept\" }");
+    backend = join_as(0, "backend");
+    for (int i = 0; i < 30; i++)
+        say_large(backend, text_of("%d.kept", i), 'x', 50000);
+    fixture.port_kind = PORT_WEBSOCKET;
+    for (int compresses = 0; compresses <= 1; compresses++) {
+        struct client *c = end_user(text_of("u%d", compresses), "");
+
+        fixture.options.websocket_compression = compresses;
+        say(c, "SUB *.kept 1\r\n");
+        for (int i = 0; i < 50; i++)
+            heard(c);
+        cr_expect_eq(step_end_user_wait_ns(client_end_user(c), fixture.now_ns) > 0, compresses);
     }
 }
 

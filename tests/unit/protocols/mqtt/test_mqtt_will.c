@@ -178,6 +178,19 @@ Test(mqtt_will_of_end_user, counts_with_the_permissions_from_the_token, .init = 
     cr_assert_gt(node->delayed_bytes, 3000);
 }
 
+Test(mqtt_will_of_end_user, is_not_delayed_beyond_the_connection_limit, .init = begin,
+     .fini = fixture_close)
+{
+    trust("permissions { publish: will }");
+    say(watcher = join_as(0, "backend"), "SUB will 1\r\n");
+    for (int i = 0; i < 53; i++) {
+        cut(open_device(1, DEVICE(.id = text_of("%d", i), .user = "eve",
+                                  .password = token_of("eve", ""), .will_delay_s = 1)));
+    }
+    cr_assert_eq(wills_within(0), 3);
+    cr_assert_eq(wills_within(1.1), 50);
+}
+
 Test(mqtt_will, draining_node_waits_five_seconds_but_not_beyond_its_exit)
 {
     struct fake_route *b = add_node();
