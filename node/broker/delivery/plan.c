@@ -453,17 +453,6 @@ static bool append_route_prefix(struct plan *p)
     return true;
 }
 
-/* Notes that a local client receives messages by this plan. If it does so twice, or has a
- * maximum that is near, messages must be delivered one by one. */
-static void note_client(struct plan *p, struct plan_cache *cache, const struct subscription *sub)
-{
-    if (subscription_ends_soon(sub))
-        p->has_ending = p->delivers_singly = true;
-    if (sub->peer->last_plan_serial == cache->serial)
-        p->delivers_singly = true;
-    sub->peer->last_plan_serial = cache->serial;
-}
-
 static bool add_group(struct plan *p, const struct plan_match *match)
 {
     struct plan_group *g;
@@ -521,6 +510,7 @@ static bool add_plain_link(struct plan *p, const struct plan_match *match)
 static int64_t add_groups(struct plan *p, struct plan_cache *cache)
 {
     const struct plan_match *before = NULL;
+    bool needs_split = false;
     uint32_t i = 0;
 
     for (; i < cache->match_count && subscription_is_plain(cache->matches[i].sub); i++) {
@@ -543,9 +533,11 @@ static int64_t add_groups(struct plan *p, struct plan_cache *cache)
             return -1;
         p->members[p->member_count++] = match->sub;
         p->groups[p->group_count - 1].member_count++;
-        note_client(p, cache, match->sub);
+        needs_split |= plan_note_client(p, cache, match->sub);
         before = match;
     }
+    if (needs_split && !plan_split_groups(p, cache))
+        p->delivers_singly = true;
     return i;
 }
 
@@ -678,7 +670,8 @@ static bool add_queue_match(struct plan *p, struct plan_cache *cache,
         return add_queue_link(p, q, match);
     if (match->shard != cache->own_shard)
         return add_queue_shard(p, q, match);
-    note_client(p, cache, match->sub);
+    if (plan_note_client(p, cache, match->sub))
+        p->delivers_singly = true;
     return add_local_member(p, q, match);
 }
 
@@ -712,7 +705,7 @@ static bool add_queues(struct plan *p, struct plan_cache *cache, uint32_t from)
 static void plan_clear(struct plan *p)
 {
     p->group_count = p->queue_count = p->queue_member_count = p->remote_count = 0;
-    p->member_count = p->candidate_count = p->text_len = 0;
+    p->member_count = p->unbatched_count = p->candidate_count = p->text_len = 0;
     p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
     p->copies = p->fanout = p->subscriber_count = 0;
@@ -819,7 +812,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     p->import_change_count = atomic_load(&account->import_change_count);
     if (!collect_matches(&builder, account))
         return false;
-    cache->serial++; /* add_match() has marked clients, and note_client() begins again */
+    cache->serial++; /* add_match() has marked clients, and plan_note_client() begins again */
     if (builder.has_overlaps && cache->match_count > 0)
         plan_leave_out_overlaps(cache);
     if (builder.has_intakes)

@@ -173,6 +173,7 @@ struct plan {
     uint16_t mixed_max;    /* the same for a batch with several subjects, if <is_general> */
     uint16_t batch_visits; /* to count for each batch (step.h); 0: it has few receivers */
     uint32_t group_count;
+    uint32_t unbatched_count; /* further groups behind these: see plan_split_groups() */
     uint32_t queue_count;
     uint32_t link_count;
     /* these come first and have plain subscriptions; the others have only queue groups */
@@ -185,11 +186,9 @@ struct plan {
     bool has_too_many_wildcards; /* receivers may be missing: deliver_batch() counts the loss */
     /* A service import, a pending service reply, or a service of the node itself matches: see service_import.h. */
     bool crosses_accounts;
-    bool bypasses_batch; /* <is_empty> or <crosses_accounts>: do not add messages to the batch */
-    bool is_js_blocked;  /* a leaf node or hub has interest, but see LEAF_JS_BLOCKED */
-    /* deliver each message before the next one: a client receives several copies of each, which
-     * must arrive in order, or a subscription ends soon */
-    bool delivers_singly;
+    bool bypasses_batch;   /* <is_empty> or <crosses_accounts>: do not add messages to the batch */
+    bool is_js_blocked;    /* a leaf node or hub has interest, but see LEAF_JS_BLOCKED */
+    bool delivers_singly;  /* to all receivers: see plan_note_client() for the usual reasons */
     bool has_ending;       /* a subscription on this shard ends soon */
     bool is_stored;        /* the node keeps the last value of the subject: see storable.h */
     bool is_only_retained; /* it is stored only because the messages have the retain flag */
@@ -352,5 +351,15 @@ uint32_t plan_rank(const struct plan_match *match);
 /* Of a client's matches with a rank, leaves one for each name under which it knows the subject. Changes the order of
  * the matches, of which there must be at least one. */
 void plan_leave_out_overlaps(struct plan_cache *cache);
+
+/* Notes that a client of this shard receives messages by this plan. Returns true if it needs them one by one: it gets
+ * several copies of each, which must arrive in order, or <sub> ends soon. */
+bool plan_note_client(struct plan *p, const struct plan_cache *cache,
+                      const struct subscription *sub);
+
+/* Moves the plain subscriptions of such clients into *unbatched* groups, so that all others still get whole batches.
+ * Returns false, and changes nothing, if there are too few others or memory runs out. */
+#define PLAN_BATCHED_MEMBERS_MIN 16
+bool plan_split_groups(struct plan *p, const struct plan_cache *cache);
 
 #endif

@@ -1,9 +1,12 @@
-/* Some clients take one copy of a message, however many of their subscriptions match. For example, an MQTT client
- * with the filters "a/#" and "a/b" gets "a/b" once. The client's format gives each such subscription a rank
- * (api/format.h). While plan.c builds a plan, this file keeps only the match with the lowest rank. plan.h declares
- * the functions. */
+/* plan_overlaps: handles clients with several subscriptions that match one subject, while plan.c builds a plan. plan.h
+ * declares the functions.
+ *
+ * Some clients take only one copy of a message. For example, an MQTT client with the filters "a/#" and "a/b" gets "a/b"
+ * once. The client's format gives each such subscription a rank (api/format.h), and only the match with the lowest rank
+ * stays. Other clients get all copies of a message before the next message, so they cannot take batches. */
 #include "node/broker/delivery/plan.h"
 
+#include "lib/base/array.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 
@@ -50,4 +53,63 @@ void plan_leave_out_overlaps(struct plan_cache *cache)
             cache->matches[kept++] = *match;
     }
     cache->match_count = kept;
+}
+
+bool plan_note_client(struct plan *p, const struct plan_cache *cache,
+                      const struct subscription *sub)
+{
+    bool is_repeated = sub->peer->last_plan_serial == cache->serial;
+
+    sub->peer->last_plan_serial = cache->serial;
+    if (!subscription_ends_soon(sub))
+        return is_repeated;
+    p->has_ending = true;
+    return true;
+}
+
+/* During plan_split_groups(), a client's <last_plan_serial> is raised by the number of its subscriptions in the
+ * plan. */
+static bool takes_batches(const struct subscription *sub, const struct plan_cache *cache)
+{
+    return sub->peer->last_plan_serial - cache->serial == 1 && !subscription_ends_soon(sub);
+}
+
+/* The group may be empty afterwards. */
+static void split_group(struct plan *p, struct plan_group *g, const struct plan_cache *cache)
+{
+    struct subscription **members = p->members + g->member_at;
+    struct plan_group unbatched = *g;
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        struct subscription *sub = members[i];
+
+        if (takes_batches(sub, cache)) {
+            members[i] = members[kept];
+            members[kept++] = sub;
+        }
+    }
+    g->member_count = kept;
+    unbatched.member_at += kept;
+    unbatched.member_count -= kept;
+    if (unbatched.member_count > 0)
+        p->groups[p->group_count + p->unbatched_count++] = unbatched;
+}
+
+bool plan_split_groups(struct plan *p, const struct plan_cache *cache)
+{
+    uint32_t batched = 0;
+
+    for (uint32_t i = 0; i < p->member_count; i++)
+        p->members[i]->peer->last_plan_serial++;
+    for (uint32_t i = 0; i < p->member_count; i++)
+        batched += takes_batches(p->members[i], cache);
+    if (batched >= PLAN_BATCHED_MEMBERS_MIN &&
+        array_grow(&p->groups, &p->group_cap, 2 * p->group_count, sizeof *p->groups)) {
+        for (uint32_t i = 0; i < p->group_count; i++)
+            split_group(p, &p->groups[i], cache);
+    }
+    for (uint32_t i = 0; i < p->member_count; i++)
+        p->members[i]->peer->last_plan_serial = cache->serial;
+    return p->unbatched_count > 0;
 }

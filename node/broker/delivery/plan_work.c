@@ -74,6 +74,7 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
     uint32_t one_by_one = p->group_count + p->queue_count + p->link_count;
     uint32_t receivers = p->member_count + p->queue_count + p->link_count + p->copies +
                          (p->has_ending ? p->queue_member_count : 0);
+    uint64_t unbatched = 0;
 
     p->checks_replies = p->depends_on_left_accounts && has_importer_with_values(cache);
     /* A link with only queue groups gets some of the messages, but one LVER line (api/store.h) can only give versions
@@ -100,6 +101,10 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
         p->batch_max = PLAN_BATCH_MIN;
     else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)
         p->batch_max = (uint16_t)(PLAN_BATCH_WORK_MAX / one_by_one);
+    for (uint32_t i = 0; i < p->unbatched_count; i++)
+        unbatched += p->groups[p->group_count + i].member_count;
+    if (unbatched * p->batch_max > UNBATCHED_MAX)
+        p->batch_max = (uint16_t)(1 + UNBATCHED_MAX / unbatched);
 }
 
 void plan_count_build(const struct plan *p, struct shard *shard)

@@ -423,6 +423,48 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
     return reached;
 }
 
+/* Delivers to a group on the slow path. See deliver_waiting_group() for <payloads>. */
+static uint32_t deliver_special_group(struct shard *shard, const struct plan_group *g,
+                                      struct block **payloads, uint32_t count)
+{
+    if (g->member_count == 0)
+        return 0;
+    if ((shard->delivery->source.flags & MESSAGE_FOR_READERS) == 0)
+        return deliver_waiting_group(shard, g, payloads, count);
+    deliver_to_readers(shard, g);
+    return 0;
+}
+
+/* Gives the unbatched groups (plan_split_groups()) each message as a batch of its own. <payloads> is NULL unless the
+ * batch takes the slow path. Returns the number of receivers. */
+__attribute__((noinline)) static uint32_t deliver_unbatched(struct shard *shard,
+                                                            struct block **payloads)
+{
+    struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
+    const struct plan_group *groups = p->groups + p->group_count;
+    struct batch whole = d->batch;
+    uint32_t most = 0;
+
+    for (uint32_t at = 0; at < whole.count; at++, d->source.release_number++) {
+        uint32_t reached = 0;
+
+        batch_clear(&d->batch);
+        d->batch.messages = whole.messages + at;
+        d->batch.subject_max = whole.subject_max;
+        batch_add(&d->batch, &whole.messages[at]);
+        for (uint32_t i = 0; i < p->unbatched_count; i++) {
+            reached += payloads == NULL
+                           ? deliver_group(shard, &groups[i])
+                           : deliver_special_group(shard, &groups[i], payloads + at, 1);
+        }
+        most = reached > most ? reached : most;
+    }
+    d->source.release_number -= whole.count;
+    d->batch = whole;
+    return most;
+}
+
 /* Handles a plan with <is_special>: stores the batch, and delivers it to the plain subscriptions if it may have to wait
  * there. Returns the number of receivers, and sets *is_delivered in that case. Not inlined, to keep deliver_batch()
  * small. */
@@ -442,12 +484,10 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
         return reached;
     for (uint32_t i = 0; i < count; i++)
         payloads[i] = NULL;
-    for (uint32_t i = 0; i < p->group_count; i++) {
-        if ((d->source.flags & MESSAGE_FOR_READERS) != 0)
-            deliver_to_readers(shard, &p->groups[i]);
-        else
-            reached += deliver_waiting_group(shard, &p->groups[i], payloads, count);
-    }
+    for (uint32_t i = 0; i < p->group_count; i++)
+        reached += deliver_special_group(shard, &p->groups[i], payloads, count);
+    if (p->unbatched_count > 0)
+        reached += deliver_unbatched(shard, payloads);
     release_payloads(payloads, count);
     /* A large fan-out is no heavy work. Count only enough visits to make the shard read its clock. */
     step_count(shard, p->member_count < STEP_VISITS_PER_CLOCK_CHECK ? p->member_count
@@ -471,6 +511,8 @@ static uint32_t deliver_plain(struct shard *shard, const struct plan *p)
     }
     for (uint32_t i = 0; i < p->group_count; i++)
         reached += deliver_group(shard, &p->groups[i]);
+    if (p->unbatched_count > 0)
+        reached += deliver_unbatched(shard, NULL);
     return reached;
 }
 

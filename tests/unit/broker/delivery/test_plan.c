@@ -204,6 +204,43 @@ Test(plan, delivers_singly_while_a_subscription_has_a_maximum)
     cr_expect_not(plan("foo")->delivers_singly);
 }
 
+Test(plan, clients_that_need_single_messages_do_not_end_batching_for_the_others)
+{
+    struct client *twice = join(0), *ending = join(0), *other = NULL;
+
+    say(twice, "SUB a.* 1\r\nSUB a.> 2\r\n");
+    say(ending, "SUB a.* 1\r\nUNSUB 1 2\r\n");
+    for (int i = 0; i < 20; i++)
+        say(other = join(0), "SUB a.* 1\r\n");
+    cr_expect(plan("a.x")->batch_max == BATCH_MAX && plan("a.x")->is_general);
+    say(join(0), "PUB a.x 0\r\n\r\nPUB a.yy 0\r\n\r\nPUB a.z 0\r\n\r\n");
+    cr_expect_str_eq(heard(other), "MSG a.x 1 0\r\n\r\nMSG a.yy 1 0\r\n\r\nMSG a.z 1 0\r\n\r\n");
+    cr_expect_str_eq(heard(ending), "MSG a.x 1 0\r\n\r\nMSG a.yy 1 0\r\n\r\n");
+    cr_expect_eq(client_subscription_count(ending), 0);
+    cr_expect_str_eq(heard(twice), "MSG a.x 1 0\r\n\r\nMSG a.x 2 0\r\n\r\nMSG a.yy 1 0\r\n\r\n"
+                                   "MSG a.yy 2 0\r\n\r\nMSG a.z 1 0\r\n\r\nMSG a.z 2 0\r\n\r\n");
+}
+
+Test(plan, history_subscribers_get_single_messages_from_a_batch)
+{
+    struct client *twice, *other = NULL;
+    char payloads[10] = "";
+
+    configure("last_value: [ {subject: a, keep: 10} ]");
+    say(twice = join(0), "SUB $SYS.READ.ALL.a 1\r\nSUB $SYS.READ.ALL.a 2\r\n");
+    heard(twice);
+    for (int i = 0; i < 20; i++) {
+        say(other = join(0), "SUB $SYS.READ.ALL.a 1\r\n");
+        heard(other);
+    }
+    cr_expect_eq(plan("a")->batch_max, BATCH_MAX);
+    say(join(0), "PUB a 2\r\n#1\r\nPUB a 2\r\n#2\r\nPUB a 2\r\n#3\r\n");
+    cr_expect_eq(count_of(heard(other), "#"), 3);
+    for (const char *at = heard(twice); strlen(payloads) < 9 && (at = strchr(at, '#')) != NULL;)
+        payloads[strlen(payloads)] = *++at;
+    cr_expect_str_eq(payloads, "112233");
+}
+
 /* 16,700 long sids must not make a plan larger than its limit. */
 Test(plan, contains_no_sids_and_one_copy_of_the_subject)
 {
