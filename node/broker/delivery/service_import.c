@@ -354,6 +354,7 @@ static bool reject_reply(const struct source *from, struct bytes reply)
     struct client *c = from->hops > 0 || from->peer == NULL ? NULL : client_of(from->peer);
     const struct leaf *leaf = from->hops > 0 || from->peer == NULL ? NULL : leaf_of(from->peer);
 
+    reply = subject_without_gateway(reply);
     if (leaf != NULL)
         return reply.len > 0 && !subject_is_generated_reply(reply) &&
                leaf_rules_deny(&leaf->rules, reply);

@@ -395,6 +395,19 @@ Test(leaf_rules, gateway_prefix_does_not_hide_a_stored_reply_subject)
     cr_expect_str_eq(heard(ali), "MSG ask 1 " GATEWAY "_INBOX.1 0\r\n\r\n");
 }
 
+Test(leaf_rules, gateway_prefix_does_not_hide_a_denied_reply_subject_from_a_service_import)
+{
+    struct client *api;
+
+    configure(SHOP("publish: { deny: secret }", "imports: [ {service: {account: API, subject: "
+                                                "ask}} ]") "API { users: [ {user: api, password: "
+                                                           "x} ], exports: [ {service: ask} ] } }");
+    say(api = join_as(0, "api"), "SUB ask 1\r\n");
+    fake_leaf_say(leaf_joins_as("site", "west", ""),
+                  "LMSG ask " GATEWAY "secret 0\r\n\r\nLMSG ask " GATEWAY "_INBOX.1 0\r\n\r\n");
+    cr_expect_eq(count_of(heard(api), "MSG ask"), 1);
+}
+
 Test(leaf_rules, unchecked_subject_calls_no_service_whose_import_begins_with_a_wildcard)
 {
     struct client *api;
