@@ -11,6 +11,7 @@
 #define SAMPLE_NS CLOCK_NS_PER_MS
 #define LOG_NS (LOG_WINDOW_SECONDS * CLOCK_NS_PER_SEC)
 #define END_USER_CREDIT_NS (250 * CLOCK_NS_PER_MS)
+#define END_USER_PAUSE_MAX_NS (10 * CLOCK_NS_PER_SEC) /* one message can be a second of work */
 #define END_USER_SHARE 10 /* beyond its credit, an end user gets 1/END_USER_SHARE of a CPU */
 #define QUICKLY_PARSED_BYTES 1024
 
@@ -94,8 +95,7 @@ void step_charge_end_user(struct end_user_usage *end_user, uint64_t now_ns, uint
     uint64_t until_ns = max_of(atomic_load(&end_user->throttled_until_ns), now_ns) +
                         END_USER_SHARE * work_ns * END_USER_CONNECTIONS / connections;
 
-    atomic_store(&end_user->throttled_until_ns,
-                 min_of(until_ns, now_ns + WORK_PAUSE_MAX_MS * CLOCK_NS_PER_MS));
+    atomic_store(&end_user->throttled_until_ns, min_of(until_ns, now_ns + END_USER_PAUSE_MAX_NS));
 }
 
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)

@@ -109,13 +109,15 @@ Test(end_users, large_messages_to_many_subscribers_are_throttled)
 
     trust(OWN);
     ann = end_user("ann", "");
-    room = join_as(0, "backend");
-    for (int i = 0; i < 500; i++)
-        sayf(room, "SUB chat %d\r\n", i);
-    say_large(ann, "chat", 'x', 10000);
+    for (int i = 0; i < 4; i++) {
+        room = join_as(0, "backend");
+        for (int sid = 0; sid < 500; sid++)
+            sayf(room, "SUB chat %d\r\n", sid);
+    }
+    say_large(ann, "chat", 'x', 2000);
     cr_expect_eq(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
     say_large(ann, "chat", 'x', 60000);
-    cr_expect_gt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
+    cr_expect_gt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), CLOCK_NS_PER_SEC);
 }
 
 Test(end_users, renewals_that_another_thread_verifies_are_throttled)
