@@ -169,7 +169,7 @@ accessSecret has no users with a password
 {{- $found := include "natter.usersOf" $account | fromYamlArray -}}
 {{- if eq $name $system }}{{ $operators = $found }}{{ else }}{{ $users = concat $users $found }}{{ end -}}
 {{- end -}}
-{{- if and $operators (not $users) -}}
+{{- if and $operators (not $users) (eq (len $config.accounts) 1) (not (omit ($config.authorization | default dict) "limits" "confirm_subscriptions")) -}}
 only the system account has users
 {{- else -}}
 {{- include "natter.openUsers" (concat $users $operators) -}}
