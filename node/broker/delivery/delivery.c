@@ -36,6 +36,7 @@ bool delivery_init(struct shard *shard, struct broker *broker, unsigned index, u
         return false;
     }
     d->shard = shard;
+    d->scratch.cleaned.pool = d->scratch.fanout.pool = &shard->blocks;
     d->pacing.least_pending = SIZE_MAX;
     shard->delivery = d;
     shard->closed_clients = &d->closed_clients;
@@ -72,6 +73,7 @@ void delivery_fini(struct shard *shard)
     for (unsigned to = 0; to < SHARDS_MAX; to++)
         buffer_fini(&d->scratch.gathered_queues[to]);
     writer_fini(&d->scratch.cleaned);
+    writer_fini(&d->scratch.fanout);
     free(d);
     shard_fini(shard);
 }

@@ -118,6 +118,7 @@ struct delivery_scratch {
     uint32_t target_cap;
     char *names;           /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
     struct writer cleaned; /* the tails that storable_store_batch() has written last */
+    struct writer fanout;  /* see choose_writer() in receivers.c */
 };
 
 /* Where the messages of a module's client are, while its input is handled: see client_publish(). */

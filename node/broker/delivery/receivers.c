@@ -146,6 +146,18 @@ __attribute__((noinline)) static void keep_fitting(struct shard *shard, const st
         delivery_lose(shard, LOSS_TOO_LARGE, count * receivers, sub->peer);
 }
 
+/* Outboxes merge adjacent messages, which makes them much cheaper. So the majority in a large fan-out has its own
+ * writer, where the copies for other subscribers do not come between its messages. */
+#define OWN_WRITER_RECEIVERS_MIN 32
+static inline struct writer *choose_writer(struct shard *shard, uint32_t receivers)
+{
+    struct delivery *d = shard->delivery;
+
+    return receivers >= OWN_WRITER_RECEIVERS_MIN && receivers > d->current.plan->member_count / 2
+               ? &d->scratch.fanout
+               : &shard->writer;
+}
+
 /* Renders messages for <receivers> subscribers that get the same bytes as <sub>. False when out of memory. */
 static inline bool render_for(struct shard *shard, const struct subscription *sub,
                               struct plan_name name, struct form *form, struct selection *what,
@@ -155,7 +167,7 @@ static inline bool render_for(struct shard *shard, const struct subscription *su
         return false;
     if (form->shape == FORM_FRAMED)
         keep_fitting(shard, form, what, sub, receivers);
-    return batch_render(&shard->delivery->batch, &shard->writer, form, what);
+    return batch_render(&shard->delivery->batch, choose_writer(shard, receivers), form, what);
 }
 
 /* Whether to make no further copy of the current batch. Each sid and queue group needs its own, so 4 kB for 100,000
@@ -351,7 +363,8 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
             continue;
         if (offer.id_suffix.len > 0) {
             deliver_with_suffix(d, sub, g->name, buffer_bytes(&offer.id_suffix));
-        } else if (d->batch.piece_count > 0 || render_for(shard, sub, g->name, &form, &all, 1)) {
+        } else if (d->batch.piece_count > 0 ||
+                   render_for(shard, sub, g->name, &form, &all, g->member_count)) {
             deliver_to_subscriber(shard, sub, &all, true);
         } else {
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);

@@ -197,7 +197,6 @@ static void clean_batch(struct shard *shard)
         room += cleaning_room(d, &d->batch.messages[i]);
     if (room == 0)
         return;
-    d->scratch.cleaned.pool = &shard->blocks;
     at = writer_reserve(&d->scratch.cleaned, room);
     if (at == NULL)
         return;
