@@ -140,7 +140,8 @@ static int find_instances(struct lookup *lookup, const struct dns_name *name)
 }
 
 /* A node without client_advertise names all addresses of its machine, also that of Docker's bridge. Only the one from
- * which it has registered is known to work between machines. */
+ * which it has registered is known to work between machines. That one also replaces a host name, except in SRV records,
+ * because forwarders such as CoreDNS do not follow a CNAME. */
 static void add_node(struct lookup *lookup, const struct member *member)
 {
     const char *urls[CLIENT_URLS_LOOKED_AT];
@@ -157,6 +158,9 @@ static void add_node(struct lookup *lookup, const struct member *member)
     for (size_t i = 0; i < count && i < URLS_PER_NODE; i++) {
         struct instance_address address = instance_address_read(client_url_split(urls[i], &port));
 
+        if (address.kind == INSTANCE_ADDRESS_NAME && lookup->type != ns_t_srv &&
+            !server_info_is_loopback(ip))
+            address = instance_address_read(bytes_of_str(ip));
         (void)add_target(lookup, &address, port, member->zone);
     }
 }

@@ -380,6 +380,13 @@ Test(dns, node_has_only_the_address_from_which_it_has_registered)
     }
 }
 
+Test(dns, node_that_advertises_a_host_name_has_an_address_record)
+{
+    server_registers_with("c", "shop", ",\"zone\":\"north\",\"connect_urls\":[\"c.example:4222\"]");
+    expect("nodes.north.zone.natter", ns_t_a, "10.0.0.3");
+    expect("nodes.north.zone.natter", ns_t_srv, "1/c.example:4222");
+}
+
 Test(dns, udp_answer_is_truncated_only_if_its_own_records_do_not_fit)
 {
     static const size_t sizes[][2] = {{0, 512}, {100, 512}, {600, 600}, {4096, DNS_UDP_MAX}};
