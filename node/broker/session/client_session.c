@@ -714,6 +714,8 @@ static void throttle(struct client *c, uint64_t wait_ns)
 
     if (wait_ns > 0)
         wait_ns -= random_below(&shard->random, (uint32_t)WORK_TOLERANCE_NS);
+    else if (shard->step.sender == NULL)
+        wait_ns = 1; /* a timer has resumed the client, and must not do so again in the same turn */
     peer_wait_until(&c->peer, WAIT_TURN, shard->now_ns + wait_ns);
 }
 

@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
 
 #include <criterion/criterion.h>
@@ -141,6 +142,21 @@ Test(redis_subscribe, unfinished_pubsub_counts_as_memory_of_the_account)
     finish_command();
     cr_assert_eq(count_of(heard(reader), "$4\r\nn"), MANY);
     cr_assert_eq(atomic_load(&reader->account->subscription_bytes), before);
+}
+
+Test(redis_subscribe, resumed_command_takes_only_one_step_per_turn)
+{
+    begin("");
+    for (int i = 0; i < 5 * MANY; i++)
+        sayf(reader, "SUBSCRIBE n%d\r\n", i);
+    reader = join_saying(1, NULL);
+    fixture.work_ns_a_reading = 10 * CLOCK_NS_PER_MS;
+    say(reader, "PUBSUB CHANNELS\r\n");
+    turn_tick(fixture.shards[1], fixture.now_ns);
+    fixture.work_ns_a_reading = 0;
+    cr_assert(peer_is_waiting(&reader->peer));
+    finish_command();
+    cr_assert_eq(count_of(heard(reader), "\r\nn"), 5 * MANY);
 }
 
 Test(redis_subscribe, patterns_of_an_importer_leave_the_exporter_its_steps)
