@@ -694,10 +694,12 @@ static void protocol_resumed(struct peer *p)
     if (protocol_of(c)->resumed == NULL)
         return;
     payer = step_set_payer(p->shard, c->account);
+    p->shard->step.end_user = client_end_user(c);
     protocol_of(c)->resumed(c);
     end_copies(p->shard);
     client_session_end_input(c);
     step_set_payer(p->shard, payer);
+    p->shard->step.end_user = NULL;
 }
 
 /* Starts the login timeout for a protocol with <logs_in_first>, even if the client is admitted as the default user. */

@@ -70,6 +70,9 @@ enum status client_session_check_subscription(const struct client *c, struct byt
     if (options->max_sub_tokens > 0 &&
         (int64_t)subject_token_count(pattern) > options->max_sub_tokens)
         return STATUS_LINE_TOO_LONG;
+    if (c->peer.is_end_user && subject_token_count(pattern) > END_USER_WILDCARD_TOKENS_MAX &&
+        subject_has_wildcard(pattern))
+        return STATUS_LINE_TOO_LONG;
     /* Even a full node allows one subscription, which the client needs for replies. */
     if (count > 0 && !login_has_memory_to_subscribe(&c->peer))
         return STATUS_TOO_MANY_SUBSCRIPTIONS;

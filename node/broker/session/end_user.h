@@ -13,6 +13,9 @@
 
 #define SENDER_HEADER "Nats-Sender"
 
+/* Publishers pay for matching an end user's wildcards. A thousand long ones would take milliseconds per subject. */
+#define END_USER_WILDCARD_TOKENS_MAX 16
+
 /* The end of the permissions violation for a name that end_user_may_use() refuses. */
 #define END_USER_NAME_ADVICE                                                                       \
     ", too long or not printable UTF-8; see limits.max_subject in authorization.tokens"

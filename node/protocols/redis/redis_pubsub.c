@@ -8,7 +8,8 @@
  * subscribers, since interest does not name a protocol. NUMPAT cannot count the patterns of other nodes, since many
  * patterns share one wildcard subject.
  *
- * A client learns nothing about a subject to which it may neither publish nor subscribe.
+ * A client learns nothing about a subject to which it may neither publish nor subscribe. End users may not use the
+ * command at all, because it causes work on all nodes.
  *
  * Ownership  The client owns its unfinished command, with a copy of the arguments.
  * Threads    The client's shard. No batch may be pending.
@@ -19,6 +20,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/api/store.h"
 #include "node/config/permissions.h"
+#include "node/config/user.h"
 #include "node/protocols/redis/redis_names.h"
 #include "node/protocols/redis/subscriber_count.h"
 
@@ -260,6 +262,7 @@ bool redis_pubsub(struct redis_client *r, struct resp_command *command, struct b
         {"pubsub|channels", 1, REDIS_SID_CHANNEL, search_on},
         {"pubsub|shardchannels", 1, REDIS_SID_SHARD_CHANNEL, search_on},
         {"pubsub|numpat", 0, REDIS_SID_PATTERN, search_on}};
+    const struct user *user = client_view(r->client).user;
     const struct subcommand *found = NULL;
     struct bytes word = resp_take(command);
 
@@ -267,7 +270,9 @@ bool redis_pubsub(struct redis_client *r, struct resp_command *command, struct b
         if (bytes_equal_nocase(word, subcommands[i].name + strlen("pubsub|")))
             found = &subcommands[i];
     }
-    if (found == NULL)
+    if (user != NULL && user->is_end_user)
+        resp_put_error(out, "NOPERM end users have no permissions to run the 'pubsub' command");
+    else if (found == NULL)
         redis_put_unknown_subcommand(out, "PUBSUB", word);
     else if (command->count > found->arguments_max)
         redis_put_wrong_count(out, found->name);

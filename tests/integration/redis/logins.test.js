@@ -55,6 +55,7 @@ it('it may be a JWT, and a new one for the same end user may follow', async (t) 
         tokens: [ { secret_file: "${file('secret')}", permissions { publish: a, subscribe: a } } ] }`);
     assert.equal(await talk(node, `AUTH ${token('ann', -600)}`, `AUTH ${token('ann', 600)}`, 'PUBLISH a x', 'PUBLISH b x',
         `AUTH ${token('ann', 900)}`, `AUTH ${token('bob', 600)}`), '-WRONGPASS +OK 0 -NOPERM +OK -ERR');
+    assert.equal(await talk(node, `AUTH ${token('ann', 600)}`, 'PUBSUB NUMSUB a'), '+OK -NOPERM', 'too much work for an end user');
 });
 
 it('an auth callout decides', async (t) => {

@@ -156,6 +156,18 @@ Test(end_users, replay_costs_more_with_compression)
     }
 }
 
+Test(end_users, long_wildcards_are_refused)
+{
+#define FIFTEEN_TOKENS "user.eve.a.a.a.a.a.a.a.a.a.a.a.a.a"
+    struct client *eve;
+
+    trust(OWN);
+    eve = end_user("eve", "");
+    cr_expect(may_subscribe(eve, FIFTEEN_TOKENS ".*") && may_subscribe(eve, FIFTEEN_TOKENS ".a.a"));
+    cr_expect_not(may_subscribe(eve, FIFTEEN_TOKENS ".*.a"));
+    cr_expect(may_subscribe(join_as(0, "backend"), FIFTEEN_TOKENS ".*.a"));
+}
+
 Test(end_users, share_grows_with_open_connections_but_not_with_pending_wills)
 {
     struct end_user_usage shared = {.connections = 1000};
