@@ -85,7 +85,8 @@ struct trace_headers trace_headers_read(struct bytes block)
             found.is_only |= bytes_equal_nocase(value, "true") || bytes_equal_nocase(value, "1") ||
                              bytes_equal_nocase(value, "on");
     }
-    if (block.len > 0) { /* the lines that were not read may name a destination */
+    /* A folded line, or one that was not read, may name a destination. */
+    if (block.len > 0 || (found.is_ambiguous && found.dest.len == 0)) {
         found.dest = bytes_of_str(TRACE_DISABLED);
         found.is_ambiguous = true;
     }

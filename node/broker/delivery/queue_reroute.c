@@ -330,7 +330,8 @@ static enum loss find_obstacle(struct shard *shard, struct bytes queue)
     if (shard->is_out_of_memory != NULL && shard->is_out_of_memory(shard))
         return LOSS_OUT_OF_MEMORY;
     if ((shard->broker->cluster == NULL && shard->broker->leafnodes == NULL) ||
-        2 * (queue.len + 1) > DELIVERY_QUEUES_MAX)
+        2 * (queue.len + 1) > DELIVERY_QUEUES_MAX ||
+        leaf_rules_is_unchecked(shard->delivery->current.subject, shard->delivery->source.flags))
         return LOSS_NO_QUEUE_MEMBER;
     return delivery_reserve_names(shard->delivery) ? LOSS_NONE : LOSS_OUT_OF_MEMORY;
 }

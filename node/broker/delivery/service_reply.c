@@ -8,6 +8,7 @@
 #include "node/broker/shard/shard.h"
 
 #include <assert.h>
+#include <sodium.h>
 #include <stdlib.h>
 
 #define PART_LEN 6 /* random characters for the shard, and for the request */
@@ -169,13 +170,16 @@ void service_reply_extend(struct shard *shard, struct bytes subject)
 
 /* --- subscribing to replies ------------------------------------------------------------------- */
 
-/* Writes random letters and digits. */
-static void write_random_part(struct random *chance, char out[PART_LEN])
+/* Writes letters and digits that nobody can predict, since leaf nodes need no permission to respond. */
+static void write_random_part(struct shard *shard, char out[PART_LEN])
 {
     static const char letters[] = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    uint64_t nonce = random_next(&shard->random);
+    uint64_t hash;
 
-    for (size_t i = 0; i < PART_LEN; i++)
-        out[i] = letters[random_below(chance, sizeof letters - 1)];
+    crypto_shorthash((uint8_t *)&hash, (const uint8_t *)&nonce, sizeof nonce, shard->secret);
+    for (size_t i = 0; i < PART_LEN; i++, hash /= sizeof letters - 1)
+        out[i] = letters[hash % (sizeof letters - 1)];
 }
 
 /* Returns the shard's pending requests, created if needed. NULL when out of memory. */
@@ -192,7 +196,7 @@ static struct service_replies *service_replies_of(struct shard *shard)
     r->internal_peer.kind = &internal_kind;
     r->internal_peer.shard = shard;
     memcpy(r->prefix, SERVICE_REPLY_PREFIX, sizeof SERVICE_REPLY_PREFIX - 1);
-    write_random_part(&shard->random, r->prefix + sizeof SERVICE_REPLY_PREFIX - 1);
+    write_random_part(shard, r->prefix + sizeof SERVICE_REPLY_PREFIX - 1);
     r->prefix[LISTEN_PREFIX_LEN - 1] = '.';
     shard->delivery->service_replies = r;
     return r;
@@ -308,7 +312,7 @@ static void write_reply_subject(struct service_replies *r, char out[SERVICE_REPL
 {
     memcpy(out, r->prefix, sizeof r->prefix);
     do {
-        write_random_part(&r->shard->random, out + sizeof r->prefix);
+        write_random_part(r->shard, out + sizeof r->prefix);
     } while (find_request(r->shard, bytes_of(out, SERVICE_REPLY_SUBJECT_LEN)) != NULL);
 }
 

@@ -106,6 +106,7 @@ struct shard {
     struct shard_messages shard_messages;
     struct pace pace;
     struct random random;
+    uint8_t secret[16]; /* a key for crypto_shorthash(); the runtime sets it */
     struct timers timers; /* each is part of a struct deadline */
 
     struct peer *peers;  /* all peers, linked by <next>; the newest comes first */

@@ -500,14 +500,16 @@ static bool is_abandoned(const struct peer *p)
 
 bool worker_init(struct worker *worker, const struct worker_setup *setup)
 {
+    uint8_t secret[sizeof worker->shard.secret];
     uint64_t seed;
 
     *worker =
         (struct worker){.node = setup->node, .count = setup->count, .ticker_due_ns = TIMERS_NEVER};
     worker->paused_end = &worker->paused;
-    if (!random_secure(&seed, sizeof seed) ||
+    if (!random_secure(&seed, sizeof seed) || !random_secure(secret, sizeof secret) ||
         !delivery_init(&worker->shard, setup->broker, setup->index, setup->count, seed))
         return false;
+    memcpy(worker->shard.secret, secret, sizeof secret);
     worker->shard.callbacks.post = post_task;
     worker->shard.callbacks.visit_all = worker_call_all;
     worker->shard.has_write_progress = connection_has_write_progress;

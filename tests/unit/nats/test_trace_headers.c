@@ -28,6 +28,13 @@ Test(trace_headers, only_needs_a_destination_and_one_of_three_words)
     cr_expect_not(read_block("V\r\nNats-Trace-Dest:\r\nNats-Trace-Only: true\r\n\r\n").is_only);
 }
 
+Test(trace_headers, destination_on_a_folded_line_is_ambiguous)
+{
+    struct trace_headers found = read_block("NATS/1.0\r\nNats-Trace-Dest:\r\n admin\r\n\r\n");
+
+    cr_expect(found.is_ambiguous && found.dest.len > 0);
+}
+
 Test(trace_headers, copy_has_the_new_destination_and_hop_at_its_end)
 {
     struct bytes block =

@@ -295,6 +295,7 @@ Test(leaf_rules, leaf_node_needs_permission_for_the_subject_that_subscribers_see
     say(ali, "SUB in 1\r\nSUB _R_.a.> 2\r\n");
     fake_leaf_say(leaf, "LMSG in " ACK "@admin 0\r\n\r\n"
                         "LMSG in " ACK "@site.x 0\r\n\r\n"
+                        "LMSG in " ACK "@" GATEWAY "site.a 0\r\n\r\n"
                         "LMSG in " ACK "@_R_.a.b 0\r\n\r\n"
                         "LMSG _R_.a.b " ACK "@admin 0\r\n\r\n"
                         "LMSG in " GATEWAY ACK "@admin 0\r\n\r\n"
@@ -337,6 +338,7 @@ Test(leaf_rules, hub_sends_no_stored_subject_that_is_denied)
     struct client *c = join(1);
 
     say(c, "SUB in 1\r\n");
+    fake_leaf_say(hub, "LMSG in " ACK "@secret. 0\r\n\r\n");
     fake_leaf_say(hub, "LMSG in " ACK "@secret 0\r\n\r\nLMSG in " ACK "@orders 0\r\n\r\n");
     cr_expect_str_eq(heard(c), "MSG orders 1 " ACK " 0\r\n\r\n");
 }
@@ -406,6 +408,37 @@ Test(leaf_rules, gateway_prefix_does_not_hide_a_denied_reply_subject_from_a_serv
     fake_leaf_say(leaf_joins_as("site", "west", ""),
                   "LMSG ask " GATEWAY "secret 0\r\n\r\nLMSG ask " GATEWAY "_INBOX.1 0\r\n\r\n");
     cr_expect_eq(count_of(heard(api), "MSG ask"), 1);
+}
+
+Test(leaf_rules, unchecked_subject_is_not_rerouted_to_a_wildcard_member)
+{
+    struct leaf *member;
+
+    configure(SHOP("publish: up", "") "}");
+    fake_leaf_say(member = leaf_joins_as("ali", "north", ""), "LS+ > q 1\r\n");
+    fake_leaf_say(leaf_joins_as("site", "west", ""), "LMSG " GATEWAY "up | q 0\r\n\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(member), "LMSG"), 0);
+}
+
+Test(leaf_rules, reply_subject_of_an_import_depends_on_a_secret)
+{
+    struct client *ali, *api;
+    struct random known;
+    const char *first;
+
+    configure(SHOP("", "imports: [ {service: {account: API, subject: ask}} ]")
+              "API { users: [ {user: api, password: x} ], exports: [ {service: ask} ] } }");
+    say(api = join_as(0, "api"), "SUB ask 1\r\n");
+    say(ali = join_as(0, "ali"), "PUB ask in 0\r\n\r\n");
+    heard(api);
+    known = fixture.shards[0]->random;
+    say(ali, "PUB ask in 0\r\n\r\n");
+    first = text_of("%.17s", strstr(heard(api), "_R_."));
+    sayf(api, "PUB %s 0\r\n\r\n", first);
+    fixture.shards[0]->random = known;
+    fixture.shards[0]->secret[0]++;
+    say(ali, "PUB ask in 0\r\n\r\n");
+    cr_expect_null(strstr(heard(api), first));
 }
 
 Test(leaf_rules, unchecked_subject_calls_no_service_whose_import_begins_with_a_wildcard)
