@@ -264,23 +264,30 @@ static bool is_reserved_name(struct bytes name)
  * prefix "data: ", so a payload cannot inject fields such as "event:". */
 static void put_raw(const struct outgoing *m, struct buffer *out)
 {
-    struct bytes rest = m->payload;
+    static const char next_line[] = "\ndata: ";
+    struct bytes text = m->payload;
+    size_t lines = 1;
+    char *room;
+    char *at;
 
     if (m->id.len > 0)
         BUFFER_FORMAT(out, "id: %\n", m->id);
     if ((m->variant & HTTP_FORMAT_NAMED) != 0 && !is_reserved_name(m->subject))
         BUFFER_FORMAT(out, "event: %\n", m->subject);
-    do {
-        size_t len = 0;
-
-        while (len < rest.len && rest.data[len] != '\r' && rest.data[len] != '\n')
-            len++;
-        buffer_put_str(out, "data: ");
-        buffer_put(out, bytes_of(rest.data, len));
-        buffer_put_str(out, "\n");
-        rest = bytes_after(rest, len);
-    } while (bytes_skip(&rest, "\r\n") || bytes_skip(&rest, "\r") || bytes_skip(&rest, "\n"));
-    buffer_put_str(out, "\n");
+    for (size_t i = 0; i < text.len; i++)
+        lines += text.data[i] == '\r' || text.data[i] == '\n';
+    buffer_put_str(out, "data: ");
+    at = room = buffer_reserve(out, text.len + lines * strlen(next_line));
+    if (room == NULL)
+        return;
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.data[i] != '\r' && text.data[i] != '\n')
+            *at++ = text.data[i];
+        else if (i == 0 || text.data[i - 1] != '\r' || text.data[i] != '\n')
+            at = mempcpy(at, next_line, strlen(next_line));
+    }
+    buffer_commit(out, (size_t)(at - room));
+    buffer_put_str(out, "\n\n");
 }
 
 /* Whether the message reports that a last value was deleted; *reason then says why. An empty message in a history (it
