@@ -63,6 +63,7 @@ static void sweep_end_users(struct end_users *end_users, uint64_t now_ns)
 
     for (uint32_t at = 0; (end_user = table_next(&end_users->by_name, &at)) != NULL;) {
         if (atomic_load(&end_user->usage.connections) > 0 ||
+            atomic_load(&end_user->usage.throttled_until_ns) > now_ns ||
             atomic_load(&end_user->rate_limit.messages.full_at_ns) > now_ns ||
             atomic_load(&end_user->rate_limit.bytes.full_at_ns) > now_ns)
             continue;

@@ -694,12 +694,12 @@ static void protocol_resumed(struct peer *p)
     if (protocol_of(c)->resumed == NULL)
         return;
     payer = step_set_payer(p->shard, c->account);
-    p->shard->step.end_user = client_end_user(c);
+    step_set_end_user(p->shard, client_end_user(c));
     protocol_of(c)->resumed(c);
     end_copies(p->shard);
     client_session_end_input(c);
     step_set_payer(p->shard, payer);
-    p->shard->step.end_user = NULL;
+    step_set_end_user(p->shard, NULL);
 }
 
 /* Starts the login timeout for a protocol with <logs_in_first>, even if the client is admitted as the default user. */
@@ -722,6 +722,7 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
     struct peer *p = &c->peer;
     struct shard *shard = p->shard;
     struct account *payer = step_set_payer(shard, c->is_logged_in ? c->account : NULL);
+    struct end_user_usage *end_user = step_set_end_user(shard, client_end_user(c));
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
 
@@ -730,6 +731,7 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
     delivery_flush(shard);
     end_copies(shard);
     step_set_payer(shard, payer);
+    step_set_end_user(shard, end_user);
     shard->stats.in_msgs += p->in_msgs - msgs_before;
     shard->stats.in_bytes += p->in_bytes - bytes_before;
     delivery_reset_pacing(shard->delivery); /* a will causes no backpressure */

@@ -708,7 +708,7 @@ static void plan_clear(struct plan *p)
     p->member_count = p->unbatched_count = p->candidate_count = p->text_len = 0;
     p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
-    p->copies = p->fanout = p->subscriber_count = 0;
+    p->copies = p->fanout = p->largest_fanout = p->subscriber_count = 0;
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = p->has_importers = false;
     p->is_stored = p->is_only_retained = p->may_wait = p->is_js_blocked = false;

@@ -168,10 +168,11 @@ struct plan {
     uint64_t plain_shards; /* bit set of other shards with plain subscriptions */
     /* deliveries on all shards, if clients receive very many copies; otherwise 0 */
     uint32_t copies;
-    uint32_t fanout;       /* subscribers behind each link: see plan_note_fanout() */
-    uint16_t batch_max;    /* messages */
-    uint16_t mixed_max;    /* the same for a batch with several subjects, if <is_general> */
-    uint16_t batch_visits; /* to count for each batch (step.h); 0: it has few receivers */
+    uint32_t fanout;         /* subscribers behind each link: see plan_note_fanout() */
+    uint32_t largest_fanout; /* the most subscribers of one pattern on another node */
+    uint16_t batch_max;      /* messages */
+    uint16_t mixed_max;      /* the same for a batch with several subjects, if <is_general> */
+    uint16_t batch_visits;   /* to count for each batch (step.h); 0: it has few receivers */
     uint32_t group_count;
     uint32_t unbatched_count; /* further groups behind these: see plan_split_groups() */
     uint32_t queue_count;
@@ -295,9 +296,9 @@ void plan_count_build(const struct plan *p, struct shard *shard);
 void plan_note_fanout(struct plan *p, struct shard *shard, const struct plan_cache *cache);
 void plan_charge_fanout(struct shard *shard, uint64_t receivers);
 
-/* Charges the step's end user for writing its <bytes> to many subscribers, which happens later, and perhaps on other
- * nodes. The number of writes is free, since a busy node coalesces them. */
-void plan_charge_output(const struct plan *p, struct shard *shard, size_t bytes);
+/* Notes a batch of <bytes> from the step's end user, who pays for writing it on the node with the most subscribers: see
+ * step_set_end_user(). */
+void plan_note_output(const struct plan *p, struct shard *shard, size_t bytes);
 
 /* For plan.c: whether the filter of a client's format accepts <subject>. Notes in <p> if it cannot decide. */
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,

@@ -19,7 +19,6 @@
 #define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
 #define COPIES_SEEN_BITS 65536
 #define FANOUT_NS_PER_RECEIVER UINT64_C(10)
-#define OUTPUT_NS_PER_BYTE 2
 #define FANOUT_BATCH_MAX 32768 /* deliveries that are paid at once */
 #define UNBATCHED_MAX 16384    /* deliveries of one batch to unbatched groups */
 
@@ -127,8 +126,11 @@ void plan_note_fanout(struct plan *p, struct shard *shard, const struct plan_cac
     for (uint32_t i = 0; i < cache->match_count; i++) {
         const struct subscription *sub = cache->matches[i].sub;
 
-        if (cache->matches[i].place == TO_NODES && subscription_weight(sub) >= INTEREST_FANOUT_MIN)
-            *(subscription_is_plain(sub) ? &subscribers : &members) += subscription_weight(sub);
+        if (cache->matches[i].place != TO_NODES || subscription_weight(sub) < INTEREST_FANOUT_MIN)
+            continue;
+        *(subscription_is_plain(sub) ? &subscribers : &members) += subscription_weight(sub);
+        if (subscription_is_plain(sub) && subscription_weight(sub) > p->largest_fanout)
+            p->largest_fanout = subscription_weight(sub);
     }
     p->fanout = (uint32_t)(subscribers / p->link_count);
     if ((uint64_t)p->fanout * p->batch_max > FANOUT_BATCH_MAX)
@@ -144,12 +146,14 @@ void plan_charge_fanout(struct shard *shard, uint64_t receivers)
         step_charge(shard, shard->step.payer, receivers * FANOUT_NS_PER_RECEIVER);
 }
 
-void plan_charge_output(const struct plan *p, struct shard *shard, size_t bytes)
+void plan_note_output(const struct plan *p, struct shard *shard, size_t bytes)
 {
-    uint64_t receivers = max_of(max_of(p->subscriber_count, p->member_count), p->fanout);
+    uint64_t receivers = max_of(max_of(p->subscriber_count, p->member_count), p->largest_fanout);
 
-    if (receivers >= RECEIVERS_COUNTED_MIN)
-        step_charge(shard, shard->step.payer, receivers * bytes * OUTPUT_NS_PER_BYTE);
+    if (receivers < RECEIVERS_COUNTED_MIN)
+        return;
+    shard->step.output.writes = max_of(shard->step.output.writes, receivers);
+    shard->step.output.bytes += receivers * bytes;
 }
 
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,

@@ -865,7 +865,7 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
     if (p->batch_visits > 0)
         count_work(shard, p, tally);
     if (shard->step.end_user != NULL && d->source.peer != NULL)
-        plan_charge_output(p, shard, d->batch.tail_bytes);
+        plan_note_output(p, shard, d->batch.tail_bytes);
     if (p->has_too_many_wildcards)
         delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
     if (tally.reached == 0 && tally.asked > 0)

@@ -446,8 +446,14 @@ void login_set_user(struct peer *p, const struct user *user)
     user_unref(before);
     login->is_admitted = true;
     p->is_end_user = user != NULL && user->is_end_user;
-    if (p->shard->step.sender == p)
-        p->shard->step.end_user = user != NULL && user->is_end_user ? user->usage : NULL;
+    if (p->shard->step.sender == p) {
+        struct end_user_usage *usage = user != NULL && user->is_end_user ? user->usage : NULL;
+
+        step_set_end_user(p->shard, usage);
+        /* A new connection must not get around the throttle. */
+        p->shard->step.is_over |=
+            usage != NULL && step_end_user_wait_ns(usage, p->shard->now_ns) > 0;
+    }
     free_certificate(login);
     keepalive_expect(p, 0);
     set_expiry(p, user == NULL ? 0 : user->expires_wall_ns);

@@ -106,7 +106,7 @@ struct shard {
     struct shard_messages shard_messages;
     struct pace pace;
     struct random random;
-    uint8_t secret[16]; /* a key for crypto_shorthash(); the runtime sets it */
+    uint8_t secret[16];   /* a key for crypto_shorthash(); the runtime sets it */
     struct timers timers; /* each is part of a struct deadline */
 
     struct peer *peers;  /* all peers, linked by <next>; the newest comes first */
@@ -204,9 +204,10 @@ static inline void step_end(struct shard *shard)
 
     if (step->payer != NULL)
         step_read_clock(shard);
+    if (step->end_user != NULL)
+        step_set_end_user(shard, NULL);
     step->payer = NULL;
     step->sender = NULL;
-    step->end_user = NULL;
     step->added_ns = 0;
     step->is_over = step->is_timed = step->blocks_others = false;
 }

@@ -13,6 +13,7 @@
 #define END_USER_CREDIT_NS (250 * CLOCK_NS_PER_MS)
 #define END_USER_PAUSE_MAX_NS (10 * CLOCK_NS_PER_SEC) /* one message can be a second of work */
 #define END_USER_SHARE 10 /* beyond its credit, an end user gets 1/END_USER_SHARE of a CPU */
+#define WRITE_NS 10000    /* estimated, for one socket */
 #define QUICKLY_PARSED_BYTES 1024
 
 static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
@@ -96,6 +97,21 @@ void step_charge_end_user(struct end_user_usage *end_user, uint64_t now_ns, uint
                         END_USER_SHARE * work_ns * END_USER_CONNECTIONS / connections;
 
     atomic_store(&end_user->throttled_until_ns, min_of(until_ns, now_ns + END_USER_PAUSE_MAX_NS));
+}
+
+struct end_user_usage *step_set_end_user(struct shard *shard, struct end_user_usage *end_user)
+{
+    struct shard_step *step = &shard->step;
+    struct end_user_usage *before = step->end_user;
+
+    if (before != NULL && step->output.writes > 0) {
+        step_charge_end_user(before, step_now_ns(shard),
+                             step->output.writes * WRITE_NS +
+                                 step->output.bytes * STEP_ORDINARY_NS_PER_BYTE);
+    }
+    step->output.writes = step->output.bytes = 0;
+    step->end_user = end_user;
+    return before;
 }
 
 void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)

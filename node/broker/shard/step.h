@@ -66,7 +66,11 @@ struct shard_step {
     int64_t visits_left; /* until the next reading */
     struct account *payer;
     struct end_user_usage *end_user; /* whose input or stored messages these are; or NULL */
-    const struct peer *sender;       /* of the input, or NULL */
+    struct {
+        uint64_t writes;
+        uint64_t bytes;
+    } output;                  /* that its messages will cause */
+    const struct peer *sender; /* of the input, or NULL */
     uint64_t begun_ns;
     uint64_t added_ns;        /* to the deadline: see step_count_and_renew() */
     uint64_t ordinary_ns;     /* for all operations so far that no other counter shows */
@@ -126,6 +130,10 @@ void step_charge(struct shard *shard, struct account *account, uint64_t work_ns)
 /* Charges an end user for work that has ended at <now_ns>. The runtime calls it for all input, even if it is not heavy,
  * because a flood of cheap operations can keep a shard just as busy. */
 void step_charge_end_user(struct end_user_usage *end_user, uint64_t now_ns, uint64_t work_ns);
+
+/* Makes <end_user>, which may be NULL, pay for the work that follows. Returns the previous one, after charging it for
+ * its <output>. The messages of one step share their writes, so a throttled publisher catches up in batches. */
+struct end_user_usage *step_set_end_user(struct shard *shard, struct end_user_usage *end_user);
 
 /* Returns how long the input of an end user has to wait; usually 0. */
 uint64_t step_end_user_wait_ns(const struct end_user_usage *end_user, uint64_t now_ns);

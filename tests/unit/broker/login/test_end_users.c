@@ -86,34 +86,44 @@ Test(end_users, heavy_work_throttles_only_its_user_even_in_the_only_account)
     cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\na\r\n");
 }
 
-Test(end_users, hundred_messages_per_second_to_2000_subscribers_are_not_throttled)
+/* Returns the last of <count> new subscribers. */
+static struct client *fill_room(unsigned count)
 {
+    struct client *c = NULL;
+
+    while (count-- > 0)
+        say(c = join_as(0, "backend"), "SUB chat 1\r\n");
+    return c;
+}
+
+Test(end_users, hundred_messages_per_second_to_2000_subscribers_keep_up_but_share_their_writes)
+{
+    size_t received = 0, writes = 0;
     struct client *ann, *room;
 
     trust(OWN);
     ann = end_user("ann", "");
-    room = join_as(0, "backend");
-    for (int i = 0; i < 2000; i++)
-        sayf(room, "SUB chat %d\r\n", i);
+    room = fill_room(2000);
     for (int i = 0; i < 200; i++) {
+        size_t count;
+
         say(ann, "PUB chat 0\r\n\r\n");
-        cr_assert_eq(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
         pass(0.01);
-        cr_assert_not_null(strstr(heard(room), "MSG chat 1999 "));
+        count = count_of(heard(room), "MSG chat ");
+        received += count;
+        writes += count > 0;
+        cr_assert_geq(received + 30, (size_t)i, "after %d messages, %zu have arrived", i, received);
     }
+    cr_expect_leq(writes, 15);
 }
 
 Test(end_users, large_messages_to_many_subscribers_are_throttled)
 {
-    struct client *ann, *room;
+    struct client *ann;
 
     trust(OWN);
     ann = end_user("ann", "");
-    for (int i = 0; i < 4; i++) {
-        room = join_as(0, "backend");
-        for (int sid = 0; sid < 500; sid++)
-            sayf(room, "SUB chat %d\r\n", sid);
-    }
+    fill_room(1200);
     say_large(ann, "chat", 'x', 2000);
     cr_expect_eq(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
     say_large(ann, "chat", 'x', 60000);
@@ -154,6 +164,22 @@ Test(end_users, replay_costs_more_with_compression)
             heard(c);
         cr_expect_eq(step_end_user_wait_ns(client_end_user(c), fixture.now_ns) > 0, compresses);
     }
+}
+
+Test(end_users, new_connection_waits_for_the_throttle)
+{
+    struct client *backend, *c;
+
+    trust(OWN);
+    say(backend = join_as(0, "backend"), "SUB chat 1\r\n");
+    step_charge_end_user(client_end_user(end_user("eve", "")), fixture.now_ns,
+                         100 * CLOCK_NS_PER_MS);
+    fixture.port_kind = PORT_REDIS;
+    sayf(c = join_saying(0, NULL), "AUTH %s\r\nPUBLISH chat x\r\n", token_of("eve", ""));
+    cr_expect_str_eq(heard(backend), "");
+    pass(1);
+    say(c, "");
+    cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\nx\r\n");
 }
 
 Test(end_users, long_wildcards_are_refused)
