@@ -154,6 +154,8 @@ void plan_note_output(const struct plan *p, struct shard *shard, size_t bytes)
         return;
     shard->step.output.writes = max_of(shard->step.output.writes, receivers);
     shard->step.output.bytes += receivers * bytes;
+    /* Several messages must fit into the step to share their writes, even if they form no batch. */
+    shard->step.added_ns = max_of(shard->step.added_ns, p->member_count * STEP_NS_PER_WRITE / 2);
 }
 
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,

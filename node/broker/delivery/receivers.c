@@ -864,8 +864,6 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
 
     if (p->batch_visits > 0)
         count_work(shard, p, tally);
-    if (shard->step.end_user != NULL && d->source.peer != NULL)
-        plan_note_output(p, shard, d->batch.tail_bytes);
     if (p->has_too_many_wildcards)
         delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
     if (tally.reached == 0 && tally.asked > 0)
@@ -917,6 +915,8 @@ uint32_t deliver_batch(struct shard *shard)
     if ((p->is_stored || p->checks_replies) &&
         storable_count_alike(d, d->batch.messages, d->batch.count) < d->batch.count)
         return deliver_in_parts(shard);
+    if (shard->step.end_user != NULL && d->source.peer != NULL)
+        plan_note_output(p, shard, d->batch.tail_bytes);
     d->scratch.assignment_count = 0;
     if ((rule->plain & TO_HERE) != 0)
         tally.reached = deliver_plain(shard, p);

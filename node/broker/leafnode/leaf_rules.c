@@ -184,7 +184,7 @@ bool leaf_rules_accept_stored_subject(const struct leaf *leaf, struct bytes repl
     if (!subject_is_matchable(stored) || subject_has_gateway(stored))
         return false; /* it would evade the lists */
     return leaf->dial == NULL ? permissions_may_publish(p, stored)
-                               : permissions_find_publish_denial(p, stored) == NULL;
+                              : permissions_find_publish_denial(p, stored) == NULL;
 }
 
 static bool group_may_receive(const struct leaf_rules *rules, struct bytes subject,

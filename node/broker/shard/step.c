@@ -13,7 +13,6 @@
 #define END_USER_CREDIT_NS (250 * CLOCK_NS_PER_MS)
 #define END_USER_PAUSE_MAX_NS (10 * CLOCK_NS_PER_SEC) /* one message can be a second of work */
 #define END_USER_SHARE 10 /* beyond its credit, an end user gets 1/END_USER_SHARE of a CPU */
-#define WRITE_NS 10000    /* estimated, for one socket */
 #define QUICKLY_PARSED_BYTES 1024
 
 static void on_log_timer(struct deadline *deadline, uint64_t now_ns)
@@ -106,7 +105,7 @@ struct end_user_usage *step_set_end_user(struct shard *shard, struct end_user_us
 
     if (before != NULL && step->output.writes > 0) {
         step_charge_end_user(before, step_now_ns(shard),
-                             step->output.writes * WRITE_NS +
+                             step->output.writes * STEP_NS_PER_WRITE +
                                  step->output.bytes * STEP_ORDINARY_NS_PER_BYTE);
     }
     step->output.writes = step->output.bytes = 0;

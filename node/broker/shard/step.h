@@ -43,6 +43,7 @@ struct shard;
 
 #define STEP_NS UINT64_C(500000) /* the deadline */
 #define STEP_VISITS_PER_CLOCK_CHECK 256
+#define STEP_NS_PER_WRITE UINT64_C(10000) /* estimated, for one socket */
 
 /* Work is ordinary if it takes no longer than this. Each limit is many times the usual duration. */
 #define STEP_ORDINARY_NS_PER_OPERATION UINT64_C(20000) /* or a message */
@@ -72,7 +73,7 @@ struct shard_step {
     } output;                  /* that its messages will cause */
     const struct peer *sender; /* of the input, or NULL */
     uint64_t begun_ns;
-    uint64_t added_ns;        /* to the deadline: see step_count_and_renew() */
+    uint64_t added_ns;        /* extends the deadline */
     uint64_t ordinary_ns;     /* for all operations so far that no other counter shows */
     uint64_t ordinary_visits; /* since the last reading: see step_excuse_matches() */
 

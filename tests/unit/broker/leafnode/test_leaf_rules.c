@@ -426,8 +426,10 @@ Test(leaf_rules, reply_subject_of_an_import_depends_on_a_secret)
     struct random known;
     const char *first;
 
-    configure(SHOP("", "imports: [ {service: {account: API, subject: ask}} ]")
-              "API { users: [ {user: api, password: x} ], exports: [ {service: ask} ] } }");
+    configure(SHOP(
+        "", "imports: [ {service: {account: API, subject: ask}} ]") "API { users: [ {user: api, "
+                                                                    "password: x} ], exports: [ "
+                                                                    "{service: ask} ] } }");
     say(api = join_as(0, "api"), "SUB ask 1\r\n");
     say(ali = join_as(0, "ali"), "PUB ask in 0\r\n\r\n");
     heard(api);

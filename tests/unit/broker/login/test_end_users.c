@@ -117,6 +117,21 @@ Test(end_users, hundred_messages_per_second_to_2000_subscribers_keep_up_but_shar
     cr_expect_leq(writes, 15);
 }
 
+Test(end_users, messages_that_form_no_batch_also_share_their_writes)
+{
+    struct client *ann, *room;
+
+    trust(OWN ", sender_header: true");
+    ann = end_user("ann", "");
+    room = fill_room(2000);
+    say(join_as(0, "backend"), "PUB chat 0\r\n\r\n"); /* builds the plan */
+    heard(room);
+    fixture.work_ns_a_reading = STEP_NS;
+    say(ann, "PUB chat 0\r\n\r\nPUB chat 0\r\n\r\nPUB chat 0\r\n\r\nPUB chat 0\r\n\r\n");
+    fixture.work_ns_a_reading = 0;
+    cr_expect_eq(count_of(heard(room), "MSG chat"), 4);
+}
+
 Test(end_users, large_messages_to_many_subscribers_are_throttled)
 {
     struct client *ann;
