@@ -3,6 +3,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/cluster/gossip.h"
+#include "node/broker/delivery/delivery.h"
 #include "tests/sim/dial.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/wishes.h"
@@ -392,7 +393,9 @@ static const char *node_residue_flaw(struct sim_node *node)
     for (unsigned i = 0; i < node->shard_count; i++) {
         const struct shard *shard = node->shards[i];
         uint32_t due = i == 0 ? node->cluster.route_count : 0;
-        size_t in_use = shard->writer.block == NULL ? 0 : shard->writer.block->capacity;
+        const struct block *fanout = shard->delivery->scratch.fanout.block;
+        size_t in_use = (shard->writer.block == NULL ? 0 : shard->writer.block->capacity) +
+                        (fanout == NULL ? 0 : fanout->capacity);
 
         if (shard->peer_count != due)
             return sim_flaw("%s has %u connections left on shard %u, expected %u", node->host.name,
