@@ -443,7 +443,6 @@ void login_set_user(struct peer *p, const struct user *user)
         stream_import_unlock(&p->shard->broker->accounts, shared, imported);
     /* A waiting message may have been counted in the rate limit of <before>. */
     login_rate_limit_end(p);
-    user_unref(before);
     login->is_admitted = true;
     p->is_end_user = user != NULL && user->is_end_user;
     if (p->shard->step.sender == p) {
@@ -454,6 +453,7 @@ void login_set_user(struct peer *p, const struct user *user)
         p->shard->step.is_over |=
             usage != NULL && step_end_user_wait_ns(usage, p->shard->now_ns) > 0;
     }
+    user_unref(before);
     free_certificate(login);
     keepalive_expect(p, 0);
     set_expiry(p, user == NULL ? 0 : user->expires_wall_ns);
