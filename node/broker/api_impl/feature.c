@@ -266,7 +266,7 @@ enum status link_send_message(struct link *link, unsigned slot, struct account *
     interest_sync_changes(route->cluster);
     outbox = p->is_closing ? NULL : route_queue_outbox(&route->queue, p, account);
     if (outbox == NULL || outbox->pending > LINK_BUSY_BYTES ||
-        outbox->pending > link_messages_max(link) / 2)
+        outbox->pending > peer_messages_max(&link->peer) / 2)
         return STATUS_MORE;
     /* If this process was suspended, the other node may have closed the route meanwhile. The message would be lost, so
      * wait until the socket has been read. */

@@ -106,7 +106,7 @@ bool route_make_room(struct route *route, const struct outbox *outbox, size_t by
     struct shard *shard = p->shard;
     struct outbox dropped = {0};
     bool has_room = route_queue_make_room(&route->queue, p, outbox, bytes,
-                                          link_messages_max(&route->link), &dropped);
+                                          peer_messages_max(&route->peer), &dropped);
 
     if (dropped.pending > 0) {
         enum loss last_loss = shard->last_loss;

@@ -124,27 +124,19 @@ void link_set_limits(struct link *link, uint32_t payload_max)
         .headers_allowed = true};
 }
 
-size_t link_messages_max(const struct link *link)
-{
-    const struct options *options = link->peer.shard->options;
-
-    return (size_t)(link->peer.type == PEER_ROUTE ? options->cluster_max_pending
-                                                  : options->max_pending);
-}
-
 size_t link_pending_max(const struct peer *p)
 {
     const struct link *link = (const struct link *)p;
 
     if (link_is_unauthenticated(p))
         return LINK_UNAUTHENTICATED_PENDING_MAX;
-    return link_messages_max(link) + LINK_PROTOCOL_PENDING_MAX + link->interest_bytes;
+    return peer_messages_max(&link->peer) + LINK_PROTOCOL_PENDING_MAX + link->interest_bytes;
 }
 
 bool link_has_room(struct link *link, size_t bytes)
 {
     size_t pending = link->peer.outbox.pending;
-    size_t max = link_messages_max(link);
+    size_t max = peer_messages_max(&link->peer);
 
     if (pending == 0)
         link->interest_bytes = 0;
@@ -166,7 +158,7 @@ void link_tell_store(struct link *link, enum link_event event)
 
 size_t link_portion_bytes(const struct link *link)
 {
-    size_t quarter = link_messages_max(link) / 4 + 1;
+    size_t quarter = peer_messages_max(&link->peer) / 4 + 1;
 
     return quarter < LINK_READY_BYTES / 2 ? quarter : LINK_READY_BYTES / 2;
 }

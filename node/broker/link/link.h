@@ -163,9 +163,6 @@ size_t link_pending_max(const struct peer *p);
 bool link_has_interest(const struct peer *p);
 struct account *link_account(const struct peer *p);
 
-/* Returns how many bytes of messages may be pending: cluster.max_pending, or max_pending for a leaf connection. */
-size_t link_messages_max(const struct link *link);
-
 /* Whether the outbox has room for <bytes> of messages. If not, the caller drops them. A single message may exceed the
  * limit if the link is not behind. */
 bool link_has_room(struct link *link, size_t bytes);

@@ -25,6 +25,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
 
     shard->now_ns = now_ns;
     p->heard_ns = now_ns;
+    p->input_kib = min_of(p->input_kib + in.len / 1024, PACE_TICKS_MAX - 1) & 63u;
     step_end(shard);
     shard->step.sender = p;
     shard->step.blocks_others = p->type == PEER_ROUTE;

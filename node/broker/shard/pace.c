@@ -1,6 +1,7 @@
 #include "node/broker/shard/pace.h"
 
 #include "lib/base/array.h"
+#include "lib/base/minmax.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
@@ -59,7 +60,7 @@ static unsigned ticks_for(const struct peer *p, const struct report *report)
 
     if (p->type == PEER_CLIENT && report->is_link &&
         (report->account == NULL || report->account == p->kind->account_of(p)))
-        max = PACE_TICKS_MAX;
+        max = 1u + p->input_kib;
     else if (p->kind->parallel_count != NULL &&
              sharing_was_always_alone(&p->shard->broker->sharing))
         max = p->kind->parallel_count(p);
@@ -85,7 +86,7 @@ static void handle_report(struct shard *shard, unsigned from, const struct repor
         shard->pace.has_ended_pauses = true;
     } else if (report->kind == REPORT_CONGESTED) {
         if (p != NULL && report->ticks > p->congestion_ticks) {
-            p->congestion_ticks = report->ticks;
+            p->congestion_ticks = (uint8_t)min_of(report->ticks, 1u + p->input_kib);
             peer_pause(p);
         }
     } else if (p != NULL && (report->kind == REPORT_KEEPS_UP || is_exempt(p, report))) {
@@ -135,6 +136,7 @@ void pace_resume(struct peer *p)
         p->shards_behind = 0;
     p->awaited_consumers = 0;
     p->ticks_left = p->congestion_ticks = 0;
+    p->input_kib = 0;
     p->is_paused = false;
 }
 
@@ -181,17 +183,9 @@ static bool has_stopped(const struct peer *consumer)
            consumer->shard->now_ns >= consumer->blocked_ns + PACE_STOPPED_NS;
 }
 
-static size_t pending_max(const struct peer *consumer)
-{
-    const struct options *options = consumer->shard->options;
-
-    return (size_t)(consumer->type == PEER_ROUTE ? options->cluster_max_pending
-                                                 : options->max_pending);
-}
-
 static uint8_t ticks_wanted(const struct peer *consumer, size_t pending)
 {
-    size_t max = pending_max(consumer);
+    size_t max = peer_messages_max(consumer);
 
     if (has_stopped(consumer))
         return 1;
@@ -290,7 +284,7 @@ void pace_note_link(const struct peer *link, struct pace_bucket *bucket, size_t 
     struct report report = {.kind = REPORT_CONGESTED, .cid = from->client_ref.cid};
     uint64_t wait_ns = bucket->empty_ns > shard->now_ns ? bucket->empty_ns - shard->now_ns : 0;
 
-    if (report.cid == 0 || pending <= pending_max(link) / 2 || has_stopped(link) ||
+    if (report.cid == 0 || pending <= peer_messages_max(link) / 2 || has_stopped(link) ||
         !yields_to_link(from, link))
         return;
     wait_ns += added * PACE_TICK_NS / PACE_CONGESTED_BYTES;

@@ -27,6 +27,9 @@
  *   other consumers keep up. A link that is slower than this rate fills up. Since dropped messages do not enter the
  *   bucket, it then no longer limits anybody.
  *
+ * A pause delays all that a client sends, so bulk transfers have to yield first. A link pauses a publisher for at most
+ * one tick, plus one per KiB of its input. Replies cause no pause until the link is nearly full (forward.c).
+ *
  * Threads   Call each function on the thread of the shard or peer that it is given.
  * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
 #ifndef NATTER_NODE_BROKER_SHARD_PACE_H

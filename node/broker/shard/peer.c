@@ -79,6 +79,13 @@ void peer_mark_unwritten(struct peer *p)
     }
 }
 
+size_t peer_messages_max(const struct peer *p)
+{
+    const struct options *options = p->shard->options;
+
+    return (size_t)(p->type == PEER_ROUTE ? options->cluster_max_pending : options->max_pending);
+}
+
 void peer_wait(struct peer *p, enum wait_reason reason)
 {
     p->waits |= (uint8_t)reason;

@@ -165,6 +165,7 @@ struct peer {
     bool is_paused;            /* see peer_pause() */
     bool echo;                 /* its own messages are delivered to its own subscriptions */
     bool allows_responses : 1; /* client with allow_responses: see permission_cache.h */
+    unsigned input_kib : 6;    /* since its last pause, up to PACE_TICKS_MAX - 1: see pace.h */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
     /* How often its closing was put off after a missed deadline, to read its socket again. */
@@ -421,6 +422,9 @@ static inline bool peer_is_waiting(const struct peer *p)
 /* Asks the runtime not to read from the peer for now. It reads again when memory, the rings to other shards and the
  * peer's consumers (pace.h) allow it. */
 void peer_pause(struct peer *p);
+
+/* Returns how many bytes of messages may be pending: cluster.max_pending for a route, otherwise max_pending. */
+size_t peer_messages_max(const struct peer *p);
 
 /* Returns how many bytes it has to take before a new message. On a route that depends on the message's <account>. */
 static inline size_t peer_pending(const struct peer *p, const struct account *account)

@@ -135,6 +135,33 @@ Test(pace, pause_grows_with_a_route_until_it_accepts_nothing)
     cr_expect_eq(paused_ticks(&from->peer), 1);
 }
 
+Test(pace, small_publisher_does_not_wait_for_the_backlog_of_others)
+{
+    fixture.options.cluster_max_pending = 2 << 20;
+    fill(join(1), "far");
+    for (unsigned shard = 0; shard < SHARDS; shard++) {
+        struct client *from = join(shard);
+
+        say(from, "PUB far 0\r\n\r\n");
+        cr_expect_eq(paused_ticks(&from->peer), 1);
+    }
+}
+
+Test(pace, replies_wait_only_for_a_route_that_is_nearly_full)
+{
+    struct client *service = NULL;
+
+    fixture.options.cluster_max_pending = 2 << 20;
+    fake_route_say(b, "RS+ $G _INBOX.1\r\n");
+    fill(join(1), "far");
+    for (unsigned shard = 0; shard < SHARDS; shard++) {
+        say_large(service = join(shard), "_INBOX.1", 'x', 200000);
+        cr_expect_eq(paused_ticks(&service->peer), 0);
+    }
+    say_large(service, "_INBOX.1", 'x', 100000);
+    cr_expect_gt(paused_ticks(&service->peer), PACE_TICKS_MAX / 2);
+}
+
 Test(pace, route_waits_for_one_tick_only)
 {
     struct client *from = join(1);
