@@ -35,6 +35,8 @@
 /* How often a delayed will checks whether the node is shutting down. */
 #define CHECK_INTERVAL_NS CLOCK_NS_PER_SEC
 #define DELAYED_BYTES_MAX ((size_t)64 << 20)
+/* No throttle delays a will, and an end user can trigger those of all its connections at once. */
+#define END_USER_WILL_BYTES_MAX 1024
 #define PROBLEM_NS (60 * CLOCK_NS_PER_SEC)
 
 struct mqtt_will {
@@ -76,6 +78,7 @@ static uint64_t earliest_send_ns(const struct mqtt_client *m)
 
 bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect)
 {
+    const struct user *user = client_view(m->client).user;
     struct mqtt_publish message = {.topic = connect->will_topic,
                                    .payload = connect->will_payload,
                                    .properties = connect->will_properties};
@@ -88,6 +91,11 @@ bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect)
 
     if (message.topic.data == NULL)
         return true;
+    if (user != NULL && user->is_end_user &&
+        message.payload.len + message.properties.len > END_USER_WILL_BYTES_MAX) {
+        mqtt_refuse_packet(m, STATUS_PAYLOAD_TOO_LARGE, "an end user's will is larger than 1 KiB");
+        return false;
+    }
     if (!mqtt_publish_will(m, &message, PUBLISH_LATER))
         return false;
     /* As in mosquitto, the delay also holds for a device that asks for no session. */

@@ -15,7 +15,8 @@ struct device {
     const char *id;
     const char *user;
     const char *password;
-    const char *will_topic; /* its payload is "gone" */
+    const char *will_topic;
+    const char *will_payload; /* NULL: "gone" */
     uint16_t keep_alive_s;
     uint8_t will_delay_s; /* these two need <is_v5> */
     uint8_t session_expiry_s;
@@ -89,7 +90,7 @@ static inline void device_connects(struct peer *p, struct device d)
         if (d.is_v5)
             device_put_seconds(&body, 0x18, d.will_delay_s);
         device_put_string(&body, d.will_topic);
-        device_put_string(&body, "gone");
+        device_put_string(&body, d.will_payload == NULL ? "gone" : d.will_payload);
     }
     if (has_user)
         device_put_string(&body, d.user);

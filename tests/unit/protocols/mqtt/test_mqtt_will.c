@@ -191,6 +191,22 @@ Test(mqtt_will_of_end_user, is_not_delayed_beyond_the_connection_limit, .init = 
     cr_assert_eq(wills_within(1.1), 50);
 }
 
+Test(mqtt_will_of_end_user, must_be_small, .init = begin, .fini = fixture_close)
+{
+    const char *large = text_of("%01025d", 0);
+    struct peer *p;
+
+    trust("permissions { publish: will }");
+    open_device(1, DEVICE(.user = "backend", .password = "x", .will_payload = large));
+    open_device(1,
+                DEVICE(.user = "ann", .password = token_of("ann", ""), .will_payload = large + 1));
+    fixture.port_kind = PORT_MQTT;
+    p = &join_saying(0, NULL)->peer;
+    device_connects(p,
+                    DEVICE(.user = "eve", .password = token_of("eve", ""), .will_payload = large));
+    cr_assert_eq(p->status, STATUS_PAYLOAD_TOO_LARGE);
+}
+
 Test(mqtt_will, draining_node_waits_five_seconds_but_not_beyond_its_exit)
 {
     struct fake_route *b = add_node();
