@@ -16,6 +16,7 @@ const { encode, guideConfig, tokenOf } = require('../../support/js/tokens.js');
 
 const BACKEND = { authorization: `Basic ${btoa('backend:x')}` };
 const bearer = (...args) => ({ authorization: `Bearer ${tokenOf(...args)}` });
+const withDefaultPayload = (members) => guideConfig(members).replace(', max_payload: 4kb', '');
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
 const hpub = (subject, line) => `HPUB ${subject} ${line.length + 14} ${line.length + 14}\r\nNATS/1.0\r\n${line}\r\n\r\n\r\n`;
 
@@ -80,7 +81,7 @@ it('limits the subscriptions of all connections of an end user, also after a rel
 });
 
 it('limits connections and payloads, and names the options', async (t) => {
-    const node = await startMember(t, guideConfig());
+    const node = await startMember(t, withDefaultPayload());
     const [eve] = await Promise.all(times(50, () => person(node, 'eve')));
     assert.match((await logIn(node.port, { auth_token: tokenOf('eve') })).text, /see limits.max_connections/);
     assert.match(await say(eve, 'PUB chat.red 65537\r\n'), /Maximum Payload Violation; see limits.max_payload/);
@@ -90,8 +91,8 @@ it('limits connections and payloads, and names the options', async (t) => {
 });
 
 for (const [name, config] of Object.entries({
-    backends: guideConfig('backends: true'),
-    'higher limits': guideConfig().replace('limits {', '$& max_subscriptions: -1, max_connections: 51, max_payload: 1mb, max_subject: 400,'),
+    backends: withDefaultPayload('backends: true'),
+    'higher limits': withDefaultPayload().replace('limits {', '$& max_subscriptions: -1, max_connections: 51, max_payload: 1mb, max_subject: 400,'),
 })) {
     it(`allows more with ${name}`, async (t) => {
         const node = await startMember(t, config);
@@ -233,7 +234,7 @@ for (const [name, prepare] of Object.entries(floods)) {
 }
 
 it('limits the Redis patterns and transactions of an end user', async (t) => {
-    const node = await startMember(t, guideConfig());
+    const node = await startMember(t, withDefaultPayload());
     const eve = listen(dial(node.redisPort));
     eve.write(resp.encode('AUTH', tokenOf('eve')) + resp.encode('MULTI')
         + resp.encode('PUBLISH', 'chat.red', 'x'.repeat(60_000)).repeat(12) + resp.encode('DISCARD')
