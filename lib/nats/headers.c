@@ -1,6 +1,7 @@
 #include "lib/nats/headers.h"
 
 #include "lib/base/text.h"
+#include "lib/nats/subject.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -162,6 +163,26 @@ struct bytes headers_value(struct bytes block, struct bytes begin)
 bool headers_is_folded(struct bytes line)
 {
     return line.data[0] == ' ' || (line.data[0] >= '\t' && line.data[0] <= '\r');
+}
+
+struct bytes headers_escape(struct bytes value, uint8_t lowest, struct buffer *out)
+{
+    size_t copied = 0;
+
+    for (size_t i = 0; i < value.len; i++) {
+        char escape[SUBJECT_ESCAPE_BYTES];
+
+        if ((uint8_t)value.data[i] < lowest)
+            continue;
+        subject_write_escape(value.data[i], escape);
+        buffer_put(out, bytes_of(value.data + copied, i - copied));
+        buffer_put(out, bytes_of(escape, sizeof escape));
+        copied = i + 1;
+    }
+    if (copied == 0)
+        return value;
+    buffer_put(out, bytes_after(value, copied));
+    return buffer_bytes(out);
 }
 
 /* Takes the first line of *block, and writes it and the <added> headers, without the last CR LF. */

@@ -7,6 +7,7 @@
 #ifndef NATTER_LIB_NATS_HEADERS_H
 #define NATTER_LIB_NATS_HEADERS_H
 
+#include "lib/base/buffer.h"
 #include "lib/base/bytes.h"
 
 /* Start of each block. */
@@ -56,6 +57,11 @@ bool headers_is_folded(struct bytes line);
  * that begin with it. Some libraries ignore case, trim blanks and control characters around the name, or end a line at
  * a single CR. After eight of these, any mention of the name counts. */
 bool headers_may_be_named(struct bytes line, const char *name);
+
+/* Header values must be ASCII (NATS ADR-4), and nats.java stops receiving after any other. Returns <value> with each
+ * byte from <lowest> on escaped as in "~C3". If that changes it, the result is in <out>, which must be empty, and
+ * whose failure the caller has to check. */
+struct bytes headers_escape(struct bytes value, uint8_t lowest, struct buffer *out);
 
 struct headers_field {
     const char *name;

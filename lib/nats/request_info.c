@@ -2,6 +2,8 @@
 
 #include "lib/json/put.h"
 
+#include <stdlib.h>
+
 /* Services trust these names, so two different ones must not become the same. */
 static void put_text(struct buffer *out, const char *name, const char *text)
 {
@@ -19,6 +21,20 @@ void user_labels_put(struct buffer *out, const struct user_labels *labels, const
     for (size_t i = 0; i < json_array_size(labels->tags); i++)
         json_put_str(out, NULL, json_string_value(json_array_get(labels->tags, i)));
     json_put_close(out, ']');
+}
+
+/* Header values must be ASCII: see headers_escape(). Takes ownership of <json>, which may be NULL. */
+static char *ensure_ascii(char *json)
+{
+    json_t *value;
+
+    if (json == NULL || bytes_are_ascii(bytes_of_str(json)))
+        return json;
+    value = json_loads(json, 0, NULL);
+    free(json);
+    json = json_dumps(value, JSON_COMPACT | JSON_ENSURE_ASCII);
+    json_decref(value);
+    return json;
 }
 
 char *request_info_write(const struct request_info *info)
@@ -45,5 +61,5 @@ char *request_info_write(const struct request_info *info)
     put_text(&out, "kind", info->kind);
     put_text(&out, "client_type", info->client_type);
     json_put_close(&out, '}');
-    return buffer_finish(&out);
+    return ensure_ascii(buffer_finish(&out));
 }

@@ -23,7 +23,9 @@ static bool write_payload(struct shard *shard, const struct event *e,
                           const struct unrouted_copy *how, bool is_whole, struct event *copy)
 {
     char size[BYTES_U64_MAX];
-    struct headers_field added[] = {{UNROUTED_HEADER_PREFIX "Subject", e->subject},
+    struct buffer escaped = {.max = SIZE_MAX / 2};
+    struct bytes subject = headers_escape(e->subject, 0x80, &escaped);
+    struct headers_field added[] = {{UNROUTED_HEADER_PREFIX "Subject", subject},
                                     {UNROUTED_HEADER_PREFIX "Reason", bytes_of_str(how->reason)},
                                     {is_whole ? NULL : UNROUTED_HEADER_PREFIX "Size",
                                      bytes_of(size, bytes_put_u64(size, e->payload.len))},
@@ -32,10 +34,13 @@ static bool write_payload(struct shard *shard, const struct event *e,
     struct bytes headers = bytes_of(e->payload.data, is_whole ? e->header_len : 0);
     struct bytes body = bytes_after(e->payload, is_whole ? e->header_len : e->payload.len);
     char *text = writer_reserve(&shard->writer, headers_rewrite_room(headers, &change) + body.len);
+    bool has_memory = text != NULL && !escaped.has_failed;
 
-    if (text == NULL)
+    if (has_memory)
+        copy->header_len = (uint32_t)(headers_rewrite(headers, &change, text) - text);
+    buffer_fini(&escaped);
+    if (!has_memory)
         return false;
-    copy->header_len = (uint32_t)(headers_rewrite(headers, &change, text) - text);
     if (body.len > 0)
         memcpy(text + copy->header_len, body.data, body.len);
     copy->payload = bytes_of(text, copy->header_len + body.len);

@@ -76,6 +76,8 @@ const char *end_user_check_message(const struct user *user, const struct event *
         return ", which has a wildcard or an empty token";
     if (user->is_end_user && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
         return " with a reply that has a wildcard or an empty token";
+    if (user->is_end_user && !bytes_are_ascii(bytes_of(e->payload.data, e->header_len)))
+        return " with a header that is not ASCII";
     if (e->header_len > 0)
         return check_headers(bytes_of(e->payload.data, e->header_len),
                              !user->is_end_user && !user->names_sender);
@@ -107,11 +109,11 @@ void end_user_report_backend_limit(const struct client *c, uint32_t count)
                     (unsigned long long)c->peer.cid, c->peer.ip, user->name);
 }
 
-enum status end_user_add_sender(struct client *c, struct event *e)
+static enum status add_sender(struct client *c, struct event *e, struct bytes name)
 {
     static const char *const dropped[] = {SENDER_HEADER, NULL};
     struct delivery_scratch *scratch = &c->peer.shard->delivery->scratch;
-    struct headers_field added[] = {{SENDER_HEADER, bytes_of_str(c->login.user->name)}, {0}};
+    struct headers_field added[] = {{SENDER_HEADER, name}, {0}};
     struct headers_change change = {added, dropped};
     struct bytes headers = bytes_of(e->payload.data, e->header_len);
     struct bytes body = bytes_after(e->payload, e->header_len);
@@ -130,6 +132,17 @@ enum status end_user_add_sender(struct client *c, struct event *e)
     e->has_headers = true;
     e->tail = bytes_of("", 0);
     return STATUS_OK;
+}
+
+enum status end_user_add_sender(struct client *c, struct event *e)
+{
+    struct buffer escaped = {.max = SIZE_MAX / 2};
+    /* Escape the escape character too, so that two names cannot become the same. */
+    struct bytes name = headers_escape(bytes_of_str(c->login.user->name), SUBJECT_ESCAPE, &escaped);
+    enum status st = escaped.has_failed ? STATUS_OUT_OF_MEMORY : add_sender(c, e, name);
+
+    buffer_fini(&escaped);
+    return st;
 }
 
 void end_user_advise_prefix(struct client *c, struct bytes pattern, struct denial *denial)

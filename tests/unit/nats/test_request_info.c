@@ -41,6 +41,11 @@ Test(request_info, known_fields_are_written)
 
 #define IS_NAMED(text) headers_may_be_named(bytes_of(text, sizeof text - 1), REQUEST_INFO_HEADER)
 
+Test(request_info, is_always_ascii)
+{
+    expect_json(&(struct request_info){.user = "Jos\xc3\xa9"}, "{\"user\":\"Jos\\u00E9\"}");
+}
+
 Test(request_info, header_is_recognized_like_in_any_client)
 {
     cr_expect(IS_NAMED("Nats-Request-Info: x"));

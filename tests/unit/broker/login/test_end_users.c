@@ -395,3 +395,21 @@ Test(end_users, status_cannot_be_sent_as_a_header)
     cr_expect_not(may_send(eve, "NATS/1.0\r\nStatus: 503\r\n\r\n"));
     cr_expect(may_send(eve, "NATS/1.0\r\nStatus: away\r\n\r\n"));
 }
+
+Test(end_users, backends_receive_only_ascii_headers)
+{
+    struct client *backend, *eve;
+
+    configure(text_of(
+        "unrouted { \"a.*\": chat }, authorization { users: [ {user: backend, password: x} ]\n"
+        "tokens: [ %s ] }",
+        issuer_with("permissions { publish: [chat, \"a.*\"] }, sender_header: true")));
+    say(backend = join_as(0, "backend"),
+        "CONNECT {\"verbose\":false,\"headers\":true}\r\nSUB chat 1\r\n");
+    eve = end_user("\xc3\xa9v~e", "");
+    cr_expect_not(is_accepted(eve, "HPUB chat 18 18\r\nNATS/1.0\r\nA:\xc3\xa9\r\n\r\n\r\n"));
+    say(eve, "PUB chat 0\r\n\r\n");
+    cr_expect_eq(count_of(heard(backend), "Nats-Sender: ~C3~A9v~7Ee\r\n"), 1);
+    say(eve, "PUB a.\xc3\xa9 0\r\n\r\n");
+    cr_expect_eq(count_of(heard(backend), "Nats-Unrouted-Subject: a.~C3~A9\r\n"), 1);
+}
