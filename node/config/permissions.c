@@ -62,6 +62,7 @@ bool permissions_may_publish(const struct permissions *p, struct bytes subject)
 
 bool permissions_deny_by_name(const struct permissions *p, struct bytes subject)
 {
+    subject = subject_without_gateway(subject);
     for (size_t i = 0; i < p->publish_deny.count; i++) {
         struct bytes denied = p->publish_deny.entries[i].subject;
 

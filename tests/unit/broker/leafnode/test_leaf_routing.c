@@ -426,6 +426,22 @@ Test(leaf_routing, reply_keeps_the_prefix_of_a_gateway_only_until_its_interest_i
     cr_expect_str_eq(heard(spy), "");
 }
 
+Test(leaf_routing, prefix_of_a_gateway_does_not_allow_a_denied_response)
+{
+    struct client *service;
+    struct leaf *hub;
+
+    configure("authorization { users: [ {user: ali, password: x, permissions: {publish: {deny: "
+              "admin}, allow_responses: true}} ] }");
+    hub = fake_hub_accepts("");
+    say(service = join_as(0, "ali"), "SUB echo 1\r\n");
+    fake_leaf_say(hub, "LS+ _GR_.>\r\nLMSG echo " GATEWAY "admin 0\r\n\r\nLMSG echo " GATEWAY
+                       "_INBOX.1 0\r\n\r\n");
+    fake_leaf_heard(hub);
+    say(service, "PUB " GATEWAY "admin 0\r\n\r\nPUB " GATEWAY "_INBOX.1 0\r\n\r\n");
+    cr_expect_str_eq(fake_leaf_heard(hub), "LMSG " GATEWAY "_INBOX.1 0\r\n\r\n");
+}
+
 Test(leaf_routing_shards, queue_message_reaches_the_hub_while_members_here_come_and_go)
 {
     struct leaf *hub = fake_hub_accepts("");
