@@ -99,7 +99,7 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
         return STATUS_OK;
     if ((is_last ? bytes_to_u64(start, INT64_MAX, &last) : is_all || is_after) &&
         e->queue.len == 0 && subject_check_subscription(rest) == STATUS_OK &&
-        end_user_may_use(c->login.user, e->sid))
+        end_user_check_sid(c->login.user, e->sid) == NULL)
         st = client_session_check_subscription(c, rest, e->queue, client_subscription_count(c),
                                                false);
     if (st == STATUS_OK)
@@ -119,6 +119,7 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
 
 static enum status on_subscribe(struct client *c, const struct event *e)
 {
+    const char *sid_error = end_user_check_sid(c->login.user, e->sid);
     struct subscription_request request = {.pattern = e->subject, .sid = e->sid, .queue = e->queue};
     enum status st;
 
@@ -140,8 +141,8 @@ static enum status on_subscribe(struct client *c, const struct event *e)
                            permissions_reply_prefix(c->login.permissions));
         return STATUS_OK;
     }
-    if (!end_user_may_use(c->login.user, e->subject) || !end_user_may_use(c->login.user, e->sid)) {
-        deny_subscription(c, e, END_USER_NAME_ADVICE);
+    if (sid_error != NULL || !end_user_may_use(c->login.user, e->subject)) {
+        deny_subscription(c, e, sid_error != NULL ? sid_error : END_USER_NAME_ADVICE);
         return STATUS_OK;
     }
     st = client_session_check_subscription(c, e->subject, e->queue, client_subscription_count(c),

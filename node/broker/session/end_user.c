@@ -18,6 +18,15 @@ bool end_user_may_use(const struct user *user, struct bytes name)
            (name.len <= (size_t)user->max_subject && utf8_is_printable(name));
 }
 
+const char *end_user_check_sid(const struct user *user, struct bytes sid)
+{
+    if (!end_user_may_use(user, sid))
+        return END_USER_NAME_ADVICE;
+    /* Each delivery repeats the sid, at no cost to the subscriber. A UUID still fits. */
+    return user != NULL && user->is_end_user && sid.len > 36 ? " with a sid of over 36 bytes"
+                                                             : NULL;
+}
+
 /* Removes a status such as " 503" or " 408 Request Timeout" from the start of <block>, if it is well-formed. */
 static void skip_status(struct bytes *block)
 {

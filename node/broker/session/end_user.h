@@ -23,6 +23,10 @@
 /* Whether <user> may use <name> as a subject, reply, queue group or sid. True for NULL and users without a token. */
 bool end_user_may_use(const struct user *user, struct bytes name);
 
+/* Returns NULL if <user>, which may be NULL, may use this NATS sid. Otherwise returns the end of the permissions
+ * violation, a constant text. */
+const char *end_user_check_sid(const struct user *user, struct bytes sid);
+
 /* Returns NULL if <user>, who must be of AUTH_JWT, may send the message. Otherwise returns the end of the permissions
  * violation, a constant text. */
 const char *end_user_check_message(const struct user *user, const struct event *e);

@@ -197,6 +197,17 @@ Test(end_users, new_connection_waits_for_the_throttle)
     cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\nx\r\n");
 }
 
+Test(end_users, long_sids_are_refused)
+{
+    struct client *eve;
+
+    trust(OWN);
+    eve = end_user("eve", "");
+    sayf(eve, "SUB chat %036d\r\nSUB chat %037d\r\nSUB $SYS.READ.ALL.chat %037d\r\n", 1, 2, 3);
+    cr_expect_eq(client_subscription_count(eve), 1);
+    cr_expect_eq(count_of(heard(eve), "sid of over 36 bytes"), 1);
+}
+
 Test(end_users, long_wildcards_are_refused)
 {
 #define FIFTEEN_TOKENS "user.eve.a.a.a.a.a.a.a.a.a.a.a.a.a"
