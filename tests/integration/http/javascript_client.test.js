@@ -41,12 +41,12 @@ class Site {
     intercept; // (request, socket) returns true if it has handled a request
     cleanups = [];
 
-    static async start(t, count = 1) {
+    static async start(t, count = 1, settings = CONFIG) {
         const site = new Site();
         t.after(() => Promise.all(site.cleanups.map((cleanup) => cleanup())));
         while (site.nodes.length < count) {
             const routes = site.nodes.map(({ routePort }) => routePort);
-            const config = (node, text = CONFIG) => `${text}\n${count > 1 ? clusterBlock(node, routes) : ''}`;
+            const config = (node, text = settings) => `${text}\n${count > 1 ? clusterBlock(node, routes) : ''}`;
             site.nodes.push(await startNode(config, 'no_tls: true, http: true, token_cookie: token', { killAfter: t }));
         }
         for (const node of site.nodes)
@@ -622,12 +622,20 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
     });
 
     it('sends headers as UTF-8, as a POST does', async (t) => {
-        const site = await Site.start(t);
+        const site = await Site.start(t, 1, CONFIG.replace('account: WEB,', '$& backends: true,'));
         const [browser, backend, values] = [await site.connect(), await site.connect(), []];
         browser.subscribe('plain.a', ({ headers }) => values.push(...Object.values(headers)));
         for (const natter of [browser, backend]) await natter.publish('plain.a', 'x', { headers: { price: 'é€' } });
         await until(() => values.length === 2);
         assert.deepEqual(values, ['é€', 'é€']);
+    });
+
+    it('rejects such headers from an end user, as a POST does', async (t) => {
+        const site = await Site.start(t);
+        const [connected, posting] = [await site.connect(), await site.connect()];
+        await subscribe(connected, 'plain.a');
+        for (const natter of [connected, posting])
+            await assert.rejects(natter.publish('plain.a', 'x', { headers: { price: 'é€' } }), { status: 403, message: /not ASCII/ });
     });
 
     it('keeps the order while it switches to POST and back', async (t) => {
