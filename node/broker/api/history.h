@@ -60,9 +60,9 @@ bool client_hold_value(struct client *client, enum hold_request request, struct 
  * messages, even if no subject has a history. */
 void client_catch_up(struct client *client);
 
-/* Sends the next portion of stored messages now, if the outbox has room. No batch may be pending. May close the
- * client. */
-void client_send_stored(struct client *client);
+/* Sends the next portion of stored messages now, if the outbox has room, and returns whether more are left. With
+ * <is_urgent>, it does so even while other clients queue for theirs. No batch may be pending. May close the client. */
+bool client_send_stored(struct client *client, bool is_urgent);
 
 /* Whether a rule of the client's account stores messages to <subject>, after the account's mappings. False for an
  * invalid subject. Takes the lock of the store. */

@@ -479,10 +479,9 @@ void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss)
         client_wake(c);
 }
 
-void client_send_stored(struct client *c)
+bool client_send_stored(struct client *c, bool is_urgent)
 {
-    if (c->waiting != NULL)
-        stored_refill(c, true);
+    return c->waiting != NULL && stored_refill(c, is_urgent);
 }
 
 bool client_is_abandoned(const struct client *c)

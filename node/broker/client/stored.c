@@ -338,7 +338,7 @@ static uint64_t send_portion(struct client *c)
     return wait_ns;
 }
 
-void stored_refill(struct client *c, bool is_urgent)
+bool stored_refill(struct client *c, bool is_urgent)
 {
     struct stored_portion *portion = &c->waiting->portion;
     struct shard *shard = c->peer.shard;
@@ -355,7 +355,7 @@ void stored_refill(struct client *c, bool is_urgent)
     if (!must_queue)
         leave_refill_queue(c->waiting);
     if (!stored_knows(c) || c->peer.is_closing)
-        return;
+        return false;
     throttled_ns = work_budget_throttled_ns(&c->account->work_budget, shard->now_ns);
     if (throttled_ns == 0 && client_end_user(c) != NULL)
         throttled_ns = step_end_user_wait_ns(client_end_user(c), shard->now_ns);
@@ -372,6 +372,7 @@ void stored_refill(struct client *c, bool is_urgent)
         join_refill_queue(c);
     else if (wait_ns != UINT64_MAX && c->peer.outbox.pending == 0 && !c->peer.is_closing)
         refill_in(c, wait_ns + throttled_ns);
+    return wait_ns != UINT64_MAX;
 }
 
 /* --- readers ---------------------------------------------------------------------------------- */

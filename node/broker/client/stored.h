@@ -58,8 +58,8 @@ bool stored_may_copy(const struct client *c);
 /* The rest needs c->waiting. */
 
 /* Sends the next portion. Removes subscriptions that reach their maximum, so no batch may be pending. May close the
- * client. With <is_urgent>, the portion does not wait for the allowance. */
-void stored_refill(struct client *c, bool is_urgent);
+ * client. With <is_urgent>, the portion does not wait for the allowance. Returns whether the store has more. */
+bool stored_refill(struct client *c, bool is_urgent);
 
 /* Charges the allowance for the output that was added since the outbox had <pending_before> bytes. */
 void stored_charge_output(struct client *c, size_t pending_before);

@@ -41,6 +41,8 @@ struct mqtt_client {
     uint8_t skipped_qos;
     enum mqtt_stage stage;
     bool is_v5;
+    bool has_new_filters; /* since its last PUBLISH */
+    uint8_t replay_waits; /* see await_retained() in mqtt_publish.c */
 };
 
 /* Delivers the current batch, closes the client with <st> for a packet that it must not send, and logs the <reason>. */

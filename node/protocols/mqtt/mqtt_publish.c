@@ -11,6 +11,7 @@
  *            properties, needs an allocation. */
 #include "node/protocols/mqtt/mqtt_client.h"
 
+#include "lib/base/clock.h"
 #include "lib/base/minmax.h"
 #include "node/broker/api/history.h"
 #include "node/protocols/mqtt/mqtt_properties.h"
@@ -20,6 +21,7 @@
 
 #define UNRELEASED_BYTES (65536 / 8)
 #define STACK_MESSAGE_BYTES (32u << 10)
+#define REPLAY_WAITS_MAX 45 /* of 0, 1, 2 ms and so on: a second in total */
 
 /* --- messages --------------------------------------------------------------------------------- */
 
@@ -254,6 +256,22 @@ publish_retained(struct mqtt_client *m, const struct mqtt_publish *message)
     return result;
 }
 
+/* Lets a PUBLISH wait for the retained messages of the device's new filters, since it could replace one before it is
+ * sent. The wait is limited, because the device may not read until it has published. False if the client waits or
+ * closes. */
+__attribute__((noinline)) static bool await_retained(struct mqtt_client *m)
+{
+    client_begin_operation(m->client);
+    if (!client_send_stored(m->client, false)) {
+        m->replay_waits = 0;
+    } else if (m->replay_waits < REPLAY_WAITS_MAX) {
+        client_sleep(m->client, m->replay_waits++ * CLOCK_NS_PER_MS);
+        return false;
+    }
+    m->has_new_filters = false;
+    return client_goes_on(m->client);
+}
+
 bool mqtt_publish(struct mqtt_client *m, const struct mqtt_packet *packet)
 {
     struct mqtt_publish message;
@@ -268,6 +286,8 @@ bool mqtt_publish(struct mqtt_client *m, const struct mqtt_packet *packet)
         acknowledge(m, MQTT_PUBREC, message.id, MQTT_OK);
         return true;
     }
+    if (m->has_new_filters && !await_retained(m))
+        return false;
     result = message.is_retained ? publish_retained(m, &message) : publish_message(m, &message, 0);
     if (result.status == STATUS_MORE || result.status == STATUS_PEER_CLOSED)
         return false;

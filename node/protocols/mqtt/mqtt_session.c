@@ -45,10 +45,11 @@ static bool handle_packet(struct mqtt_client *m, const struct mqtt_packet *packe
     case MQTT_CONNECT:
         return mqtt_connect(m, packet);
     case MQTT_SUBSCRIBE:
+        m->has_new_filters = true;
         return mqtt_subscribe(m, packet);
     case MQTT_UNSUBSCRIBE:
         /* To read a retained message, some devices subscribe and unsubscribe at once. */
-        client_send_stored(m->client);
+        client_send_stored(m->client, true);
         return mqtt_subscribe(m, packet);
     case MQTT_PINGREQ:
         mqtt_put_pingresp(&out);

@@ -118,6 +118,32 @@ itAlone('a device that unsubscribes at once still gets the retained message', as
     assert.deepEqual((await device.sync()).map(({ type }) => type), ['suback', 'publish', 'unsuback']);
 });
 
+for (const others of [0, 2000]) {
+    itAlone(`a device gets a retained message that it clears right after SUBSCRIBE, behind ${others} others`, async (t) => {
+        const node = await mqttNode(t, 'one');
+        await publish(node, 'a', ...Array.from({ length: others }, (_, i) => `r/${i}=x`), 'command=open');
+        const device = await join(node);
+        device.write(mqtt.encode.subscribe('r/#') + mqtt.encode.subscribe('command') +
+            mqtt.encode.publish('command', '', RETAIN));
+        const commands = [];
+        await until(async () => {
+            commands.push(...(await device.sync()).filter(({ topic }) => topic === 'command').map(({ payload }) => payload));
+            return commands.includes('');
+        });
+        assert.deepEqual(commands, ['open', '']);
+    });
+}
+
+itAlone('a device can publish although it does not read its retained messages', async (t) => {
+    const node = await mqttNode(t, 'one');
+    await publish(node, 'a', ...Array.from({ length: 40 }, (_, i) => `r/${i}=${'x'.repeat(500000)}`));
+    const nc = await listen(node, 'status');
+    const device = await join(node);
+    device.socket.pause();
+    device.write((mqtt.encode.subscribe('r/#') + mqtt.encode.publish('status', 'on')).repeat(100));
+    await until(() => nc.heard.length === 100);
+});
+
 itAlone('NATS clients get retained messages later only if last_value names the subject', async (t) => {
     const first = await mqttNode(t, 'first');
     await publish(first, 'a', 'r/a=1', 'prices/tea=2');
