@@ -67,6 +67,14 @@ static unsigned ticks_for(const struct peer *p, const struct report *report)
     return report->ticks < max ? report->ticks : max;
 }
 
+/* A publisher that waits for each confirmation would send only one message per pause. So small inputs cause no pause
+ * while the consumer is a client that is less than half full, or a link that has stopped. */
+static bool is_too_small_to_pause(const struct peer *p, const struct report *report)
+{
+    return p->input_kib < PACE_INPUT_KIB_MIN &&
+           report->ticks <= (report->is_link ? 1 : PACE_TICKS_MAX / 2);
+}
+
 /* A full work queue does not pause workers or routes. It only drains by their input, so a pause would make it worse.
  * A leaf connection that is nearly full pauses only clients. It is never closed for being slow, so it would delay all
  * other messages of a link indefinitely. */
@@ -74,7 +82,7 @@ static bool is_exempt(const struct peer *p, const struct report *report)
 {
     if (report->is_intake)
         return p->is_worker || p->type == PEER_ROUTE;
-    return p->type != PEER_CLIENT && report->is_full_leaf;
+    return is_too_small_to_pause(p, report) || (p->type != PEER_CLIENT && report->is_full_leaf);
 }
 
 static void handle_report(struct shard *shard, unsigned from, const struct report *report)

@@ -56,7 +56,8 @@ struct source;
 #define PACE_HIGH_FANOUT 1000
 
 #define PACE_TICK_NS UINT64_C(10000000)
-#define PACE_TICKS_MAX 50 /* for a consumer that is full */
+#define PACE_TICKS_MAX 50     /* for a consumer that is full */
+#define PACE_INPUT_KIB_MIN 32 /* between two pauses, while the consumer has room */
 
 /* The publishers of a congested link may together send this many bytes per tick, which is 6.5 MB/s. */
 #define PACE_CONGESTED_BYTES 65536

@@ -122,11 +122,11 @@ Test(forward_paced, publisher_is_paused_while_its_only_receiver_route_is_behind)
     say_large(a, "foo", 'x', 900000);
     cr_expect_not(a->peer.is_paused);
     say_large(a, "foo", 'x', 900000);
-    say_large(a, "foo", 'x', 10);
+    say_large(a, "foo", 'x', 100000);
     cr_expect(a->peer.is_paused);
     release(a);
     fake_route_takes(b, SIZE_MAX);
-    say_large(a, "foo", 'x', 10);
+    say_large(a, "foo", 'x', 100000);
     cr_expect_not(a->peer.is_paused);
 }
 

@@ -89,7 +89,7 @@ Test(pacing, publisher_is_paused_when_all_consumers_are_behind)
     heard(a);
     heard(b);
     release(from);
-    say_large(from, "foo", 'x', 10);
+    say_large(from, "foo", 'x', 100000);
     cr_expect_not(from->peer.is_paused);
 }
 

@@ -156,11 +156,11 @@ Test(move, publisher_is_paced_on_the_new_shard)
     cr_expect(from->peer.is_paused);
     release(from);
     move(from, 1);
-    say_large(from, "foo", 'x', 10);
+    say_large(from, "foo", 'x', 100000);
     cr_expect(from->peer.is_paused);
     release(from);
     heard(slow);
-    say_large(from, "foo", 'x', 10);
+    say_large(from, "foo", 'x', 100000);
     cr_expect_not(from->peer.is_paused);
 }
 

@@ -112,8 +112,10 @@ Test(pace, stopped_consumer_pauses_no_input_that_reaches_another_one_on_its_shar
     consumer(1, "fast");
     fill(from, "stopped");
     release(from);
+    from->peer.input_kib = PACE_INPUT_KIB_MIN;
     say(from, "PUB stopped 0\r\n\r\nPUB fast 0\r\n\r\nPUB stopped 0\r\n\r\n");
     cr_expect_eq(paused_ticks(&from->peer), 0);
+    from->peer.input_kib = PACE_INPUT_KIB_MIN;
     say(from, "PUB fast 0\r\n\r\nPUB stopped 0\r\n\r\n");
     cr_expect_not(from->peer.is_paused);
     say(from, "PUB stopped 0\r\n\r\n");
@@ -145,6 +147,32 @@ Test(pace, small_publisher_does_not_wait_for_the_backlog_of_others)
         say(from, "PUB far 0\r\n\r\n");
         cr_expect_eq(paused_ticks(&from->peer), 1);
     }
+}
+
+Test(pace, single_messages_wait_only_for_a_subscriber_that_is_half_full)
+{
+    fixture.options.max_pending = 4 << 20;
+    consumer(1, "foo");
+    for (unsigned ticks = 0; ticks < 2; ticks++) {
+        fill(join(1), "foo");
+        for (unsigned shard = 0; shard < SHARDS; shard++) {
+            struct client *from = join(shard);
+
+            say_large(from, "foo", 'x', 4000);
+            cr_expect_eq(paused_ticks(&from->peer), ticks);
+        }
+    }
+}
+
+Test(pace, single_messages_do_not_wait_for_a_hung_node)
+{
+    struct client *from = join(1);
+
+    fill(join(1), "far");
+    fake_route_takes(b, 1);
+    pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
+    say_large(from, "far", 'x', 4000);
+    cr_expect_eq(paused_ticks(&from->peer), 0);
 }
 
 Test(pace, replies_wait_only_for_a_route_that_is_nearly_full)
@@ -183,6 +211,7 @@ static void expect_bounded_pauses(struct peer *link, const char *message)
     peer_hears(link);
     for (int round = 0; round < 2; round++) {
         for (int i = 0; i < 3; i++) {
+            link->input_kib = PACE_INPUT_KIB_MIN;
             peer_says(link, bytes_of_str(message));
             cr_expect_eq(paused_ticks(link), i < 2 ? 1 : 0);
             pass(i < 2 ? 0.15 : 0);
@@ -231,7 +260,7 @@ Test(pace, congested_route_pauses_a_publisher_whose_other_consumer_keeps_up)
         }
         fake_route_takes(b, 1);
         pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
-        say(from, "PUB far 0\r\n\r\n");
+        say_large(from, "far", 'x', 100000);
         cr_expect_eq(paused_ticks(&from->peer), 0, "a hung node slows down nobody");
         fake_route_takes(b, SIZE_MAX);
         leave(fast);
