@@ -37,7 +37,7 @@ static const struct option option_rows[] = {
      .help = "Disconnect clients that need unsupported features: \"harmful\" disconnects those "
              "that use keys, scripts or keyspace events, and \"all\" also those that get a partial "
              "PUBSUB NUMPAT"},
-    TLS_OPTIONS("redis.tls.", 0, port.tls, TLS_NO_FLAG),
+    TLS_OPTIONS_WITH_TIMEOUT("redis.tls.", 0, port.tls, TLS_NO_FLAG, 30 * SECONDS),
     {0},
 };
 

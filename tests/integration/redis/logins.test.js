@@ -6,6 +6,8 @@ const assert = require('node:assert/strict');
 const { createHmac } = require('node:crypto');
 const { once } = require('node:events');
 const fs = require('node:fs');
+const net = require('node:net');
+const { setTimeout: delay } = require('node:timers/promises');
 const tls = require('node:tls');
 const resp = require('../../support/js/resp.js');
 const { file, startNode, tlsBlock, until } = require('../../support/harness');
@@ -93,4 +95,14 @@ it('the log explains a client that begins TLS at a port without TLS', async (t) 
     await once(tls.connect(node.redisPort, '127.0.0.1'), 'error');
     await until(() => /client.handshake_failed .*redis.tls is not set/.test(node.log));
     assert.doesNotMatch(node.log, /account.unsupported/);
+});
+
+it('a client that is busy after it has connected may begin its TLS handshake late', async (t) => {
+    const node = await redisNode(t, '', tlsBlock().replace(', timeout: 45', ''));
+    const socket = net.connect(node.redisPort, '127.0.0.1');
+    await once(socket, 'connect');
+    await delay(3000); // other ports allow two seconds
+    const client = new resp.Client(tls.connect({ socket, host: '127.0.0.1', ca: fs.readFileSync(file('ca.pem')) }));
+    t.after(() => client.close());
+    assert.equal(await client.call('PING'), '+PONG');
 });
