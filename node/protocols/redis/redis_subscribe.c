@@ -12,6 +12,7 @@
 #include "node/protocols/redis/redis_client.h"
 
 #include "lib/base/minmax.h"
+#include "node/config/user.h"
 #include "node/protocols/redis/redis_names.h"
 
 #include <stdlib.h>
@@ -156,9 +157,13 @@ static bool is_for_key_events(struct bytes name)
            bytes_skip(&name, "__key*") || bytes_equal_str(name, "__redis__:invalidate");
 }
 
+/* A name that is too long is reported, but confirmed. Applications build names from their users' input, and exit after
+ * an error that Redis never sends. */
 static enum status check_name(struct redis_client *r, struct bytes *sid)
 {
     struct table *added = &r->subscribing->added;
+    const struct user *user = client_view(r->client).user;
+    enum status st;
 
     if (client_find_subscription(r->client, *sid) != NULL ||
         table_find(added, bytes_hash(*sid), is_same_sid, sid) != NULL)
@@ -170,7 +175,14 @@ static enum status check_name(struct redis_client *r, struct bytes *sid)
         return STATUS_UNSUPPORTED;
     if (!table_add(added, bytes_hash(*sid), sid))
         return STATUS_OUT_OF_MEMORY;
-    return subscribe_name(r, &(struct subscribing){.sid = *sid, .check_count = table_count(added)});
+    st = subscribe_name(r, &(struct subscribing){.sid = *sid, .check_count = table_count(added)});
+    if (st != STATUS_LINE_TOO_LONG || (user != NULL && user->is_end_user))
+        return st;
+    if (!client_note_unsupported(r->client, bytes_of_str("long_channel"), MOSTLY_HARMLESS,
+                                 "The name exceeds max_control_line or max_sub_tokens, so this "
+                                 "subscription receives nothing"))
+        return STATUS_UNSUPPORTED;
+    return STATUS_OK;
 }
 
 static void refuse_names(struct client *c, enum status st)
@@ -219,11 +231,11 @@ static void add_name(struct redis_client *r, struct bytes sid)
     struct subscribing request = {.sid = sid, .skips_stored = exists};
     enum status st = subscribe_name(r, &request);
 
-    if (st != STATUS_OK) {
+    if (st != STATUS_OK && st != STATUS_LINE_TOO_LONG) {
         client_close(r->client, st);
         return;
     }
-    r->shard_channel_count += !exists && sid.data[0] == REDIS_SID_SHARD_CHANNEL;
+    r->shard_channel_count += st == STATUS_OK && !exists && sid.data[0] == REDIS_SID_SHARD_CHANNEL;
     write_confirmation(r, bytes_after(sid, 1), 0);
     redis_send(r, &r->subscribing->buffer);
 }

@@ -78,14 +78,12 @@ describe('the subscriptions of a Redis client', () => {
     });
 
     it('are refused for the whole command, at a limit or without permission', async (t) => {
-        const node = await redisNode(t, `max_subscriptions: 2, max_sub_tokens: 3, authorization { timeout: 45
+        const node = await redisNode(t, `max_subscriptions: 2, authorization { timeout: 45
             users: [ { user: u, password: u, permissions { subscribe { allow: [ "a.>" ], deny: [ a.secret ] } } } ] }`);
         const client = await node.redis('u');
         assert.equal(await client.call('SUBSCRIBE', 'a.1', 'b'), NOPERM);
         assert.equal(await client.call('PSUBSCRIBE', 'a*'), NOPERM);
         assert.equal(await client.call('SUBSCRIBE', 'a.1', 'a.2', 'a.3'), '-ERR too many subscriptions');
-        assert.equal(await client.call('SUBSCRIBE', 'a.1', 'a.b.c.d'), '-ERR channel name is too long');
-        assert.equal(await client.call('SUBSCRIBE', `a.${' '.repeat(2000)}`), '-ERR channel name is too long');
         client.send('PSUBSCRIBE', 'a.s*', 'a.s*', 'a.s*');
         assert.deepEqual(await take(client, 3), Array(3).fill(['psubscribe', 'a.s*', 1]));
         await (await node.nats('u')).say(pub('a.secret', 'no') + pub('a.small', 'yes'));

@@ -91,6 +91,18 @@ test('a message to a channel with too long a name is counted', async (t) => {
     await until(async () => await node.lost('too_large') === 3);
 });
 
+test('a subscription with too long a name is reported, but causes no error', async (t) => {
+    const node = await redisNode(t);
+    const [client, publisher] = [await node.connect(), await node.connect()];
+    for (const name of ['.'.repeat(130), ' '.repeat(2000), 'a'.repeat(100000)]) {
+        for (const command of ['subscribe', 'ssubscribe', 'unsubscribe', 'sunsubscribe']) {
+            assert.deepEqual(await client.call(command, name), [command, name, 0]);
+            assert.equal(await publisher.call('PUBLISH', name, 'x'), 0);
+        }
+    }
+    await until(() => /account.unsupported .*long_channel/.test(node.log));
+});
+
 test('a message of 8 MiB reaches the subscribers of a node that still has the default max_payload', async (t) => {
     const old = await startMember(t, '');
     const upgraded = await startMember(t, 'max_payload: 8mb', [old.routePort]);
