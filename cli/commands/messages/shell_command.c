@@ -19,6 +19,7 @@
 #define TOKENS_MAX 64
 #define BODY_BYTES_MAX 100000 /* the kernel limits a variable to 128 KiB */
 #define READ_BYTES 65536
+#define KILL_WAIT_MS 500
 
 struct child {
     const struct shell_command *command;
@@ -26,6 +27,9 @@ struct child {
     int out; /* its standard output */
     uint64_t deadline_ns;
 };
+
+/* A command that has survived SIGKILL, because it waits for a disk or runs as another user. 0: none. */
+static pid_t survivor;
 
 /* --- starting --------------------------------------------------------------------------------- */
 
@@ -189,19 +193,34 @@ static bool read_output(const struct child *child, struct buffer *out)
     return false;
 }
 
+static bool has_survivor(void)
+{
+    if (survivor != 0 && waitpid(survivor, NULL, WNOHANG) != 0)
+        survivor = 0;
+    return survivor != 0;
+}
+
+static void kill_command(const struct child *child)
+{
+    kill(-child->pid, SIGKILL);
+    survivor = child->pid;
+    for (int ms = 0; ms < KILL_WAIT_MS && has_survivor(); ms++)
+        usleep(1000);
+}
+
 /* Waits for the end of the command, which may come later than the end of its output. */
 static int wait_for_end(const struct child *child)
 {
     /* glibc has pidfd_open() only since 2.36. */
     int end = (int)syscall(SYS_pidfd_open, child->pid, 0);
-    int status = 0;
+    int status = W_EXITCODE(0, SIGKILL);
 
     if (clock_now_ns() >= child->deadline_ns || (end >= 0 && !wait_for_file(child, end)))
-        kill(-child->pid, SIGKILL);
+        kill_command(child);
+    else
+        TEMP_FAILURE_RETRY(waitpid(child->pid, &status, 0));
     if (end >= 0)
         close(end);
-    while (waitpid(child->pid, &status, 0) < 0 && errno == EINTR)
-        continue;
     return status;
 }
 
@@ -215,6 +234,10 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
     int status;
     int code;
 
+    if (has_survivor()) {
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command timed out, and cannot be killed");
+        return false;
+    }
     if (!start(&child, c)) {
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "cannot start the command: %s", strerror(errno));
         return false;

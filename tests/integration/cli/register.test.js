@@ -95,6 +95,18 @@ test('an instance answers and leaves while its check hangs, and the check fails 
     await hasty.signalled('SIGTERM')
 })
 
+test('a check that survives the kill after its timeout fails until it has ended', async () => {
+    const mark = path.join(folder, 'stuck')
+    // The kill goes to the check's process group, which it leaves.
+    const stuck = `exec perl -e 'setpgrp(0, getpgrp(getppid())); select(undef, undef, undef, 0.05) while -e "${mark}"'`
+    const program = await register('stuck', '--check', stuck, '--check-interval', '50ms')
+    fs.writeFileSync(mark, '')
+    await failsWith('stuck', /cannot be killed/)
+    fs.rmSync(mark)
+    await until(async () => (await checkOf('stuck'))?.check === 'passing', 'the check passes')
+    await program.signalled('SIGTERM')
+})
+
 test('--check-http follows redirects, trusts --check-ca, and fails after --check-failures', async (t) => {
     const [key, cert] = ['key.pem', 'cert.pem'].map((name) => path.join(folder, name))
     execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', key, '-out', cert,
