@@ -24,6 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define TLS_SCHEME "tls://"
@@ -458,6 +459,20 @@ static bool add_variables(struct command_common *common)
            check_file("--tlskey", common->tls_key);
 }
 
+static uint64_t read_cert_version(const struct connection *c)
+{
+    struct stat file;
+
+    if (c->options.tls_cert == NULL || stat(c->options.tls_cert, &file) != 0)
+        return 0;
+    return (uint64_t)file.st_ctim.tv_sec * CLOCK_NS_PER_SEC + (uint64_t)file.st_ctim.tv_nsec;
+}
+
+bool connection_has_old_certificate(const struct connection *c)
+{
+    return read_cert_version(c) != c->cert_version;
+}
+
 static natsStatus connect_in_time(struct attempt *a, natsOptions *options)
 {
     natsStatus s;
@@ -494,6 +509,7 @@ enum command_status connection_open(struct connection *c, const struct command_c
         natsOptions *options = NULL;
         natsStatus s = natsOptions_Create(&options);
 
+        c->cert_version = read_cert_version(c);
         c->is_pod = credentials_write_inbox_prefix(&c->options, c->inbox_prefix);
         /* A JWT begins with "eyJ", and can also be part of a URL. */
         c->asks_for_prefix =

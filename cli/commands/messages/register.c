@@ -22,6 +22,7 @@
 #define OUTPUT_SIZE 200                    /* of the text that says why a check fails */
 #define COMMAND_OUTPUT_BYTES_MAX (1 << 20) /* a command that prints more fails */
 #define START_MS 5000 /* a program may take this long to pass its check, before it is `failing` */
+#define OLD_CERTIFICATE_NS (5 * CLOCK_NS_PER_SEC) /* to reconnect without loading a renewed one */
 
 struct register_options {
     struct command_common common;
@@ -169,6 +170,7 @@ static bool is_refused(const struct registration *r, struct connection *c, bool 
 static bool serve(struct registration *r, struct connection *c)
 {
     bool has_warned = false;
+    uint64_t connected_ns = clock_now_ns();
     natsStatus s = micro_service_start(c, &r->service);
 
     if (s != NATS_OK) {
@@ -187,6 +189,12 @@ static bool serve(struct registration *r, struct connection *c)
         micro_service_refresh(c);
         if (is_refused(r, c, &has_warned))
             return false;
+        /* libnats never gives up on nodes that advertise each other, even if all refuse its expired certificate. */
+        if (!connection_is_lost() || standby_is_connected())
+            connected_ns = clock_now_ns();
+        else if (clock_now_ns() > connected_ns + OLD_CERTIFICATE_NS &&
+                 connection_has_old_certificate(c))
+            natsConnection_Close(c->nats);
     }
     return true;
 }

@@ -19,6 +19,7 @@ static struct {
     pthread_t threads[STANDBY_MAX];
     uint32_t count;
     atomic_bool is_stopping;
+    atomic_uint open_count;
     pthread_mutex_t lock; /* for the rest; held while connecting */
     char nodes[STANDBY_MAX][MICRO_NODE_ID_SIZE];
     json_t *node_by_address; /* avoids connecting again only to find a node that is in use */
@@ -116,11 +117,13 @@ static void *keep_standby(void *arg)
         is_open = connect_to_unused_node(&c, node);
         pthread_mutex_unlock(&standby.lock);
         if (is_open) {
+            standby.open_count++;
             while (!standby.is_stopping && !natsConnection_IsClosed(c.nats) &&
                    !micro_service_is_first_node(node)) {
                 micro_service_refresh(&c);
                 nats_Sleep(INTERRUPT_POLL_MS);
             }
+            standby.open_count--;
             connection_close(&c);
         }
         retry_ms = is_open ? CONNECTION_RECONNECT_WAIT_MS : min_of(2 * retry_ms, RETRY_MS_MAX);
@@ -139,6 +142,11 @@ void standby_start(struct connection *first, uint32_t count)
     while (standby.count < count && pthread_create(&standby.threads[standby.count], NULL,
                                                    keep_standby, standby.nodes[standby.count]) == 0)
         standby.count++;
+}
+
+bool standby_is_connected(void)
+{
+    return standby.open_count > 0;
 }
 
 void standby_stop(void)

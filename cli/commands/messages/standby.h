@@ -14,6 +14,9 @@
 /* Keeps up to <count> connections, at most STANDBY_MAX. Call it after micro_service_start() on <first>. */
 void standby_start(struct connection *first, uint32_t count);
 
+/* Whether at least one of them is open. */
+bool standby_is_connected(void);
+
 /* Closes them, and waits for their threads. Call it before closing <first>. */
 void standby_stop(void);
 
