@@ -249,7 +249,7 @@ void api_consul_state(struct api_call *call)
     unsigned statuses = DIRECTORY_STATUS(INSTANCE_STATUSES); /* no instance has it */
 
     if (strcmp(call->name, "any") == 0)
-        statuses = 0;
+        statuses = ~0U; /* not 0, since fabio routes by these: see directory_can_answer() */
     else if (strcmp(call->name, "passing") == 0)
         statuses = DIRECTORY_HEALTHY;
     else if (strcmp(call->name, "critical") == 0)

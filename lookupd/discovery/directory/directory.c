@@ -251,6 +251,11 @@ static bool until_doubted(void *arg, const struct instance *instance)
              (instance->doubt_end_ns != 0 || instance->member != NULL));
 }
 
+static bool until_service_doubted(void *arg, const struct instance *instance)
+{
+    return service_count(instance->service, DIRECTORY_HEALTHY) > 0 || until_doubted(arg, instance);
+}
+
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query)
 {
     struct directory_query healthy = *query;
@@ -262,7 +267,11 @@ bool directory_can_answer(const struct directory *directory, const struct direct
     if (!directory->is_known ||
         (directory->is_blind && !directory_instances(directory, query, NULL, NULL)))
         return false;
-    return query->name.len == 0 || directory_instances(directory, &healthy, NULL, NULL) ||
+    if (query->name.len == 0) {
+        return query->statuses == 0 || !(directory->is_blind || directory->is_in_doubt) ||
+               !directory_instances(directory, &silent, until_service_doubted, &distrusts_silence);
+    }
+    return directory_instances(directory, &healthy, NULL, NULL) ||
            !directory_instances(directory, &silent, until_doubted, &distrusts_silence);
 }
 

@@ -102,7 +102,8 @@ struct directory_query {
 
 /* False if the directory is not known, or is blind and has nothing for the query. Also if a query with a name finds no
  * healthy instance, but one that may be healthy out of the daemon's sight. With <distrusts_silence> that is any silent
- * instance, unless the service's latest loss is confirmed. Answer 503 or SERVFAIL in these cases. */
+ * instance, unless the service's latest loss is confirmed. While the daemon is blind or in doubt, one such service
+ * also fails a query for the statuses of all services. Answer 503 or SERVFAIL in these cases. */
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query);
 
 /* Reads the name of a status, or "passing". False if it is neither. */

@@ -121,3 +121,33 @@ it('a sidecar with --lookupd finds a node that has replaced all those it knew', 
     await old.kill();
     await spreads(await startNodes(cluster, 'b'), '1');
 }));
+
+it('a sidecar loads its renewed certificate when the nodes refuse the old one', withCluster(async (cluster, t) => {
+    await cluster.daemon();
+    const issue = (name) => execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
+        '-keyout', file(`${name}.key`), '-out', file(`${name}.pem`), '-subj', `/CN=${name}`, '-addext', 'subjectAltName=DNS:localhost'], { stdio: 'ignore' });
+    ['node', 'old', 'new'].forEach(issue);
+    const install = (name) => ['key', 'pem'].forEach((type) => fs.copyFileSync(file(`${name}.${type}`), file(`sidecar.${type}`)));
+    const trusting = (name) => `tls { cert_file: "${file('node.pem')}", key_file: "${file('node.key')}", timeout: 45
+        verify: true, ca_file: "${file(`${name}.pem`)}" }`;
+    const [first] = await startNodes(cluster, 'a', trusting('old'));
+    const others = await startNodes(cluster, 'bcd', trusting('new'));
+    await cluster.isMeshed();
+    install('old');
+    register(t, '-s', [first, ...others].map(({ port }) => `localhost:${port}`).join(), '--connections', '1',
+        '--tlsca', file('node.pem'), '--tlscert', file('sidecar.pem'), '--tlskey', file('sidecar.key'));
+    await spreads([first], '1');
+    install('new');
+    await first.kill();
+    await spreads(others, '0,0,1');
+}));
+
+it('a daemon that has lost its nodes does not list the checks of all services as critical', withCluster(async (cluster, t) => {
+    const daemon = await cluster.daemon();
+    const [node] = await startNodes(cluster, 'a');
+    register(t, '-s', node.url, '--check', 'true', '--check-timeout', '45s');
+    await until(async () => (await daemon.get('/v1/health/state/any')).body.includes('passing'));
+    await node.kill();
+    await until(async () => (await daemon.get('/v1/health/service/web')).status === 503);
+    assert.equal((await daemon.get('/v1/health/state/any')).status, 503);
+}));
