@@ -142,7 +142,9 @@ void jobs_note_new_worker(struct work_queue *q)
 
 void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t delay_ns)
 {
-    if (delay_ns < BEHIND_NS)
+    if ((job->flags & JOB_OVERTAKEN) != 0)
+        q->passed_ns = max_of(q->passed_ns, job->arrived_ns);
+    else if (delay_ns < BEHIND_NS)
         return;
     q->had_no_worker &= q->waiting.oldest != NULL && is_backlog(q, q->waiting.oldest);
     q->backlog_until_ns = max_of(q->backlog_until_ns, job->arrived_ns + 1);
@@ -158,7 +160,7 @@ static struct job *skip_backlog(struct work_queue *q)
     return job;
 }
 
-/* Overtaking postpones the expiry of a request in the backlog until this time at most. */
+/* Overtaking postpones the expiry of a request in the backlog until this time. */
 static uint64_t latest_expiry_ns(const struct work_queue *q, const struct job *job)
 {
     return job->arrived_ns + min_of(BACKLOG_SHARE * (uint64_t)q->rule.max_wait_ns,
@@ -187,15 +189,15 @@ struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job)
     return job;
 }
 
-/* A request should not expire merely because other jobs have overtaken it. So for the backlog, max_wait counts from the
- * last overtaking. */
+bool job_is_overtaken(const struct work_queue *q, const struct job *job)
+{
+    return is_backlog(q, job) && q->passed_ns >= job->arrived_ns;
+}
+
 uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job)
 {
-    uint64_t wait_ns = (uint64_t)q->rule.max_wait_ns;
-
-    if (!is_backlog(q, job) || q->passed_ns < job->arrived_ns)
-        return job->arrived_ns + wait_ns;
-    return min_of(q->passed_ns + wait_ns, latest_expiry_ns(q, job));
+    return job_is_overtaken(q, job) ? latest_expiry_ns(q, job)
+                                    : job->arrived_ns + (uint64_t)q->rule.max_wait_ns;
 }
 
 struct job *jobs_next_to_expire(struct work_queue *q)

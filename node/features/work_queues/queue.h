@@ -15,8 +15,9 @@
 enum {
     /* Its publisher gets a confirmation, or a former owner has accepted it, so the job may exceed max_pending. */
     JOB_CONFIRMED = 1,
-    JOB_REROUTED = 2, /* a member without credit did not take it; only a worker gets it now */
-    JOB_HAS_INBOX = 4 /* the node that has sent it knows a subscriber of its reply subject */
+    JOB_REROUTED = 2,  /* a member without credit did not take it; only a worker gets it now */
+    JOB_HAS_INBOX = 4, /* the node that has sent it knows a subscriber of its reply subject */
+    JOB_OVERTAKEN = 8  /* at the node that has sent it: see job_is_overtaken() */
 };
 
 /* A client of this node, or another node, that waits until the owner has a job. */
@@ -335,11 +336,15 @@ struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes 
  * become the backlog. Their callers may have given up, so other jobs can pass them. */
 void jobs_note_new_worker(struct work_queue *q);
 
-/* Call it for a job from another node. If it took much longer than usual, the requests up to it become the backlog. */
+/* Call it for a job from another node. If it took much longer than usual, or has JOB_OVERTAKEN, the requests up to it
+ * become the backlog. */
 void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t delay_ns);
 
 /* <job> is the oldest job that the worker accepts. Returns that job, or a newer one that overtakes the backlog. */
 struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job);
+
+/* Whether a newer job has passed this one in the backlog. It may then wait longer, also at a later owner. */
+bool job_is_overtaken(const struct work_queue *q, const struct job *job);
 
 /* Returns the waiting job that max_wait ends first, or NULL; and the time of that end. */
 struct job *jobs_next_to_expire(struct work_queue *q);

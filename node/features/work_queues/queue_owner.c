@@ -164,7 +164,8 @@ static enum status send_job(const struct work_queue *q, struct link *link,
     put_number(&line, job->refused);
     put_number(&line, job->arrived_ns);
     put_number(&line, job_age_ns(job, queue_now_ns(q)));
-    put_number(&line, (job->flags & ~(unsigned)JOB_HAS_INBOX) | (has_inbox ? JOB_HAS_INBOX : 0));
+    put_number(&line, (job->flags & ~(unsigned)JOB_HAS_INBOX) | (has_inbox ? JOB_HAS_INBOX : 0) |
+                          (job_is_overtaken(q, job) ? JOB_OVERTAKEN : 0));
     return link_send_message(link, work_queues_slot, q->intake.account, buffer_bytes(&line), &e);
 }
 
@@ -767,13 +768,12 @@ static void receive_job(struct work_queue *q, struct link *link, struct job *job
 
     if (from != NULL && from->got++ == 0)
         from->report_ns = queue_now_ns(q) + REPORT_NS;
-    if (from != NULL)
-        jobs_note_transit(q, job, transit_delay_ns(q, from, numbers));
     job->worker_id = numbers[FIELD_WORKER];
     job->worker_bit = numbers[FIELD_BIT] % 64;
     job->flags = (uint8_t)numbers[FIELD_FLAGS];
     job->refused = numbers[FIELD_REFUSED];
     q->has_refusals |= job->refused != 0;
+    jobs_note_transit(q, job, from == NULL ? 0 : transit_delay_ns(q, from, numbers));
     queue_mark_dirty(q);
     if (job->worker_id == 0 || (find_worker(q, NULL, job->worker_id) != NULL && q->owner != NULL &&
                                 q->owner->cid == link_view(link).cid)) {

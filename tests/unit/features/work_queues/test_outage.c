@@ -235,6 +235,8 @@ Test(outage, other_jobs_expire_in_time_behind_the_backlog)
     respond(c, 0);
     wait_for(11);
     cr_expect_eq(lost(LOSS_JOB_EXPIRED), 1);
-    wait_for(20);
+    wait_for(260);
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 1);
+    wait_for(10);
     cr_expect_eq(lost(LOSS_JOB_EXPIRED), 2);
 }

@@ -267,6 +267,34 @@ Test(shared_queue, requests_that_were_stuck_in_transit_are_overtaken)
     }
 }
 
+Test(shared_queue, former_owner_marks_the_requests_that_were_overtaken)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "2 0");
+    send_request(b, 1000, '1');
+    send_request(b, 1000, '2');
+    wait_for(3);
+    c = worker_on(0, "jobs.>");
+    send_request(b, 4000, '3');
+    jobs_of(c);
+    respond(c, 0);
+    drain();
+    expect_part(fake_route_heard(b), " 13 in 0 1\r\n2\r\n");
+}
+
+Test(shared_queue, overtaken_request_keeps_its_longer_wait_at_the_next_owner)
+{
+    begin_with(RULE(""));
+    wait_for(60);
+    fake_route_say(node_with_rule("b", "2 0"),
+                   "MMSG $G jobs.a work_queues w 0 0 0 5 50000000000 9 in 0 1\r\n1\r\n");
+    wait_for(1);
+    cr_expect_str_eq(jobs_of(worker_on(0, "jobs.>")), "1");
+}
+
 Test(shared_queue, node_that_has_hung_sends_no_job_into_a_route_that_may_be_dead)
 {
     struct fake_route *b;
