@@ -112,6 +112,17 @@ bool login_rate_limit_allows(struct peer *p, size_t bytes)
     return false;
 }
 
+void login_rate_limit_refund(struct peer *p)
+{
+    struct rate_limit *limits[LIMIT_COUNT];
+
+    find_limits(p, limits);
+    for (int i = 0; i < LIMIT_COUNT; i++) {
+        if (limits[i] != NULL && !limits[i]->drops)
+            rate_limit_give_back(limits[i], 1, 0);
+    }
+}
+
 /* --- changes --------------------------------------------------------------------------------- */
 
 void login_rate_limit_end(struct peer *p)

@@ -35,6 +35,9 @@ void login_rate_limit_end(struct peer *p);
  * closing, and the caller presents the message again later. */
 bool login_rate_limit_allows(struct peer *p, size_t bytes);
 
+/* Call it if the message that was just allowed publishes nothing. Only its bytes then count. */
+void login_rate_limit_refund(struct peer *p);
+
 /* Whether the message may be published, by the limits that drop. If not, the caller counts the loss. */
 bool login_rate_limit_spend(struct peer *p, size_t bytes);
 

@@ -451,12 +451,16 @@ __attribute__((noinline)) static bool take_hold_request(struct client *c, struct
         return false;
     subject = e.subject;
     client_begin_operation(c);
-    if (client_hold_value(c, request, subject, body) || request == HOLD_END)
+    if (client_hold_value(c, request, subject, body) || request == HOLD_END) {
+        /* All tabs of a user repeat all their values. HOLD_END still counts, which limits changes. */
+        if (request != HOLD_END)
+            login_rate_limit_refund(&c->peer);
         client_send_ok(c);
-    else if (!publish_held_value(c, &e) && c->login.permissions != NULL &&
-             !permissions_may_publish(c->login.permissions, subject))
+    } else if (!publish_held_value(c, &e) && c->login.permissions != NULL &&
+               !permissions_may_publish(c->login.permissions, subject)) {
         /* The client may still hold the value from a login that had the permission. */
         client_hold_value(c, HOLD_END, subject, body);
+    }
     return true;
 }
 
