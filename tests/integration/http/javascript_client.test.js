@@ -481,6 +481,38 @@ describe('natter.js', { concurrency: 3 }, () => {
         await receives(room, ['missed']);
     });
 
+    it('leaves a room although its last status was not sent yet', async (t) => {
+        const natter = await (await Site.start(t)).connect();
+        let members;
+        natter.presence('brief.*', (all) => { members = all; });
+        const own = natter.presence('brief.*', { as: 'brief.ann' }, () => {});
+        await until(() => members?.size === 1);
+        const published = natter.publish('brief.ann', 'idle');
+        own.close();
+        await published;
+        const { got } = await subscribe(natter, 'plain.a');
+        await natter.publish('plain.a', 'end');
+        await until(() => got.includes('end') && members.size === 0);
+    });
+
+    it('does not use up the rate limit when many tabs hold the same subject', async (t) => {
+        const site = await Site.start(t, 1, CONFIG.replace('account: WEB,', '$& limits { max_messages_per_second: 2 },'));
+        for (let tab = 0; tab < 10; tab++) {
+            const natter = await site.connect();
+            await new Promise((resolve) => natter.presence('online.*', { as: 'online.ann' }, resolve));
+        }
+        assert.doesNotMatch(site.nodes[0].log, /quota.exceeded/);
+    });
+
+    it('publishes the bytes that a buffer had at the time of the call', async (t) => {
+        const natter = await (await Site.start(t)).connect();
+        const { got } = await subscribe(natter, 'plain.a');
+        const buffer = Buffer.alloc(1);
+        await Promise.all(numbers(3).map((digit) => natter.publish('plain.a', buffer.fill(digit))));
+        await until(() => got.length >= 3);
+        assert.deepEqual(got, numbers(3));
+    });
+
     it('reports a refused token and a refused presence, and goes on watching', async (t) => {
         const site = await Site.start(t);
         const claims = { exp: 1 };

@@ -156,7 +156,6 @@ class Connection {
     #leaving; // the result of leave()
     #flushes = []; // { resolve, subject, denial } of each PING without a PONG
     #sentAt = performance.now();
-    #silenceMs = RESPONSE_TIMEOUT_MS;
     #timer;
 
     constructor(socket, events) {
@@ -278,7 +277,7 @@ class Connection {
         }
         if (this.error) return;
         this.#unread = rest;
-        this.#expectData(this.unconfirmed.size > 0 ? ACK_SILENCE_MS : this.#silenceMs);
+        this.#expectData(this.unconfirmed.size > 0 ? ACK_SILENCE_MS : SILENCE_MS);
         this.#events.oninput();
         if (this.#unsent.length === 0 && performance.now() - this.#sentAt > HEARTBEAT_MS) this.flush();
     }
@@ -288,7 +287,6 @@ class Connection {
             this.send("PONG\r\n");
         } else if (operation === "PONG") {
             const { resolve, denial } = this.#flushes.shift();
-            this.#silenceMs = SILENCE_MS;
             resolve(denial);
         } else if (operation === "INFO") {
             const info = JSON.parse(text);
@@ -509,7 +507,7 @@ class Client {
     }
 
     async request(subject, data, { headers, timeoutMs = 5000 } = {}) {
-        await this.#prepare(data);
+        data = await this.#prepare(data);
         return this.#post(`request/${encodeURIComponent(subject)}?timeout_ms=${timeoutMs}`, data, headers, timeoutMs);
     }
 
@@ -538,13 +536,14 @@ class Client {
     // Sends a message behind <before>, the previous publish to its subject. It waits for the end of that one, unless
     // both use the WebSocket with the same login: otherwise it could overtake a POST, or a retry after 403.
     async #publishInOrder({ subject, data, headers }, before, onsent) {
-        await this.#prepare(data);
+        const wasHeld = this.#holds.has(subject); // if presence() is closed meanwhile, a PUB would hold it again
+        data = await this.#prepare(data);
         const isEncodable = typeof (data ?? "") === "string" || data instanceof Uint8Array; // fetch() takes more types
         const earlierLogin = await before?.sent;
         let [isRetry, deniedLogin] = [false, undefined];
         for (;;) {
             const [connection, login, hold] = [this.#connection, this.#sentNumber, this.#holds.get(subject)];
-            const prefersSocket = isEncodable && !hold && this.#subs.size > 0;
+            const prefersSocket = isEncodable && !hold && !wasHeld && this.#subs.size > 0;
             const usesSocket = prefersSocket && this.state === "live" && connection?.canPublish;
             if (prefersSocket && this.#reconnect) {
                 await this.#reconnect;
@@ -584,10 +583,12 @@ class Client {
 
     // --- HTTP
 
-    // A client must see its own message, and the replies to it.
+    // A client must see its own message, and the replies to it. Returns <data>, or a copy if the caller could change it.
     async #prepare(data) {
         if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
+        const copy = data instanceof Uint8Array ? new Uint8Array(data) : data;
         await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", { progressAt: () => this.#inputAt });
+        return copy;
     }
 
     #fetch(path, init, waitMs = 0) {
