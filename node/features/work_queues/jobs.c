@@ -142,6 +142,8 @@ void jobs_note_new_worker(struct work_queue *q)
 
 void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t delay_ns)
 {
+    if (job->worker_id == 0 && job->refused == 0)
+        delay_ns += job_age_ns(job, queue_now_ns(q));
     if ((job->flags & JOB_OVERTAKEN) != 0)
         q->passed_ns = max_of(q->passed_ns, job->arrived_ns);
     else if (delay_ns < BEHIND_NS)

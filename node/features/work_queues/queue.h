@@ -336,8 +336,8 @@ struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes 
  * become the backlog. Their callers may have given up, so other jobs can pass them. */
 void jobs_note_new_worker(struct work_queue *q);
 
-/* Call it for a job from another node. If it took much longer than usual, or has JOB_OVERTAKEN, the requests up to it
- * become the backlog. */
+/* Call it for a job from another node. If it took much longer than usual, or has waited at another owner, the requests
+ * up to it become the backlog. That owner may have been on the other side of a partition, without any workers. */
 void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t delay_ns);
 
 /* <job> is the oldest job that the worker accepts. Returns that job, or a newer one that overtakes the backlog. */

@@ -658,7 +658,9 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         return on_credit(q, *at, numbers, words);
     if (bytes_equal_str(verb, "PEERS")) {
         (*at)->peers = numbers[0];
-        forget_refusals(q); /* its workers may reach more requesters now */
+        if (q->has_refusals) /* its workers may reach more requesters now */
+            jobs_note_new_worker(q);
+        forget_refusals(q);
     }
     if (bytes_equal_str(verb, "GONE"))
         drop_node(q, at);

@@ -267,6 +267,38 @@ Test(shared_queue, requests_that_were_stuck_in_transit_are_overtaken)
     }
 }
 
+Test(shared_queue, requests_from_the_other_side_of_a_partition_are_overtaken)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin_with(RULE(""));
+    c = worker_on(0, "jobs.>");
+    b = node_with_rule("b", "2 0");
+    send_request(b, 20000, '1');
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 0 20000000000 1 in 0 1\r\n2\r\n");
+    send_request(b, 20000, '3');
+    for (unsigned i = 0; i < 3; i++) {
+        cr_assert_eq(jobs_of(c)[0], "132"[i]);
+        respond(c, i);
+    }
+}
+
+Test(shared_queue, requests_from_behind_a_broken_link_are_overtaken)
+{
+    struct fake_route *b;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "2 2");
+    fake_route_say(b, WQ "CREDIT 7 0 5 0 jobs.a\r\n");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 1 0 0 0 in 0 1\r\n1\r\n");
+    wait_for(1);
+    fake_route_say(b, WQ "PEERS 2 0\r\n");
+    send_request(b, 1000, '2');
+    fake_route_say(b, WQ "CREDIT 7 1 5 0 jobs.a\r\n");
+    expect_part(fake_route_heard(b), " in 0 1\r\n2\r\n");
+}
+
 Test(shared_queue, former_owner_marks_the_requests_that_were_overtaken)
 {
     struct fake_route *b;
