@@ -324,7 +324,7 @@ void auth_choose_system_account(struct auth_reading *r, const struct auth_source
     }
 }
 
-/* True if the authorization block only has options of the global account, so that nobody takes it for protection. */
+/* True if the authorization block only has options of the global account. */
 static bool has_only_account_options(const struct conf_value *block)
 {
     if (block->kind != CONF_MAP)
@@ -387,14 +387,16 @@ static void choose_no_auth_user(struct auth_reading *r, const struct auth_source
         r->auth->no_auth_user = &r->auth->sole;
 }
 
-/* An empty list of users, or an empty block, is easily taken for protection. */
+/* An empty list of users, an empty block, or one with only limits is easily taken for protection. */
 static void warn_if_open(struct auth_reading *r, const struct auth_sources *sources)
 {
     const struct conf_value *block =
         sources->authorization != NULL ? sources->authorization : sources->accounts;
+    bool only_confirms = block != NULL && has_only_account_options(block) &&
+                         block->first->next == NULL && !auth_is_key(block->first, "limits");
 
     if (r->auth->kind == AUTH_OPEN && block != NULL &&
-        (r->has_users || (sources->authorization != NULL && !has_only_account_options(block))))
+        (r->has_users || (sources->authorization != NULL && !only_confirms)))
         auth_warn(r, block->place, "%s: there are no users, so anyone can connect", block->key);
 }
 

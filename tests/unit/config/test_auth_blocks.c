@@ -231,6 +231,7 @@ Test(auth, configuration_that_lets_everybody_in_causes_a_warning)
 {
     static const char *const open[] = {"authorization { users: [] }", "authorization { }",
                                        "accounts { A { users: [] } }",
+                                       "authorization { limits { max_connections: 9 } }",
                                        "authorization { confirm_subscriptions: true, users: [] }"};
 
     for (size_t i = 0; i < sizeof open / sizeof open[0]; i++) {
