@@ -78,4 +78,11 @@ struct route_connect {
  * peer would take us for a client. */
 size_t connect_write_route(const struct route_connect *connect, char *out, size_t cap);
 
+/* Whether the client is nats.js, nats.ws or nats.deno. */
+static inline bool connect_is_nats_js(const struct connect_options *options)
+{
+    return options->lang != NULL &&
+           bytes_start_with(bytes_of_str(options->lang), bytes_of_str("nats."));
+}
+
 #endif

@@ -16,7 +16,12 @@
 #define INBOX_ID_LEN 22
 #define INBOX_LEN (sizeof LOGIN_INBOX_PREFIX + INBOX_ID_LEN) /* with the last dot */
 
-enum stage { SIGNING, PUBLISHED, READING };
+/* nats.js does not notice a connection that closes during its login, and waits for its own timeout of 20 s. So the node
+ * repeats the request for it, in case the service is only reconnecting. */
+#define RETRY_NS_MAX (15 * CLOCK_NS_PER_SEC)
+#define RETRY_PAUSE_NS (100 * CLOCK_NS_PER_MS)
+
+enum stage { SIGNING, AWAITING_SERVICE, PUBLISHED, READING };
 
 /* One login. */
 struct callout {
@@ -30,7 +35,8 @@ struct callout {
     /* The user that the peer has so far, or NULL: see callout_begin(). */
     const struct user *shown;
     uint64_t cid;
-    uint64_t number; /* of its request, in its service */
+    uint64_t number;         /* of its request, in its service */
+    uint64_t retry_until_ns; /* 0: the request is not repeated */
     enum stage stage;
     struct buffer text; /* the claims of the request, then its message, then the answer */
     uint32_t header_len;
@@ -158,7 +164,9 @@ static void write_claims(struct callout *c, struct peer *p, const struct callout
     uint8_t key[NKEY_BYTES] = {0};
 
     out->has_failed = !random_secure(key, sizeof key);
-    nkey_encode(NKEY_USER, key, c->answer.user_key);
+    if (c->answer.user_key[0] ==
+        '\0') /* otherwise a late answer to the first request stays valid */
+        nkey_encode(NKEY_USER, key, c->answer.user_key);
     snprintf(c->answer.xkey, sizeof c->answer.xkey, "%s", rules->xkey);
     buffer_printf(out,
                   "{\"aud\":\"nats-authorization-request\",\"jti\":\"%s\",\"iss\":\"%s\","
@@ -258,11 +266,48 @@ static void refuse_callout(struct callout *c, enum status why, const char *reaso
     end_callout(c);
 }
 
-static void wait_until(struct callout *c, uint64_t due_ns)
+static void wait_until(struct callout *c, enum stage stage, uint64_t due_ns)
 {
-    c->stage = PUBLISHED;
+    c->stage = stage;
     if (!timers_set(shard_view(c->service->inbox.shard).timers, &c->deadline.timer, due_ns))
         refuse_callout(c, STATUS_NOT_JUDGED, "out of memory");
+}
+
+static bool may_retry(const struct callout *c)
+{
+    return !c->slow.is_abandoned && shard_view(c->service->inbox.shard).now_ns < c->retry_until_ns;
+}
+
+/* Returns true if a service subscribes. Otherwise the login waits for one, or has ended. */
+static bool require_service(struct callout *c)
+{
+    const struct node_subscription *inbox = &c->service->inbox;
+
+    if (delivery_find_receivers(inbox->shard, inbox->account, bytes_of_str(LOGIN_REQUEST_SUBJECT))
+            .has_any)
+        return true;
+    buffer_fini(&c->text);
+    if (may_retry(c))
+        wait_until(c, AWAITING_SERVICE, shard_view(inbox->shard).now_ns + RETRY_PAUSE_NS);
+    else
+        refuse_callout(c, STATUS_NOT_JUDGED, "no service subscribes to " LOGIN_REQUEST_SUBJECT);
+    return false;
+}
+
+/* A service gets a request at most twice, since it may reject logins by not replying. */
+static void repeat_request(struct callout *c)
+{
+    const struct service *s = c->service;
+    const struct callout_rules *rules = rules_of(s, current_claims_of(s->inbox.account));
+
+    if (rules == NULL || c->slow.is_abandoned) {
+        refuse_callout(c, STATUS_NOT_JUDGED, "the settings of the service have changed");
+    } else if (require_service(c)) {
+        if (c->number != 0)
+            c->retry_until_ns = 0;
+        write_claims(c, shard_find(s->inbox.shard, c->cid), rules);
+        send_to_thread(c, SIGNING, sign_request);
+    }
 }
 
 /* A login times out, unless the service is merely behind: its last answer was recent, and was for an earlier request.
@@ -273,8 +318,11 @@ static void on_callout_due(struct deadline *deadline, uint64_t now_ns)
     const struct service *s = c->service;
     uint64_t due_ns = s->answered_ns + timeout_ns(s->inbox.shard);
 
-    if (s->answered < c->number && due_ns > now_ns && !c->slow.is_abandoned)
-        wait_until(c, due_ns);
+    if (c->stage == PUBLISHED && s->answered < c->number && due_ns > now_ns &&
+        !c->slow.is_abandoned)
+        wait_until(c, PUBLISHED, due_ns);
+    else if (c->stage == AWAITING_SERVICE || may_retry(c))
+        repeat_request(c);
     else
         refuse_callout(c, STATUS_NOT_JUDGED, "the service did not reply in time");
 }
@@ -290,14 +338,12 @@ static void publish_request(struct callout *c, struct shard *shard)
 
     memcpy(reply, c->service->pattern, INBOX_LEN);
     request.reply = bytes_of(reply, INBOX_LEN + bytes_put_u64(reply + INBOX_LEN, c->cid));
-    if (!delivery_find_receivers(shard, c->service->inbox.account, request.subject).has_any) {
-        refuse_callout(c, STATUS_NOT_JUDGED, "no service subscribes to " LOGIN_REQUEST_SUBJECT);
+    if (!require_service(c))
         return;
-    }
     delivery_publish_own(shard, c->service->inbox.account, &request);
     c->number = ++c->service->published;
     buffer_fini(&c->text);
-    wait_until(c, shard_view(shard).now_ns + timeout_ns(shard));
+    wait_until(c, PUBLISHED, shard_view(shard).now_ns + timeout_ns(shard));
 }
 
 /* --- the answer ------------------------------------------------------------------------------- */
@@ -431,6 +477,8 @@ enum status callout_begin(struct peer *p, const char *account, const struct user
         end_callout(c);
         return STATUS_NOT_JUDGED;
     }
+    if (connect_is_nats_js(login_view(p).connect))
+        c->retry_until_ns = shard_view(shard).now_ns + RETRY_NS_MAX;
     login_wait(p, &c->slow);
     write_claims(c, p, rules);
     send_to_thread(c, SIGNING, sign_request);

@@ -157,10 +157,7 @@ static uint64_t count_in(uint64_t slot, const struct client *c)
 
 bool client_moves_in_fixed_order(const struct client *client)
 {
-    const char *lang = client->connect.lang; /* "nats.js", "nats.ws" or "nats.deno" */
-
-    return client->has_urls && lang != NULL &&
-           bytes_start_with(bytes_of_str(lang), bytes_of_str("nats."));
+    return client->has_urls && connect_is_nats_js(&client->connect);
 }
 
 /* Closes the client. If it is a JavaScript client on its first move, notes that it will come back. */

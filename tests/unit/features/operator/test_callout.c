@@ -394,6 +394,44 @@ Test(callout, login_without_a_service_ends_at_once_and_counts_as_no_failure)
         fixture_log());
 }
 
+#define NATS_JS ",'user':'ann','pass':'sesame','lang':'nats.js'"
+
+Test(callout, nats_js_waits_for_a_service_that_reconnects)
+{
+    struct client *early, *c;
+    struct request r;
+
+    say(service, "UNSUB 1\r\n");
+    early = asks_with(0, NATS_JS);
+    pass(10);
+    c = asks_with(0, NATS_JS);
+    leave(asks_with(0, NATS_JS));
+    pass(6);
+    cr_expect(is_unjudged(early));
+    say(service, "SUB $SYS.REQ.USER.AUTH auth 1\r\n");
+    pass(0.2);
+    run_tasks();
+    r = next_request();
+    answer(&r, admission(&r, "'aud':'APP'", ""));
+    cr_expect(is_in(c));
+}
+
+Test(callout, request_for_nats_js_is_repeated_once_and_either_answer_counts)
+{
+    struct client *c = asks_with(0, NATS_JS);
+    struct request first = next_request();
+    struct client *ignored = asks_with(0, NATS_JS);
+
+    heard(service);
+    pass(2.1);
+    run_tasks();
+    cr_expect_eq(count_of(heard(service), "MSG $SYS"), 2);
+    answer(&first, admission(&first, "'aud':'APP'", ""));
+    cr_expect(is_in(c));
+    pass(2.1);
+    cr_expect(is_unjudged(ignored));
+}
+
 Test(callout, refusal_by_the_service_counts_as_a_failed_login)
 {
     fixture.options.max_failed_logins_per_ip = 1;
