@@ -95,6 +95,9 @@ struct account_resolver {
     /* Only with MEMORY, otherwise NULL: the latest token of each account that was ever needed. Without it, an account
      * that is unloaded and loaded again would fall back from a pushed token to the preload. */
     json_t *used;
+    /* The preloads of the last configuration. A directory takes only those that change, since it may have dropped the
+     * newer token that has replaced one. */
+    json_t *preloaded;
 };
 
 static bool is_type(const struct account_resolver *r, unsigned types)
@@ -643,16 +646,18 @@ void resolver_reload(struct account_resolver *r)
     }
     json_object_foreach(preload, key, token)
     {
-        const json_t *before = json_object_get(r->used, key);
-        bool is_needed =
-            r->used == NULL || (before != NULL ? !json_equal(before, token)
-                                               : r->listener.is_in_use(r->listener.arg, key));
+        const json_t *before = json_object_get(r->used != NULL ? r->used : r->preloaded, key);
+        bool is_needed = r->used == NULL || before != NULL
+                             ? !json_equal(before, token)
+                             : r->listener.is_in_use(r->listener.arg, key);
 
         if (is_needed && ((r->used != NULL && json_object_set(r->used, key, token) != 0) ||
                           !begin_job(r, JOB_MERGE, key, token, 0)))
             log_ratelimited(LOG_ERROR, "resolver.preload_failed",
                             "account=%s reason=\"out of memory\"", key);
     }
+    json_decref(r->preloaded);
+    r->preloaded = json_incref(preload);
 }
 
 /* --- receiving --------------------------------------------------------------------------------- */
@@ -786,6 +791,7 @@ void resolver_close(struct account_resolver *r)
     resolver_io_close(&r->io);
     buffer_fini(&r->missed);
     json_decref(r->used);
+    json_decref(r->preloaded);
     json_decref(r->trust.keys);
     free(r);
 }
