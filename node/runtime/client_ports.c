@@ -121,6 +121,15 @@ static bool module_serves_unready(const struct cluster *cluster)
     return false;
 }
 
+static bool module_holds_logins(const struct cluster *cluster)
+{
+    MODULES_WITH (entry, unready) {
+        if (entry->module->is_needed_for_logins && entry->module->unready(cluster->home) != NULL)
+            return true;
+    }
+    return false;
+}
+
 /* Runs after each turn until the node is ready: see client_ports_open(). */
 static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int events)
 {
@@ -137,6 +146,8 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
     atomic_store(&node->broker.expects_to_join, expects_to_join);
     if (is_ready)
         ev_prepare_stop(loop, watcher);
+    else if (module_holds_logins(cluster))
+        return;
     /* <greets_clients> is set once joining has made no progress for ADMISSION_GREET_NS. The NATS port then opens
      * early. */
     if (expects_to_join && !cluster->admission.greets_clients)

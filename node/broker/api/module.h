@@ -155,6 +155,8 @@ struct module {
     const char *(*unready)(const struct shard *home);
     /* The NATS port serves clients during that delay, and the other ports refuse them. Otherwise all clients wait. */
     bool serves_while_unready;
+    /* No port opens during that delay, however long it takes, and whatever other modules allow. */
+    bool is_needed_for_logins;
     /* Ends its work, and returns true once that is done. The node asks again until then, but not for ever. */
     bool (*drain)(struct shard *home, enum drain_stage stage);
     /* Returns sentences about what needs an operator, or NULL. They are valid until the next call. They appear under

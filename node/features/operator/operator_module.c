@@ -162,6 +162,7 @@ const struct module operator_module = {.section = "Operator mode",
                                        .account_freed = loaded_accounts_note_freed,
                                        .authority = &authority,
                                        .unready = find_unreadiness,
+                                       .is_needed_for_logins = true, /* it may lack revocations */
                                        .serves_while_unready = true,
                                        .problem = find_problem,
                                        .put_metrics = put_metrics};

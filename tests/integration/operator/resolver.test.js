@@ -236,6 +236,27 @@ describe('resolver', { concurrency: 4 }, () => {
         await until(() => !storedToken(cache.dir, shop), 'the token is removed');
     });
 
+    it('as a cache, does not return to an old preload at a reload', async (t) => {
+        const [shop, other] = [await newAccount('shop'), await newAccount('other')];
+        const preload = [operator.system, { ...shop }];
+        const cache = await operatorServer(t, operator, { type: 'cache', preload, more: 'ttl: "5s"' });
+        await login(t, cache, shop.bob);
+        await cache.admin.push(await revoke(shop, shop.ann));
+        await until(() => !storedToken(cache.dir, shop), 'the token is removed');
+        cache.reload([...preload, other]);
+        await until(() => storedToken(cache.dir, other), 'the reload is done');
+        assert.equal(await isAccepted(t, cache, shop.ann), false);
+    });
+
+    it('admits nobody to a new node before it has the revocations', async (t) => {
+        const shop = await newAccount('shop');
+        const preload = [operator.system, { ...shop }];
+        const first = await operatorServer(t, operator, { routes: [], preload });
+        await first.admin.push(await revoke(shop, shop.ann));
+        const second = await operatorServer(t, operator, { routes: [first], preload });
+        assert.equal(await isAccepted(t, second, shop.ann), false);
+    });
+
     it('with MEMORY, keeps a push until the next reload', async (t) => {
         const shop = await newAccount('shop');
         const preload = [operator.system, { ...shop }];
