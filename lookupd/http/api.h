@@ -29,6 +29,7 @@
 /* The state of the process, for /readyz and /metrics. */
 struct api_process {
     bool is_stopping;
+    bool lacks_answers;     /* it would refuse each lookup of a service */
     bool lacks_dns_answers; /* it serves DNS, but would answer each query with SERVFAIL */
     bool is_reload_refused; /* the configuration file is invalid */
     uint64_t reloads_refused;

@@ -243,10 +243,10 @@ static void on_loop_sleep(struct ev_loop *loop, ev_prepare *watcher, int events)
      * Resolvers then ask another daemon at once. */
     if (directory->is_known || now_ns >= server->registry.started_ns + INSTANCES_LATE_NODES_NS)
         dns_port_serve(server->dns);
-    server->process.lacks_dns_answers =
-        server->dns != NULL &&
-        (!directory->is_known || (server->registry.members == NULL &&
-                                  !directory_instances(directory, &healthy, NULL, NULL)));
+    server->process.lacks_answers =
+        !directory->is_known ||
+        (server->registry.members == NULL && !directory_instances(directory, &healthy, NULL, NULL));
+    server->process.lacks_dns_answers = server->dns != NULL && server->process.lacks_answers;
     ev_timer_stop(loop, &server->due);
     ev_timer_set(&server->due, seconds < IDLE_SECONDS ? seconds : IDLE_SECONDS, 0.);
     ev_timer_start(loop, &server->due);

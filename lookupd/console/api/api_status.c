@@ -59,6 +59,18 @@ void api_startup(struct api_call *call)
         api_health(call);
 }
 
+/* Cached DNS records can keep the nodes from finding a new daemon for half a minute. */
+#define AWAIT_NODES_NS (60 * CLOCK_NS_PER_SEC)
+
+static bool awaits_nodes(const struct api_call *call)
+{
+    char value[8];
+
+    return call->facts->process.lacks_answers && age_ns(call->registry) < AWAIT_NODES_NS &&
+           http_request_parameter(call->request, "await_nodes", value, sizeof value) !=
+               HTTP_PARAMETER_MISSING;
+}
+
 void api_readiness(struct api_call *call)
 {
     static const char no_usable_node[] =
@@ -70,6 +82,8 @@ void api_readiness(struct api_call *call)
         fail_probe(call, no_usable_node);
     else if (call->facts->process.lacks_dns_answers)
         fail_probe(call, "{\"status\":\"no_dns_answers\"}");
+    else if (awaits_nodes(call))
+        fail_probe(call, "{\"status\":\"awaiting_nodes\"}");
     else
         api_startup(call);
 }

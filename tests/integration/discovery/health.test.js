@@ -102,6 +102,16 @@ it('a daemon with DNS is ready only while it has answers, also without nodes', w
     await until(async () => (await ask('/readyz')).status === 'ok');
 }));
 
+it('a new daemon waits longer for its first node with await_nodes', withCluster(async (cluster) => {
+    const daemon = await cluster.daemon();
+    const status = async (query) => (await (await fetch(`${daemon.url}/readyz${query}`)).json()).status;
+    await until(async () => await status('') === 'ok');
+    assert.equal(await status('?await_nodes'), 'awaiting_nodes');
+    await cluster.node();
+    await until(async () => await status('?await_nodes') === 'ok');
+    assert.equal((await daemon.get('/v1/catalog/services')).status, 200);
+}));
+
 it('a daemon without nodes closes its connections, so that load balancers choose another', withCluster(async (cluster, t) => {
     const daemon = await cluster.daemon();
     const node = await cluster.node();

@@ -39,7 +39,7 @@ spec:
           # Nodes resolve the name of the daemons every ten seconds. Until then, a new daemon has incomplete answers.
           readinessProbe:
             initialDelaySeconds: 15
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: "/readyz?await_nodes", port: http}
             periodSeconds: 2
             timeoutSeconds: 5
           {{- include "natter.container" $args | nindent 10 }}
