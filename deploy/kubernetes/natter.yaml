@@ -143,7 +143,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-1f16bccd7f
+  name: natter-access-bea89843c0
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -159,7 +159,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-1f16bccd7f
+  name: natter-node-bea89843c0
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -192,7 +192,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-c6f7ec18d8
+  name: natter-lookupd-b8e239a3d7
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -212,7 +212,7 @@ data:
     }
     drain_timeout: "5s"
     http: {
-      allowed_hosts: ["natter-api.natter", "natter-lookupd.natter"]
+      allowed_hosts: ["natter-api.natter", "natter-lookupd.natter", "natter-api.natter.svc.cluster.local"]
       no_tls: true
       port: 4161
       public_reads: true
@@ -384,7 +384,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-c6f7ec18d8}
+          configMap: {name: natter-lookupd-b8e239a3d7}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -429,7 +429,7 @@ spec:
           # Nodes resolve the name of the daemons every ten seconds. Until then, a new daemon has incomplete answers.
           readinessProbe:
             initialDelaySeconds: 15
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: "/readyz?await_nodes", port: http}
             periodSeconds: 2
             timeoutSeconds: 5
           image: natter:0.9.0
@@ -483,6 +483,7 @@ spec:
         app.kubernetes.io/name: natter
         app.kubernetes.io/instance: natter
         app.kubernetes.io/component: node
+        natter/service-accounts: disabled
       annotations:
         natter/chart: natter
         natter/restart-options: "97788ee9a2fa02dd"
@@ -520,13 +521,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-1f16bccd7f}
+          configMap: {name: natter-node-bea89843c0}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-1f16bccd7f}
+          secret: {secretName: natter-access-bea89843c0}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]

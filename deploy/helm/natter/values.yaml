@@ -144,8 +144,8 @@ redis:
 ## MQTT devices
 
 mqtt:
-  # Let MQTT clients connect to port 1883 of the nodes, and to the WebSocket port if that is on. With `tls.clients`, the
-  # port requires TLS.
+  # Let MQTT clients connect to port 1883 of the nodes. With `tls.clients`, the port requires TLS. For MQTT over
+  # WebSocket, also set `websocket.enabled` and `config.websocket.mqtt`.
   enabled: false
 
 ## Service discovery

@@ -105,7 +105,8 @@ export const o${i}: T${i} = ${JSON.stringify(object)};`;
 
 /** The pods that a selector finds. */
 const selected = (objects, selector) => pods(objects).filter(({ metadata }) =>
-  Object.entries(selector.matchLabels ?? {}).every(([label, value]) => metadata.labels[label] === value));
+  Object.entries(selector.matchLabels ?? {}).every(([label, value]) => metadata.labels[label] === value) &&
+  (selector.matchExpressions ?? []).every(({ key, operator, values }) => values.includes(metadata.labels[key]) === (operator === "In")));
 
 describe("manifests", () => {
   it("have only fields and values that Kubernetes knows", () => {
@@ -291,7 +292,7 @@ describe("manifests", () => {
         for (const { targetPort } of service.spec.ports)
           assert.ok(portsOf(pod).some((port) => port.name === targetPort), `${set}: ${service.metadata.name} ${targetPort}`);
       }
-      for (const policy of objects.filter((object) => object.kind === "NetworkPolicy")) {
+      for (const policy of objects.filter(({ kind, metadata }) => kind === "NetworkPolicy" && !metadata.name.endsWith("-pods"))) {
         const [pod] = selected(objects, policy.spec.podSelector);
         const allowed = policy.spec.ingress.flatMap((rule) => rule.ports.map((port) => port.port));
         const ports = portsOf(pod).filter(({ name }) => ["monitoring", "users"].includes(set) || !["monitoring", "http"].includes(name));
@@ -341,7 +342,22 @@ describe("manifests", () => {
     for (const port of [8222, 4161])
       assert.deepEqual(sources(port, "--set", "networkPolicy.monitoring={prometheus}"), [namespace("prometheus")]);
     assert.deepEqual([8222, 4161].map((port) => sources(port, "--set", "networkPolicy.discovery={web}")), [undefined, [namespace("web")]]);
-    assert.deepEqual(sources(4222, "--set", "serviceAccounts.enabled=true"), [{ podSelector: {} }, { namespaceSelector: {} }]);
+  });
+
+  it("open only the nodes that check ServiceAccounts to all namespaces", () => {
+    const objects = render("default", "--set", "serviceAccounts.enabled=true");
+    const { spec } = objects.find(({ kind, spec }) => kind === "NetworkPolicy" && JSON.stringify(spec).includes('"namespaceSelector":{}'));
+    assert.deepEqual(spec.ingress, [{ ports: [{ port: 4222, protocol: "TCP" }], from: [{ namespaceSelector: {} }] }]);
+    assert.deepEqual([objects, rendered.default].map((release) => selected(release, spec.podSelector).length), [1, 0]);
+  });
+
+  it("autoscale a StatefulSet, certify IP addresses, and accept the cluster's own domain", () => {
+    const objects = render("certificates", ...withValues(stringify({ autoscaling: { enabled: true }, clusterDomain: "corp.example",
+      merge: { "Deployment/node": { kind: "StatefulSet" } }, tls: { clients: { hosts: ["192.0.2.1", "a.example"] } } })));
+    const { spec } = find(objects, "Certificate", "shop-natter-clients");
+    assert.equal(find(objects, "HorizontalPodAutoscaler", "shop-natter").spec.scaleTargetRef.kind, "StatefulSet");
+    assert.deepEqual([spec.ipAddresses, spec.dnsNames.at(-1)], [["192.0.2.1"], "a.example"]);
+    assert.match(objects.map(({ data }) => data?.["lookupd.conf"]).join(), /allowed_hosts.*-api\.\w+\.svc\.corp\.example/);
   });
 
   it("open DNS only on request, for the named accounts, to CoreDNS", () => {

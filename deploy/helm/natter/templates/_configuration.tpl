@@ -178,6 +178,7 @@ http:
   allowed_hosts:
     - {{ include "natter.name" . }}-api.{{ include "natter.namespace" . }}
     - {{ include "natter.name" . }}-lookupd.{{ include "natter.namespace" . }}
+    - {{ include "natter.name" . }}-api.{{ include "natter.namespace" . }}.svc.{{ .Values.clusterDomain }}
 {{- if .Values.dns.enabled }}
 dns:
   port: 4163

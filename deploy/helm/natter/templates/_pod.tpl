@@ -167,6 +167,9 @@ labels:
   {{- toYaml . | nindent 2 }}
   {{- end }}
   {{- include "natter.selector" . | nindent 2 }}
+  {{- if and (eq .component "node") (not .root.Values.serviceAccounts.enabled) }}
+  natter/service-accounts: disabled
+  {{- end }}
 annotations:
   natter/chart: {{ .root.Chart.Name }}
   natter/restart-options: {{ include "natter.restartHash" . | quote }}

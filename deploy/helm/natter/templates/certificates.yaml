@@ -21,12 +21,17 @@ spec:
     {{- include "natter.serviceNames" (dict "root" $ "service" (printf "%s-lookupd" $name)) | nindent 4 }}
     {{- else }}
     {{- include "natter.serviceNames" (dict "root" $ "service" $name) | nindent 4 }}
-    {{- with $.Values.external.host }}
+    {{- $addresses := list }}
+    {{- range prepend ($tls.hosts | default list) $.Values.external.host | compact }}
+    {{- if regexMatch "^[0-9.]+$|:" . }}
+    {{- $addresses = append $addresses (trimAll "[]" .) }}
+    {{- else }}
     - {{ . | quote }}
     {{- end }}
-    {{- range $tls.hosts }}
-    - {{ . | quote }}
     {{- end }}
+  {{- with $addresses }}
+  ipAddresses: {{ toJson . }}
+  {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}

@@ -126,6 +126,28 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "natter.selector" $node | nindent 14 }}
+{{- if and $.Values.serviceAccounts.enabled (not .clients) (not (include "natter.openToClients" $)) }}
+---
+# Pods of all namespaces may connect, since they must authenticate. Nodes from before that option must stay closed.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $name }}-pods
+  labels:
+    {{- include "natter.labels" $node | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "natter.selector" $node | nindent 6 }}
+    matchExpressions:
+      - {key: natter/service-accounts, operator: NotIn, values: [disabled]}
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - {port: 4222, protocol: TCP}
+      from:
+        - namespaceSelector: {}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -156,9 +178,6 @@ spec:
         matchLabels: {app.kubernetes.io/name: {{ include "natter.app" $.root }}, app.kubernetes.io/instance: {{ $.root.Release.Name }}}
     {{- else }}
     - podSelector: {} # this namespace
-    {{- if and .root.Values.serviceAccounts.enabled (eq .row.name "nats") (not (include "natter.openToClients" .root)) }}
-    - namespaceSelector: {} # all others, since their pods must authenticate
-    {{- end }}
     {{- end }}
     {{- if and .row.isPublished $policy.published }}
     {{- include "natter.sources" $policy.published | nindent 4 }}

@@ -10,7 +10,7 @@ spec:
   {{- if not .Values.autoscaling.enabled }}
   replicas: {{ .Values.replicas }}
   {{- else }}
-  {{- with lookup "apps/v1" "Deployment" (include "natter.namespace" .) (include "natter.name" .) }}
+  {{- with lookup "apps/v1" (include "natter.nodeKind" .) (include "natter.namespace" .) (include "natter.name" .) }}
   # The number that the autoscaler has chosen. Without it, Kubernetes would start again with one node.
   replicas: {{ .spec.replicas }}
   {{- end }}
@@ -55,3 +55,8 @@ spec:
           {{- include "natter.container" $args | nindent 10 }}
 {{- end }}
 {{- include "natter.objects" (list . "natter.nodes") }}
+
+{{/* `merge` can turn the nodes into a StatefulSet. Takes $. */}}
+{{- define "natter.nodeKind" -}}
+{{ (get .Values.merge "Deployment/node" | default dict).kind | default "Deployment" }}
+{{- end }}

@@ -26,7 +26,7 @@ metadata:
   labels:
     {{- include "natter.labels" (dict "root" $ "component" "node") | nindent 4 }}
 spec:
-  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $name }}}
+  scaleTargetRef: {apiVersion: apps/v1, kind: {{ include "natter.nodeKind" $ }}, name: {{ $name }}}
   minReplicas: {{ .minReplicas }}
   maxReplicas: {{ .maxReplicas }}
   metrics:
