@@ -73,6 +73,17 @@ static bool is_ready_node(const struct exchange *x)
            !link_view(x->partner->link).info->unready;
 }
 
+/* A node with other rules may lack subjects, so it cannot replace one with equal rules. */
+static unsigned rank_as_source(const struct exchange *x)
+{
+    return exchange_is_equal(x) ? 2 : 1;
+}
+
+static bool is_needed_source(const struct exchange *x)
+{
+    return is_ready_node(x) && rank_as_source(x) > x->store->supplied_rank;
+}
+
 /* Writes WANT. A node answers with all of each sequence that the line leaves out. */
 static void write_want(struct exchange *x, struct buffer *out)
 {
@@ -84,9 +95,14 @@ static void write_want(struct exchange *x, struct buffer *out)
     x->ask_ns = store->now_ns;
     exchange_begin_line(x, "WANT", out);
     if (exchange_is_route(x)) {
+        /* An old cluster has so many sequences that the horizon rises during the first transfer. If that transfer is
+         * interrupted, this node lacks entries before its horizon. */
+        bool wants_all =
+            x->wants_history || (store->sequences.horizon_ns > 0 && is_needed_source(x));
+
         buffer_printf(out, " %s %llu", x->wants_values ? "all" : "new",
-                      x->wants_history ? 0 : (unsigned long long)store->sequences.horizon_ns);
-        write_progress(store, x->wants_history ? NEVER : 0, x->wanted_sequence_id, out);
+                      wants_all ? 0 : (unsigned long long)store->sequences.horizon_ns);
+        write_progress(store, wants_all ? NEVER : 0, x->wanted_sequence_id, out);
         buffer_put_str(out, store->retains ? " retained" : "");
         buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
         x->wants_values = false;
@@ -201,17 +217,6 @@ bool exchange_is_fetching(const struct store *store)
             return true;
     }
     return false;
-}
-
-/* A node with other rules may lack subjects, so it cannot replace one with equal rules. */
-static unsigned rank_as_source(const struct exchange *x)
-{
-    return exchange_is_equal(x) ? 2 : 1;
-}
-
-static bool is_needed_source(const struct exchange *x)
-{
-    return is_ready_node(x) && rank_as_source(x) > x->store->supplied_rank;
 }
 
 static void note_progress(const struct exchange *x)

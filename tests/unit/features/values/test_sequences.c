@@ -259,6 +259,19 @@ Test(sequences, more_sequences_than_an_id_can_list_give_no_gap)
     cr_expect_str_eq(bodies(reader()), "x x live ");
 }
 
+Test(sequences, node_claims_no_horizon_before_its_first_transfer_has_ended)
+{
+    struct fake_route *c;
+
+    begin_with_b(CHAT(""));
+    add_sequences(1, SEQUENCES_MAX + 20);
+    c = answer_greeting(new_node("c"), progress(OF_GONE, at(900)));
+    cr_expect_not_null(strstr(fake_route_heard(c), "WANT all 0\r\n"));
+    fake_route_sayf(c, "LVSYNC $G DONE 0%s\r\n", progress(OF_GONE, at(900)));
+    c = answer_greeting(new_node("d"), progress(OF_GONE, at(900)));
+    cr_expect_eq(number_after(fake_route_heard(c), "WANT all ", 0), at(21));
+}
+
 Test(sequences, messages_of_forgotten_sequences_still_reach_readers_and_nodes)
 {
     const char *text, *vector;
