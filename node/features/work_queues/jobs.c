@@ -29,10 +29,9 @@
 /* A request is dropped once its inbox has had no subscriber for this long. The delay lets a requester reconnect. */
 #define UNWANTED_NS (5 * CLOCK_NS_PER_SEC)
 
-#define BEHIND_NS (500 * CLOCK_NS_PER_MS)   /* a queue is behind once a job waits so long */
-#define RECONNECT_NS (5 * CLOCK_NS_PER_SEC) /* a shorter time without workers is no outage */
-#define BACKLOG_SHARE 10                    /* the backlog gets at least one of so many turns */
-#define PASSING_CHOICES_MAX 128             /* a worker looks at so many jobs behind the backlog */
+#define BEHIND_NS (500 * CLOCK_NS_PER_MS) /* a queue is behind once a job waits so long */
+#define BACKLOG_SHARE 10                  /* the backlog gets at least one of so many turns */
+#define PASSING_CHOICES_MAX 128           /* a worker looks at so many jobs behind the backlog */
 
 static size_t bytes_of_job(const struct job *job)
 {
@@ -133,10 +132,6 @@ void jobs_note_new_worker(struct work_queue *q)
     if (oldest == NULL ||
         queue_now_ns(q) < max_of(oldest->arrived_ns, q->owned_since_ns) + BEHIND_NS)
         return;
-    q->had_no_worker =
-        (!workers_match(q, oldest) &&
-         queue_now_ns(q) >= max_of(q->worker_left_ns, q->owned_since_ns) + RECONNECT_NS) ||
-        (q->had_no_worker && is_backlog(q, oldest));
     q->backlog_until_ns = q->waiting.newest->arrived_ns + 1;
 }
 
@@ -148,7 +143,6 @@ void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t del
         q->passed_ns = max_of(q->passed_ns, job->arrived_ns);
     else if (delay_ns < BEHIND_NS)
         return;
-    q->had_no_worker &= q->waiting.oldest != NULL && is_backlog(q, q->waiting.oldest);
     q->backlog_until_ns = max_of(q->backlog_until_ns, job->arrived_ns + 1);
 }
 
@@ -162,23 +156,12 @@ static struct job *skip_backlog(struct work_queue *q)
     return job;
 }
 
-/* Overtaking postpones the expiry of a request in the backlog until this time. */
-static uint64_t latest_expiry_ns(const struct work_queue *q, const struct job *job)
-{
-    return job->arrived_ns + min_of(BACKLOG_SHARE * (uint64_t)q->rule.max_wait_ns,
-                                    CLOCK_NS_PER_SEC * 60 * INTAKE_WAIT_MINUTES_MAX);
-}
-
 struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job)
 {
     struct work_queue *q = w->queue;
     struct job *other;
 
     if (!is_backlog(q, job) || q->last_request_ns < q->backlog_until_ns)
-        return job;
-    /* A queue that always had workers may just be long. Leave its patient callers a whole max_wait in order. */
-    if (!q->had_no_worker &&
-        queue_now_ns(q) + (uint64_t)q->rule.max_wait_ns > latest_expiry_ns(q, job))
         return job;
     other = ++q->passes < BACKLOG_SHARE ? skip_backlog(q) : NULL;
     for (int i = 0; other != NULL && i < PASSING_CHOICES_MAX; i++, other = other->newer) {
@@ -196,10 +179,11 @@ bool job_is_overtaken(const struct work_queue *q, const struct job *job)
     return is_backlog(q, job) && q->passed_ns >= job->arrived_ns;
 }
 
+/* The backlog moves at least at its share of the usual speed, so no request expires merely because it was overtaken. */
 uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job)
 {
-    return job_is_overtaken(q, job) ? latest_expiry_ns(q, job)
-                                    : job->arrived_ns + (uint64_t)q->rule.max_wait_ns;
+    return job->arrived_ns +
+           (uint64_t)q->rule.max_wait_ns * (job_is_overtaken(q, job) ? BACKLOG_SHARE : 1);
 }
 
 struct job *jobs_next_to_expire(struct work_queue *q)

@@ -194,13 +194,11 @@ struct work_queue {
 
     /* The backlog: see jobs_note_new_worker(). */
     uint64_t owned_since_ns;
-    uint64_t worker_left_ns;   /* when a worker has last left */
     uint64_t backlog_until_ns; /* requests that arrived before this time are the backlog */
     uint64_t last_request_ns;  /* when the newest request has arrived */
     uint64_t passed_ns;        /* when a job has last overtaken the backlog */
     unsigned passes;           /* jobs that have overtaken since the backlog was last served */
-    bool had_no_worker; /* the backlog began while no worker was subscribed to its oldest job */
-    struct job *past_backlog; /* all older jobs belong to it; NULL: unknown */
+    struct job *past_backlog;  /* all older jobs belong to it; NULL: unknown */
 
     struct table by_sub; /* locked: the workers of this node */
     /* Locked: the local workers that workers_take_changes() must enlist, update or dismiss. */
@@ -226,7 +224,6 @@ struct work_node {
     struct work_account *first; /* the accounts that have had a rule */
     _Atomic bool has_work;      /* for the end of the home shard's turn */
     uint64_t due_ns;
-    uint64_t now_ns; /* at the end of the last turn; valid even when the shards are gone */
     uint64_t stopping_since_ns; /* only with <is_stopping> */
     unsigned rank;              /* of this node, at the end of the last turn */
     bool moves_workers;         /* the node drains, and closes each worker that is idle */

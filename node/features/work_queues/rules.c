@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #define FIELDS "subject, group, max_in_flight, max_work, max_wait, max_pending or dead_letter"
+#define WAIT_MINUTES_MAX (INTAKE_WAIT_MINUTES_MAX / 10) /* a backlog waits ten times as long */
 #define WAIT_LIMIT "10m; for longer waits, store the jobs"
 #define MINUTE_NS (60 * (int64_t)CLOCK_NS_PER_SEC)
 
@@ -68,7 +69,7 @@ static void read_members(struct auth_reading *r, const struct conf_value *entry,
         else if (auth_is_key(value, "max_work"))
             rule->max_work_ns = read_time(r, value, 24 * 60, "24h");
         else if (auth_is_key(value, "max_wait"))
-            rule->max_wait_ns = read_time(r, value, INTAKE_WAIT_MINUTES_MAX, WAIT_LIMIT);
+            rule->max_wait_ns = read_time(r, value, WAIT_MINUTES_MAX, WAIT_LIMIT);
         else
             auth_error_at_field(r, value, FIELDS);
     }

@@ -440,7 +440,7 @@ static void serve_queues(struct shard *home)
 
     if (work->first == NULL && !work->has_work)
         return;
-    work->now_ns = now_ns = shard_view(home).now_ns;
+    now_ns = shard_view(home).now_ns;
     has_new_rank = work->rank != queue_owner_rank(home);
     work->rank = queue_owner_rank(home);
     /* The second round serves what the first has caused, such as a job that returns, or a dead letter. */

@@ -160,7 +160,6 @@ void worker_dismiss(struct job_worker *w)
         QUEUE_REMOVE(&w->queue->ready, w);
     if (w->back != NULL) {
         LIST_REMOVE(w);
-        w->queue->worker_left_ns = w->queue->owned_by->node->now_ns;
         w->queue->stats.workers -= w->node == NULL;
     }
     w->back = NULL;

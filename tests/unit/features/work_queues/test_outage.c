@@ -5,7 +5,7 @@
 
 #define TICKS_PER_SEC 20 /* a job takes one tick */
 #define OUTAGE_TICKS (10 * TICKS_PER_SEC)
-#define TICKS (120 * TICKS_PER_SEC)
+#define TICKS (180 * TICKS_PER_SEC)
 
 static void begin(void)
 {
@@ -130,7 +130,7 @@ Test(outage, new_requests_succeed_after_three_of_four_workers_were_down)
     expect_success_from(PARTIAL_OUTAGE_TICKS + 4);
 }
 
-/* Five minutes of work are waiting, and would take 50 minutes with every tenth turn. */
+/* Five minutes of work are waiting, and take 50 minutes with every tenth turn. */
 Test(outage, patient_callers_of_a_long_queue_are_answered_after_a_scale_up)
 {
     configure(RULE("max_wait: 6m"));
@@ -185,20 +185,26 @@ Test(outage, only_requests_are_passed_after_a_scale_up)
     cr_expect_str_eq(all_jobs_of(c), "245673");
 }
 
-Test(outage, reconnect_of_the_only_worker_does_not_endanger_patient_callers)
+Test(outage, old_backlog_neither_expires_nor_blocks_new_requests)
 {
-    configure(RULE("max_wait: 10m"));
-    for (int seconds = 2; seconds < 10; seconds += 4) {
-        struct client *c;
+    struct client *c;
 
-        leave(worker_on(0, "jobs.>"));
-        say(publisher, REQUEST("1") REQUEST("2"));
-        wait_for(seconds);
-        c = worker_on(0, "jobs.>");
-        say(publisher, REQUEST("3"));
-        cr_expect_str_eq(all_jobs_of(c), seconds == 2 ? "123" : "132");
-        leave(c);
-    }
+    configure(RULE("max_wait: 10m, max_work: 24h"));
+    fixture.options.ping_max = 1000;
+    leave(worker_on(0, "jobs.>"));
+    say(publisher, REQUEST("1") REQUEST("2"));
+    wait_for(2);
+    c = worker_on(0, "jobs.>");
+    say(publisher, REQUEST("3"));
+    cr_assert_eq(jobs_of(c)[0], '1');
+    respond(c, 0);
+    cr_assert_eq(jobs_of(c)[0], '3');
+    wait_for(90 * 60);
+    say(c, "PONG\r\n");
+    say(publisher, REQUEST("4"));
+    heard(c);
+    respond(c, 1);
+    cr_expect_str_eq(all_jobs_of(c), "42");
 }
 
 Test(outage, busy_workers_are_no_outage)
