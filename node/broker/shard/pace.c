@@ -32,6 +32,7 @@ struct report {
     uint8_t kind;
     bool is_link; /* the consumer */
     bool is_intake;
+    bool is_half_full;
     bool is_full_leaf;
 };
 
@@ -68,11 +69,11 @@ static unsigned ticks_for(const struct peer *p, const struct report *report)
 }
 
 /* A publisher that waits for each confirmation would send only one message per pause. So small inputs cause no pause
- * while the consumer is a client that is less than half full, or a link that has stopped. */
+ * while the consumer is less than half full, except for a busy link, whose backlog delays others. */
 static bool is_too_small_to_pause(const struct peer *p, const struct report *report)
 {
-    return p->input_kib < PACE_INPUT_KIB_MIN &&
-           report->ticks <= (report->is_link ? 1 : PACE_TICKS_MAX / 2);
+    return p->input_kib < PACE_INPUT_KIB_MIN && !report->is_half_full &&
+           (!report->is_link || report->ticks == 1);
 }
 
 /* A full work queue does not pause workers or routes. It only drains by their input, so a pause would make it worse.
@@ -217,6 +218,7 @@ static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t
                             .is_intake = fastest->cid == 0,
                             .is_link = consumer != NULL && consumer->type != PEER_CLIENT};
 
+    report.is_half_full = consumer != NULL && pending > peer_messages_max(consumer) / 2;
     if (consumer != NULL && has_stalled(consumer)) {
         report.kind = REPORT_KEEPS_UP; /* so the publisher does not wait for it */
     } else if (consumer != NULL && watch(&shard->pace, fastest, report.is_link, to)) {

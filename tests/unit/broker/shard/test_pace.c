@@ -151,10 +151,13 @@ Test(pace, small_publisher_does_not_wait_for_the_backlog_of_others)
 
 Test(pace, single_messages_wait_only_for_a_subscriber_that_is_half_full)
 {
+    struct client *stopped = consumer(1, "foo");
+
     fixture.options.max_pending = 4 << 20;
-    consumer(1, "foo");
     for (unsigned ticks = 0; ticks < 2; ticks++) {
         fill(join(1), "foo");
+        take(stopped, 1);
+        pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
         for (unsigned shard = 0; shard < SHARDS; shard++) {
             struct client *from = join(shard);
 
