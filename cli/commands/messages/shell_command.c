@@ -28,7 +28,7 @@ struct child {
     uint64_t deadline_ns;
 };
 
-/* A command that has survived SIGKILL, because it waits for a disk or runs as another user. 0: none. */
+/* A check that has survived SIGKILL, because it waits for a disk or runs as another user. 0: none. */
 static pid_t survivor;
 
 /* --- starting --------------------------------------------------------------------------------- */
@@ -200,10 +200,14 @@ static bool has_survivor(void)
     return survivor != 0;
 }
 
+/* A responder waits for the end, since it would otherwise fail all the requests of a work queue. */
 static void kill_command(const struct child *child)
 {
     kill(-child->pid, SIGKILL);
-    survivor = child->pid;
+    if (child->command->subject != NULL)
+        TEMP_FAILURE_RETRY(waitpid(child->pid, NULL, 0));
+    else
+        survivor = child->pid;
     for (int ms = 0; ms < KILL_WAIT_MS && has_survivor(); ms++)
         usleep(1000);
 }

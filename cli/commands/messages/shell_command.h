@@ -7,7 +7,7 @@
  *     standard output                         the reply
  *
  * It has a process group of its own, so Ctrl-C does not interrupt it. It is killed after a time
- * limit, and when natter ends. If it cannot be killed, further runs fail until it has ended.
+ * limit, and when natter ends. If a check cannot be killed, further ones fail until it has ended.
  *
  * Threads   The main thread. */
 #ifndef NATTER_CLI_COMMANDS_MESSAGES_SHELL_COMMAND_H
