@@ -583,7 +583,7 @@ class Client {
 
     // --- HTTP
 
-    // A client must see its own message, and the replies to it. Returns <data>, or a copy if the caller could change it.
+    // A client must see its own message, and the replies to it. Returns <data>, or a copy if it is a buffer.
     async #prepare(data) {
         if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
         const copy = data instanceof Uint8Array ? new Uint8Array(data) : data;
