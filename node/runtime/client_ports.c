@@ -152,6 +152,7 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
      * early. */
     if (expects_to_join && !cluster->admission.greets_clients)
         return;
+    leaf_io_accept(&node->leaf_io);
     /* The NATS port comes last, because it logs that the node is ready. */
     for (enum port_kind kind = client_protocol_count; kind-- > 0;) {
         struct client_port *port = &node->client_ports[kind];

@@ -602,11 +602,16 @@ bool leaf_io_start(struct leaf_io *leaf_io)
         if (!options->leafnode_no_advertise)
             choose_own_url(leaf_io, options);
         acceptor_reserve_files(&leaf_io->acceptor);
-        acceptor_serve(&leaf_io->acceptor, on_accepted, leaf_io);
     }
     for (struct leaf_dial *dial = leaf_io->dials; dial != NULL; dial = dial->next)
         connect_after(dial, 0);
     return true;
+}
+
+void leaf_io_accept(struct leaf_io *leaf_io)
+{
+    if (leaf_io->acceptor.listener != NULL && leaf_io->acceptor.accept == NULL)
+        acceptor_serve(&leaf_io->acceptor, on_accepted, leaf_io);
 }
 
 void leaf_io_hand_over(struct leaf_io *leaf_io)

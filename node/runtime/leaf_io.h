@@ -51,6 +51,9 @@ void leaf_io_reload(struct leaf_io *leaf_io);
 /* Listens and starts connecting. False on failure, which is logged. */
 bool leaf_io_start(struct leaf_io *leaf_io);
 
+/* Starts to accept leaf nodes, if the port is open. Call it once clients may log in. Further calls do nothing. */
+void leaf_io_accept(struct leaf_io *leaf_io);
+
 /* Returns which of <count> URLs follows the one at <index>, in a circle whose order depends on <seed>. Otherwise all
  * leaf nodes of a hub that fails would go to the same next one. */
 size_t leaf_io_next_url(uint64_t seed, size_t index, size_t count);

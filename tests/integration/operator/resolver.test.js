@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
-const { TIMEOUT_MS, until } = require('../../support/harness');
+const { TIMEOUT_MS, dial, freePort, until } = require('../../support/harness');
 const { Key, Operator, payloadOf, signToken } = require('../../support/js/operator.js');
 const {
     FUTURE, accountWithUsers, ask, deletion, forgeries, hashOf, isAccepted, login, newDirectory, operatorServer, storedToken, tokenFile, writeTokens,
@@ -251,10 +251,16 @@ describe('resolver', { concurrency: 4 }, () => {
     it('admits nobody to a new node before it has the revocations', async (t) => {
         const shop = await newAccount('shop');
         const preload = [operator.system, { ...shop }];
+        const dir = newDirectory();
         const first = await operatorServer(t, operator, { routes: [], preload });
         await first.admin.push(await revoke(shop, shop.ann));
-        const second = await operatorServer(t, operator, { routes: [first], preload });
-        assert.equal(await isAccepted(t, second, shop.ann), false);
+        const port = await freePort();
+        const starting = operatorServer(t, operator, { routes: [first], preload, dir, text: `leafnodes { listen: "127.0.0.1:${port}" }` });
+        await until(() => new Promise((resolve) => {
+            const socket = dial(port).on('error', () => resolve(false)).on('data', () => resolve(socket.destroy()));
+        }), 'the leaf port sends INFO');
+        assert.equal(storedToken(dir, shop), shop.jwt);
+        assert.equal(await isAccepted(t, await starting, shop.ann), false);
     });
 
     it('with MEMORY, keeps a push until the next reload', async (t) => {
