@@ -529,16 +529,16 @@ Test(lanes, paused_lanes_take_turns_unless_a_barrier_or_another_account_would_wa
         fake_route_sayf(one, "RMSG $G in 900000\r\n%s\r\n", large('x', 900000));
     cr_expect_eq(paused_ticks(&one->route->peer), 2);
     fake_route_say(two, "LANE BARRIER 2\r\n");
-    fake_route_say(one, "RMSG $G in 0\r\n\r\n");
+    fake_route_sayf(one, "RMSG $G in 40000\r\n%s\r\n", large('x', 40000));
     cr_expect_eq(paused_ticks(&one->route->peer), 1);
     fake_route_say(one, "LANE BARRIER 2\r\n");
     fake_route_say(b, "LANE BARRIER 2 2\r\n");
     cluster_stop_shards(false);
-    fake_route_say(one, "RMSG $G in 0\r\n\r\n");
+    fake_route_sayf(one, "RMSG $G in 40000\r\n%s\r\n", large('x', 40000));
     cr_expect_eq(paused_ticks(&one->route->peer), 2);
     client_join(publisher, broker_account(&fixture.broker, bytes_of_str("OTHER")));
     say(publisher, "PUB foo 0\r\n\r\n");
-    fake_route_say(one, "RMSG $G in 0\r\n\r\n");
+    fake_route_sayf(one, "RMSG $G in 40000\r\n%s\r\n", large('x', 40000));
     cr_expect_eq(paused_ticks(&one->route->peer), 1);
 }
 
@@ -551,7 +551,7 @@ Test(lanes, slow_subscriber_stops_pausing_a_lane_with_a_backlog)
         fake_route_sayf(lane, "RMSG $G in 900000\r\n%s\r\n", large('x', 900000));
     cr_expect_eq(paused_ticks(&lane->route->peer), 1);
     pass(0.3);
-    fake_route_say(lane, "RMSG $G in 0\r\n\r\n");
+    fake_route_sayf(lane, "RMSG $G in 40000\r\n%s\r\n", large('x', 40000));
     cr_expect_eq(paused_ticks(&lane->route->peer), 0);
 }
 
