@@ -22,32 +22,10 @@ bool route_is_natter(const struct route *route)
 bool route_set_interest(struct route *route, struct account *account,
                         const struct interest_change *change)
 {
-    bool is_short = change->pattern.len + change->queue.len <= ROUTE_SYSTEM_INTEREST_BYTES_MAX;
-    bool is_full = account == &route->peer.shard->broker->system &&
-                   (!is_short ||
-                    table_count(link_interest(&route->link, account)) >= ROUTE_SYSTEM_INTEREST_MAX);
-    enum status st = link_set_interest(&route->link, account, change, is_full);
+    enum status st = link_set_interest(&route->link, account, change, false);
 
-    if (st != STATUS_TOO_MANY_SUBSCRIPTIONS)
-        /* An invalid pattern matches no message, so it is ignored. */
-        return st == STATUS_OK || st == STATUS_BAD_SUBJECT;
-    route->has_refused_interest |= is_short;
-    if (!route->has_logged_excess_interest)
-        log_event(LOG_WARN, "route.wants_too_much", "peer=\"%s\" ip=%s port=%u account=%s",
-                  route_name(route), route->peer.ip, route->peer.port, account->name);
-    route->has_logged_excess_interest = true;
-    return true;
-}
-
-bool route_has_room_again(struct route *route)
-{
-    const struct account *system = &route->peer.shard->broker->system;
-
-    if (!route->has_refused_interest ||
-        table_count(link_interest(&route->link, system)) > ROUTE_SYSTEM_INTEREST_MAX / 4 * 3)
-        return false;
-    route->has_refused_interest = false;
-    return true;
+    /* An invalid pattern matches no message, so it is ignored. */
+    return st == STATUS_OK || st == STATUS_BAD_SUBJECT;
 }
 
 /* --- accounts --------------------------------------------------------------------------------- */

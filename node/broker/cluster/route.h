@@ -70,9 +70,6 @@ struct route {
     struct server_info info;      /* of the other node; its strings are NULL until INFO arrives */
     struct account *last_account; /* the account in the last line; NULL: none yet */
     uint64_t freed_accounts; /* accounts.freed, when <last_account> was last known to be valid */
-    bool has_logged_excess_interest; /* in the system account; logged once */
-    /* too much interest in the system account: see route_has_room_again() */
-    bool has_refused_interest;
     /* interest in unknown accounts was ignored because there are too many; logged once */
     bool has_refused_accounts;
     /* The number of clients on the other node, by account index. max_connections of an account counts them, too. */
@@ -131,15 +128,6 @@ bool route_ensure_account(struct route *route, struct bytes name, struct account
  * when out of memory. */
 bool route_set_interest(struct route *route, struct account *account,
                         const struct interest_change *interest_change);
-
-/* Limits of a route's interest in the system account: number, and bytes of each. Further interest is ignored.
- * A nats-server has about forty entries, and some for the tools connected to it. */
-#define ROUTE_SYSTEM_INTEREST_MAX 4096
-#define ROUTE_SYSTEM_INTEREST_BYTES_MAX 1024
-
-/* Whether interest in the system account was ignored because of the limit, and a quarter of the room is free
- * now. The other node must then announce it again. Returns true once for each time. */
-bool route_has_room_again(struct route *route);
 
 /* Whether messages of <bytes> fit into <outbox>, the queue of an account from route_queue_outbox(). Accounts that
  * use more than others may lose messages for them; these are counted. */

@@ -157,8 +157,6 @@ static enum status on_route_interest(struct link *link, const struct route_event
     leaf_handover_note_interest(link, account, &interest_change);
     if (account == &route->peer.shard->broker->system)
         route->peer.shard->has_system_changes = true;
-    if (weight == 0 && route_has_room_again(route))
-        gossip_request_interest(route->cluster, route);
     return STATUS_OK;
 }
 
@@ -408,7 +406,6 @@ static void route_session_check(const struct peer *p)
             assert(&link->interest[i] == system ||
                    bytes_start_with(subscription_pattern(sub), bytes_of_str("_INBOX.")));
     }
-    assert(table_count(system) <= ROUTE_SYSTEM_INTEREST_MAX);
     route_queue_check(&route->queue);
     assert(p->shard == route->cluster->home);
 }

@@ -143,47 +143,18 @@ Test(system_account, messages_are_not_passed_on_between_servers)
     cr_expect_eq(count_of(fake_route_heard(c), "id-b.STATSZ"), 0);
 }
 
-/* b sends RS+ or RS- for foo.<from> to foo.<to - 1>. */
-static void change_interest(const char *sign, int from, int to)
+/* A nats-server has about six such subscriptions for each replicated stream or consumer. */
+Test(system_account, interest_counts_beside_that_of_thousands_of_raft_groups)
 {
-    static char lines[(ROUTE_SYSTEM_INTEREST_MAX + 10) * sizeof "RS+ $SYS foo.10000\r\n"];
+    static char lines[12000 * sizeof "RS+ $SYS $NRG.AE.10000\r\n"];
     size_t len = 0;
 
-    for (int i = from; i < to; i++)
-        len += (size_t)snprintf(lines + len, sizeof lines - len, "RS%s $SYS foo.%d\r\n", sign, i);
+    for (int i = 0; i < 12000; i++)
+        len += (size_t)snprintf(lines + len, sizeof lines - len, "RS+ $SYS $NRG.AE.%d\r\n", i);
     fake_route_say(b, lines);
-}
-
-Test(system_account, ignored_interest_is_requested_when_there_is_room_again)
-{
-    const int quarter = ROUTE_SYSTEM_INTEREST_MAX / 4;
-
-    change_interest("+", 0, ROUTE_SYSTEM_INTEREST_MAX + 1);
-    fake_route_heard(b);
-    change_interest("-", 0, quarter - 1);
-    cr_expect_str_eq(fake_route_heard(b), "");
-    change_interest("-", quarter - 1, 2 * quarter);
-    cr_expect_eq(count_of(fake_route_heard(b), SERVER_INFO_EXPORT_NOTHING), 1, "once");
-}
-
-Test(system_account, interest_of_a_route_is_limited)
-{
-    change_interest("+", 0, ROUTE_SYSTEM_INTEREST_MAX + 10);
-    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.system)),
-                 ROUTE_SYSTEM_INTEREST_MAX);
-    cr_expect_eq(fake_route_status(b), STATUS_OK);
-    fake_route_sayf(b, "RS- $SYS foo.%d\r\nRS- $SYS foo.0\r\n", ROUTE_SYSTEM_INTEREST_MAX + 5);
     fake_route_say(b, STATSZ_INTEREST);
     pass(1);
-    cr_expect_eq(statsz_heard(b), 1, "there is room again");
-}
-
-Test(system_account, too_long_interest_is_ignored)
-{
-    fake_route_sayf(b, "RS+ $SYS %s\r\n", large('x', ROUTE_SYSTEM_INTEREST_BYTES_MAX + 1));
-    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.system)), 0);
-    fake_route_sayf(b, "RS+ $SYS %s\r\n", large('x', ROUTE_SYSTEM_INTEREST_BYTES_MAX));
-    cr_expect_eq(table_count(link_interest(&b->route->link, &fixture.broker.system)), 1);
+    cr_expect_eq(statsz_heard(b), 1);
 }
 
 /* --- STATSZ ----------------------------------------------------------------------------------- */
