@@ -250,7 +250,7 @@ describe('resolver', { concurrency: 4 }, () => {
 
     it('admits nobody to a new node before it has the revocations', async (t) => {
         const shop = await newAccount('shop');
-        const preload = [operator.system, { ...shop }];
+        const preload = [operator.system, { ...shop, jwt: signToken({ ...payloadOf(shop.jwt), iat: 1e9 }, operator.key) }];
         const dir = newDirectory();
         const first = await operatorServer(t, operator, { routes: [], preload });
         await first.admin.push(await revoke(shop, shop.ann));
