@@ -4,7 +4,7 @@
 #include "cli/client/connection.h"
 #include "cli/client/context.h"
 #include "cli/client/credentials.h"
-#include "cli/client/server_names.h"
+#include "cli/client/server_trust.h"
 #include "cli/commands/local/completion.h"
 #include "cli/help.h"
 #include "cli/man.h"
@@ -271,7 +271,7 @@ int main(int argc, char **argv)
      * OpenSSL's own exit handler would run afterwards, and free the list again. */
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
     json_set_alloc_funcs(allocate, free);
-    status = server_names_ignore_subject() ? run_program(argc, argv)
-                                           : report_failure(COMMAND_FAILED, "out of memory");
+    status = server_trust_init() ? run_program(argc, argv)
+                                 : report_failure(COMMAND_FAILED, "out of memory");
     return status == COMMAND_DONE && !output_flush() ? COMMAND_FAILED : (int)status;
 }

@@ -5,6 +5,7 @@
 #include "cli/base/report.h"
 #include "cli/base/time_limit.h"
 #include "cli/client/credentials.h"
+#include "cli/client/server_trust.h"
 #include "cli/client/server_url.h"
 #include "lib/base/clock.h"
 #include "lib/base/ip_network.h"
@@ -210,17 +211,38 @@ static natsStatus set_reconnect(natsOptions *options, enum connection_use use,
     return s;
 }
 
+static bool is_ip_address(const char *host)
+{
+    return ip_parse(bytes_of_str(host), (uint8_t[16]){0}) > 0;
+}
+
+/* A server advertises other servers before TLS begins. An attacker on the network could therefore advertise its own
+ * name, for which the system's CAs give it a certificate. So only the host names that the user has given count. */
+static natsStatus trust_given_names(natsOptions *options, const struct attempt *a)
+{
+    struct server_url url;
+
+    if (a->count == 0 || !server_url_parse(&url, a->urls[0]) || is_ip_address(url.host))
+        return NATS_OK;
+    if (a->count > 1)
+        return natsOptions_SetIgnoreDiscoveredServers(options, true);
+    a->connection->trusts_one_name = true;
+    return natsOptions_SetExpectedHostname(options, url.host);
+}
+
 /* libnats ignores the scheme of URLs. SetSecure covers all servers, including those learned
  * later: libnats sends nothing to a server without TLS. */
-static natsStatus set_tls(natsOptions *options, const struct connection *c)
+static natsStatus set_tls(natsOptions *options, const struct attempt *a)
 {
-    const struct command_common *common = &c->options;
-    natsStatus s = c->wants_tls ? natsOptions_SetSecure(options, true) : NATS_OK;
+    const struct command_common *common = &a->connection->options;
+    natsStatus s = NATS_OK;
 
+    if (common->tls_ca != NULL)
+        s = server_trust_only(options, common->tls_ca);
+    else if (a->connection->wants_tls && (s = natsOptions_SetSecure(options, true)) == NATS_OK)
+        s = trust_given_names(options, a);
     if (s == NATS_OK && common->tls_host != NULL)
         s = natsOptions_SetExpectedHostname(options, common->tls_host);
-    if (s == NATS_OK && common->tls_ca != NULL)
-        s = natsOptions_LoadCATrustedCertificates(options, common->tls_ca);
     if (s == NATS_OK && common->tls_cert != NULL)
         s = natsOptions_LoadCertificatesChain(options, common->tls_cert, common->tls_key);
     return s;
@@ -246,7 +268,7 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
     if (s == NATS_OK)
         s = credentials_set(common, options);
     if (s == NATS_OK)
-        s = set_tls(options, a->connection);
+        s = set_tls(options, a);
     if (s == NATS_OK)
         s = natsOptions_SetTimeout(options, (int64_t)min_of(share_ms, timeout_ms));
     if (s == NATS_OK && !reconnects)
@@ -540,11 +562,6 @@ static void leave_draining_node(natsConnection *nats, void *arg)
         natsConnection_Close(nats);
 }
 
-static bool is_ip_address(const char *host)
-{
-    return ip_parse(bytes_of_str(host), (uint8_t[16]){0}) > 0;
-}
-
 bool connection_open_standby(struct connection *c, const struct connection *first,
                              const char *address, const char *host)
 {
@@ -563,7 +580,7 @@ bool connection_open_standby(struct connection *c, const struct connection *firs
     *c = (struct connection){
         .options = first->options, .wants_tls = first->wants_tls, .is_standby = true};
     /* Like libnats, expect the given name in the certificate of a node that advertises an IP address. */
-    if (is_ip_address(host))
+    if (is_ip_address(host) || first->trusts_one_name)
         host = given.host;
     if (c->options.tls_host == NULL && !is_ip_address(host))
         c->options.tls_host = host;

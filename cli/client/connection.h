@@ -38,6 +38,7 @@ struct connection {
     bool is_standby;
     struct command_common options; /* completed from variables */
     bool wants_tls;                /* an option or a URL requires TLS */
+    bool trusts_one_name;          /* advertised servers must also have the name in its URL */
     bool is_pod;                   /* it logs in with the token of a ServiceAccount */
     bool asks_for_prefix;          /* see connection_inbox_prefix() */
     char inbox_prefix[CREDENTIALS_PREFIX_SIZE];

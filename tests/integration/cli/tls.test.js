@@ -1,6 +1,7 @@
 'use strict'
 // If the command line asks for TLS, nothing is sent unencrypted: no password, not a single byte.
 const assert = require('node:assert/strict')
+const { execFileSync } = require('node:child_process')
 const { once } = require('node:events')
 const fs = require('node:fs')
 const net = require('node:net')
@@ -199,5 +200,47 @@ for (const [kind, [hasInfo, args]] of Object.entries(diallers)) {
             server.close()
             assert.equal(server.hasHeard(), isGood, `${name}: ${result.stderr}`)
         }
+    })
+
+    test(`${kind}: --tlsca replaces the CAs of the system`, async () => {
+        const server = await serverWith('good-sub-ca', hasInfo)
+        const result = await run([...args(server.address), '--tlsca', key('client.pem')], { env: { SSL_CERT_FILE: key('chains/roots.pem') } })
+        server.close()
+        assert.equal(server.hasHeard(), false)
+        assert.match(result.stderr, /certificate/)
+    })
+}
+
+test('--tlsca can name a certificate that is not a root', async () => {
+    const server = await stoppingTlsServer('127.0.0.1:1')
+    const result = await run(['pub', 'a', 'x', '-s', server.address, '--tlsca', key('server.pem')])
+    server.close()
+    assert.equal(result.status, 0, result.stderr)
+})
+
+for (const count of [1, 2]) {
+    test(`with the CAs of the system and ${count} named servers, a forged INFO does not reveal the password`, async () => {
+        execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-subj', '/CN=attacker',
+            '-keyout', key('attacker.key'), '-out', key('attacker.pem'), '-addext', 'subjectAltName=IP:127.0.0.1'], { stdio: 'ignore' })
+        const shown = { cert: fs.readFileSync(key('attacker.pem')), key: fs.readFileSync(key('attacker.key')) }
+        const servers = []
+        let heard = ''
+        // Each server advertises the next one, because libnats expects the given name only for the first step.
+        for (let i = 0; i < 3; i++) {
+            servers.push(await listen((socket) => {
+                socket.write(info({ tls_required: true, connect_urls: servers.slice(1, i + 2).map(({ address }) => address) }))
+                const secure = new tls.TLSSocket(socket, { isServer: true, ...shown })
+                secure.on('error', () => {}).on('data', (data) => {
+                    heard += data
+                    secure.destroy()
+                })
+            }))
+        }
+        const urls = ['tls://localhost:1', servers[0].address.replace('127.0.0.1', 'tls://localhost')].slice(-count)
+        const result = await run(['pub', 'a', 'x', '-s', urls.join(), '--user', 'me'],
+            { env: { SSL_CERT_FILE: key('attacker.pem'), NATS_PASSWORD: 'SECRET' } })
+        servers.forEach((server) => server.close())
+        assert.equal(heard, '')
+        assert.equal(result.status, 3, result.stderr)
     })
 }
