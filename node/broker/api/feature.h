@@ -265,6 +265,11 @@ struct link *link_next(const struct shard *home, struct link *after);
 /* Returns NULL if no link to another node has this cid any more. */
 struct link *shard_find_link(const struct shard *home, uint64_t cid);
 
+/* Asks for a round trip to all other nodes, and returns its number, which is not 0. Once it has ended, what they had
+ * sent over their routes before this call has arrived. Nodes that are a second late are skipped. Home shard. */
+uint64_t fence_request(struct shard *home);
+bool fence_has_ended(const struct shard *home, uint64_t number);
+
 /* Whether cluster.permissions let a message to <subject> come in, or go out. A pattern counts as a subject, as in
  * nats-server. Any shard. */
 bool route_permissions_import(const struct shard *shard, const struct account *account,

@@ -1,6 +1,7 @@
 #include "node/broker/cluster/fence.h"
 
 #include "lib/base/list.h"
+#include "node/broker/api/feature.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/lanes.h"
@@ -89,18 +90,31 @@ static void end_fence_if_answered(struct shard *home, enum fence_scope scope)
 
 /* --- waiters ---------------------------------------------------------------------------------- */
 
-void fence_wait(struct shard *shard, struct fence_waiter *waiter)
+static uint64_t request_next_fence(struct shard *shard, enum fence_scope scope)
 {
-    struct fence_waiters *waiters = &shard->fence_waiters[waiter->scope];
-
     if (!shard->broker->fences.are_used)
         shard->broker->fences.are_used = true;
+    shard->fence_waiters[scope].needs_fence = true;
+    return atomic_load(&series_of(shard, scope)->begun) + 1;
+}
+
+uint64_t fence_request(struct shard *home)
+{
+    return request_next_fence(home, FENCE_INTEREST);
+}
+
+bool fence_has_ended(const struct shard *home, uint64_t number)
+{
+    return number <= atomic_load(&series_of(home, FENCE_INTEREST)->ended);
+}
+
+void fence_wait(struct shard *shard, struct fence_waiter *waiter)
+{
     if (!fence_is_waiting(waiter)) {
         waiter->due_ns = timeout_of(shard, waiter->scope);
-        QUEUE_ADD(waiters, waiter);
+        QUEUE_ADD(&shard->fence_waiters[waiter->scope], waiter);
     }
-    waiter->number = atomic_load(&series_of(shard, waiter->scope)->begun) + 1;
-    waiters->needs_fence = true;
+    waiter->number = request_next_fence(shard, waiter->scope);
 }
 
 bool fence_has_begun(const struct shard *shard, const struct fence_waiter *waiter)

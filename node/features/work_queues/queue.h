@@ -169,6 +169,7 @@ struct work_queue {
 
     struct job_list waiting;
     struct job_list arriving; /* from other nodes: see queue_owner_hand_over() */
+    uint64_t inbox_fence;     /* that the oldest of these waits for; 0: none */
     struct job_list flying;   /* the jobs in flight, sorted by <sent_ns> */
     struct job_list failed;   /* lost jobs whose loss could not be published yet */
     struct job *inserted;     /* where the last job was inserted out of order, or NULL */

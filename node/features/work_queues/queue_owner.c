@@ -49,7 +49,7 @@
 /* Jobs stay in their queue while the route is busy, and try again after this time. */
 #define ROUTE_RETRY_NS CLOCK_NS_PER_MS
 
-/* A job waits for the subscription of its requester until it has this age. */
+/* A job waits for the subscription of its requester at most until it has this age. */
 #define INBOX_NS (500 * CLOCK_NS_PER_MS)
 #define INBOX_WITH_BROKEN_LINK_NS (20 * CLOCK_NS_PER_MS)
 
@@ -714,6 +714,17 @@ static bool lacks_inbox(const struct work_queue *q, const struct job *job)
            !account_has_interest(q->intake.home, q->intake.account, job_event(job).reply);
 }
 
+/* Whether the subscription that the oldest arriving job lacks has already ended. If it were still on its way, it would
+ * arrive within a round trip to all nodes, unless a route is new or missing. */
+static bool has_inbox_ended(struct work_queue *q)
+{
+    if (q->broken_link_ns != 0 || queue_now_ns(q) < q->settled_ns)
+        return false;
+    if (q->inbox_fence == 0)
+        q->inbox_fence = fence_request(q->intake.home);
+    return fence_has_ended(q->intake.home, q->inbox_fence);
+}
+
 /* Gives a job to the worker that the owner has chosen. False: it returns to the owner. That includes a request from
  * behind a broken link, whose reply would be lost. */
 static bool give_to_named(struct job_worker *w, struct job *job)
@@ -744,7 +755,7 @@ void queue_owner_hand_over(struct work_queue *q)
         struct job_worker *w = find_worker(q, NULL, job->worker_id);
 
         if ((job->worker_id == 0 || (w != NULL && worker_room(w) > 0)) && may_wait &&
-            lacks_inbox(q, job)) {
+            lacks_inbox(q, job) && !has_inbox_ended(q)) {
             if (job_age_ns(job, now_ns) < wait_ns) {
                 queue_wake_at(q, now_ns + ROUTE_RETRY_NS);
                 return;
@@ -754,6 +765,7 @@ void queue_owner_hand_over(struct work_queue *q)
             may_wait = false;
         }
         QUEUE_REMOVE(&q->arriving, job);
+        q->inbox_fence = 0;
         if (w != NULL && give_to_named(w, job))
             continue;
         job_insert(q, job);

@@ -417,6 +417,25 @@ Test(shared_queue, job_waits_for_the_subscription_of_its_requester_at_a_third_no
     cr_expect_str_eq(jobs_of(c), "1");
 }
 
+Test(shared_queue, cancelled_request_holds_up_other_jobs_only_for_a_round_trip)
+{
+    struct client *c = worker_on(1, "jobs.>");
+    struct fake_route *b;
+
+    begin_with(RULE("max_in_flight: 9"));
+    b = node_with_rule("b", "2 0");
+    wait_for(0.6);
+    fake_route_heard(b);
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 5 0 4 gone 0 1\r\n1\r\n"
+                      "MMSG $G jobs.a work_queues w 0 0 0 6 0 0 0 1\r\n2\r\n");
+    wait_for(0.01);
+    expect_part(fake_route_heard(b), "PING\r\n");
+    cr_expect_str_empty(jobs_of(c));
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 7 0 4 far 0 1\r\n3\r\nPONG\r\n");
+    wait_for(0.01);
+    cr_expect_str_eq(jobs_of(c), "12", "the third job needs a later round trip");
+}
+
 Test(shared_queue, requesters_that_have_left_hold_up_other_jobs_only_once)
 {
     struct client *c = worker_on(1, "jobs.>");
