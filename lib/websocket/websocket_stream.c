@@ -1,5 +1,6 @@
 #include "lib/websocket/websocket_stream.h"
 
+#include "lib/base/minmax.h"
 #include "lib/websocket/websocket.h"
 #include "lib/websocket/websocket_deflate.h"
 
@@ -17,6 +18,9 @@
 /* Compressing this much takes about half a millisecond. A write then ends as if the socket were full. */
 #define DEFLATED_BYTES_PER_WRITE ((uint64_t)32 << 10)
 
+/* A compressed frame, or the frames of small MQTT packets, are assembled in a buffer of this size. */
+#define COPIED_BYTES_MAX WEBSOCKET_DEFLATED_FRAME_MAX
+
 #define CONTROL_FRAME_MAX (WEBSOCKET_CONTROL_MAX + WEBSOCKET_MASK_BYTES)
 
 /* Bytes to send before the payload: the rest of a frame header, a PONG or a CLOSE. */
@@ -29,9 +33,6 @@ struct preamble {
 /* Only connections that have agreed on compression have this. */
 struct compression {
     struct websocket_deflater deflater;
-    struct buffer unsent; /* the rest of a frame that the socket has not accepted */
-    /* Of that frame: the writer offers these bytes again, until they count as written. */
-    size_t text_left;
     struct websocket_inflater *inflater; /* NULL between messages */
 };
 
@@ -40,7 +41,10 @@ struct websocket_state {
     struct websocket_reader reader;
     struct compression *compression; /* or NULL */
     struct preamble preamble;
-    uint64_t frame_left; /* payload bytes that the current frame still lacks */
+    uint64_t frame_left;  /* payload bytes that the current frame still lacks */
+    struct buffer unsent; /* the rest of copied frames, which the socket has not accepted */
+    /* Of these frames: the writer offers these bytes again, until they count as written. */
+    size_t text_left;
     char pong[CONTROL_FRAME_MAX];
     uint8_t pong_len;    /* 0: no PONG is due */
     bool has_said_close; /* CLOSE was sent: send nothing more */
@@ -48,6 +52,7 @@ struct websocket_state {
     struct bytes close;  /* its payload, in <reader> */
 
     bool is_leafnode;
+    bool is_mqtt;
 
     /* only during the upgrade */
     bool is_accepted;
@@ -179,6 +184,7 @@ void websocket_stream_allow_compression(struct stream *stream)
 void websocket_stream_allow_subprotocol(struct stream *stream)
 {
     websocket_state_of(stream)->upgrade.allows_mqtt = true;
+    websocket_state_of(stream)->is_mqtt = true;
 }
 
 static bool begin_compression(struct websocket_state *state)
@@ -186,7 +192,6 @@ static bool begin_compression(struct websocket_state *state)
     state->compression = calloc(1, sizeof *state->compression);
     if (state->compression == NULL)
         return false;
-    buffer_init(&state->compression->unsent, WEBSOCKET_DEFLATED_FRAME_MAX);
     state->reader.allows_compression = true;
     return true;
 }
@@ -247,15 +252,21 @@ static void move_pong_to_preamble(struct websocket_state *state)
     state->pong_len = 0;
 }
 
-static void begin_frame(struct websocket_state *state, const struct iovec *pieces, size_t count)
+static size_t total_bytes(const struct iovec *pieces, size_t count)
 {
-    char head[WEBSOCKET_CLIENT_HEAD_MAX];
-    size_t head_len;
-    uint64_t len = 0;
+    size_t len = 0;
 
     for (size_t i = 0; i < count; i++)
         len += pieces[i].iov_len;
-    state->frame_left = len < FRAME_BYTES_MAX ? len : FRAME_BYTES_MAX;
+    return len;
+}
+
+static void begin_frame(struct websocket_state *state, uint64_t len)
+{
+    char head[WEBSOCKET_CLIENT_HEAD_MAX];
+    size_t head_len;
+
+    state->frame_left = len;
     move_pong_to_preamble(state);
     head_len = websocket_write_head(head, state->frame_left);
     preamble_add(&state->preamble, head, mask_if_client(state, head, head_len, head_len));
@@ -328,7 +339,7 @@ static ssize_t write_frame(struct stream *stream, const struct iovec *pieces, si
     ssize_t n;
 
     if (state->frame_left == 0)
-        begin_frame(state, pieces, count);
+        begin_frame(state, min_of(total_bytes(pieces, count), FRAME_BYTES_MAX));
     n = stream_write(&state->below, all, gather_frame(state, pieces, count, all));
     if (n < 0)
         return copy_error(stream, n);
@@ -354,58 +365,120 @@ static size_t skip_bytes(const struct iovec *pieces, size_t count, size_t n, str
     return left;
 }
 
-/* Makes a frame from the first bytes of <pieces>, and keeps what the socket does not accept. Not inlined, so that
- * connections without compression do not pay for its large stack frame. */
-__attribute__((noinline)) static ssize_t
-begin_deflated_frame(struct websocket_state *state, const struct iovec *pieces, size_t count)
+/* Returns the length of the MQTT packet that begins <at> bytes into <pieces>, or 0 if its fixed header is incomplete
+ * (MQTT 3.1.1, section 2.2.3). */
+static size_t mqtt_packet_len(const struct iovec *pieces, size_t count, size_t at)
 {
-    struct compression *c = state->compression;
-    char room[WEBSOCKET_DEFLATED_FRAME_MAX];
+    size_t body_len = 0;
+
+    for (size_t digits = 1; digits <= 4; digits++) {
+        unsigned char digit;
+
+        for (at++; count > 0 && at >= pieces->iov_len; pieces++, count--)
+            at -= pieces->iov_len;
+        if (count == 0)
+            break;
+        digit = ((const unsigned char *)pieces->iov_base)[at];
+        body_len |= (size_t)(digit & 0x7f) << 7 * (digits - 1);
+        if (digit < 0x80)
+            return 1 + digits + body_len;
+    }
+    return 0;
+}
+
+/* Copies as many whole MQTT packets as fit into <room>, each in its own frame. Sets *text_len to their length. */
+static struct bytes frame_mqtt_packets(const struct iovec *pieces, size_t count,
+                                       char room[COPIED_BYTES_MAX], size_t *text_len)
+{
+    size_t offered = total_bytes(pieces, count), used = 0, at = 0, len;
+
+    *text_len = 0;
+    while ((len = mqtt_packet_len(pieces, count, at)) > 0 && *text_len + len <= offered &&
+           used + WEBSOCKET_HEAD_MAX + len <= COPIED_BYTES_MAX) {
+        used += websocket_write_head(room + used, len);
+        *text_len += len;
+        for (size_t n; len > 0; len -= n, used += n, at += n) {
+            if (at == pieces->iov_len)
+                pieces++, count--, at = 0;
+            n = min_of(len, pieces->iov_len - at);
+            memcpy(room + used, (const char *)pieces->iov_base + at, n);
+        }
+    }
+    return bytes_of(room, used);
+}
+
+/* Makes frames from the first bytes of <pieces>, and keeps what the socket does not accept. Not inlined, so that other
+ * connections do not pay for its large stack frame. */
+__attribute__((noinline)) static ssize_t
+begin_copied_frames(struct websocket_state *state, const struct iovec *pieces, size_t count)
+{
+    char room[COPIED_BYTES_MAX];
     ssize_t n = write_control_frames(state);
-    struct bytes frame;
+    struct bytes frames;
 
     if (n < 0)
         return n;
-    frame = websocket_deflate(&c->deflater, pieces, count, room, &c->text_left);
+    if (state->is_mqtt)
+        frames = frame_mqtt_packets(pieces, count, room, &state->text_left);
+    else
+        frames = websocket_deflate(&state->compression->deflater, pieces, count, room,
+                                   &state->text_left);
     n = stream_write(&state->below,
-                     &(struct iovec){.iov_base = (void *)frame.data, .iov_len = frame.len}, 1);
-    state->frame_left = frame.len - (n > 0 ? (size_t)n : 0);
+                     &(struct iovec){.iov_base = (void *)frames.data, .iov_len = frames.len}, 1);
+    state->frame_left = frames.len - (n > 0 ? (size_t)n : 0);
     if (state->frame_left > 0)
-        buffer_put(&c->unsent, bytes_after(frame, frame.len - state->frame_left));
+        buffer_put(&state->unsent, bytes_after(frames, frames.len - state->frame_left));
     return n;
 }
 
-/* The same contract as write_frame(). The text of a frame counts as written when the whole frame is. */
-static ssize_t write_deflated_frame(struct stream *stream, const struct iovec *pieces, size_t count)
+/* The same contract as write_frame(). The text of the frames counts as written when all of them are. */
+static ssize_t write_copied_frames(struct stream *stream, const struct iovec *pieces, size_t count)
 {
     struct websocket_state *state = websocket_state_of(stream);
-    struct compression *c = state->compression;
-    struct bytes unsent = buffer_bytes(&c->unsent);
-    size_t written = 0;
+    struct bytes unsent = buffer_bytes(&state->unsent);
+    size_t written;
     ssize_t n = 0;
 
-    if (c->text_left == 0) {
-        n = begin_deflated_frame(state, pieces, count);
+    if (state->text_left == 0) {
+        n = begin_copied_frames(state, pieces, count);
     } else if (unsent.len > 0) {
         n = stream_write(&state->below,
                          &(struct iovec){.iov_base = (void *)unsent.data, .iov_len = unsent.len},
                          1);
         if (n > 0)
-            buffer_take(&c->unsent, (size_t)n);
-        state->frame_left = c->unsent.len;
+            buffer_take(&state->unsent, (size_t)n);
+        state->frame_left = state->unsent.len;
     }
-    if (c->unsent.has_failed) {
+    if (state->unsent.has_failed) {
         stream->error = ENOMEM;
         return STREAM_FAILED;
     }
     if (n < 0 || state->frame_left > 0)
         return n < 0 ? copy_error(stream, n) : STREAM_AGAIN;
-    for (size_t i = 0; i < count; i++)
-        written += pieces[i].iov_len;
-    written = written < c->text_left ? written : c->text_left;
-    c->text_left -= written;
+    written = min_of(total_bytes(pieces, count), state->text_left);
+    state->text_left -= written;
     send_pong(state);
     return (ssize_t)written;
+}
+
+/* The same contract as write_frame(). MQTT allows several packets in a frame, but Paho C then leaves all but the first
+ * unread until more data arrives. Small packets are copied, so that their frames share a system call. */
+static ssize_t write_mqtt_frames(struct stream *stream, const struct iovec *pieces, size_t count)
+{
+    struct websocket_state *state = websocket_state_of(stream);
+
+    if (state->text_left > 0)
+        return write_copied_frames(stream, pieces, count);
+    if (state->frame_left == 0) {
+        size_t len = mqtt_packet_len(pieces, count, 0);
+
+        if (len == 0)
+            return STREAM_AGAIN;
+        if (len < total_bytes(pieces, count) && len <= COPIED_BYTES_MAX / 2)
+            return write_copied_frames(stream, pieces, count);
+        begin_frame(state, len);
+    }
+    return write_frame(stream, pieces, count);
 }
 
 /* Writes frame after frame until the socket is full: callers take a short write as a sign of that. */
@@ -420,8 +493,9 @@ static ssize_t write_frames(struct stream *stream, const struct iovec *pieces, s
         return STREAM_CLOSED;
     count = skip_bytes(pieces, count < PIECES_MAX ? count : PIECES_MAX, 0, rest);
     while (count > 0) {
-        ssize_t n = state->compression == NULL ? write_frame(stream, rest, count)
-                                               : write_deflated_frame(stream, rest, count);
+        ssize_t n = state->is_mqtt               ? write_mqtt_frames(stream, rest, count)
+                    : state->compression != NULL ? write_copied_frames(stream, rest, count)
+                                                 : write_frame(stream, rest, count);
 
         if (n < 0)
             return written > 0 ? written : n; /* the next write reports the error again */
@@ -583,9 +657,9 @@ static void release_websocket(struct stream *stream)
     struct websocket_state *state = websocket_state_of(stream);
 
     forget_request(state);
+    buffer_fini(&state->unsent);
     if (state->compression != NULL) {
         websocket_inflater_return(state->compression->inflater);
-        buffer_fini(&state->compression->unsent);
         free(state->compression);
     }
     if (state->below.transport != NULL)
@@ -597,11 +671,11 @@ static size_t memory_bytes(const struct stream *stream)
 {
     const struct websocket_state *state = websocket_state_of(stream);
     const struct compression *c = state->compression;
-    size_t bytes = sizeof *state + stream_memory_bytes(&state->below);
+    size_t bytes = sizeof *state + state->unsent.cap + stream_memory_bytes(&state->below);
 
     if (c == NULL)
         return bytes;
-    return bytes + sizeof *c + c->unsent.cap + (c->inflater == NULL ? 0 : WEBSOCKET_INFLATER_BYTES);
+    return bytes + sizeof *c + (c->inflater == NULL ? 0 : WEBSOCKET_INFLATER_BYTES);
 }
 
 static const struct stream_transport transport = {.read = read_frames,
@@ -625,6 +699,7 @@ struct stream *websocket_stream_below(struct stream *stream)
 static void set_transport(struct stream *stream, struct websocket_state *state)
 {
     state->result = WEBSOCKET_UPGRADE_MORE;
+    buffer_init(&state->unsent, COPIED_BYTES_MAX);
     state->below = *stream;
     stream->transport = &transport;
     stream->state = state;

@@ -7,7 +7,7 @@
  *
  * It runs on the transport that the stream had before, plain TCP or TLS.
  *
- * Writing     One stream_write() is sent in frames of at most 64 KiB.
+ * Writing     One stream_write() is sent in frames of at most 64 KiB, but each MQTT packet in its own frame.
  * Reading     Payloads are unmasked in place. A frame that violates RFC 6455 gives STREAM_FAILED with EBADMSG.
  * PING        Answered between two frames. If several arrive at once, only the last one is answered. If the socket is
  *             full, the PONG waits for the next read or write.
@@ -16,7 +16,8 @@
  * Threads     The same as for the stream, which may move to another thread between calls.
  * Cost        About 400 bytes a connection, at most 10 bytes for each frame, and one pass over the input.
  * Memory      Allocated only in websocket_stream_begin() and during the upgrade. With compression, a connection also
- *             holds an inflater in the middle of a message, and the rest of one frame while its socket is full. */
+ *             holds an inflater in the middle of a message. With compression or MQTT, it holds the rest of one write
+ *             while its socket is full. */
 #ifndef NATTER_LIB_WEBSOCKET_WEBSOCKET_STREAM_H
 #define NATTER_LIB_WEBSOCKET_WEBSOCKET_STREAM_H
 
@@ -33,7 +34,8 @@ bool websocket_stream_begin(struct stream *stream, const struct origin_policy *p
 /* Agrees to compression if the client offers it (websocket_deflate.h). Call it before the request is read. */
 void websocket_stream_allow_compression(struct stream *stream);
 
-/* Accepts the request of an MQTT client (websocket_upgrade_is_mqtt()). Call it before the request is read. */
+/* Accepts the request of an MQTT client (websocket_upgrade_is_mqtt()). Call it before the request is read. Only MQTT
+ * packets may be written then, and a write stops before a packet whose fixed header is incomplete. */
 void websocket_stream_allow_subprotocol(struct stream *stream);
 
 /* Passes the bytes of the request that the caller has read already. Call it at most once, before the next function. */

@@ -181,6 +181,28 @@ describe('MQTT over WebSocket', { concurrency: 3 }, () => {
         await until(() => heard[0] === 'hi');
     }));
 
+    for (const [scheme, block] of [['ws', 'no_tls: true'], ['wss', TLS]]) {
+        it(`sends each packet in its own frame, as Paho C needs, also when the socket is full (${scheme})`, withCluster(async (cluster) => {
+            const node = await mqttNode(cluster, 'write_deadline: "45s"', '', block);
+            const device = await openWebSocket(node, { scheme, ...TRUST });
+            await device.login();
+            await device.subscribe(['a']);
+            const frames = [];
+            device.websocket.removeAllListeners('message').on('message', (frame) => {
+                if (frames.push(frame.toString('latin1')) % 50 === 0) device.websocket.ping();
+            });
+            const sizeOf = (i) => (i % 500 === 499 ? 100000 : i % 50 === 49 ? i * 5 : i % 3000);
+            const packets = Array.from({ length: 6000 }, (_, i) => mqtt.encode.publish('a', String(i).padEnd(sizeOf(i))));
+            const publisher = await mqtt.connect(node.mqttPort);
+            device.websocket.pause();
+            publisher.write(packets.join(''));
+            await until(async () => (await devices(node)).some((c) => c.pending_bytes > 500000), 'the socket is full');
+            device.websocket.resume();
+            await until(() => frames.reduce((sum, frame) => sum + frame.length, 0) >= packets.join('').length);
+            assert.equal(frames.findIndex((frame, i) => frame !== packets[i]), -1);
+        }));
+    }
+
     it('obeys the rule for origins, and takes a token from a cookie', withCluster(async (cluster) => {
         const node = await mqttNode(cluster, 'authorization { token: t }', '',
             'no_tls: true, token_cookie: id, allowed_origins: ["http://shop.example"]');

@@ -123,6 +123,26 @@ static void accept_client(void)
     cr_assert_eq(memcmp(answer, "HTTP/1.1 101", 12), 0);
 }
 
+Test(websocket_stream, mqtt_packets_get_their_own_frames_wherever_the_writer_splits_them)
+{
+    static char packets[] = "\xd0\0\x30\3xyz\x40\2id";
+    const size_t len = sizeof packets - 1;
+
+    accept_client();
+    websocket_stream_allow_subprotocol(&server);
+    for (size_t end = 1; end < len; end++) {
+        for (size_t split = 0; split <= end; split++) {
+            ssize_t n = stream_write(
+                &server, (struct iovec[]){{packets, split}, {packets + split, end - split}}, 2);
+            size_t done = n == STREAM_AGAIN ? 0 : (size_t)n;
+
+            cr_assert_eq(stream_write(&server, &(struct iovec){packets + done, len - done}, 1),
+                         (ssize_t)(len - done));
+            EXPECT_SENT("\x82\2\xd0\0\x82\5\x30\3xyz\x82\4\x40\2id");
+        }
+    }
+}
+
 /* --- both sides are streams -------------------------------------------------------------------- */
 
 /* Makes this program the client, too. */
