@@ -306,7 +306,7 @@ static bool check_reply_permission(struct client *c, struct bytes reply)
 /* Applies end_user.h. False if the message must not be delivered. */
 static bool check_token_user(struct client *c, struct event *e)
 {
-    const char *error = end_user_check_message(c->login.user, e);
+    const char *error = end_user_check_message(c, e);
     enum status st =
         error == NULL && c->login.user->names_sender ? end_user_add_sender(c, e) : STATUS_OK;
 

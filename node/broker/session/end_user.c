@@ -6,7 +6,9 @@
 #include "lib/nats/headers.h"
 #include "lib/nats/server_info.h"
 #include "lib/nats/subject.h"
+#include "node/broker/client/stored.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
@@ -75,8 +77,10 @@ static const char *check_headers(struct bytes block, bool is_trusted)
     return is_trusted ? " with malformed headers" : " with malformed headers, or a status";
 }
 
-const char *end_user_check_message(const struct user *user, const struct event *e)
+const char *end_user_check_message(const struct client *c, const struct event *e)
 {
+    const struct user *user = c->login.user;
+
     if (!end_user_may_use(user, e->subject))
         return END_USER_NAME_ADVICE;
     if (!end_user_may_use(user, e->reply))
@@ -85,6 +89,11 @@ const char *end_user_check_message(const struct user *user, const struct event *
         return ", which has a wildcard or an empty token";
     if (user->is_end_user && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
         return " with a reply that has a wildcard or an empty token";
+    /* The response would be stored as the responder's message, outside the end user's quota. */
+    if (user->is_end_user && e->reply.len > 0 && c->account->has_last_values &&
+        !storable_is_inbox(subject_without_gateway(e->reply)) &&
+        store_callbacks->overlaps(c->account, subject_without_gateway(e->reply)))
+        return " with a reply subject that a last_value rule stores; use an inbox";
     if (user->is_end_user && !bytes_are_ascii(bytes_of(e->payload.data, e->header_len)))
         return " with a header that is not ASCII";
     if (e->header_len > 0)

@@ -27,9 +27,9 @@ bool end_user_may_use(const struct user *user, struct bytes name);
  * violation, a constant text. */
 const char *end_user_check_sid(const struct user *user, struct bytes sid);
 
-/* Returns NULL if <user>, who must be of AUTH_JWT, may send the message. Otherwise returns the end of the permissions
- * violation, a constant text. */
-const char *end_user_check_message(const struct user *user, const struct event *e);
+/* Returns NULL if the client, whose user must be of AUTH_JWT, may send the message. Otherwise returns the end of the
+ * permissions violation, a constant text. */
+const char *end_user_check_message(const struct client *c, const struct event *e);
 
 /* Call it for a denied publish. Reports a problem if it looks like the response of a backend whose allow_responses does
  * not cover it, for example after a reconnect. A late answer to a health check is harmless, and is not reported. */
