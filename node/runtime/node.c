@@ -353,6 +353,9 @@ static bool is_all_written(struct node *node)
     if (!node->has_left_cluster && (atomic_load(&node->broker.connections) > 0 ||
                                     atomic_load(&node->broker.lingering_clients) > 0))
         return false;
+    /* A client that does not read must leave time for flushing the routes. */
+    if (!node->has_left_cluster && clock_now_ns() + 2 * CLOSE_ROUTES_NS >= node->leaves_by_ns)
+        return true;
     for (unsigned i = 0; i < node->worker_count; i++) {
         if (atomic_load(&node->workers[i].ending_count) > 0)
             return false;
