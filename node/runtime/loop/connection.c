@@ -21,9 +21,6 @@
 #include <stdlib.h>
 
 #define WRITE_PIECES 64
-/* connection_drop_unsent() spares connections with less output than this. */
-#define UNSENT_BYTES_KEPT ((size_t)64 << 10)
-
 /* The most unsent output of a route that the kernel may have. The rest waits in the node, in a queue for each
  * account, so that one account's backlog does not delay the others. */
 #define ROUTE_UNSENT_BYTES (128u << 10)
@@ -247,7 +244,7 @@ void connection_drop_unsent(struct worker *worker, bool only_end_users)
 {
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         next = conn->next;
-        if (conn->ending != NULL && conn->ending->unsent.outbox.pending >= UNSENT_BYTES_KEPT &&
+        if (conn->ending != NULL && ending_is_costly(conn->ending) &&
             (!only_end_users || conn->ending->is_of_end_user)) {
             conn->ending->unsent.reason = LOSS_OUT_OF_MEMORY;
             connection_abort(conn);

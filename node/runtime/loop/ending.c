@@ -14,6 +14,7 @@
 #include <linux/sockios.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
+#include <sys/socket.h>
 
 /* After the last byte was written, the other side has LINGER_SECONDS to close. During a shutdown, the node closes idle
  * connections earlier: without unread input, closing destroys nothing. */
@@ -23,6 +24,9 @@
 #define IDLE_CHECK_SECONDS 0.02
 #define DISCARDED_BYTES_MAX (4u << 20)
 #define LINGERING_MAX 256 /* unauthenticated peers of one worker, so that descriptors remain */
+#define DELIVERY_CHECK_SECONDS 0.1 /* see close_when_delivered() */
+#define ORPHANED_BYTES_MAX 1024    /* enough for an error message */
+#define COSTLY_BYTES ((size_t)64 << 10)
 
 static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events);
 
@@ -47,6 +51,37 @@ static void start_write_deadline(struct connection *conn)
     set_end_timer(conn, (double)deadline_ns / 1e9);
 }
 
+/* Updates <kernel_bytes>, and returns whether that is too much to leave behind. The kernel keeps the output of a closed
+ * socket for minutes, so a client that never reads could fill the node's memory by reconnecting. */
+static bool has_output_in_kernel(struct connection *conn)
+{
+    struct ending *ending = conn->ending;
+    struct sockaddr_storage address;
+
+    if ((!ending->is_of_end_user && !ending->is_limited) || ending->why == STATUS_SHUTDOWN)
+        return false;
+    ending->kernel_bytes = tcp_socket_unsent_bytes(conn->stream.fd);
+    /* After a reset, the kernel still reports these bytes, but no peer. */
+    return ending->kernel_bytes > ORPHANED_BYTES_MAX &&
+           getpeername(conn->stream.fd, (struct sockaddr *)&address,
+                       &(socklen_t){sizeof address}) == 0;
+}
+
+/* Closes the socket, but first gives the kernel until the write deadline for output that ending_free() would discard. */
+static void close_when_delivered(struct connection *conn)
+{
+    struct ending *ending = conn->ending;
+
+    if (clock_now_ns() >= ending->delivers_by_ns || !has_output_in_kernel(conn) ||
+        (ending->is_limited && conn->worker->lingering > LINGERING_MAX)) {
+        connection_abort(conn);
+        return;
+    }
+    ending->is_delivering = true;
+    connection_watch(conn, 0);
+    set_end_timer(conn, DELIVERY_CHECK_SECONDS);
+}
+
 /* Everything is written. Waits for the other side to close, unless waiting is useless or too many connections wait.
  * <has_said_close>: the last bytes explain the end, as a WebSocket close frame or a TLS alert does. */
 static void start_lingering(struct connection *conn, bool has_said_close)
@@ -55,7 +90,7 @@ static void start_lingering(struct connection *conn, bool has_said_close)
 
     if (conn->is_input_over || (!has_said_close && !peer_may_read_on(ending->why)) ||
         (ending->is_limited && conn->worker->lingering > LINGERING_MAX)) {
-        connection_abort(conn);
+        close_when_delivered(conn);
         return;
     }
     ending->is_written = true;
@@ -83,6 +118,7 @@ static void write_unsent(struct connection *conn)
         }
         outbox_consume(&ending->unsent.outbox, &conn->worker->shard.slices, (size_t)n);
     }
+    (void)has_output_in_kernel(conn); /* for ending_is_costly() */
     if (ending->unsent.outbox.pending == 0 && ending->has_reason)
         said_close = 0;
     else if (ending->unsent.outbox.pending == 0)
@@ -116,6 +152,10 @@ void ending_begin(struct connection *conn)
 {
     bool is_refused = conn->handshake != NULL && conn->peer->status == STATUS_TLS_HANDSHAKE;
     bool has_reason = conn->peer->kind->explain != NULL;
+    /* Whether closing discards what the kernel has not sent yet. A protocol that explains the end does so even to a
+     * slow consumer, so its output is only discarded when memory has run out. */
+    bool discards = has_reason ? conn->peer->status == STATUS_OUT_OF_MEMORY
+                               : status_discards_output(conn->peer->status);
     struct ending *ending;
 
     /* A session also ends with this status to pass its socket on to a new client, for an HTTP request. */
@@ -123,10 +163,7 @@ void ending_begin(struct connection *conn)
         return;
 
     ending = conn->handshake == NULL || is_refused ? make_ending(conn) : NULL;
-    /* Decide whether closing discards what the kernel has not sent yet. A protocol that explains the end does so even
-     * to a slow consumer, so its output is only discarded when memory has run out. */
-    if (has_reason ? conn->peer->status == STATUS_OUT_OF_MEMORY
-                   : status_discards_output(conn->peer->status))
+    if (discards)
         tcp_socket_discard_on_close(conn->stream.fd);
     if (ending == NULL) {
         connection_abort(conn);
@@ -145,6 +182,7 @@ void ending_begin(struct connection *conn)
         return;
     }
     start_write_deadline(conn);
+    ending->delivers_by_ns = discards ? 0 : ending->ends_by_ns;
     write_unsent(conn);
 }
 
@@ -182,11 +220,13 @@ static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
+    if (ending->is_delivering || (ending->is_written && clock_now_ns() >= ending->ends_by_ns))
+        close_when_delivered(conn);
     /* If this process was suspended or got no CPU time, the other side gets a new deadline. */
-    if (!ending->is_written &&
-        keepalive_was_stopped(&conn->worker->shard, ending->ends_by_ns, clock_now_ns()))
+    else if (!ending->is_written &&
+             keepalive_was_stopped(&conn->worker->shard, ending->ends_by_ns, clock_now_ns()))
         start_write_deadline(conn);
-    else if (!ending->is_written || clock_now_ns() >= ending->ends_by_ns)
+    else if (!ending->is_written)
         connection_abort(conn);
     else if (!ending->is_output_over && !end_output(conn))
         set_end_timer(conn, IDLE_CHECK_SECONDS);
@@ -211,7 +251,7 @@ static void discard_input(struct connection *conn)
     if (!conn->ending->is_written && n != STREAM_FAILED)
         connection_watch(conn, EV_WRITE); /* the other side may have closed only its sending half */
     else
-        connection_abort(conn);
+        close_when_delivered(conn);
 }
 
 void ending_event(struct connection *conn, int events)
@@ -222,12 +262,18 @@ void ending_event(struct connection *conn, int events)
         discard_input(conn);
 }
 
+bool ending_is_costly(const struct ending *ending)
+{
+    return ending->is_delivering ||
+           ending->unsent.outbox.pending + ending->kernel_bytes >= COSTLY_BYTES;
+}
+
 void ending_free(struct connection *conn)
 {
     struct worker *worker = conn->worker;
     struct ending *ending = conn->ending;
 
-    if (ending->unsent.outbox.pending > 0)
+    if (ending->unsent.outbox.pending > 0 || has_output_in_kernel(conn))
         tcp_socket_discard_on_close(conn->stream.fd);
     lost_drop_unsent(&worker->shard, &ending->unsent);
     ev_timer_stop(worker->loop, &ending->timer);

@@ -3,7 +3,7 @@
  * It writes the rest of the output, and then waits for the other side to close: closing a socket with unread input
  * makes the kernel send a reset, and the other side could then miss the last bytes, such as an -ERR.
  *
- *     ending_begin() --> write_unsent() --> start_lingering() --> end_output() --> connection_abort()
+ *     ending_begin() --> write_unsent() --> start_lingering() --> end_output() --> close_when_delivered()
  *
  * connection_flush() starts this sequence. The wait for the other side is called *lingering*. All input is
  * discarded. connection_abort() closes the socket and frees the connection, also at a normal end.
@@ -27,13 +27,16 @@ struct ending {
     bool has_reason;
     bool is_written;         /* nothing is left to write: waits for the other side */
     bool is_output_over;     /* this side has shut down its half of the connection */
+    bool is_delivering;      /* waits only for the kernel to send the rest */
     bool is_limited;         /* counts towards LINGERING_MAX */
     bool is_of_end_user;     /* the client was an end user with a token */
     struct account *account; /* of a client; otherwise NULL */
     struct unsent unsent;    /* output left when the session ended */
     size_t discarded_bytes;  /* input discarded since then */
+    uint32_t kernel_bytes;   /* output in the socket, if that was measured */
     ev_timer timer;
-    uint64_t ends_by_ns; /* close at this time, even if something is left */
+    uint64_t ends_by_ns;     /* stop writing or lingering at this time */
+    uint64_t delivers_by_ns; /* stop waiting for the kernel at this time */
 };
 
 /* Ends the session of a closing peer at once, so that other clients and nodes see it. Its remaining output is written
@@ -42,6 +45,9 @@ void ending_begin(struct connection *connection);
 
 /* Handles the events of the socket. May free <connection>. */
 void ending_event(struct connection *connection, int events);
+
+/* Whether the connection should be aborted under memory pressure, because of its undelivered output. */
+bool ending_is_costly(const struct ending *ending);
 
 /* Frees connection->ending, with what is left of the output. For connection_abort(). */
 void ending_free(struct connection *connection);

@@ -683,7 +683,7 @@ static void close_stalled_end_users(struct pressure_end *end, struct worker *wor
         end->budget.bytes / 8 > END_USER_BYTES_MIN ? end->budget.bytes / 8 : END_USER_BYTES_MIN;
 
     if (shard->now_ns < end->end_users_due_ns ||
-        sum_block_bytes(end->pressure) < end->budget.bytes / 3)
+        sum_message_bytes(end->pressure) < end->budget.bytes / 3)
         return;
     end->end_users_due_ns = shard->now_ns + measuring_interval_ns(shard, END_USERS_NS);
     /* Ended connections count towards no limit of an end user, so one end user can have hundreds. */

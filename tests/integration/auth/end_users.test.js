@@ -6,13 +6,14 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const http = require('node:http');
 const { once } = require('node:events');
+const { setTimeout: sleep } = require('node:timers/promises');
 const nats = require('nats');
 const mqtt = require('../../support/js/mqtt.js');
 const resp = require('../../support/js/resp.js');
 const { dial, listen, startMember, until } = require('../../support/harness');
 const { admit, logIn, startService } = require('../../support/js/callout.js');
 const { Key } = require('../../support/js/operator.js');
-const { encode, guideConfig, tokenOf } = require('../../support/js/tokens.js');
+const { encode, guideConfig, tokenEntry, tokenOf } = require('../../support/js/tokens.js');
 
 const BACKEND = { authorization: `Basic ${btoa('backend:x')}` };
 const bearer = (...args) => ({ authorization: `Bearer ${tokenOf(...args)}` });
@@ -184,6 +185,40 @@ it('drops the output of the ended connections of an end user before there is mem
         await until(async () => (await node.page('varz')).connections === 1);
     }
     assert.doesNotMatch(node.log, /memory.pressure/);
+});
+
+// Returns an end user who has ended its connection with 500 kB of unread output, which fits into the kernel's buffer.
+async function endWithUnreadOutput(node, end) {
+    const eve = (await person(node, 'eve', 'SUB news.> 1\r\n')).pause();
+    await backend(node, `PUB news.a 500000\r\n${'x'.repeat(499997)}END\r\n`);
+    end(eve);
+    await until(async () => (await node.page('varz')).connections === 1);
+    return eve;
+}
+
+for (const [how, end] of [['a half-close', (socket) => socket.end()], ['an error', (socket) => socket.write('NONSENSE\r\n')]]) {
+    it(`leaves no output of an end user in the kernel after ${how}`, async (t) => {
+        const node = await startMember(t, `write_deadline: "2s"\n${guideConfig()}`);
+        const eve = await endWithUnreadOutput(node, end);
+        const hex = (port) => port.toString(16).toUpperCase().padStart(4, '0');
+        const withOutput = new RegExp(`:${hex(node.port)} \\w+:${hex(eve.localPort ?? 0)} .. (?!00000000)`);
+        await until(() => !withOutput.test(fs.readFileSync('/proc/net/tcp', 'latin1')), 'the socket is gone');
+    });
+
+    it(`lets an end user read the rest of its output after ${how}`, async (t) => {
+        const eve = await endWithUnreadOutput(await startMember(t, `write_deadline: "10m"\n${guideConfig()}`), end);
+        await sleep(1500); // longer than the node waits for a client to close
+        eve.resume();
+        await until(() => eve.isClosed);
+        assert.ok(eve.text.includes('END\r\n'));
+    });
+}
+
+it("refuses a reply subject that would store a response outside the end user's quota", async (t) => {
+    const node = await startMember(t, `last_value: ["room.>"]
+        authorization { timeout: 45, tokens: [${tokenEntry('permissions { publish: [api, answer, "room.eve"] }')}] }`);
+    const eve = await person(node, 'eve', 'PUB api answer 0\r\n\r\nPUB api _INBOX._user.eve.1 0\r\n\r\n');
+    assert.match(await say(eve, 'PUB api room.eve 0\r\n\r\n'), /Permissions Violation .* use an inbox/);
 });
 
 it('lets an end user who changes subscriptions wait alone', async (t) => {
