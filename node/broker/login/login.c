@@ -153,6 +153,11 @@ static enum status log_refusal(struct peer *p, const char *reason)
 
 static enum status leave_unjudged(struct peer *p, const char *reason)
 {
+    const struct connect_options *connect = p->kind->login->connect_of(p);
+
+    /* nats.py takes a silent close for success, and hangs before version 2.12. It retries after any error. */
+    if (p->kind->send_error == NULL && connect != NULL && text_equal(connect->lang, "python3"))
+        peer_explain(p, STATUS_AUTH_TIMEOUT);
     atomic_fetch_add(&p->shard->broker->unjudged_logins, 1);
     atomic_store(&p->shard->broker->unjudged_ns, p->shard->now_ns);
     log_ratelimited(LOG_WARN, "login.not_judged", "cid=%llu ip=%s port=%u reason=\"%s\"",

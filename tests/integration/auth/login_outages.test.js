@@ -44,6 +44,13 @@ it('calls no login wrong while the callout service is absent', async (t) => {
     assert.match((await node.page('varz')).natter.problems.logins, /could not check some logins/);
 });
 
+it('sends nats.py an error if its login cannot be checked, because it takes silence for success', async (t) => {
+    const socket = listen(dial((await startMember(t, CALLOUT)).port));
+    socket.write('CONNECT {"user":"ann","pass":"x","lang":"python3"}\r\nPING\r\n');
+    await socket.closes();
+    assert.match(socket.text, /-ERR 'Authentication Timeout'\r\n$/);
+});
+
 it('sends the service 500 requests at once', async (t) => {
     const node = await startMember(t, CALLOUT);
     const service = await logIn(node.port, { user: 'auth', pass: 'x' });
