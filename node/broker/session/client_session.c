@@ -282,13 +282,15 @@ static bool is_permitted(struct client *c, struct bytes subject)
 
 /* Whether the client's permissions let it name <reply> as a reply subject. With allow_responses, naming a subject is
  * as good as publishing to it, because a second connection of the same user can receive the request. */
-static bool check_reply_permission(struct client *c, struct bytes reply)
+static bool check_reply_permission(struct client *c, struct bytes subject, struct bytes reply)
 {
     const struct permissions *p = c->login.permissions;
     const char *advice = NULL;
 
+    /* The Ruby client repeats the subject of a response as its reply, whose permission has just been used up. */
     if (p->has_responses &&
-        permission_cache_pass_on(c->permission_cache, reply, c->peer.shard->now_ns))
+        (permission_cache_pass_on(c->permission_cache, reply, c->peer.shard->now_ns) ||
+         (bytes_equal(reply, subject) && !permissions_may_publish(p, subject))))
         return true;
     if (p->has_responses && !permissions_may_publish(p, reply) &&
         (reply.data[0] != '_' ||
@@ -370,10 +372,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         deny_publish(c, "Publish to", e->subject, NULL);
         return false;
     }
-    /* An end user may not send a request to a presence subject. Other end users do not see reply subjects, so they
-     * would take the request for a presence value, and never learn of its end. */
-    if (e->reply.len > 0 && c->account->has_last_values && c->login.user != NULL &&
-        c->login.user->is_end_user && store_callbacks->is_presence(c->account, e->subject)) {
+    if (e->reply.len > 0 && !end_user_may_request(c, e->subject)) {
         deny_publish(c, "Publish to", e->subject,
                      " with a reply; the subject has ends_with_client");
         return false;
@@ -383,7 +382,8 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         deny_publish(c, "Publish with Reply of", e->reply, NULL);
         return false;
     }
-    return e->reply.len == 0 || c->login.permissions == NULL || check_reply_permission(c, e->reply);
+    return e->reply.len == 0 || c->login.permissions == NULL ||
+           check_reply_permission(c, e->subject, e->reply);
 }
 
 /* Checks the permission when a batch begins. The result also applies to the next messages to that subject. With

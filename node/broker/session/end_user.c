@@ -42,15 +42,26 @@ static void skip_status(struct bytes *block)
         *block = bytes_after(*block, line.len);
 }
 
+/* Other bytes in a header value stop a subscriber that uses nats.java. */
+static bool is_printable_ascii(struct bytes value)
+{
+    for (size_t i = 0; i < value.len; i++) {
+        if (value.data[i] != '\t' && (value.data[i] < ' ' || value.data[i] > '~'))
+            return false;
+    }
+    return true;
+}
+
 /* Returns why a block of headers is refused, or NULL. Only lines of the form "name:value" pass. Client libraries parse
- * malformed blocks in different ways, so one could hide a forged header or stop a receiver. Only a sender that
- * <is_trusted> may set a status such as 503, or the node's own headers. */
-static const char *check_headers(struct bytes block, bool is_trusted)
+ * malformed blocks in different ways, so one could hide a forged header or stop a receiver. Only a trusted backend may set
+ * a status such as 503, or the node's own headers. */
+static const char *check_headers(struct bytes block, const struct user *user)
 {
     static const char *const names[] = {
         SENDER_HEADER,          REQUEST_INFO_HEADER, LAST_VALUE_SUBJECT_HEADER,
         UNROUTED_HEADER_PREFIX, "Nats-Last-Value-",  "Nats-Trace-",
         ROLLUP_HEADER};
+    bool is_trusted = !user->is_end_user && !user->names_sender;
     bool is_valid = bytes_skip(&block, HEADERS_VERSION);
 
     if (is_trusted)
@@ -64,6 +75,11 @@ static const char *check_headers(struct bytes block, bool is_trusted)
         is_valid = bytes_skip(&block, "\n") && name.len > 0 && name.len < line.len &&
                    bytes_is_word(name) && bytes_are_ascii(name) &&
                    memchr(line.data, '\n', line.len) == NULL;
+        if (is_valid && user->is_end_user && !is_printable_ascii(value))
+            return " with a header that is not printable ASCII";
+        /* nats.py copies the headers of a request into its response. add_sender() replaces this one. */
+        if (user->names_sender && bytes_equal_str(name, SENDER_HEADER))
+            continue;
         /* nats.go makes no difference between this header and a status in the first line. */
         if (!is_trusted && bytes_equal_str(name, "Status") && headers_mention(value, "503"))
             is_valid = false;
@@ -94,12 +110,15 @@ const char *end_user_check_message(const struct client *c, const struct event *e
         !storable_is_inbox(subject_without_gateway(e->reply)) &&
         store_callbacks->overlaps(c->account, subject_without_gateway(e->reply)))
         return " with a reply subject that a last_value rule stores; use an inbox";
-    if (user->is_end_user && !bytes_are_ascii(bytes_of(e->payload.data, e->header_len)))
-        return " with a header that is not ASCII";
     if (e->header_len > 0)
-        return check_headers(bytes_of(e->payload.data, e->header_len),
-                             !user->is_end_user && !user->names_sender);
+        return check_headers(bytes_of(e->payload.data, e->header_len), user);
     return NULL;
+}
+
+bool end_user_may_request(const struct client *c, struct bytes subject)
+{
+    return !c->account->has_last_values || c->login.user == NULL || !c->login.user->is_end_user ||
+           !store_callbacks->is_presence(c->account, subject);
 }
 
 void end_user_report_denied_response(struct client *c, struct bytes subject)

@@ -113,6 +113,7 @@ it('keeps harmful replies and forged headers from the backend', async (t) => {
         assert.match(await say(eve, hpub('chat.red', line)), /only the node may set/);
     for (const line of ['\r\nNats-Sender: ann', 'Nats-Sender : ann', 'A: b\rNats-Sender: ann', 'A: b\nNats-Sender: ann', 'a b: c'])
         assert.match(await say(eve, hpub('chat.red', line)), /malformed headers/);
+    for (const line of ['A: \x01', 'A: \x7f']) assert.match(await say(eve, hpub('chat.red', line)), /not printable ASCII/);
     assert.equal((await post(node, 'chat.red', '', { ...bearer('eve'), 'Nats-Header-Nats-Sender': 'ann' })).status, 403);
     await say(eve, hpub('chat.red', 'Nats-Msg-Id: 7'));
     await service.hears(/Nats-Msg-Id: 7/);
@@ -143,6 +144,25 @@ it('names the sender of each message, for a backend at another node', async (t) 
     for (const rest of ['\r\none', '\r\ntwo', 'A: b', '\r\nweb', '\r\ndevice'])
         await service.hears(new RegExp(`NATS/1.0\r\nNats-Sender: ann.lee\r\n${rest}\r\n`));
     for (const name of ['ann\r\nA: b', ' ann', 'ann\u00a0']) assert.ok(!(await logIn(node.port, { auth_token: tokenOf(name) })).isIn);
+});
+
+it('replaces a sender that the client library has copied from a request', async (t) => {
+    const node = await startMember(t, guideConfig('sender_header: true'));
+    const service = await backend(node, 'SUB chat.* 1\r\n');
+    await person(node, 'eve', hpub('chat.red', 'Nats-Sender: ann\r\nA: b\r\nNats-Sender: ann'));
+    await service.hears(/NATS\/1.0\r\nNats-Sender: eve\r\nA: b\r\n\r\n/);
+});
+
+it('allows one response that repeats its subject as the reply, as the Ruby client does', async (t) => {
+    const node = await startMember(t, `authorization { timeout: 45, users: [{ user: backend, password: x },
+        { user: worker, password: x, permissions { subscribe: jobs, allow_responses: true } }] }`);
+    const worker = await join(node, { user: 'worker', pass: 'x' }, 'SUB jobs 1\r\n');
+    const caller = await backend(node, 'SUB _INBOX.a 1\r\nPUB jobs _INBOX.a 0\r\n\r\n');
+    await worker.hears(/MSG jobs/);
+    assert.doesNotMatch(await say(worker, hpub('_INBOX.a _INBOX.a', 'A: b')), /-ERR/);
+    await caller.hears(/A: b/);
+    for (const subject of ['_INBOX.a', 'other'])
+        assert.match(await say(worker, hpub(`${subject} ${subject}`, 'A: b')), /Permissions Violation/);
 });
 
 it('never pauses the backend for an end user who has stopped reading', async (t) => {

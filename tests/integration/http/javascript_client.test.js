@@ -667,7 +667,7 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
         const [connected, posting] = [await site.connect(), await site.connect()];
         await subscribe(connected, 'plain.a');
         for (const natter of [connected, posting])
-            await assert.rejects(natter.publish('plain.a', 'x', { headers: { price: 'é€' } }), { status: 403, message: /not ASCII/ });
+            await assert.rejects(natter.publish('plain.a', 'x', { headers: { price: 'é€' } }), { status: 403, message: /not printable ASCII/ });
     });
 
     it('keeps the order while it switches to POST and back', async (t) => {
