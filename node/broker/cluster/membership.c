@@ -284,7 +284,7 @@ static bool is_silent(const struct route *route)
            (route->peer.status == STATUS_AUTH_TIMEOUT || route->peer.status == STATUS_STALE);
 }
 
-void membership_end_dial(struct route *route, const char *reason)
+void membership_end_dial(struct route *route, bool has_timed_out, const char *reason)
 {
     struct dial_target *dial_target = route->dial_target;
 
@@ -293,7 +293,7 @@ void membership_end_dial(struct route *route, const char *reason)
         return;
     dial_target->readiness = admission_readiness_of(route);
     membership_dial_failed(route->cluster, dial_target,
-                           is_silent(route) ? DIAL_TARGET_SILENT : DIAL_TARGET_REFUSES, reason,
+                           has_timed_out ? DIAL_TARGET_SILENT : DIAL_TARGET_REFUSES, reason,
                            now_of(route->cluster));
 }
 
@@ -657,7 +657,7 @@ void membership_route_closed(struct cluster *cluster, struct route *route)
 {
     if (route->link.is_registered)
         unregister_route(cluster, route);
-    membership_end_dial(route, close_reason(route));
+    membership_end_dial(route, is_silent(route), close_reason(route));
     cluster->has_changed = true;
 }
 

@@ -69,6 +69,8 @@ static bool close_peer(struct connection *conn, enum status why)
     return false;
 }
 
+static const char timed_out[] = "handshake timed out";
+
 /* Logs the failure and closes the peer. Failed dials are reported to membership, as if the node had been
  * unreachable. */
 static bool fail_handshake(struct connection *conn, const char *reason)
@@ -79,7 +81,7 @@ static bool fail_handshake(struct connection *conn, const char *reason)
     if (p->type == PEER_LEAF) {
         leaf_session_handshake_failed(leaf_of(conn->peer), reason);
     } else if (p->type == PEER_ROUTE && route_of(conn->peer)->link.is_dialled) {
-        membership_end_dial(route_of(conn->peer), reason);
+        membership_end_dial(route_of(conn->peer), reason == timed_out, reason);
     } else if (p->type == PEER_CLIENT) {
         log_ratelimited(LOG_INFO, "client.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
                         cid, p->ip, p->port, reason);
@@ -432,7 +434,7 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
         /* a plain client may wait for INFO; a plain route would have sent CONNECT */
         finish_tls(conn);
     } else {
-        fail_handshake(conn, "handshake timed out");
+        fail_handshake(conn, timed_out);
     }
 }
 

@@ -341,7 +341,7 @@ static void on_read_failure(struct connection *conn)
 
     if (route != NULL && conn->stream.transport != NULL && conn->stream.error == EPROTO) {
         tls_stream_explain(&conn->stream, reason, sizeof reason);
-        membership_end_dial(route, reason);
+        membership_end_dial(route, false, reason);
     }
     peer_close(conn->peer, conn->stream.error == EPROTO    ? STATUS_TLS_VIOLATION
                            : conn->stream.error == EBADMSG ? STATUS_BAD_FRAME
