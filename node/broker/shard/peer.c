@@ -45,6 +45,22 @@ static void join_queue(struct peer *p, struct peer_queue *queue)
     p->queue = queue;
 }
 
+void peer_mark_polled(struct peer *p)
+{
+    if (p->queue == &p->flow->peers)
+        return;
+    p->is_dirty |= p->queue != NULL;
+    join_queue(p, &p->shard->polled);
+}
+
+void peer_end_poll(struct shard *shard)
+{
+    for (struct peer *p; (p = shard->polled.newest) != NULL;) {
+        leave_queue(p);
+        peer_mark_ready(p);
+    }
+}
+
 /* Whether the client just consumes a stream of messages, so that a short delay does no harm. This excludes requesters
  * and responders, which have sent something lately, and the first message after a silence. */
 static bool only_listens(const struct peer *p)

@@ -386,6 +386,11 @@ void peer_mark_dirty(struct peer *p);
 /* Queues the peer for its account's turn because its socket is ready. */
 void peer_mark_ready(struct peer *p);
 
+/* The same for the results of one poll, which libev reports in reverse order. peer_end_poll() queues these peers in the
+ * order in which their input has arrived, since clients expect a SUB to precede a later PUB on another connection. */
+void peer_mark_polled(struct peer *p);
+void peer_end_poll(struct shard *shard);
+
 /* Schedules the write of new output. Usually that is the same as peer_mark_dirty(). But if the publisher sends very
  * much (shard->is_bulk), up to PEER_BULK_BYTES may collect first, which saves system calls.
  *

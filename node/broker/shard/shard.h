@@ -115,6 +115,7 @@ struct shard {
     _Atomic uint32_t client_count; /* the clients among them; any thread may read it */
     uint64_t peers_added;
     struct flows ready; /* peers that have sent something, or are dirty: see peer_mark_dirty() */
+    struct peer_queue polled; /* see peer_mark_polled() */
     /* peers with messages that may wait a little: see peer_mark_unwritten() */
     struct peer_queue unwritten;
     uint64_t written_ns;         /* when some of these were last written */

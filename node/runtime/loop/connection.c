@@ -500,7 +500,8 @@ static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int events)
         conn->worker->shard.now_ns = clock_now_ns();
         ending_event(conn, events);
     } else if ((events & ~conn->events) != 0) {
-        note_events(conn, events);
+        conn->events |= events & (EV_READ | EV_WRITE);
+        peer_mark_polled(conn->peer);
     } else {
         connection_watch(conn, 0);
     }

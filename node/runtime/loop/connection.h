@@ -5,7 +5,7 @@
  *
  * libev's callback does no I/O for a peer. It only notes the events, so that the broker can serve accounts fairly:
  *
- *     on_socket_event() --> peer_mark_ready() ... turn_serve() --> connection_serve() --> on_readable()
+ *     on_socket_event() --> peer_mark_polled() ... turn_serve() --> connection_serve() --> on_readable()
  *     the broker appends output, peer_mark_dirty() ... turn_serve() --> connection_flush() --> write_outbox()
  *
  * peer_close() only marks a peer as closing. The next connection_flush() begins to free it.

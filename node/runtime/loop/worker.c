@@ -345,6 +345,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
 
     (void)events;
     step_end(shard); /* of tasks from other threads */
+    peer_end_poll(shard);
     worker_receive(worker);
     turn_serve(shard, &turn_callbacks, has_handshakes(worker));
     handshake_turn(worker);

@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const tls = require('node:tls');
 const nats = require('nats');
-const { file, tlsBlock, until, withCluster } = require('../../support/harness');
+const { file, startServer, tlsBlock, until, withCluster } = require('../../support/harness');
 const resp = require('../../support/js/resp.js');
 
 const TLS = tlsBlock(); // making the keys blocks this process, so do it before any test waits
@@ -133,4 +133,19 @@ describe('the Redis port', { concurrency: 3 }, () => {
             await node.stop();
         }));
     }
+});
+
+it('handles connections in the order of their input, since redis-py publishes without awaiting its subscription', async (t) => {
+    const node = await startServer({ killAfter: t, args: ['--shards', '1'],
+        config: ({ redisPort }) => `redis { listen: "127.0.0.1:${redisPort}" }` });
+    await node.logs('node.ready');
+    const [reader, ...publishers] = await Promise.all([0, 1, 2, 3].map(() => resp.connect(node.redisPort)));
+    for (const client of [...publishers, reader, reader]) await client.call('PING');
+    node.signal('SIGSTOP');
+    await until(() => fs.readFileSync(`/proc/${node.pid}/stat`, 'latin1').includes(') T '));
+    await reader.write('SUBSCRIBE news\r\n');
+    for (const [i, client] of publishers.entries()) await client.write(`PUBLISH news ${i}\r\n`);
+    node.signal('SIGCONT');
+    for (const client of publishers) assert.equal(await client.next(), 1);
+    for (const expected of [1, '0', '1', '2']) assert.equal((await reader.next())[2], expected);
 });
