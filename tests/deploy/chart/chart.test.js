@@ -360,6 +360,13 @@ describe("manifests", () => {
     assert.match(objects.map(({ data }) => data?.["lookupd.conf"]).join(), /allowed_hosts.*-api\.\w+\.svc\.corp\.example/);
   });
 
+  it("send the Redis connections of a pod to one node, under a certified name", () => {
+    const objects = render("certificates", "--set", "redis.enabled=true");
+    assert.equal(find(objects, "Service", "shop-natter-redis").spec.sessionAffinity, "ClientIP");
+    assert.equal(find(objects, "Service", "shop-natter").spec.sessionAffinity, undefined);
+    assert.ok(find(objects, "Certificate", "shop-natter-clients").spec.dnsNames.includes("shop-natter-redis"));
+  });
+
   it("open DNS only on request, for the named accounts, to CoreDNS", () => {
     assert.ok(!rendered.default.some(({ metadata }) => metadata.name === "shop-natter-dns"));
     assert.match(refusal("--set", "dns.enabled=true"), /dns\.accounts: name the accounts/);

@@ -21,6 +21,9 @@ spec:
     {{- include "natter.serviceNames" (dict "root" $ "service" (printf "%s-lookupd" $name)) | nindent 4 }}
     {{- else }}
     {{- include "natter.serviceNames" (dict "root" $ "service" $name) | nindent 4 }}
+    {{- if and (eq $for "clients") $.Values.redis.enabled }}
+    {{- include "natter.serviceNames" (dict "root" $ "service" (printf "%s-redis" $name)) | nindent 4 }}
+    {{- end }}
     {{- $addresses := list }}
     {{- range prepend ($tls.hosts | default list) $.Values.external.host | compact }}
     {{- if regexMatch "^[0-9.]+$|:" . }}

@@ -17,6 +17,24 @@ spec:
     {{- range $ports }}
     - {name: {{ .name }}, port: {{ .servicePort }}, targetPort: {{ .name }}, protocol: {{ .protocol }}, appProtocol: {{ .appProtocol }}}
     {{- end }}
+{{- if .Values.redis.enabled }}
+---
+# For Redis clients. A pod's connections go to one node, since some libraries publish without awaiting a subscription.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-redis
+  labels:
+    {{- include "natter.labels" $node | nindent 4 }}
+spec:
+  sessionAffinity: ClientIP
+  sessionAffinityConfig:
+    clientIP: {timeoutSeconds: 86400}
+  selector:
+    {{- include "natter.selector" $node | nindent 4 }}
+  ports:
+    - {name: redis, port: 6379, targetPort: redis, appProtocol: tcp}
+{{- end }}
 ---
 # For applications and KEDA: the HTTP API of the lookup daemons that are ready.
 apiVersion: v1
