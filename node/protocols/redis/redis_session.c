@@ -6,6 +6,7 @@
  * Threads    The client's shard. */
 #include "node/protocols/redis/redis_client.h"
 
+#include "node/config/auth.h"
 #include "node/config/user.h"
 #include "node/protocols/redis/redis_names.h"
 
@@ -347,14 +348,17 @@ static void update_session(const struct redis_client *r, struct input *in)
     const struct user *user = client_view(r->client).user;
     uint32_t names_max = user != NULL && user->is_end_user ? SMALL_PAYLOAD_BYTES : NAMES_BYTES_MAX;
     bool is_anonymous = !session.is_admitted && !session.has_certificate;
+    const struct auth *auth = session.options->auth;
+    uint32_t login_max =
+        line_max + (auth != NULL && auth->issuers != NULL ? RESP_ANONYMOUS_STRING_BYTES_MAX : 1024);
 
     in->session = session;
     in->separator = redis_separator(session.options)[0];
-    in->limits = (struct resp_limits){.inline_bytes_max = line_max,
-                                      .string_bytes_max = string_max,
-                                      .command_bytes_max =
-                                          is_anonymous ? line_max + 1024 : string_max + names_max,
-                                      .is_anonymous = is_anonymous};
+    in->limits =
+        (struct resp_limits){.inline_bytes_max = line_max,
+                             .string_bytes_max = string_max,
+                             .command_bytes_max = is_anonymous ? login_max : string_max + names_max,
+                             .is_anonymous = is_anonymous};
 }
 
 static size_t kept_bytes(const struct redis_client *r)

@@ -165,6 +165,11 @@ it('allows one response that repeats its subject as the reply, as the Ruby clien
         assert.match(await say(worker, hpub(`${subject} ${subject}`, 'A: b')), /Permissions Violation/);
 });
 
+it('accepts a long token from a Redis client', async (t) => {
+    const redis = await resp.connect((await startMember(t, guideConfig())).redisPort);
+    assert.equal(await redis.call('AUTH', tokenOf('ann', { padding: 'x'.repeat(11000) })), '+OK');
+});
+
 it('never pauses the backend for an end user who has stopped reading', async (t) => {
     const node = await startMember(t, `write_deadline: "10m"\n${guideConfig()}`);
     const [publisher, eve] = [await backend(node), await person(node, 'eve', 'SUB user.eve.> 1\r\n')];
