@@ -35,6 +35,14 @@
 #define LEFT_ACCOUNTS_MAX 4096 /* bytes */
 #define LEFT_ACCOUNT_PREFIX "_sys_."
 
+/* Whether clients must not use this queue group. On links, the list of a message's groups also carries marks that begin
+ * with LEFT_ACCOUNT_PREFIX, so other nodes would not deliver to such a group. nats-server reserves "_sys_". */
+static inline bool service_import_reserves_queue(struct bytes queue)
+{
+    return bytes_equal_str(queue, "_sys_") ||
+           bytes_start_with(queue, bytes_of_str(LEFT_ACCOUNT_PREFIX));
+}
+
 struct account;
 struct client;
 struct event;

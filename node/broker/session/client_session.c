@@ -34,7 +34,6 @@
 
 /* Proxies close a connection after 30 to 60 s of silence. */
 #define HEARTBEAT_NS (20 * CLOCK_NS_PER_SEC)
-#define SYSTEM_QUEUE "_sys_" /* reserved for servers */
 
 /* --- SUB and UNSUB ---------------------------------------------------------------------------- */
 
@@ -47,14 +46,6 @@ static void deny_subscription(struct client *c, const struct event *e, const cha
     client_deny(c, &denial);
 }
 
-/* On links, the list of a message's queue groups also carries marks that begin with LEFT_ACCOUNT_PREFIX
- * (service_import.h). Other nodes would take a real group with such a name for a mark, and not deliver to it. */
-static bool is_reserved_queue(struct bytes queue)
-{
-    return bytes_equal_str(queue, SYSTEM_QUEUE) ||
-           bytes_start_with(queue, bytes_of_str(LEFT_ACCOUNT_PREFIX));
-}
-
 enum status client_session_check_subscription(const struct client *c, struct bytes pattern,
                                               struct bytes queue, uint32_t count, bool is_own_inbox)
 {
@@ -62,7 +53,7 @@ enum status client_session_check_subscription(const struct client *c, struct byt
 
     if (!is_own_inbox && permissions_reserve_inbox(c->login.permissions, pattern))
         return STATUS_DENIED;
-    if (is_reserved_queue(queue) || !end_user_may_use(c->login.user, pattern) ||
+    if (service_import_reserves_queue(queue) || !end_user_may_use(c->login.user, pattern) ||
         !end_user_may_use(c->login.user, queue) ||
         (c->login.permissions != NULL &&
          permissions_may_subscribe(c->login.permissions, pattern, queue) == SUBSCRIBE_DENIED))
@@ -280,17 +271,21 @@ static bool is_permitted(struct client *c, struct bytes subject)
                : permission_cache_may_publish(c->permission_cache, subject, shard->now_ns);
 }
 
-/* Whether the client's permissions let it name <reply> as a reply subject. With allow_responses, naming a subject is
+/* Whether the client's permissions allow the reply subject of <e>. With allow_responses, naming a subject is
  * as good as publishing to it, because a second connection of the same user can receive the request. */
-static bool check_reply_permission(struct client *c, struct bytes subject, struct bytes reply)
+static bool check_reply_permission(struct client *c, struct event *e)
 {
     const struct permissions *p = c->login.permissions;
+    struct bytes reply = e->reply;
     const char *advice = NULL;
 
-    /* The Ruby client repeats the subject of a response as its reply, whose permission has just been used up. */
+    /* The Ruby client repeats the subject of a response as its reply. That must not permit further responses. */
+    if (p->has_responses && bytes_equal(reply, e->subject) && !permissions_may_publish(p, reply)) {
+        e->reply = e->tail = bytes_of("", 0);
+        return true;
+    }
     if (p->has_responses &&
-        (permission_cache_pass_on(c->permission_cache, reply, c->peer.shard->now_ns) ||
-         (bytes_equal(reply, subject) && !permissions_may_publish(p, subject))))
+        permission_cache_pass_on(c->permission_cache, reply, c->peer.shard->now_ns))
         return true;
     if (p->has_responses && !permissions_may_publish(p, reply) &&
         (reply.data[0] != '_' ||
@@ -382,8 +377,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         deny_publish(c, "Publish with Reply of", e->reply, NULL);
         return false;
     }
-    return e->reply.len == 0 || c->login.permissions == NULL ||
-           check_reply_permission(c, e->subject, e->reply);
+    return e->reply.len == 0 || c->login.permissions == NULL || check_reply_permission(c, e);
 }
 
 /* Checks the permission when a batch begins. The result also applies to the next messages to that subject. With
