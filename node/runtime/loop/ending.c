@@ -25,6 +25,7 @@
 #define DISCARDED_BYTES_MAX (4u << 20)
 #define LINGERING_MAX 256 /* unauthenticated peers of one worker, so that descriptors remain */
 #define DELIVERY_CHECK_SECONDS 0.1 /* see close_when_delivered() */
+#define DELIVERING_MAX 256         /* connections of one worker in that state */
 #define ORPHANED_BYTES_MAX 1024    /* enough for an error message */
 #define COSTLY_BYTES ((size_t)64 << 10)
 
@@ -71,13 +72,18 @@ static bool has_output_in_kernel(struct connection *conn)
 static void close_when_delivered(struct connection *conn)
 {
     struct ending *ending = conn->ending;
+    struct worker *worker = conn->worker;
 
-    if (clock_now_ns() >= ending->delivers_by_ns || !has_output_in_kernel(conn) ||
-        (ending->is_limited && conn->worker->lingering > LINGERING_MAX)) {
+    if (!ending->is_delivering) {
+        ending->is_delivering = true;
+        atomic_fetch_sub(&worker->ending_count, 1); /* a shutdown does not wait for it */
+        if (++worker->delivering > DELIVERING_MAX)
+            ending->delivers_by_ns = 0;
+    }
+    if (clock_now_ns() >= ending->delivers_by_ns || !has_output_in_kernel(conn)) {
         connection_abort(conn);
         return;
     }
-    ending->is_delivering = true;
     connection_watch(conn, 0);
     set_end_timer(conn, DELIVERY_CHECK_SECONDS);
 }
@@ -277,7 +283,10 @@ void ending_free(struct connection *conn)
         tcp_socket_discard_on_close(conn->stream.fd);
     lost_drop_unsent(&worker->shard, &ending->unsent);
     ev_timer_stop(worker->loop, &ending->timer);
-    atomic_fetch_sub(&worker->ending_count, 1);
+    if (ending->is_delivering)
+        worker->delivering--;
+    else
+        atomic_fetch_sub(&worker->ending_count, 1);
     worker->lingering -= ending->is_limited;
     free(ending);
 }

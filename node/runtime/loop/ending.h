@@ -9,7 +9,8 @@
  * discarded. connection_abort() closes the socket and frees the connection, also at a normal end.
  *
  * Threads   the connection's worker
- * Limits    write_deadline for the output, then a second; LINGERING_MAX connections of unauthenticated peers */
+ * Limits    write_deadline for the output, then a second; LINGERING_MAX connections of unauthenticated peers;
+ *           DELIVERING_MAX that wait for the kernel */
 #ifndef NATTER_NODE_RUNTIME_LOOP_ENDING_H
 #define NATTER_NODE_RUNTIME_LOOP_ENDING_H
 

@@ -44,7 +44,8 @@ struct worker {
     struct block *input; /* sockets are read into it; replaced while a message still refers to it */
     char *scratch;       /* WORKER_SCRATCH_BYTES, for small pieces of output */
     struct connection *connections;
-    uint32_t lingering; /* unauthenticated peers that are being closed: see LINGERING_MAX */
+    uint32_t lingering;  /* unauthenticated peers that are being closed: see LINGERING_MAX */
+    uint32_t delivering; /* ended connections that wait only for the kernel to send their output */
     _Atomic uint32_t connection_count; /* written by this worker, read by any thread */
     _Atomic uint32_t ending_count;     /* the same, for connections whose session has ended */
     struct tls_queue handshakes;       /* handshakes that can continue */

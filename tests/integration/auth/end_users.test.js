@@ -160,7 +160,7 @@ it('allows one response that repeats its subject as the reply, as the Ruby clien
     const caller = await backend(node, 'SUB _INBOX.a 1\r\nPUB jobs _INBOX.a 0\r\n\r\n');
     await worker.hears(/MSG jobs/);
     assert.doesNotMatch(await say(worker, hpub('_INBOX.a _INBOX.a', 'A: b')), /-ERR/);
-    await caller.hears(/A: b/);
+    await caller.hears(/HMSG _INBOX.a 1 18 18\r\nNATS\/1.0\r\nA: b/); // without the reply
     for (const subject of ['_INBOX.a', 'other'])
         assert.match(await say(worker, hpub(`${subject} ${subject}`, 'A: b')), /Permissions Violation/);
 });
@@ -238,6 +238,21 @@ for (const [how, end] of [['a half-close', (socket) => socket.end()], ['an error
         assert.ok(eve.text.includes('END\r\n'));
     });
 }
+
+it('keeps a limited number of ended connections for their output, and stops without waiting for them', async (t) => {
+    const node = await startMember(t, `write_deadline: "10m"\n${guideConfig()}`);
+    const shards = Number(process.env.NATTER_SHARDS) || 1;
+    const countFiles = () => fs.readdirSync(`/proc/${node.pid}/fd`).length;
+    const before = countFiles();
+    const readers = [];
+    while (readers.length < 300 * shards)
+        readers.push(...await Promise.all(times(30, async (i) => (await person(node, `u${i}`, 'SUB news.> 1\r\n')).pause())));
+    (await backend(node, `PUB news.a 400000\r\n${'x'.repeat(400000)}\r\n`)).end();
+    for (const socket of readers) socket.end();
+    await until(async () => (await node.page('varz')).connections === 0 && countFiles() < before + 280 * shards);
+    await node.stop();
+    assert.doesNotMatch(node.log, /stop_timeout/);
+});
 
 it("refuses a reply subject that would store a response outside the end user's quota", async (t) => {
     const node = await startMember(t, `last_value: ["room.>"]
