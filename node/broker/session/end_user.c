@@ -53,8 +53,8 @@ static bool is_printable_ascii(struct bytes value)
 }
 
 /* Returns why a block of headers is refused, or NULL. Only lines of the form "name:value" pass. Client libraries parse
- * malformed blocks in different ways, so one could hide a forged header or stop a receiver. Only a trusted backend may set
- * a status such as 503, or the node's own headers. */
+ * malformed blocks in different ways, so one could hide a forged header or stop a receiver. Only a trusted backend may
+ * set a status such as 503, or the node's own headers. */
 static const char *check_headers(struct bytes block, const struct user *user)
 {
     static const char *const names[] = {

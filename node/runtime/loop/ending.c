@@ -68,7 +68,7 @@ static bool has_output_in_kernel(struct connection *conn)
                        &(socklen_t){sizeof address}) == 0;
 }
 
-/* Closes the socket, but first gives the kernel until the write deadline for output that ending_free() would discard. */
+/* Closes the socket, but waits until the write deadline if ending_free() would discard output in the kernel. */
 static void close_when_delivered(struct connection *conn)
 {
     struct ending *ending = conn->ending;
