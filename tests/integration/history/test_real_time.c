@@ -281,10 +281,6 @@ Test(real_time, lack_of_memory_closes_only_the_client_for_which_most_waits)
         stop();
         cr_skip("sanitizers need more memory");
     }
-    cr_assert(wire_open(&modest, node_port(node), 16384) && wire_expect_info(&modest));
-    wire_send_text(&modest, CONNECT "SUB p.0 1\r\n");
-    receive_all(&modest);
-    cr_assert(publish(1, 1, ALL, 1000));
     cr_assert(wire_open(&greedy, node_port(node), 16384) && wire_expect_info(&greedy));
     wire_send_text(&greedy, CONNECT);
     for (int i = 0; i < SUBSCRIPTIONS; i++) {
@@ -292,6 +288,12 @@ Test(real_time, lack_of_memory_closes_only_the_client_for_which_most_waits)
         wire_send_text(&greedy, line);
     }
     receive_all(&greedy);
+    /* The node prefers clients that have been blocked for two seconds, so this one must be blocked first. */
+    cr_assert(publish(2, 0, 40, 1000));
+    cr_assert(wire_open(&modest, node_port(node), 16384) && wire_expect_info(&modest));
+    wire_send_text(&modest, CONNECT "SUB p.0 1\r\n");
+    receive_all(&modest);
+    cr_assert(publish(1, 1, ALL, 1000));
     for (int i = 0; monitored("/varz", "\"connections\"") == 3; i++) {
         cr_assert_lt(i, 1000);
         cr_assert(publish(2, 0, 40, 1000));
