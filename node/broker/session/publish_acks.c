@@ -96,6 +96,14 @@ bool publish_acks_publish(struct client *c, struct event *e, struct block *input
     struct publish_error error;
     struct published result;
 
+    /* The client may have set a newer presence value at another node. If not, it reconnects and repeats this one. */
+    if (c->connect.publish_acks && bytes_start_with(e->subject, bytes_of_str(HOLD_PREFIX "SET.")) &&
+        client_is_abandoned(c)) {
+        client_begin_operation(c);
+        client_lose(c, LOSS_ABANDONED);
+        peer_close(&c->peer, STATUS_STALE);
+        return true;
+    }
     if (!c->connect.publish_acks || e->reply.len > 0 ||
         bytes_start_with(e->subject, bytes_of_str(HOLD_PREFIX)))
         return client_session_publish(c, e, input_block, 0).status != STATUS_MORE;

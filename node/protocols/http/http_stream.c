@@ -221,6 +221,10 @@ static bool hold_presence(struct http_client *h, enum hold_request request, cons
     struct http_exchange *x = h->exchange;
     struct publish_error error;
 
+    if (request == HOLD_SET && client_is_abandoned(h->client)) {
+        client_lose(h->client, LOSS_ABANDONED);
+        return http_refuse(h, 503, loss_text(LOSS_ABANDONED));
+    }
     http_forget_message(x);
     buffer_put_str(&x->message, value);
     buffer_put_str(&x->subject, subject);

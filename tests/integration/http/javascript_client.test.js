@@ -643,6 +643,20 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
         await receives(await subscribe(natter, 'price.a'), ['new']);
     });
 
+    it('sets a presence status again that its node has dropped after a long stall', async (t) => {
+        const site = await Site.start(t);
+        const natter = await site.connect();
+        let members;
+        natter.presence('online.*', { as: 'online.ann' }, (all) => { members = all; });
+        await until(() => members?.size === 1);
+        site.nodes[0].signal('SIGSTOP');
+        await pause(500);
+        natter.publish('online.ann', 'away').catch(() => {});
+        await pause(11_000);
+        site.nodes[0].signal('SIGCONT');
+        await until(() => members.get('online.ann') === 'away');
+    });
+
     it('limits the bytes in flight, so that a login does not wait behind rate-limited messages', async (t) => {
         const tap = await connectWithTap(await Site.start(t));
         tap.held = [];

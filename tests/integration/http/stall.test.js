@@ -17,7 +17,7 @@ const line = (subject) => `${JSON.stringify({ subject, data: '5 left' })}\n`;
 const sendAndClose = (socket, text) => new Promise((resolve) => listen(socket).end(text, resolve));
 
 async function storingNode(t, websocket = 'no_tls: true') {
-    const node = await startNode('last_value: [ "stock.*" ]', `http: true\n${websocket}`, { killAfter: t });
+    const node = await startNode('last_value: [ "stock.*", { subject: "online.*", ends_with_client: true } ]', `http: true\n${websocket}`, { killAfter: t });
     const watcher = listen(dial(node.port));
     watcher.write('CONNECT {"verbose":false}\r\nSUB > 1\r\nPING\r\n');
     await watcher.hears(/PONG/);
@@ -52,6 +52,21 @@ describe('a node that has stalled', { concurrency: true }, () => {
         await node.expectOutcome(['plain', 'stock.mixed', 'stock.patient'], 201);
         await sendAndClose(dial(port), post('/publish/stock.unawaited', '5 left'));
         await node.expectOutcome(['plain', 'stock.mixed', 'stock.patient', 'stock.unawaited'], 201);
+    });
+
+    it('drops the presence values of browsers that have moved to another node', async (t) => {
+        const node = await storingNode(t);
+        const client = listen(dial(node.port));
+        client.write('CONNECT {"verbose":false,"publish_acks":true}\r\nPING\r\n');
+        await client.hears(/PONG/);
+        const stream = (name) => `GET /subscribe?subject=a&presence=online.${name}&presence_value=away HTTP/1.1\r\nHost: a\r\n\r\n`;
+        await stall(node, async () => {
+            await once(client.end('PUB $SYS.HOLD.SET.online.ann 4\r\naway\r\n'), 'finish');
+            await sendAndClose(dial(node.websocketPort), stream('bob'));
+            listen(dial(node.websocketPort)).write(stream('patient'));
+            await pause(STALL_MS);
+        });
+        await node.expectOutcome(['online.patient'], 2);
     });
 
     it('drops the POST of a TLS client that closed shortly before the stall ended', async (t) => {
