@@ -397,11 +397,18 @@ static struct bytes frame_mqtt_packets(const struct iovec *pieces, size_t count,
            used + WEBSOCKET_HEAD_MAX + len <= COPIED_BYTES_MAX) {
         used += websocket_write_head(room + used, len);
         *text_len += len;
-        for (size_t n; len > 0; len -= n, used += n, at += n) {
-            if (at == pieces->iov_len)
-                pieces++, count--, at = 0;
-            n = min_of(len, pieces->iov_len - at);
+        while (len > 0 && count > 0) {
+            size_t n = min_of(len, pieces->iov_len - at);
+
             memcpy(room + used, (const char *)pieces->iov_base + at, n);
+            used += n;
+            len -= n;
+            at += n;
+            if (at == pieces->iov_len) {
+                pieces++;
+                count--;
+                at = 0;
+            }
         }
     }
     return bytes_of(room, used);

@@ -226,11 +226,13 @@ static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
-    if (ending->is_delivering || (ending->is_written && clock_now_ns() >= ending->ends_by_ns))
+    if (ending->is_delivering || (ending->is_written && clock_now_ns() >= ending->ends_by_ns)) {
         close_when_delivered(conn);
+        return;
+    }
     /* If this process was suspended or got no CPU time, the other side gets a new deadline. */
-    else if (!ending->is_written &&
-             keepalive_was_stopped(&conn->worker->shard, ending->ends_by_ns, clock_now_ns()))
+    if (!ending->is_written &&
+        keepalive_was_stopped(&conn->worker->shard, ending->ends_by_ns, clock_now_ns()))
         start_write_deadline(conn);
     else if (!ending->is_written)
         connection_abort(conn);
