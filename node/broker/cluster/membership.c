@@ -606,6 +606,8 @@ static void unregister_route(struct cluster *cluster, struct route *route)
 {
     const char *id = route->info.server_id;
 
+    if (route->info.stopping)
+        cluster->home->stopped_node_cid = route->peer.cid;
     route->link.is_registered = false;
     cluster->client_urls_are_old = true;
     (*registered_count(cluster, route))--;

@@ -749,8 +749,12 @@ uint32_t forward_to_named(struct shard *shard)
             d->scratch.targets[i] = 0;
             to = NULL;
         }
-        if (to == NULL || to->is_closing) /* since the other shard chose it */
-            delivery_lose(shard, lost_reason_of_closed_link(targets.subject), all.count, to);
+        if (to == NULL || to->is_closing) { /* since the other shard chose it */
+            enum loss reason =
+                lost_reason_of_closed_link(shard, d->scratch.targets[i], targets.subject);
+
+            delivery_lose(shard, reason, all.count, to);
+        }
     }
     targets.cids = d->scratch.targets;
     if (d->source.reroutes == 0) {

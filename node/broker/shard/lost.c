@@ -92,11 +92,18 @@ uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
     return count;
 }
 
-enum loss lost_reason_of_closed_link(struct bytes subject)
+/* A node that stops has closed its clients, but receives stored messages until it closes its routes. */
+static bool has_node_stopped(const struct shard *shard, uint64_t cid)
+{
+    return cid != 0 && cid == shard->stopped_node_cid;
+}
+
+enum loss lost_reason_of_closed_link(const struct shard *shard, uint64_t cid, struct bytes subject)
 {
     bool is_for_lookupd = subject_matches(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), subject);
 
-    return is_for_lookupd ? LOSS_CONNECTION_CLOSED : LOSS_ROUTE_CLOSED;
+    return is_for_lookupd || has_node_stopped(shard, cid) ? LOSS_CONNECTION_CLOSED
+                                                          : LOSS_ROUTE_CLOSED;
 }
 
 enum loss lost_reason_of_closing(const struct peer *p)
@@ -109,8 +116,10 @@ enum loss lost_reason_of_closing(const struct peer *p)
     case STATUS_SHUTDOWN:
         return LOSS_SHUTDOWN;
     default:
+        if (p->is_lookupd || has_node_stopped(p->shard, p->cid))
+            return LOSS_CONNECTION_CLOSED;
         if (p->type != PEER_CLIENT)
-            return p->is_lookupd ? LOSS_CONNECTION_CLOSED : LOSS_ROUTE_CLOSED;
+            return LOSS_ROUTE_CLOSED;
         return status_fate(p->status) == CLOSES_SLOW ? LOSS_SLOW_CONSUMER : LOSS_CONNECTION_CLOSED;
     }
 }

@@ -34,9 +34,10 @@ uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
 /* Returns the reason under which the unsent messages of a closing peer are counted. */
 enum loss lost_reason_of_closing(const struct peer *p);
 
-/* The same for a message whose link has closed, and may be freed already. Answers to the health checks of a lookup
- * daemon count like messages to a client that has left, so that an upgrade of the daemon reports no problem. */
-enum loss lost_reason_of_closed_link(struct bytes subject);
+/* The same for a message whose link <cid> has closed, and may be freed already. Messages for a node that has stopped in
+ * order, and answers to the health checks of a lookup daemon, count like messages to a client that has left, so that an
+ * upgrade reports no problem. */
+enum loss lost_reason_of_closed_link(const struct shard *shard, uint64_t cid, struct bytes subject);
 
 /* The output of a closed peer, and what is needed to count it. */
 struct unsent {

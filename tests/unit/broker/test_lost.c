@@ -531,6 +531,24 @@ Test(lost, account_that_must_make_room_on_a_route_has_the_loss)
 }
 
 /* One answer waits in the outbox, and one is on its way from another shard. */
+Test(lost, messages_for_a_node_that_has_announced_its_stop_are_routine)
+{
+    struct fake_route *node = fake_route_connects("s");
+    struct client *sender = join(1);
+
+    node->more = ",\"stopping\":true";
+    fake_route_introduces_itself(node);
+    fake_route_say(node, "RS+ $G stored\r\n");
+    say(sender, "PUB stored 0\r\n\r\n");
+    fixture.is_still = true;
+    say(sender, "PUB stored 0\r\n\r\n");
+    fake_route_leaves(node);
+    fixture.is_still = false;
+    pass(1);
+    cr_expect_eq(losses_in("$G")->by_reason[LOSS_ROUTE_CLOSED], 0);
+    cr_expect_eq(losses_in("$G")->by_reason[LOSS_CONNECTION_CLOSED], 2);
+}
+
 Test(lost, answers_to_a_lookup_daemon_that_has_left_are_routine)
 {
     struct fake_route *daemon = fake_route_connects("l");
