@@ -120,4 +120,4 @@ function startMember(t, options, routes = [], cluster = '', websocket = '') {
     return startNode(config, `no_tls: true, http: true\n${websocket}`, { killAfter: t });
 }
 
-module.exports = { Server, clusterBlock, startMember, startNode, startServer };
+module.exports = { Server, clusterBlock, isListening, startMember, startNode, startServer };
