@@ -50,7 +50,7 @@ for (const [protocolVersion, compression] of [[4, false], [5, true]]) {
 test('the web UI shows a device that asks for a session', withCluster(async (cluster, t) => {
     const daemon = await cluster.daemon();
     const node = await cluster.node({ config: ({ mqttPort }) => `mqtt { listen: "127.0.0.1:${mqttPort}", authorization { timeout: 45 } }` });
-    await node.logs('node.ready');
+    await node.logs('Listening for mqtt clients');
     await device.connect(node.mqttPort, { id: 'door' });
     await (await device.connect(node.mqttPort, { id: 'lamp', clean: false })).subscribe('lamp/set', { options: 1 });
     const browser = await openBrowser();

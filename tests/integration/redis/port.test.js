@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const tls = require('node:tls');
 const nats = require('nats');
-const { file, isListening, startServer, tlsBlock, until, withCluster } = require('../../support/harness');
+const { file, startServer, tlsBlock, until, withCluster } = require('../../support/harness');
 const resp = require('../../support/js/resp.js');
 
 const TLS = tlsBlock(); // making the keys blocks this process, so do it before any test waits
@@ -16,7 +16,7 @@ async function redisNode(cluster, options = '', redis = '') {
     const config = ({ redisPort, httpPort }, text = options, block = redis) =>
         `http: "127.0.0.1:${httpPort}"\n${text}\nredis { listen: "127.0.0.1:${redisPort}"\n${block} }\n`;
     const node = await cluster.node({ config });
-    await until(() => isListening(node.redisPort)); // it refuses connections while the node joins
+    await node.logs('Listening for redis clients'); // it refuses connections while the node joins
     return node;
 }
 
@@ -138,7 +138,6 @@ describe('the Redis port', { concurrency: 3 }, () => {
 it('handles connections in the order of their input, since redis-py publishes without awaiting its subscription', async (t) => {
     const node = await startServer({ killAfter: t, args: ['--shards', '1'],
         config: ({ redisPort }) => `redis { listen: "127.0.0.1:${redisPort}" }` });
-    await until(() => isListening(node.redisPort));
     const [reader, ...publishers] = await Promise.all([0, 1, 2, 3].map(() => resp.connect(node.redisPort)));
     for (const client of [...publishers, reader, reader]) await client.call('PING');
     node.signal('SIGSTOP');

@@ -61,11 +61,13 @@ class Server extends Process {
     // Starts a server that has ended, on the same ports.
     startAgain() { return this.start().isServing(); }
 
-    // Waits for an INFO, and for the WebSocket port, which refuses connections while a node joins its cluster.
+    // Waits for an INFO, and for the other client ports, which refuse connections while a node joins its cluster.
     async isServing() {
         await this.isUp(sendsInfo);
-        if (this.websocketPort && fs.readFileSync(this.config, 'utf8').includes(`listen: "127.0.0.1:${this.websocketPort}"`))
-            await until(() => isListening(this.websocketPort), 'the WebSocket port is open');
+        for (const port of [this.websocketPort, this.redisPort, this.mqttPort]) {
+            if (port && fs.readFileSync(this.config, 'utf8').includes(`listen: "127.0.0.1:${port}"`))
+                await until(() => isListening(port), `port ${port} is open`);
+        }
         return this;
     }
 
@@ -120,4 +122,4 @@ function startMember(t, options, routes = [], cluster = '', websocket = '') {
     return startNode(config, `no_tls: true, http: true\n${websocket}`, { killAfter: t });
 }
 
-module.exports = { Server, clusterBlock, isListening, startMember, startNode, startServer };
+module.exports = { Server, clusterBlock, startMember, startNode, startServer };
