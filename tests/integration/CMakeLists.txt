@@ -191,6 +191,7 @@ natter_test_with_nats_server(work_queues/cluster)
 # --- Memory. A sanitizer needs memory of its own, and replaces the allocator that the node queries.
 
 natter_test_run(memory/bursts LABELS slow ARGS --jobs 1)
+natter_test_unsanitized(memory/shared_backlog SHARDS 1 LABELS slow)
 natter_test_unsanitized(memory/full_node SHARDS auto LABELS slow)
 foreach(shards 1 4)
     natter_test_unsanitized(memory/limit VARIANT shards_${shards} SHARDS ${shards} LABELS slow)

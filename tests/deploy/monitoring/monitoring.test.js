@@ -75,7 +75,7 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await addNode('right', 'cluster { authorization { user: u, password: right } }', { ...known, cluster: 'split' });
         await addNode('sender', 'cluster { max_pending: 1mb }', { ...known, cluster: 'slow' });
         await addNode('stopped', 'debug: false', { ...known, cluster: 'slow' });
-        await addNode('small', 'max_memory: 64mb, max_pending: 1gb, write_deadline: 5m', { daemons: [] });
+        await addNode('small', 'max_memory: 64mb, max_pending: 1gb, write_deadline: "5m"', { daemons: [] });
         await addNode('tiny', 'max_memory: 16mb', { daemons: [] });
         await addNode('impatient', 'max_pending: 1mb', { daemons: [] });
         await addNode('shared', 'accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }\nno_auth_user: a', { daemons: [] });

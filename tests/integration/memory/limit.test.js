@@ -140,7 +140,7 @@ async function stall(node, subject) {
 }
 
 it('keeps all confirmed messages at a node whose subscribers stall, and hands them on', async (t) => {
-    const options = `max_memory: 64mb, write_deadline: 10m\n${GUIDE}`;
+    const options = `max_memory: 64mb, write_deadline: "10m"\n${GUIDE}`;
     const [short, ...others] = await threeNodes(t, options);
     const history = async (node) => (await (await web(node, 'subscribe?subject=room.7.>&until=now')).text()).match(/(?<=number )\d+/g);
     await notify(await join(others[0]), 40_000, 200, 1000);
@@ -165,7 +165,7 @@ it('keeps all confirmed messages at a node whose subscribers stall, and hands th
 });
 
 it('closes stalled clients that hold the memory, also when nobody publishes any more', async (t) => {
-    const node = await startMember(t, 'max_memory: 64mb, write_deadline: 10m');
+    const node = await startMember(t, 'max_memory: 64mb, write_deadline: "10m"');
     const [, publisher] = [await stall(node, 'flood'), await join(node)];
     while (!node.log.includes('slow_publishers')) await say(publisher, pub('flood', 100_000));
     await node.logs('memory.closed');
@@ -221,7 +221,7 @@ it('slows only publishers whose messages have to wait', { skip: process.env.NATT
 
 // Lets <count> clients send <text> and read nothing. The node's container would have 128 MiB.
 async function survivesGrowth(t, count, text) {
-    const node = await startMember(t, `max_memory: 96mb, write_deadline: 10m\n${GUIDE}`);
+    const node = await startMember(t, `max_memory: 96mb, write_deadline: "10m"\n${GUIDE}`);
     const backend = await join(node);
     await say(backend, times(100, (i) => pub(`stock.${i}`, 2000)).join(''));
     const readers = times(500, (i) => `SUB $SYS.READ.ALL.room.${i} ${i}\r\n`).join('');
@@ -274,28 +274,13 @@ it('closes no slow subscriber when a burst arrives on a route', async (t) => {
 
 // Returns a node whose memory is so full of jobs that it slows down publishers.
 async function nodeWithBackpressure(t, options, prepare) {
-    const node = await startMember(t, `max_memory: 64mb, write_deadline: 10m, ${options}
+    const node = await startMember(t, `max_memory: 64mb, write_deadline: "10m", ${options}
         work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]`);
     const publisher = await join(node);
-    await prepare?.(publisher, node);
+    await prepare?.(publisher);
     while (!node.log.includes('slow_publishers')) await say(publisher, pub('jobs', 100_000));
     return node;
 }
-
-it('closes a stalled subscriber with its own copy, and not those that share a larger backlog', { skip: process.env.NATTER_SHARDS !== '1' }, async (t) => {
-    let sharing;
-    const node = await nodeWithBackpressure(t, '', async (publisher, server) => {
-        const pending = async (name) => (await server.page('connz')).connections.find((c) => c.name === name).pending_bytes;
-        const subscriber = async (name) => (await join(server, { name }, `SUB ${name} 1\r\n`)).pause();
-        sharing = await Promise.all(times(60, () => subscriber('shared')));
-        await subscriber('own');
-        for (const [name, bytes] of [['shared', 600_000], ['own', 300_000]])
-            while (await pending(name) < bytes) await say(publisher, pub(name, 100_000));
-    });
-    await until(() => /memory.closed.*name="own"/.test(node.log));
-    assert.equal((await node.page('connz')).connections.filter(({ name }) => name === 'shared').length, 60);
-    closeAll(sharing);
-});
 
 it('sends a new subscriber its history during sustained backpressure', async (t) => {
     const node = await nodeWithBackpressure(t, 'last_value: [ { subject: "room.>", keep: 1000 } ]',

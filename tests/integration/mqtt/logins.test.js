@@ -129,7 +129,7 @@ it('a closed socket and an expired keep-alive publish the will', async (t) => {
 // A device sends <text> and resets its connection, and a write to it fails before the node reads that text. Returns
 // a subscriber of its will, once the device has left.
 async function resetAfter(t, text, { limits = '', isEncrypted = false, filter = 'flood' }) {
-    const node = await mqttNode(t, `write_deadline: 5m, no_auth_user: w, authorization { timeout: 45,
+    const node = await mqttNode(t, `write_deadline: "5m", no_auth_user: w, authorization { timeout: 45,
         users: [ { user: w, password: w }, { user: d, password: d, limits { ${limits} } } ] }`, isEncrypted ? tlsBlock() : '');
     const open = async (options) => {
         const client = isEncrypted ? new mqtt.Client(tls.connect(node.mqttPort, '127.0.0.1', { ca: fs.readFileSync(file('ca.pem')) }))
