@@ -17,7 +17,10 @@ struct field {
 };
 
 static const struct field fields[] = {
-#define FIELD(name, type) {#name, type, offsetof(struct connect_options, name)}
+#define FIELD(name, type)                                                                          \
+    {                                                                                              \
+#name, type, offsetof(struct connect_options, name)                                        \
+    }
     FIELD(verbose, FLAG),      FIELD(pedantic, FLAG),        FIELD(echo, FLAG),
     FIELD(headers, FLAG),      FIELD(no_responders, FLAG),   FIELD(tls_required, FLAG),
     FIELD(new_account, FLAG),  FIELD(protocol, NUMBER),      FIELD(name, TEXT),
@@ -61,6 +64,18 @@ void connect_fini(struct connect_options *options)
             free_text(*text_of(options, &fields[i]), &fields[i]);
     }
     connect_init(options);
+}
+
+size_t connect_text_bytes(const struct connect_options *options)
+{
+    struct connect_options copy = *options;
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < FIELD_COUNT; i++) {
+        if (owns_text(&fields[i]) && *text_of(&copy, &fields[i]) != NULL)
+            bytes += strlen(*text_of(&copy, &fields[i]));
+    }
+    return bytes;
 }
 
 void connect_forget_secrets(struct connect_options *options)

@@ -60,6 +60,9 @@ void connect_fini(struct connect_options *options);
  * On failure *options is unchanged. */
 enum status connect_read(struct bytes json, struct connect_options *options);
 
+/* Returns the total length of its strings. */
+size_t connect_text_bytes(const struct connect_options *options);
+
 /* Overwrites and frees pass, auth_token, sig and jwt. */
 void connect_forget_secrets(struct connect_options *options);
 

@@ -678,7 +678,9 @@ static size_t memory_bytes(const struct stream *stream)
 {
     const struct websocket_state *state = websocket_state_of(stream);
     const struct compression *c = state->compression;
-    size_t bytes = sizeof *state + state->unsent.cap + stream_memory_bytes(&state->below);
+    size_t parser_bytes = 2 * state->upgrade.bytes; /* its buffer grows by doubling */
+    size_t bytes =
+        sizeof *state + parser_bytes + state->unsent.cap + stream_memory_bytes(&state->below);
 
     if (c == NULL)
         return bytes;

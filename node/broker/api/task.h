@@ -30,6 +30,7 @@ struct slow_task {
     struct task task; /* first */
     void (*work)(struct task *task);
     uint64_t network;          /* of the peer that causes the work */
+    size_t login_bytes;        /* its memory, if a login waits for it */
     _Atomic bool is_abandoned; /* nobody waits for the result, so work() is skipped */
     bool is_refused;           /* work() was skipped, because too many tasks wait */
     bool uses_disk;            /* work() runs on a thread for such tasks, which has no limit */

@@ -274,12 +274,8 @@ void client_charge(struct client *c, int64_t bytes)
 
 size_t client_memory_bytes(const struct client *c)
 {
-    const char *const texts[] = {c->connect.name, c->connect.lang, c->connect.version,
-                                 c->connect.user};
-    size_t bytes = sizeof *c + c->peer.kind->extra_bytes;
+    size_t bytes = sizeof *c + c->peer.kind->extra_bytes + connect_text_bytes(&c->connect);
 
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
-        bytes += texts[i] == NULL ? 0 : strlen(texts[i]);
     return bytes + (c->permission_cache == NULL ? 0 : permission_cache_bytes(c->permission_cache));
 }
 

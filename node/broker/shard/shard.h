@@ -115,8 +115,8 @@ struct shard {
     _Atomic uint32_t client_count; /* the clients among them; any thread may read it */
     uint64_t peers_added;
     struct flows ready; /* peers that have sent something, or are dirty: see peer_mark_dirty() */
-    uint64_t
-        stopped_node_cid;     /* the last closed route whose node had announced its stop; 0: none */
+    /* the last closed route whose node had announced its stop; 0: none */
+    uint64_t stopped_node_cid;
     struct peer_queue polled; /* see peer_mark_polled() */
     /* peers with messages that may wait a little: see peer_mark_unwritten() */
     struct peer_queue unwritten;

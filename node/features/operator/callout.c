@@ -164,8 +164,8 @@ static void write_claims(struct callout *c, struct peer *p, const struct callout
     uint8_t key[NKEY_BYTES] = {0};
 
     out->has_failed = !random_secure(key, sizeof key);
-    if (c->answer.user_key[0] ==
-        '\0') /* otherwise a late answer to the first request stays valid */
+    /* A repeated request keeps the key, so that a late answer to the first one stays valid. */
+    if (c->answer.user_key[0] == '\0')
         nkey_encode(NKEY_USER, key, c->answer.user_key);
     snprintf(c->answer.xkey, sizeof c->answer.xkey, "%s", rules->xkey);
     buffer_printf(out,
@@ -221,6 +221,7 @@ static void send_to_thread(struct callout *c, enum stage stage, void (*work)(str
     LIST_REMOVE(c);
     c->stage = stage;
     c->slow.work = work;
+    c->slow.login_bytes = sizeof *c + c->text.cap;
     /* The service counts as a network of its own, so that a flood of new logins does not delay those that are under
      * way. */
     c->slow.network = ~(uint64_t)hash_of(c->service->inbox.account);
@@ -269,6 +270,7 @@ static void refuse_callout(struct callout *c, enum status why, const char *reaso
 static void wait_until(struct callout *c, enum stage stage, uint64_t due_ns)
 {
     c->stage = stage;
+    c->slow.login_bytes = sizeof *c;
     if (!timers_set(shard_view(c->service->inbox.shard).timers, &c->deadline.timer, due_ns))
         refuse_callout(c, STATUS_NOT_JUDGED, "out of memory");
 }

@@ -243,6 +243,9 @@ static enum status begin_login(struct peer *p, const char *token, enum token_sou
         return STATUS_NOT_JUDGED;
     }
     memcpy(l->nonce, login_view(p).nonce, sizeof l->nonce);
+    /* The token is also kept in its parsed form. */
+    l->slow.login_bytes =
+        sizeof *l + 2 * strlen(token) + (signature == NULL ? 0 : strlen(signature));
     login_wait(p, &l->slow);
     task_work(login_view(p).shard, &l->slow);
     return STATUS_OK;

@@ -452,8 +452,12 @@ bool connection_flush(struct connection *conn)
 {
     struct peer *p = conn->peer;
 
-    if (conn->was_waiting && !peer_is_waiting(p) && !peer_is_closing(p) && p->awaited_shards == 0)
+    if (conn->was_waiting && !peer_is_waiting(p) && !peer_is_closing(p) && p->awaited_shards == 0) {
+        size_t before = unfinished_logins_bytes(conn);
+
         input_resume(conn);
+        unfinished_logins_count(conn, before);
+    }
     if (conn->handshake != NULL)
         handshake_flush(conn);
     else if (p->blocked_ns == 0 || peer_is_closing(p) || conn->is_reset)

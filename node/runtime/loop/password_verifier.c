@@ -11,6 +11,7 @@
 
 #include <stddef.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define KEYS_CHECK_SECONDS 0.1
 
@@ -153,6 +154,7 @@ static struct verification *begin_verification(void *arg, struct shard *shard, u
     v->slow.task = (struct task){.done = report_verdict, .discard = verification_free};
     v->thread = claim->token != NULL ? &verifier->token_thread : &verifier->thread;
     v->slow.shard = shard;
+    v->slow.login_bytes = sizeof *v + strlen(claim->given);
     v->cid = cid;
     v->user = user_ref(claim->user);
     v->hash = bytes_dup(bytes_of_str(claim->hash));
@@ -205,6 +207,13 @@ static void begin_work(struct shard *from, struct slow_task *slow)
         .hash = "", .verify = work_on_task, .result = PASSWORD_REFUSED, .done = post_result};
     if (!password_thread_add(thread, &slow->check, slow->network))
         post_result(&slow->check);
+}
+
+size_t password_verifier_login_bytes(const struct login *login)
+{
+    if (login->verification == NULL)
+        return 0;
+    return login->has_task ? login->task->login_bytes : login->verification->slow.login_bytes;
 }
 
 void password_verifier_attach(struct password_verifier *password_verifier, struct shard *shard)

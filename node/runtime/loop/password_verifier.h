@@ -27,6 +27,8 @@
 #define PASSWORD_VERIFIER_QUEUE_MAX 4096
 #define PASSWORD_VERIFIER_TOKENS_MAX 20000
 
+struct login;
+
 struct password_verifier {
     struct password_thread thread;
     struct password_thread token_thread;
@@ -40,6 +42,9 @@ void password_verifier_stop(struct password_verifier *password_verifier);
 
 /* Frees the rest of the queue. Call it after all clients have been freed. */
 void password_verifier_fini(struct password_verifier *password_verifier);
+
+/* Returns the memory of the check that the login waits for, or 0. Call it on the thread of the login's shard. */
+size_t password_verifier_login_bytes(const struct login *login);
 
 /* Lets the shard of a worker use the threads. */
 void password_verifier_attach(struct password_verifier *password_verifier, struct shard *shard);

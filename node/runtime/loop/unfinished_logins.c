@@ -1,10 +1,11 @@
 #include "node/runtime/loop/unfinished_logins.h"
 
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/http_port.h"
-#include "node/runtime/loop/input.h"
+#include "node/runtime/loop/password_verifier.h"
 #include "node/runtime/loop/worker.h"
 
 /* A node without users admits a client before its CONNECT, so being admitted proves nothing. A NATS client need not
@@ -19,50 +20,95 @@ static bool has_logged_in(struct peer *p)
            (c == NULL || c->is_logged_in || c->has_new_login || c->has_subscribed);
 }
 
-size_t unfinished_logins_bytes(struct connection *conn)
+/* An HTTP request counts twice, because its parser has a copy. */
+static size_t input_bytes(struct connection *conn)
 {
-    const struct http_opening *opening;
+    const struct http_opening *opening = handshake_opening(conn);
+    const struct client *c = client_of(conn->peer);
+    size_t copies = c != NULL && client_protocols[c->port_kind].is_http ? 2 : 1;
 
-    if (conn->peer == NULL || conn->peer->is_closing || has_logged_in(conn->peer))
-        return 0;
-    opening = handshake_opening(conn);
-    /* An HTTP request counts twice, because its parser has a copy. The structs of a leaf node count, because
-     * max_connections limits leaf nodes only after their login. It limits clients from the start. */
-    return conn->cut_len + stream_memory_bytes(&conn->stream) +
-           (conn->peer->type == PEER_LEAF ? sizeof *conn + sizeof(struct leaf) : 0) +
-           (opening == NULL ? 0 : 2 * opening->received.cap);
+    return copies * conn->cut_len + (opening == NULL ? 0 : 2 * opening->received.cap);
 }
 
-/* Keeps the newest unfinished logins that fit into <bytes_max>, and closes the rest. The worker's list begins with
- * the newest connection. */
-static void close_oldest(struct worker *worker, uint64_t bytes_max)
+static size_t credential_bytes(struct peer *p)
 {
-    uint64_t sums[2] = {0}; /* of those that send, and those that wait for their check */
+    const struct connect_options *connect =
+        login_of(p) == NULL ? NULL : p->kind->login->connect_of(p);
 
-    for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
-        size_t bytes = unfinished_logins_bytes(conn);
+    if (connect == NULL)
+        return 0;
+    return connect_text_bytes(connect) + password_verifier_login_bytes(login_of(p));
+}
 
-        if (bytes == 0 || (sums[peer_is_waiting(conn->peer)] += bytes) <= bytes_max)
-            continue;
-        peer_close(conn->peer, STATUS_UNFINISHED_LOGIN);
-        input_drop(conn);
-    }
+size_t unfinished_logins_bytes(struct connection *conn)
+{
+    struct peer *p = conn->peer;
+
+    if (p == NULL || has_logged_in(p))
+        return 0;
+    /* The structs of a leaf node count, because max_connections limits leaf nodes only after their login. It limits
+     * clients from the start. */
+    return input_bytes(conn) + credential_bytes(p) + stream_memory_bytes(&conn->stream) +
+           (p->type == PEER_LEAF ? sizeof *conn + sizeof(struct leaf) : 0);
+}
+
+static uint64_t limit_bytes(const struct worker *worker)
+{
+    uint64_t budget = worker->pressure.budget.bytes;
+
+    return (budget == MEMORY_BUDGET_NONE ? UNFINISHED_LOGINS_BYTES : budget / 4) /
+           worker->pressure.pressure->shard_count;
 }
 
 void unfinished_logins_count(struct connection *conn, size_t before)
 {
     struct worker *worker = conn->worker;
     size_t bytes = unfinished_logins_bytes(conn);
-    uint64_t max = worker->pressure.budget.bytes;
 
     if (bytes <= before)
         return;
-    max = (max == MEMORY_BUDGET_NONE ? UNFINISHED_LOGINS_BYTES : max / 4) /
-          worker->pressure.pressure->shard_count;
     worker->new_login_bytes += bytes - before;
-    if (worker->new_login_bytes < max / 4)
+    if (worker->new_login_bytes >= limit_bytes(worker) / 4)
+        worker->shard.must_end_turn = true;
+}
+
+static bool has_room(struct worker *worker)
+{
+    struct pressure_end *end = &worker->pressure;
+
+    pressure_update(end, &worker->shard);
+    return end->budget.bytes != MEMORY_BUDGET_NONE &&
+           pressure_used_bytes(end->pressure) <
+               end->budget.bytes / 100 * FULL_FOR_END_USERS_PERCENT;
+}
+
+/* Keeps the newest unfinished logins that fit into <bytes_max>, and closes the rest. The worker's list begins with
+ * the newest connection. */
+static void close_oldest(struct worker *worker, uint64_t bytes_max)
+{
+    bool spares_waiting = has_room(worker);
+    uint64_t sums[2] = {0}; /* of those that send, and those that wait for their check */
+
+    for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
+        struct peer *p = conn->peer;
+        size_t bytes = unfinished_logins_bytes(conn);
+
+        next = conn->next;
+        if (bytes == 0)
+            continue;
+        if (!p->is_closing && !(spares_waiting && peer_is_waiting(p)) &&
+            (sums[peer_is_waiting(p)] += bytes) > bytes_max)
+            peer_close(p, STATUS_UNFINISHED_LOGIN);
+        if (p->is_closing) /* all others could be read before its next turn */
+            worker_free_peer(p);
+    }
+}
+
+void unfinished_logins_turn(struct worker *worker)
+{
+    if (worker->new_login_bytes == 0 || worker->new_login_bytes < limit_bytes(worker) / 4)
         return;
     worker->new_login_bytes = 0;
     /* Leave room for the quarter that can arrive before the next walk. */
-    close_oldest(worker, max - max / 4);
+    close_oldest(worker, limit_bytes(worker) / 4 * 3);
 }

@@ -2,7 +2,7 @@
  *
  * They may have a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond that, the
  * oldest are closed without an error, so that clients try again. Those that wait for the check of their credentials
- * may have as much again.
+ * may have as much again, and more while the node has room, since thousands of clients can reconnect at once.
  *
  * Threads   the connection's worker
  * Cost      One walk through the worker's connections each time a quarter of the limit has arrived. */
@@ -13,12 +13,14 @@
 
 #define UNFINISHED_LOGINS_BYTES (UINT64_C(256) << 20)
 
-/* Returns the bytes of a connection's input and handshakes, and of a leaf node's state.
- * 0 if it has logged in, or is closing. */
+/* Returns the bytes of a connection's input, handshakes and credentials, and of a leaf node's state.
+ * 0 if it has logged in, or its session has ended. */
 size_t unfinished_logins_bytes(struct connection *connection);
 
-/* Call it after opening or reading, with that number from <before>.
- * May close any peer that has not logged in, but frees none. */
+/* Call it after opening or reading, with that number from <before>. Ends the turn early if the limit needs checking. */
 void unfinished_logins_count(struct connection *connection, size_t before);
+
+/* Applies the limit at the end of a turn. May close and free any peer that has not logged in. */
+void unfinished_logins_turn(struct worker *worker);
 
 #endif

@@ -10,6 +10,7 @@
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/shared_lock.h"
+#include "node/runtime/loop/unfinished_logins.h"
 
 #include <assert.h>
 #include <malloc.h>
@@ -349,6 +350,7 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     worker_receive(worker);
     turn_serve(shard, &turn_callbacks, has_handshakes(worker));
     handshake_turn(worker);
+    unfinished_logins_turn(worker);
     pressure_turn(&worker->pressure, worker);
     if (worker->pressure.level == MEMORY_CRITICAL)
         connection_drop_unsent(worker, false);

@@ -8,6 +8,7 @@ const http = require('node:http');
 const { logIn } = require('../../support/js/callout.js');
 const { dial, listen, startMember, startServer, until, withCluster } = require('../../support/harness');
 const { guideConfig, tokenOf } = require('../../support/js/tokens.js');
+const { join } = require('../../support/js/memory.js');
 const mqtt = require('../../support/js/mqtt.js');
 
 const MEMORY_MB = 48;
@@ -18,14 +19,14 @@ const CONNECT = `CONNECT {"auth_token":"${'x'.repeat(16_000)}`;
 
 const peakMbOf = (pid) => fs.readFileSync(`/proc/${pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)[1] / 1024;
 
-async function assertBounded(pid, port, text, count = 4000) {
+async function assertBounded(pid, port, text, count = 4000, maxMb = MEMORY_MB) {
     const sockets = [];
     for (let i = 0; i < count; i++) await new Promise((resolve) => (sockets[i] = listen(dial(port))).write(text, 'latin1', resolve));
     await until(() => sockets.slice(0, count / 2).every(({ isClosed }) => isClosed), 'the oldest are closed');
     assert.ok(!sockets.at(-1).isClosed);
     const peakMb = peakMbOf(pid);
     console.log(`${count} times ${text.length} bytes: ${peakMb.toFixed()} MB`);
-    assert.ok(skip || peakMb < MEMORY_MB, `${peakMb} MB`);
+    assert.ok(skip || peakMb < maxMb, `${peakMb} MB`);
     for (const socket of sockets) socket.destroy();
 }
 
@@ -40,6 +41,29 @@ for (const [port, text] of Object.entries({
         assert.ok(!ann.isClosed);
     });
 }
+
+const UPGRADE = 'GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: x\r\nSec-WebSocket-Version: 13';
+const LONG = 'x'.repeat(15_000);
+
+for (const [what, port, text] of [
+    ['upgrades that announce a body', 'websocketPort', `${UPGRADE}\r\nContent-Length: 9\r\nCookie: ${LONG}\r\n\r\n`],
+    ['the tokens of upgrades', 'websocketPort', `${UPGRADE}\r\nAuthorization: Bearer ${LONG}\r\n\r\n`],
+    ['the names of failed Redis logins', 'redisPort', `*3\r\n$4\r\nAUTH\r\n$${LONG.length}\r\n${LONG}\r\n$1\r\nx\r\n`],
+]) {
+    it(`bounds ${what}`, { skip }, async (t) => {
+        const node = await startMember(t, NODE);
+        await assertBounded(node.pid, node[port], text);
+    });
+}
+
+it('bounds the logins that wait for an auth callout service', { skip }, async (t) => {
+    const node = await startMember(t, `max_memory: ${MEMORY_MB}mb, max_control_line: 20kb
+        authorization { timeout: 300, users: [ { user: auth, password: x } ]
+            auth_callout { issuer: AD6TMW24VXHX7VZCTRG2SYLHBLHOO6ONJ2XV5SKIVMSDFZIEIG652QVA, auth_users: [ auth ] } }`);
+    const service = await join(node, { user: 'auth', pass: 'x' }, 'SUB $SYS.REQ.USER.AUTH 1\r\n');
+    await assertBounded(node.pid, node.port, `CONNECT {"auth_token":"${LONG}"}\r\n`, 6000, MEMORY_MB * 4 / 3);
+    service.destroy();
+});
 
 for (const [what, text, count] of [['long lines', CONNECT.slice(0, 4000), 2000], ['silent connections', '', 6000]]) {
     it(`bounds ${what} at the port for leaf nodes`, { skip }, async (t) => {
@@ -90,6 +114,7 @@ it('admits 3,000 end users with large tokens who arrive at the same moment', { s
         socket.write(`CONNECT {"auth_token":"${tokens[i]}"}\r\nPING\r\n`);
     node.signal('SIGCONT');
     await until(() => sockets.every(({ text }) => text.includes('PONG')));
+    t.diagnostic(`${peakMbOf(node.pid).toFixed()} MB`);
 });
 
 it('counts the guesses of each client behind a trusted proxy of a daemon', withCluster(async (cluster) => {
