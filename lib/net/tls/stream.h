@@ -27,10 +27,6 @@
 /* The first byte of a TLS handshake. No NATS operation starts with it. */
 #define TLS_FIRST_BYTE 0x16
 
-/* The time between the last message to a client and close_notify. Go clients lose a message that they read together
- * with close_notify, and that message is the reason for closing. */
-#define TLS_END_DELAY_MS 100
-
 /* One read decrypts at most this many records, because even the shortest takes a third of a microsecond. The stream
  * keeps the others: see stream_has_buffered(). */
 #define TLS_READ_RECORDS_MAX 256

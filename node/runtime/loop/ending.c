@@ -1,10 +1,10 @@
 #include "node/runtime/loop/ending.h"
 
 #include "lib/base/clock.h"
-#include "lib/net/tls/stream.h"
 #include "lib/websocket/websocket.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
@@ -20,8 +20,8 @@
  * connections earlier: without unread input, closing destroys nothing. */
 #define LINGER_SECONDS 1.0
 #define SHUTDOWN_WRITE_NS (4 * CLOCK_NS_PER_SEC) /* instead of write_deadline, if that is longer */
-/* The interval of the checks whether a connection is idle, or whether TLS may send close_notify. */
-#define IDLE_CHECK_SECONDS 0.02
+#define IDLE_CHECK_SECONDS 0.02                  /* see other_side_is_idle() */
+#define QUIET_MS 100                             /* see end_output() */
 #define DISCARDED_BYTES_MAX (4u << 20)
 #define LINGERING_MAX 256 /* unauthenticated peers of one worker, so that descriptors remain */
 #define DELIVERY_CHECK_SECONDS 0.1 /* see close_when_delivered() */
@@ -88,6 +88,16 @@ static void close_when_delivered(struct connection *conn)
     set_end_timer(conn, DELIVERY_CHECK_SECONDS);
 }
 
+/* Shuts down the sending side. With TLS, nats.go loses a message that it reads together with close_notify, so a busy
+ * NATS client gets none. Sending it later would let the client go on publishing into a closed session. */
+static void end_output(struct connection *conn)
+{
+    if (conn->ending->is_of_nats_client && !tcp_socket_is_quiet(conn->stream.fd, QUIET_MS))
+        (void)shutdown(conn->stream.fd, SHUT_WR);
+    else
+        stream_shutdown_write(&conn->stream);
+}
+
 /* Everything is written. Waits for the other side to close, unless waiting is useless or too many connections wait.
  * <has_said_close>: the last bytes explain the end, as a WebSocket close frame or a TLS alert does. */
 static void start_lingering(struct connection *conn, bool has_said_close)
@@ -101,6 +111,7 @@ static void start_lingering(struct connection *conn, bool has_said_close)
     }
     ending->is_written = true;
     ending->ends_by_ns = conn->worker->shard.now_ns + (uint64_t)(LINGER_SECONDS * 1e9);
+    end_output(conn);
     connection_watch(conn, EV_READ);
     on_end_timer(conn->worker->loop, &ending->timer, 0);
 }
@@ -146,6 +157,8 @@ static struct ending *make_ending(struct connection *conn)
     ending->why = p->status;
     ending->is_limited = p->kind->is_unauthenticated(p);
     ending->is_of_end_user = p->is_end_user;
+    ending->is_of_nats_client =
+        client_of(p) != NULL && !client_protocol_is_module(client_of(p)->port_kind);
     ending->account = client_of(p) == NULL ? NULL : client_of(p)->account;
     ev_init(&ending->timer, on_end_timer);
     ending->timer.data = conn;
@@ -203,21 +216,6 @@ static bool other_side_is_idle(const struct connection *conn)
            ioctl(conn->stream.fd, FIONREAD, &unread) == 0 && unread == 0;
 }
 
-/* Shuts down the sending side. Returns false if an encrypted client has just been sent data: Go clients lose a
- * message that they read together with close_notify. */
-static bool end_output(struct connection *conn)
-{
-    bool is_encrypted = websocket_stream_below(&conn->stream)->transport != NULL;
-
-    /* Only clients have an account here. */
-    if (conn->ending->account != NULL && is_encrypted &&
-        !tcp_socket_is_quiet(conn->stream.fd, TLS_END_DELAY_MS))
-        return false;
-    stream_shutdown_write(&conn->stream);
-    conn->ending->is_output_over = true;
-    return true;
-}
-
 static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct connection *conn = timer->data;
@@ -236,8 +234,6 @@ static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
         start_write_deadline(conn);
     else if (!ending->is_written)
         connection_abort(conn);
-    else if (!ending->is_output_over && !end_output(conn))
-        set_end_timer(conn, IDLE_CHECK_SECONDS);
     else if (is_shutdown && other_side_is_idle(conn))
         connection_abort(conn);
     else

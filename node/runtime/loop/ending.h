@@ -27,9 +27,9 @@ struct ending {
     /* The protocol has written <why> into the output itself: see explain() in api/protocol.h. */
     bool has_reason;
     bool is_written;         /* nothing is left to write: waits for the other side */
-    bool is_output_over;     /* this side has shut down its half of the connection */
     bool is_delivering;      /* waits only for the kernel to send the rest */
     bool is_limited;         /* counts towards LINGERING_MAX */
+    bool is_of_nats_client;  /* over TCP or WebSocket */
     bool is_of_end_user;     /* the client was an end user with a token */
     struct account *account; /* of a client; otherwise NULL */
     struct unsent unsent;    /* output left when the session ended */

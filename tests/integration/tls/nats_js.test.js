@@ -5,10 +5,12 @@ const { describe, it, before, after } = require('node:test');
 const assert = require('node:assert/strict');
 const { spawnSync } = require('node:child_process');
 const { X509Certificate } = require('node:crypto');
+const { once } = require('node:events');
 const fs = require('node:fs');
 const https = require('node:https');
 const net = require('node:net');
 const path = require('node:path');
+const { Duplex } = require('node:stream');
 const tls = require('node:tls');
 const { freePort, makeKeys, newFolder, onFreePorts, programs, startServer, until } = require('../../support/harness');
 
@@ -166,4 +168,25 @@ describe('a certificate identifies the user', () => {
             }
         });
     }
+});
+
+// nats.go would lose the error if close_notify followed it at once. Waiting would let the client publish in vain.
+it('ends a TLS 1.2 connection right after its last error, without close_notify', async (t) => {
+    const server = await startServer({ killAfter: t, args: ['--tlscert', key('server.pem'), '--tlskey', key('server.key')] });
+    const lastRecordType = async () => {
+        const socket = net.connect(server.port, '127.0.0.1');
+        await once(socket, 'data');
+        let received = Buffer.alloc(0);
+        const tap = new Duplex({ read() {}, write: (data, encoding, done) => socket.write(data, done) });
+        socket.on('data', (data) => { received = Buffer.concat([received, data]); tap.push(data); });
+        const secure = tls.connect({ socket: tap, rejectUnauthorized: false, maxVersion: 'TLSv1.2' });
+        secure.write('NONSENSE\r\n');
+        const [[error]] = await Promise.all([once(secure, 'data'), once(socket, 'end')]);
+        secure.destroy();
+        assert.match(String(error), /^-ERR/);
+        while (received.length > 5 + received.readUInt16BE(3)) received = received.subarray(5 + received.readUInt16BE(3));
+        return received[0];
+    };
+    const APPLICATION_DATA = 23;
+    await until(async () => await lastRecordType() === APPLICATION_DATA); // a node that has stalled may send it
 });

@@ -536,15 +536,12 @@ Test(connection, client_is_closed_even_if_memory_runs_out, .timeout = TIMEOUT)
     stop_node();
 }
 
-/* Expects that the node closes the connection because of <nonsense>, and does not send close_notify too early. */
+/* Expects that the node closes the connection because of <nonsense>. */
 static void expect_end_after_error(struct stream *client, const char *nonsense)
 {
-    uint64_t began_ns = clock_now_ns();
-
     say(client, nonsense);
     read_until(client, "-ERR 'Unknown Protocol Operation'\r\n");
     read_to_end(client);
-    cr_expect_geq(clock_now_ns() - began_ns, (TLS_END_DELAY_MS - 10) * CLOCK_NS_PER_MS);
     stream_close(client);
 }
 
@@ -555,7 +552,7 @@ static void expect_end_after_error(struct stream *client, const char *nonsense)
 /* "NONSENSE" CRLF in a frame that is masked with four spaces. */
 #define FRAMED "\x82\x8a    nonsense-*"
 
-Test(connection, close_notify_follows_shortly_after_the_last_error, .timeout = TIMEOUT)
+Test(connection, encrypted_connection_ends_after_the_last_error, .timeout = TIMEOUT)
 {
     struct stream client;
     char config[2048];
