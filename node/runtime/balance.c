@@ -29,7 +29,8 @@ static bool may_move(const struct connection *conn)
 
     if (lane != NULL)
         return lane->is_placed;
-    return conn->peer != NULL && conn->peer->type == PEER_CLIENT && conn->handshake == NULL;
+    return conn->peer != NULL && conn->peer->type == PEER_CLIENT && conn->handshake == NULL &&
+           !client_of(conn->peer)->belongs_on_home;
 }
 
 /* Returns how many bytes of a client's output a move has to copy. */
@@ -147,6 +148,25 @@ static void move_connections(struct node *node, void *arg)
               planned.to);
 }
 
+/* Runs while all workers are stopped. A client that cannot move now asks again with its next history message. */
+static void move_misplaced_clients(struct node *node, void *arg)
+{
+    size_t copied = 0;
+
+    (void)arg;
+    if (lanes_are_behind(&node->cluster_io.cluster))
+        return;
+    for (unsigned i = SHARD_HOME + 1; i < node->worker_count; i++) {
+        for (struct peer *p = node->workers[i].shard.peers, *next; p != NULL; p = next) {
+            next = p->next;
+            if (client_of(p) != NULL && client_of(p)->belongs_on_home && !peer_is_closing(p) &&
+                !is_busy_client(p) && copied < MOVE_COPIED_MAX &&
+                connection_move(p->owner, &node->workers[SHARD_HOME]))
+                copied += copied_bytes_of(p);
+        }
+    }
+}
+
 static void sample_loads(struct balance *balance, struct placement_load *loads)
 {
     struct node *node = balance->node;
@@ -195,6 +215,8 @@ static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
     if (++balance->ticks % TICKS_PER_CPU_CHECK == 0)
         follow_cpus(balance);
     lanes_tick(&balance->node->cluster_io.cluster);
+    if (atomic_exchange(&balance->node->broker.has_misplaced_clients, false))
+        stop_the_world(balance->node, move_misplaced_clients, NULL);
     sample_loads(balance, loads);
     current.now_ns = balance->sampled_at_ns;
     current.idle_cpus = load_machine_sample_idle(&balance->machine);

@@ -2,7 +2,7 @@
  *
  * A few times per second it measures how busy the workers are, and asks placement.h what to do. New connections go to
  * the chosen worker. Existing ones move from a busy worker to an idle one while all workers are stopped
- * (stop_the_world.h).
+ * (stop_the_world.h). Backends that publish history move to worker 0, and stay there.
  *
  * It also follows changes of the CPUs that the process may use (cpus.h), and keeps the other workers idle.
  *

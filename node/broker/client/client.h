@@ -67,6 +67,7 @@ struct client {
     bool watches_for_close : 1;   /* see client_watch_for_close() */
     bool awaits_ack : 1;          /* see session/publish_acks.h */
     bool is_in_acked_publish : 1; /* the message that is being delivered will get +ACK or -NAK */
+    bool belongs_on_home : 1;     /* see keep_on_home_shard() in delivery/storable.c */
     uint32_t shed_at;             /* where client_shed() continues in <subs> */
     struct table subs;            /* struct subscription by sid */
     uint64_t subscription_bytes;  /* estimated memory for them */

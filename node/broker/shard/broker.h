@@ -76,6 +76,7 @@ struct broker {
     struct sharing sharing; /* whether one account is alone on the node */
 
     _Atomic uint64_t used_shards; /* one bit for each shard that has had peers since the start */
+    _Atomic bool has_misplaced_clients; /* with <belongs_on_home>, but on another shard */
     _Atomic uint64_t last_cid;
     _Atomic uint64_t port_counts[PORT_KINDS][PORT_COUNTS];
     _Atomic uint32_t connections; /* connected clients */

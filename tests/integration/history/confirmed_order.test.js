@@ -84,3 +84,21 @@ it('ends the lanes when a reload adds such a rule', async (t) => {
     near.reload(rules.stored[0]);
     await until(async () => !await lanes());
 });
+
+it('keeps the order between the history and the other messages of a backend', async (t) => {
+    const node = await startMember(t, 'last_value: [ { subject: price.a, keep: 100 } ]');
+    const [backends, readers] = [[], []];
+    while (backends.length < POOL) backends.push(await open(t, node.port, QUIET));
+    while (readers.length < POOL) readers.push(await open(t, node.port, `${QUIET}SUB $SYS.READ.ALL.price.* 1\r\n`));
+    const isInOrder = async (backend) => {
+        const kinds = (reader) => reader.text.match(/(?<=MSG price\.)[ab]/g)?.join('') ?? '';
+        for (const reader of readers) reader.text = '';
+        backend.write(`${pub('1')}PUB price.b 1\r\n2\r\n`.repeat(50));
+        await until(() => readers.every((reader) => kinds(reader).length === 100));
+        return readers.every((reader) => kinds(reader) === 'ab'.repeat(50));
+    };
+    for (const backend of backends) {
+        await until(() => isInOrder(backend), 'the backend has moved to the home shard');
+        for (let i = 0; i < 5; i++) assert.ok(await isInOrder(backend));
+    }
+});
