@@ -9,6 +9,7 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/auth.h"
 
@@ -126,24 +127,28 @@ static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes sub
 }
 
 /* Whether the account already has this loop subject from another cluster of leaf nodes. Two ways then lead down to
- * the server that made it, which cannot happen in a tree. */
+ * the server that made it, which cannot happen in a tree. But that server may have failed over from a hub that hangs, so
+ * this probes the older way. */
 static bool has_come_from_another_leaf(const struct leaf *leaf, struct bytes subject)
 {
     struct interest_entry *first;
-    bool has_come = false;
+    struct peer *older = NULL;
 
     account_read(leaf->account);
     first = interest_find_literal(&leaf->account->interest, subject);
-    for (struct interest_entry *e = first; e != NULL && !has_come;
+    for (struct interest_entry *e = first; e != NULL && older == NULL;
          e = e->next == first ? NULL : e->next) {
         const struct subscription *sub = subscription_of(e);
         struct interest_source source = source_of_subscription(sub);
 
-        has_come = !link_is_gone(sub->peer) && source.origin != 0 &&
-                   source.origin != leaf->view.origin && !source.is_hub;
+        if (!link_is_gone(sub->peer) && source.origin != 0 && source.origin != leaf->view.origin &&
+            !source.is_hub)
+            older = sub->peer;
     }
     account_read_end(leaf->account);
-    return has_come;
+    if (older != NULL && older->type == PEER_LEAF)
+        keepalive_probe(older);
+    return older != NULL;
 }
 
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject)

@@ -182,8 +182,8 @@ static inline struct bytes leaf_cluster_name(const struct leaf *leaf)
 }
 
 /* Whether the other side's interest in <subject> shows that the connections form a ring: it is a loop subject of this
- * node or its cluster, or one that has come from another cluster of leaf nodes, too. Looks at each node of the
- * cluster. */
+ * node or its cluster, or one that has come from another cluster of leaf nodes, too. It then probes that
+ * connection. Looks at each node of the cluster. */
 bool leaf_interest_shows_ring(const struct leaf *leaf, struct bytes subject);
 
 /* Returns a server of <cluster> that is a leaf node of this one, in the account of <hub>. NULL: there is none. */

@@ -143,8 +143,7 @@ char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direc
 
 bool leaf_rules_is_answer(struct bytes subject)
 {
-    return bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX)) ||
-           jetstream_is_ack(subject);
+    return bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX));
 }
 
 bool leaf_rules_is_unchecked(struct bytes subject, unsigned flags)

@@ -54,8 +54,9 @@ enum leaf_crossing {
 enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,
                                     struct bytes subject);
 
-/* Whether <subject> is for the response of an imported service, or acknowledges a JetStream message. Servers generate
- * these subjects, so they are accepted without a permission. Such a message is marked with MESSAGE_ANSWER. */
+/* Whether <subject> is for the response of an imported service. Servers generate these subjects at random, so they are
+ * accepted without a permission. Such a message is marked with MESSAGE_ANSWER. Unlike in nats-server, "$JS.ACK.>" is no
+ * such subject, because anybody can guess it, and pull or delete messages with it. */
 bool leaf_rules_is_answer(struct bytes subject);
 
 /* Whether the sender of a message with these <flags> may lack a permission for its whole <subject>: it is such an

@@ -215,7 +215,7 @@ Test(leaf_rules, subjects_of_servers_need_permission_to_reach_a_hub)
                  "$LDS.x $GR.x _R_.x.y $JS.ACK.S _GR_.abcdef.ghijkl.x _GR_.abcdef.ghijkl.down.x"),
         "_GR_.abcdef.ghijkl.down.x");
     say(server, "SUB _R_.x.> 1\r\nSUB $JS.ACK.* 2\r\n");
-    cr_expect_str_eq(accepted(hub, server, "_R_.x.y $JS.ACK.S"), "_R_.x.y $JS.ACK.S");
+    cr_expect_str_eq(accepted(hub, server, "_R_.x.y $JS.ACK.S"), "_R_.x.y");
 }
 
 Test(leaf_rules, hub_may_name_permissions_with_queue_groups)
@@ -230,6 +230,18 @@ Test(leaf_rules, hub_may_name_permissions_with_queue_groups)
 }
 
 /* --- the permissions of a leaf node's user ---------------------------------------------------- */
+
+Test(leaf_rules, leaf_node_needs_permission_to_acknowledge_jetstream_messages)
+{
+    struct client *server;
+    struct leaf *leaf;
+
+    configure(SHOP("publish: \"$JS.ACK.OWN.>\"", "") "}");
+    server = join_as(0, "ali");
+    leaf = leaf_joins_as("site", "west", "");
+    say(server, "SUB $JS.ACK.OTHER.> other\r\n");
+    cr_expect_str_eq(accepted(leaf, server, "$JS.ACK.OTHER.C $JS.ACK.OWN.C"), "$JS.ACK.OWN.C");
+}
 
 Test(leaf_rules, wildcard_gives_a_leaf_node_no_answers_of_others)
 {
@@ -512,7 +524,7 @@ Test(leaf_rules, leaf_node_with_permissions_learns_no_loop_subjects_by_posing_as
     struct leaf *west;
 
     configure(SHOP("subscribe: \"pub.>\"", "") "}");
-    fake_hub_remote.account = (char *)(uintptr_t)"SHOP";
+    fake_hub_remote.account = (char *)(uintptr_t) "SHOP";
     fake_leaf_say(fake_hub_accepts(""), "LS+ $LDS.above\r\n");
     north = leaf_joins_as("ali", "north", NATTER);
     fake_leaf_say(north, "LS+ $LDS.before\r\n");
@@ -543,7 +555,7 @@ Test(leaf_rules, leaf_node_cannot_return_the_hub_subject_of_another_by_posing_as
     west = leaf_joins_as("site", "west", NATTER ",\"is_hub\":true");
     fake_leaf_say(west, "LS+ $LDS.hub.0123456789abcdef\r\n");
     cr_expect_eq(west->peer.status, STATUS_LEAF_LOOP);
-    cr_expect_str_eq(fake_leaf_heard(north), "");
+    cr_expect_str_eq(fake_leaf_heard(north), "PING\r\n", "it is only probed");
 }
 
 Test(leaf_rules, user_with_permissions_replaces_only_its_own_connections)
@@ -565,7 +577,7 @@ Test(leaf_rules, leaf_node_with_permissions_cannot_keep_out_a_hub_by_using_its_n
     struct leaf *forger;
 
     configure(SHOP("subscribe: \"pub.>\"", "") "}");
-    fake_hub_remote.account = (char *)(uintptr_t)"SHOP";
+    fake_hub_remote.account = (char *)(uintptr_t) "SHOP";
     forger = leaf_joins_as("site", "main", "");
     cr_expect(!fake_hub_accepts(",\"cluster\":\"main\"")->peer.is_closing);
     cr_expect_eq(forger->peer.status, STATUS_LEAF_LOOP);
@@ -621,7 +633,7 @@ Test(leaf_rules, forged_loop_subject_cuts_off_only_its_sender)
     say(join(0), "SUB $LDS.north 1\r\nSUB $LDS.far 2\r\n");
     cr_expect_eq(west->peer.status, STATUS_LEAF_LOOP);
     cr_expect_eq(south->peer.status, STATUS_LEAF_LOOP);
-    cr_expect_str_eq(fake_leaf_heard(north), "");
+    cr_expect_str_eq(fake_leaf_heard(north), "PING\r\n", "it is only probed");
     cr_expect_eq(count_of(fake_route_heard(b), "$LDS."), 0);
 }
 
