@@ -592,7 +592,8 @@ enum status login_find_again(struct peer *p, const struct user **user)
 
     if (is_external(p) && login->user != NULL)
         return auth_of(p)->authority->renew(p->shard, login->user, user);
-    if (login_is_required(p) && login->has_credentials && login->verification == NULL) {
+    if (login_is_required(p) && login->has_credentials &&
+        (login->verification == NULL || is_token_user)) {
         *user = find_current(p, login->user);
         is_found = *user != NULL;
     } else {

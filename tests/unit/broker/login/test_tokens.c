@@ -484,6 +484,18 @@ Test(tokens, reload_applies_new_templates)
     cr_expect(may_subscribe(ann, "new.red.ann"));
 }
 
+Test(tokens, reload_keeps_a_client_that_is_renewing_its_token)
+{
+    struct client *ann;
+
+    trust(OWN);
+    ann = end_user("ann", "");
+    ann->login.verification = (void *)ann; /* a check in progress, as for a public key */
+    trust(OWN);
+    ann->login.verification = NULL;
+    cr_expect_not(ann->peer.is_closing);
+}
+
 Test(tokens, reload_closes_those_who_must_show_their_token_again)
 {
     struct client *ann;
