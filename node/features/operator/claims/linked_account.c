@@ -21,6 +21,8 @@ static bool is_activated(const struct export *export, const void *arg)
         *a->reason = "the export needs an activation token";
     else if (!user_claims_is_signer(a->exporter, import->signer))
         *a->reason = "no key of the exporter has signed the activation token";
+    else if (user_claims_is_scoped(a->exporter, import->signer))
+        *a->reason = "a scoped signing key cannot sign activation tokens";
     else if (a->now_s < import->begins_s || (import->expires_s > 0 && a->now_s > import->expires_s))
         *a->reason = "the activation token has expired, or is not valid yet";
     else if (nats_jwt_is_revoked(export->restriction, import->wanted.importer, import->issued_s))

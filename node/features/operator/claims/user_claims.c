@@ -72,6 +72,11 @@ bool user_claims_is_signer(const struct account_claims *account, const char *key
     return strcmp(key, account->key) == 0 || json_object_get(account->signers, key) != NULL;
 }
 
+bool user_claims_is_scoped(const struct account_claims *account, const char *key)
+{
+    return json_is_array(json_object_get(account->signers, key));
+}
+
 static const char *add_signer(struct account_claims *account, json_t *signer)
 {
     const char *error = NULL;

@@ -68,6 +68,9 @@ enum status user_claims_judge(const struct user *user, const struct auth *auth,
 /* Whether <key> is the key of <account>, or one of its signing keys. For activations and answers of a callout. */
 bool user_claims_is_signer(const struct account_claims *account, const char *key);
 
+/* Whether <key> is a signing key of <account> that may only issue users with the permissions of its template. */
+bool user_claims_is_scoped(const struct account_claims *account, const char *key);
+
 /* The one reason that is not the fault of the token. Callers recognize it by its address. */
 extern const char claims_out_of_memory[];
 

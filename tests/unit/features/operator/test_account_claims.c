@@ -331,6 +331,8 @@ Test(account_claims, a_private_export_needs_an_activation_from_one_of_its_keys)
     cr_expect_str_eq(link_at(NOW_S), "no key of the exporter has signed the activation token");
     load_exporter(PRIVATE "}],'signing_keys':['%s']", test_key("AKEY"));
     cr_expect_str_eq(link_at(NOW_S), "");
+    load_exporter(PRIVATE "}],'signing_keys':[{'kind':'user_scope','key':'%s'}]", test_key("AKEY"));
+    cr_expect_str_eq(link_at(NOW_S), "a scoped signing key cannot sign activation tokens");
 }
 
 Test(account_claims, an_activation_of_version_1_works)
