@@ -17,10 +17,7 @@ struct field {
 };
 
 static const struct field fields[] = {
-#define FIELD(name, type)                                                                          \
-    {                                                                                              \
-#name, type, offsetof(struct connect_options, name)                                        \
-    }
+#define FIELD(name, type) {#name, type, offsetof(struct connect_options, name)}
     FIELD(verbose, FLAG),      FIELD(pedantic, FLAG),        FIELD(echo, FLAG),
     FIELD(headers, FLAG),      FIELD(no_responders, FLAG),   FIELD(tls_required, FLAG),
     FIELD(new_account, FLAG),  FIELD(protocol, NUMBER),      FIELD(name, TEXT),

@@ -127,8 +127,8 @@ static bool is_ring_subject_of_cluster(const struct leaf *leaf, struct bytes sub
 }
 
 /* Whether the account already has this loop subject from another cluster of leaf nodes. Two ways then lead down to
- * the server that made it, which cannot happen in a tree. But that server may have failed over from a hub that hangs, so
- * this probes the older way. */
+ * the server that made it, which cannot happen in a tree. But that server may have failed over from a hub that
+ * hangs, so this probes the older way. */
 static bool has_come_from_another_leaf(const struct leaf *leaf, struct bytes subject)
 {
     struct interest_entry *first;

@@ -205,18 +205,13 @@ bool leaf_rules_send_stored_subject(const struct leaf_rules *rules, struct bytes
     return permissions_may_receive(&rules->permissions, subject, bytes_of("", 0));
 }
 
-/* Whether <sub> is the subscription, such as "_R_.x1Yz0a.>", with which the other side awaits the responses of the
- * services that it imports. These responses cross without an entry in "allow", so an eavesdropper must not qualify.
- * A server subscribes to its random prefix before anybody else can know it. So the subscription is genuine if no
- * other has the same pattern. entry.next is the ring of all subscriptions with that pattern. */
-static bool awaits_own_answers(const struct subscription *sub)
+/* Whether <sub> is the subscription, such as "_R_.x1Yz0a.>", with which a hub awaits the responses of the services that
+ * it imports. It accepts these without an entry in "allow". A server that has logged in here gets no such exception,
+ * since it could name the prefix of another server. */
+static bool hub_awaits_answers(const struct subscription *sub)
 {
-    struct interest_entry *other = sub->entry.next;
-
-    if (link_is_gone(subscription_of(other)->peer)) /* its earlier connection */
-        other = other->next;
-    return interest_is_for_answers(subscription_pattern(sub)) && subscription_is_plain(sub) &&
-           sub->stream_import == NULL && other == &sub->entry;
+    return leaf_of(sub->peer)->dial != NULL && interest_is_for_answers(subscription_pattern(sub)) &&
+           subscription_is_plain(sub) && sub->stream_import == NULL;
 }
 
 bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
@@ -225,7 +220,7 @@ bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
     const struct leaf_rules *rules = &leaf_of(sub->peer)->rules;
 
     if (crossing != LEAF_CROSSES)
-        return awaits_own_answers(sub) &&
+        return hub_awaits_answers(sub) &&
                permissions_may_receive(&rules->permissions, subject, bytes_of("", 0));
     return rules->denied_groups.count == 0 || subscription_is_plain(sub) ||
            group_may_receive(rules, subject, subscription_queue(sub));

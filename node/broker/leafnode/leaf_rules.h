@@ -82,7 +82,7 @@ static inline bool leaf_rules_allow_all(const struct leaf_rules *rules)
 
 /* Whether <sub>, of a leaf node or hub, receives a message to <subject>, which matches it. <crossing> is the result of
  * leaf_rules_check(), which callers may keep for all subscriptions of the connection. Only two kinds of subscription
- * differ from it: one in a denied queue group, and the one for the answers to the other side's own service imports.
+ * differ from it: one in a denied queue group, and the one for the answers to a hub's service imports.
  * The account must be locked. */
 bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
                       enum leaf_crossing crossing);

@@ -328,7 +328,7 @@ const KNOWN = [
             ),
     },
     {
-        line: "The replies to a server's service imports (`_R_.>`) cross a leaf connection even if `allow` does not list them.",
+        line: "The replies to a hub's service imports (`_R_.>`) cross a leaf connection even if `allow` does not list them.",
         explains: (difference, setup) =>
             difference.kind === 'answer' &&
             natterDeliversMore(difference) &&

@@ -216,6 +216,8 @@ Test(leaf_rules, subjects_of_servers_need_permission_to_reach_a_hub)
         "_GR_.abcdef.ghijkl.down.x");
     say(server, "SUB _R_.x.> 1\r\nSUB $JS.ACK.* 2\r\n");
     cr_expect_str_eq(accepted(hub, server, "_R_.x.y $JS.ACK.S"), "_R_.x.y");
+    fake_leaf_say(hub, "LS+ _R_.hub.>\r\n");
+    cr_expect_str_eq(sent(join(0), hub, "_R_.hub.1"), "_R_.hub.1");
 }
 
 Test(leaf_rules, hub_may_name_permissions_with_queue_groups)
@@ -255,7 +257,7 @@ Test(leaf_rules, wildcard_gives_a_leaf_node_no_answers_of_others)
     cr_expect_str_eq(sent(join_as(1, "ali"), leaf, "_R_.a.b $JS.ACK.S.C $LDS.x pub.a"), "pub.a");
 }
 
-Test(leaf_rules, leaf_node_receives_answers_to_its_own_imports_and_stored_messages)
+Test(leaf_rules, leaf_node_receives_stored_messages_but_no_answers_for_a_server_that_has_gone)
 {
     struct fake_route *b;
     struct leaf *leaf;
@@ -265,7 +267,8 @@ Test(leaf_rules, leaf_node_receives_answers_to_its_own_imports_and_stored_messag
     leaf = leaf_joins_as("site", "west", "");
     fake_route_say(b, "RS+ SHOP _R_.other.>\r\n");
     fake_leaf_say(leaf, "LS+ _R_.own.>\r\nLS+ _R_.other.>\r\nLS+ pub.in\r\n");
-    cr_expect_str_eq(sent(join_as(1, "ali"), leaf, "_R_.own.1 _R_.other.1"), "_R_.own.1");
+    fake_route_say(b, "RS- SHOP _R_.other.>\r\n");
+    cr_expect_str_eq(sent(join_as(1, "ali"), leaf, "_R_.own.1 _R_.other.1"), "");
     fake_route_say(b, "RMSG SHOP pub.in $JS.ACK.S.C.1.2.3.4.0@orders 0\r\n\r\n");
     cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG pub.in $JS.ACK.S.C.1.2.3.4.0@orders 0\r\n\r\n");
 }
@@ -524,7 +527,7 @@ Test(leaf_rules, leaf_node_with_permissions_learns_no_loop_subjects_by_posing_as
     struct leaf *west;
 
     configure(SHOP("subscribe: \"pub.>\"", "") "}");
-    fake_hub_remote.account = (char *)(uintptr_t) "SHOP";
+    fake_hub_remote.account = (char *)(uintptr_t)"SHOP";
     fake_leaf_say(fake_hub_accepts(""), "LS+ $LDS.above\r\n");
     north = leaf_joins_as("ali", "north", NATTER);
     fake_leaf_say(north, "LS+ $LDS.before\r\n");
@@ -577,7 +580,7 @@ Test(leaf_rules, leaf_node_with_permissions_cannot_keep_out_a_hub_by_using_its_n
     struct leaf *forger;
 
     configure(SHOP("subscribe: \"pub.>\"", "") "}");
-    fake_hub_remote.account = (char *)(uintptr_t) "SHOP";
+    fake_hub_remote.account = (char *)(uintptr_t)"SHOP";
     forger = leaf_joins_as("site", "main", "");
     cr_expect(!fake_hub_accepts(",\"cluster\":\"main\"")->peer.is_closing);
     cr_expect_eq(forger->peer.status, STATUS_LEAF_LOOP);
