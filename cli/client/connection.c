@@ -37,7 +37,6 @@
  * reconnects after three PING intervals at most, and may then try another node on the same machine. */
 #define REGISTER_PING_MS 1000
 #define REGISTER_TIMEOUT_MS 2000
-#define REGISTER_RECONNECTS_MAX 10 /* to each server: see set_reconnect() */
 
 static const char default_url[] = CONNECTION_DEFAULT_URL;
 
@@ -179,16 +178,12 @@ static void on_error(natsConnection *nats, natsSubscription *sub, natsStatus sta
         report_error("losing messages: they arrive faster than they can be printed");
 }
 
-static natsStatus set_reconnect(natsOptions *options, enum connection_use use,
-                                const struct command_common *common)
+static natsStatus set_reconnect(natsOptions *options, enum connection_use use)
 {
     static char missed[] = "; messages published in the meantime were missed";
     static char nothing[] = "";
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    /* libnats neither asks a lookup daemon nor rereads a certificate. A sidecar does both after libnats gives up. */
-    bool gives_up =
-        use == CONNECTION_TO_REGISTER && (common->lookupd != NULL || common->tls_cert != NULL);
-    natsStatus s = natsOptions_SetMaxReconnect(options, gives_up ? REGISTER_RECONNECTS_MAX : -1);
+    natsStatus s = natsOptions_SetMaxReconnect(options, -1);
 
     pthread_once(&once, begin_watching_handshakes);
     if (s == NATS_OK)
@@ -262,9 +257,10 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
     free(name);
     if (s == NATS_OK)
         s = natsOptions_SetServers(options, (const char **)a->urls, a->count);
-    /* Try the servers in the given order: a lookup daemon lists the best node first. */
+    /* Try the servers in the given order: a lookup daemon lists the best node first. A sidecar with a single name
+     * shuffles its addresses, because libnats tries no further one after a node that accepts but hangs. */
     if (s == NATS_OK)
-        s = natsOptions_SetNoRandomize(options, true);
+        s = natsOptions_SetNoRandomize(options, a->count > 1 || a->use != CONNECTION_TO_REGISTER);
     if (s == NATS_OK)
         s = credentials_set(common, options);
     if (s == NATS_OK)
@@ -279,7 +275,7 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
     if (s == NATS_OK)
         s = natsOptions_SetSendAsap(options, a->use != CONNECTION_TO_PUBLISH);
     if (s == NATS_OK)
-        s = reconnects ? set_reconnect(options, a->use, common)
+        s = reconnects ? set_reconnect(options, a->use)
                        : natsOptions_SetAllowReconnect(options, false);
     return s;
 }

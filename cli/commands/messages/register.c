@@ -22,7 +22,7 @@
 #define OUTPUT_SIZE 200                    /* of the text that says why a check fails */
 #define COMMAND_OUTPUT_BYTES_MAX (1 << 20) /* a command that prints more fails */
 #define START_MS 5000 /* a program may take this long to pass its check, before it is `failing` */
-#define OLD_CERTIFICATE_NS (5 * CLOCK_NS_PER_SEC) /* to reconnect without loading a renewed one */
+#define RECONNECT_NS (5 * CLOCK_NS_PER_SEC) /* without any connection, before it starts over */
 
 struct register_options {
     struct command_common common;
@@ -189,11 +189,11 @@ static bool serve(struct registration *r, struct connection *c)
         micro_service_refresh(c);
         if (is_refused(r, c, &has_warned))
             return false;
-        /* libnats never gives up on nodes that advertise each other, even if all refuse its expired certificate. */
+        /* libnats neither asks a lookup daemon nor rereads a certificate. Starting over does, but ends the standbys. */
         if (!connection_is_lost() || standby_is_connected())
             connected_ns = clock_now_ns();
-        else if (clock_now_ns() > connected_ns + OLD_CERTIFICATE_NS &&
-                 connection_has_old_certificate(c))
+        else if (clock_now_ns() > connected_ns + RECONNECT_NS &&
+                 (c->options.lookupd != NULL || connection_has_old_certificate(c)))
             natsConnection_Close(c->nats);
     }
     return true;

@@ -3,8 +3,10 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
-const { execFileSync } = require('node:child_process');
+const { execFileSync, spawnSync } = require('node:child_process');
+const { once } = require('node:events');
 const fs = require('node:fs');
+const net = require('node:net');
 const nats = require('nats');
 const { file, programs, spawnChild, until, withCluster, writeFile } = require('../../support/harness');
 
@@ -120,6 +122,22 @@ it('a sidecar with --lookupd finds a node that has replaced all those it knew', 
     await spreads([old], '1');
     await old.kill();
     await spreads(await startNodes(cluster, 'b'), '1');
+}));
+
+it('a sidecar registers although the first address of its server hangs', withCluster(async (cluster, t) => {
+    const withHosts = `${__dirname}/../network/with_hosts`;
+    if (spawnSync(withHosts, ['true']).status !== 0) return t.skip('this machine does not allow mount namespaces');
+    await cluster.daemon();
+    const [node] = await startNodes(cluster, 'a');
+    const proxy = net.createServer((socket) => {
+        socket.on('error', () => {}).unref();
+        if (socket.localAddress !== '127.0.0.1') socket.pipe(net.connect(node.port, '127.0.0.1').on('error', () => {})).pipe(socket);
+    }).listen(0, '0.0.0.0').unref();
+    await once(proxy, 'listening');
+    const sidecar = spawnChild(withHosts, [programs.natter, 'register', 'web', '--connections', '1', '-s', `many.test:${proxy.address().port}`],
+        { stdio: 'ignore' });
+    t.after(() => sidecar.kill());
+    await spreads([node], '1');
 }));
 
 it('a sidecar loads its renewed certificate when the nodes refuse the old one', withCluster(async (cluster, t) => {
