@@ -406,6 +406,9 @@ static void lose_instance(struct registry *registry, struct instance *instance)
     instance->is_expired |= may_be_elsewhere(registry, instance);
     if (!instance->has_mute_node || instance->stats.has_check || instance->is_expired)
         instance->end_ns = registry->now_ns + INSTANCES_MOVING_NS;
+    /* A sidecar that was connected until its node stopped has only closed a standby connection. */
+    if (member->is_shutting_down && instance->stats.first_node != 0)
+        instance->deregistered_ns = 0;
     if (instance->deregistered_ns != 0 &&
         registry->now_ns < instance->deregistered_ns + REQUESTS_WAIT_NS)
         instance->end_ns = instance->deregistered_ns;

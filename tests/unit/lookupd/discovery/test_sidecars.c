@@ -181,6 +181,15 @@ Test(sidecars, closing_a_standby_does_not_deregister)
     cr_expect_str_eq(served(), "1:moving");
 }
 
+Test(sidecars, closing_a_standby_just_before_the_last_node_stops_does_not_deregister)
+{
+    sidecar_starts();
+    ends(1);
+    says(a, "RMSG $SYS $SYS.SERVER.a.SHUTDOWN 0\r\n\r\n");
+    server_leaves(a);
+    cr_expect_str_eq(served(), "1:moving");
+}
+
 Test(sidecars, hung_sidecar_is_silent_before_its_check_expires)
 {
     struct server *c = server_registers_with("c", "shop", NATTER);
