@@ -491,8 +491,9 @@ Test(tokens, reload_keeps_a_client_that_is_renewing_its_token)
     trust(OWN);
     ann = end_user("ann", "");
     ann->login.verification = (void *)ann; /* a check in progress, as for a public key */
+    peer_wait(&ann->peer, WAIT_LOGIN);
     trust(OWN);
-    ann->login.verification = NULL;
+    login_answer(ann->peer.shard, ann->peer.cid, STATUS_OK, ann->login.user, NULL);
     cr_expect_not(ann->peer.is_closing);
 }
 
