@@ -79,7 +79,8 @@ void client_deny(struct client *c, const struct denial *denial)
  *
  * If there are no other nodes, the client gets no list, since it already has an address that works.
  * But if it was told of other nodes that are gone now, it gets a list with this node only, because
- * clients ignore an empty one. If lookup daemons advertise addresses, the list has only these. */
+ * clients ignore an empty one. If lookup daemons advertise addresses, or with no_advertise, the list
+ * has only those of the daemons. */
 static struct server_urls urls_for_client(const struct broker *broker, const struct client *client,
                                           struct server_urls omitted,
                                           const char *items[CLIENT_URLS_MAX])
@@ -90,6 +91,7 @@ static struct server_urls urls_for_client(const struct broker *broker, const str
         broker_urls_for(&broker->cluster_urls[client->port_kind], ip)};
     struct server_urls urls = {.items = items};
     bool includes_own_urls = !broker_is_leaving(broker) &&
+                             !client->peer.shard->options->no_advertise &&
                              !broker->cluster_urls[client->port_kind].are_from_lookupd &&
                              (sources[1].count > 0 || client->has_urls);
 

@@ -94,6 +94,11 @@ Test(lookup_daemon, clients_learn_only_its_advertised_address)
     l->version = NATTER_VERSION;
     fake_route_introduces_itself(l);
     cr_expect_eq(count_of(heard(a), "\"connect_urls\":[\"nodes:4222\"]"), 1);
+    l->more = LOOKUPD;
+    fake_route_say(l, info_of(l));
+    cr_expect_eq(fixture.broker.cluster_urls[PORT_NATS].count, 0);
+    cr_expect_eq(count_of(heard(a), "connect_urls"), 0,
+                 "the node does not advertise itself instead");
 }
 
 Test(lookup_daemon, clients_keep_its_address_with_no_advertise_until_another_daemon_answers)
