@@ -181,7 +181,7 @@ tls:
   clients:
     # Use TLS for clients.
     enabled: false
-    # Existing Secret with `tls.crt`, `tls.key` and, for `verify`, `ca.crt`.
+    # Existing Secret with `tls.crt` and `tls.key`. `verify`, the toolbox and `helm test` also need `ca.crt`.
     secretName: ""
     # Additional host names for the certificate from cert-manager.
     hosts: []
