@@ -72,22 +72,26 @@ void unfinished_logins_count(struct connection *conn, size_t before)
         worker->shard.must_end_turn = true;
 }
 
-static bool has_room(struct worker *worker)
+/* Returns the limit for the logins that wait for their check. Thousands of clients can reconnect at once, all to one
+ * worker, so <usual_bytes> applies only if memory is short. */
+static uint64_t waiting_limit_bytes(struct worker *worker, uint64_t usual_bytes)
 {
     struct pressure_end *end = &worker->pressure;
 
+    if (end->budget.bytes == MEMORY_BUDGET_NONE)
+        return UNFINISHED_LOGINS_BYTES;
     pressure_update(end, &worker->shard);
-    return end->budget.bytes != MEMORY_BUDGET_NONE &&
-           pressure_used_bytes(end->pressure) <
-               end->budget.bytes / 100 * FULL_FOR_END_USERS_PERCENT;
+    if (pressure_used_bytes(end->pressure) < end->budget.bytes / 100 * FULL_FOR_END_USERS_PERCENT)
+        return end->budget.bytes;
+    return usual_bytes;
 }
 
 /* Keeps the newest unfinished logins that fit into <bytes_max>, and closes the rest. The worker's list begins with
  * the newest connection. */
 static void close_oldest(struct worker *worker, uint64_t bytes_max)
 {
-    bool spares_waiting = has_room(worker);
     uint64_t sums[2] = {0}; /* of those that send, and those that wait for their check */
+    const uint64_t limits[2] = {bytes_max, waiting_limit_bytes(worker, bytes_max)};
 
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         struct peer *p = conn->peer;
@@ -96,8 +100,7 @@ static void close_oldest(struct worker *worker, uint64_t bytes_max)
         next = conn->next;
         if (bytes == 0)
             continue;
-        if (!p->is_closing && !(spares_waiting && peer_is_waiting(p)) &&
-            (sums[peer_is_waiting(p)] += bytes) > bytes_max)
+        if (!p->is_closing && (sums[peer_is_waiting(p)] += bytes) > limits[peer_is_waiting(p)])
             peer_close(p, STATUS_UNFINISHED_LOGIN);
         if (p->is_closing) /* all others could be read before its next turn */
             worker_free_peer(p);
