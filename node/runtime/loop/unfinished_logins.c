@@ -73,7 +73,7 @@ void unfinished_logins_count(struct connection *conn, size_t before)
 }
 
 /* Returns the limit for the logins that wait for their check. Thousands of clients can reconnect at once, all to one
- * worker, so <usual_bytes> applies only if memory is short. */
+ * worker, so <usual_bytes> applies only under memory pressure. */
 static uint64_t waiting_limit_bytes(struct worker *worker, uint64_t usual_bytes)
 {
     struct pressure_end *end = &worker->pressure;
