@@ -500,10 +500,11 @@ void client_options_changed(struct peer *p)
     const struct options *options = p->shard->options;
     uint32_t payload_max = login_payload_max(p, c->account);
     bool has_changed = p->limits.payload_max != 0 && p->limits.payload_max != payload_max;
+    bool takes_jwts = options->auth != NULL &&
+                      (options->auth->issuers != NULL || options->auth->authority != NULL);
 
     p->limits.control_line_max = (uint32_t)options->max_control_line;
-    p->limits.connect_line_max =
-        options->auth != NULL && options->auth->issuers != NULL ? JWT_BYTES_MAX : 0;
+    p->limits.connect_line_max = takes_jwts ? JWT_BYTES_MAX : 0;
     p->limits.payload_max = payload_max;
     p->headers = c->connect.headers && !options->no_header_support;
     p->limits.headers_allowed = p->headers;

@@ -64,9 +64,10 @@ it('an auth callout decides', async (t) => {
     const node = await mqttNode(t, `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
         authorization { timeout: 45, auth_callout { issuer: ${issuer.public}, account: AUTH, auth_users: [ auth ] } }`);
     const service = await startService({ servers: node.address, user: 'auth', pass: 'x' }, issuer,
-        (request) => (request.connect_opts.pass === 'sesame' ? admit(request, issuer, { aud: 'APP', name: 'ali' }) : { error: 'no' }));
+        (request) => (request.connect_opts.pass.trim() === 'sesame' ? admit(request, issuer, { aud: 'APP', name: 'ali' }) : { error: 'no' }));
     t.after(() => service.close());
     assert.equal(await logIn(node, 'ali', 'sesame'), 0);
+    assert.equal(await logIn(node, 'ali', 'sesame'.padEnd(12000)), 0, 'the password can be a large token');
     assert.equal(await logIn(node, 'ali', 'no'), 5);
     const ali = { user: 'ali', password: 'sesame' };
     const watcher = await mqtt.connect(node.mqttPort, ali);
