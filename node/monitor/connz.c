@@ -194,7 +194,7 @@ static void put_user(const struct connz_query *query, struct doc *doc,
 
     doc_str_if(doc, "authorized_user", &facts->user);
     if (strcmp(facts->account, global) != 0)
-        doc_str(doc, "account", facts->account);
+        doc_str_if(doc, "account", &facts->account);
     doc_str_if(doc, "issuer_key", &facts->issuer_key);
     doc_str(doc, "name_tag", facts->name_tag[0] != '\0' ? facts->name_tag : facts->account);
     doc_texts(doc, "tags", facts->tags);

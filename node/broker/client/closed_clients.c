@@ -49,7 +49,7 @@ void client_get_facts(const struct client *client, struct client_facts *out)
         .lang = or_empty(client->connect.lang),
         .version = or_empty(client->connect.version),
         .user = login_user_name(&client->login),
-        .account = client->account->name,
+        .account = client->login.is_admitted ? client->account->name : "",
         .name_tag = name_tag == client->account->name ? "" : name_tag,
         .issuer_key = or_empty(labels.issuer_key),
         .tags = labels.tags,

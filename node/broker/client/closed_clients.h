@@ -51,9 +51,9 @@ struct client_facts {
     const char *name; /* this and the next two: from CONNECT */
     const char *lang;
     const char *version;
-    const char *user; /* see login_user_name() */
-    const char *account;
-    const char *name_tag;      /* see account_name_tag(); empty without a token */
+    const char *user;     /* see login_user_name() */
+    const char *account;  /* empty without a login, so that no account sees the logins of others */
+    const char *name_tag; /* see account_name_tag(); empty without a token */
     const char *issuer_key;    /* of the user's token */
     const struct json_t *tags; /* the same; NULL if there are none, or the client has closed */
     const char *unsupported;   /* names between blanks: see client_note_unsupported() */

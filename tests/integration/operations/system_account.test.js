@@ -149,6 +149,13 @@ describe('system account', () => {
         await bob.close();
     });
 
+    it('failed logins belong to no account', { skip: isReference }, async () => {
+        const isListed = async (subject) => (await ask(sys, subject, { state: 1 })).data.connections.some((one) => one.name === 'typo');
+        await assert.rejects(login('ann', { pass: 'wrong', name: 'typo' }));
+        await until(() => isListed('$SYS.REQ.SERVER.PING.CONNZ'), 'the connection is closed');
+        assert.equal(await isListed('$SYS.REQ.ACCOUNT.$G.CONNZ'), false);
+    });
+
     it('nats events: a client connects, is kicked, and reconnects', async () => {
         const connects = await watch('$SYS.ACCOUNT.*.CONNECT');
         const disconnects = await watch('$SYS.ACCOUNT.*.DISCONNECT');
