@@ -459,7 +459,8 @@ static struct loaded_account *use_and_fetch(struct loaded_accounts *all, const c
 
 void loaded_accounts_load(struct shard *home, const char *key)
 {
-    struct loaded_account *entry = use_and_fetch(loaded_accounts_of(home), key, 0);
+    struct loaded_account *entry =
+        use_and_fetch(loaded_accounts_of(home), key, RESOLVER_BACKGROUND);
 
     if (entry != NULL)
         end_use(entry);

@@ -268,8 +268,13 @@ describe('resolver', { concurrency: 4 }, () => {
         const preload = [operator.system, { ...shop }];
         const node = await operatorServer(t, operator, { resolver: 'MEMORY', preload, text: 'account_idle_time: "10ms"' });
         await revoke(shop, shop.ann);
-        assert.equal((await node.admin.push(shop.jwt, shop.public)).data.message, 'jwt update skipped');
-        assert.equal(await isAccepted(t, node, shop.ann), true);
+        const unknown = await newAccount('unknown');
+        assert.equal((await node.admin.push(unknown.jwt, unknown.public)).data.message, 'jwt update skipped');
+        assert.equal(await isAccepted(t, node, unknown.ann), false);
+        assert.equal((await node.admin.push(shop.jwt, shop.public)).data.message, 'jwt updated', 'before its first use');
+        assert.equal(await isAccepted(t, node, shop.ann), false);
+        node.reload(preload);
+        await until(() => isAccepted(t, node, shop.ann), 'the preload applies');
         await until(async () => !(await (await node.fetch('accountz')).text()).includes(shop.public), 'the account is freed');
         assert.equal((await node.admin.push(shop.jwt, shop.public)).data.message, 'jwt updated');
         assert.equal(await isAccepted(t, node, shop.ann), false);

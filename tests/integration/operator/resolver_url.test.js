@@ -102,6 +102,29 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
         await until(() => requests > before, 'the node asks again');
     });
 
+    it('a joining node fetches all accounts with stored messages, although they queue for seconds', async (t) => {
+        const accounts = new Map();
+        for (let i = 0; i < 200; i++) {
+            const account = await operator.account(`tenant${i}`);
+            accounts.set(account.public, account);
+        }
+        const options = { text: 'last_value: [price]', isEmpty: true };
+        const first = await operatorServer(t, operator, { ...options, resolver: 'MEMORY', preload: [operator.system, ...accounts.values()], routes: [] });
+        for (const account of accounts.values()) {
+            const nc = await login(t, first, await account.user('ann', { bearer_token: true }));
+            nc.publish('price', Buffer.from('1'));
+            await nc.drain();
+        }
+        const missing = new Set(accounts.keys());
+        const resolver = await startUrl(t, (key, response) => {
+            missing.delete(key);
+            setTimeout(() => response.end(accounts.get(key).jwt), 600);
+        });
+        const second = await until(() => operatorServer(t, operator, { ...options, resolver, preload: [], routes: [first] }), 'the node starts');
+        await until(async () => (await second.fetch('readyz')).ok, 'the node is ready');
+        assert.equal(missing.size, 0);
+    });
+
     it('starts only if its URL answers, with a certificate that resolver_tls accepts', async (t) => {
         tlsBlock();
         const resolver = await startUrl(t, null, { cert: fs.readFileSync(file('server.pem')), key: fs.readFileSync(file('server.key')) });

@@ -92,8 +92,8 @@ struct account_resolver {
     uint64_t responders;   /* see sum_responders() */
     struct buffer missed;  /* the keys of tokens that came faster than the disk could take them */
     uint32_t missed_asked; /* keys taken from <missed> whose lookup is under way */
-    /* Only with MEMORY, otherwise NULL: the latest token of each account that was ever needed. Without it, an account
-     * that is unloaded and loaded again would fall back from a pushed token to the preload. */
+    /* Only with MEMORY, otherwise NULL: the latest token of each account that was ever needed or pushed. Without it, an
+     * account that is loaded later would fall back from a pushed token to the preload. */
     json_t *used;
     /* The preloads of the last configuration. A directory takes only those that change, since it may have dropped the
      * newer token that has replaced one. */
@@ -103,6 +103,11 @@ struct account_resolver {
 static bool is_type(const struct account_resolver *r, unsigned types)
 {
     return (types >> r->trust.resolver.type & 1) != 0;
+}
+
+static json_t *preload_of(const struct account_resolver *r)
+{
+    return trust_of(shard_view(r->home).options->auth)->preload;
 }
 
 /* --- the life of a job ------------------------------------------------------------------------- */
@@ -359,9 +364,13 @@ static bool continue_fetch(struct account_resolver *r, struct resolver_job *job)
 
     if (job->claims == NULL && r->used == NULL && !job->has_asked) {
         job->has_asked = true;
-        send_job_later(job, &r->pausing, (uint64_t)r->trust.resolver.timeout_ns);
-        if (job->queue != NULL && fair_queue_add(&r->waiting, &job->item, job->network, 0) &&
-            r->waiting.count > RESOLVER_FETCHES_MAX)
+        if (job->network == RESOLVER_BACKGROUND)
+            move_job(job, &r->pausing);
+        else
+            send_job_later(job, &r->pausing, (uint64_t)r->trust.resolver.timeout_ns);
+        if (job->queue != NULL && !fair_queue_add(&r->waiting, &job->item, job->network, 0))
+            send_job(job);
+        if (r->waiting.count > RESOLVER_FETCHES_MAX)
             send_job(job_of(fair_queue_take_last(&r->waiting)));
         return true;
     }
@@ -383,7 +392,7 @@ bool resolver_fetch(struct account_resolver *r, struct bytes key, uint64_t netwo
         return false;
     snprintf(text, sizeof text, "%.*s", BYTES_ARG(key));
     if (r->used != NULL && (token = json_object_get(r->used, text)) == NULL) {
-        token = json_object_get(trust_of(shard_view(r->home).options->auth)->preload, text);
+        token = json_object_get(preload_of(r), text);
         if (token != NULL && json_object_set(r->used, text, token) != 0)
             return false;
     }
@@ -542,7 +551,7 @@ static void end_update(struct account_resolver *r, struct resolver_job *job)
     char status[512];
 
     if (r->used != NULL)
-        job->is_skipped = json_object_get(r->used, job->key) == NULL;
+        job->is_skipped = json_object_get(preload_of(r), job->key) == NULL;
     if (job->claims != NULL && !job->is_skipped) {
         if (r->used != NULL &&
             json_object_set_new(r->used, job->key, json_string(job->claims->token)) != 0)
@@ -632,7 +641,7 @@ static void on_worked(struct task *task, struct shard *shard)
 
 void resolver_reload(struct account_resolver *r)
 {
-    json_t *preload = trust_of(shard_view(r->home).options->auth)->preload;
+    json_t *preload = preload_of(r);
     const char *key;
     json_t *token;
     void *next;

@@ -30,6 +30,10 @@
 #define RESOLVER_PACKS_MAX 16
 #define RESOLVER_READY_NS (UINT64_C(60) * 1000 * 1000 * 1000)
 
+/* The <network> of fetches for replication. They wait for their turn without a timeout, because a joining node needs
+ * all accounts with stored messages at once. */
+#define RESOLVER_BACKGROUND UINT64_MAX
+
 struct account_claims;
 struct account_resolver;
 struct shard;
@@ -62,7 +66,7 @@ void resolver_close(struct account_resolver *resolver);
 
 /* Asks for the claims of an account. False if <key> is no public key of an account or memory runs out; otherwise
  * fetched() follows, at the latest after twice the resolver's timeout and the time for the disk. While fetches wait,
- * each <network> of clients gets its turn. */
+ * each <network> of clients gets its turn. RESOLVER_BACKGROUND can take longer. */
 bool resolver_fetch(struct account_resolver *resolver, struct bytes key, uint64_t network);
 
 /* False while a full resolver waits for its first sync with another one, at most for RESOLVER_READY_NS after the start.
