@@ -24,6 +24,9 @@
 /* The most pieces that the kernel accepts in one call. Further ones are left for the next call. */
 #define STREAM_PIECES_MAX 1024
 
+/* The most bytes of the caller that a transport has begun to send, but not yet reported as written. */
+#define STREAM_BEGUN_BYTES_MAX ((size_t)128 << 10)
+
 struct stream;
 
 /* A transport other than plain TCP. Each function has the contract of the function below with the same name. */

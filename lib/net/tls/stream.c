@@ -1,5 +1,6 @@
 #include "lib/net/tls/stream.h"
 
+#include "lib/base/minmax.h"
 #include "lib/net/tcp_socket.h"
 #include "lib/net/tls/choice.h"
 #include "lib/net/tls/handshake.h"
@@ -16,7 +17,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#define WIRE_BYTES ((size_t)128 << 10) /* of the socket, in one call */
+#define WIRE_BYTES STREAM_BEGUN_BYTES_MAX /* of the socket, in one call */
 #define CONTROL_BYTES_MAX 64 /* of an encrypted alert, or a record that announces a new key */
 #define HANDSHAKE_BYTES ((size_t)40 << 10) /* most of it for mbedTLS */
 
@@ -579,9 +580,10 @@ static ssize_t tls_write(struct stream *stream, const struct iovec *pieces, size
         result = renew_key(stream);
     if (result != 0)
         return result;
-    fill(&from, tls->unsent_text);
-    done = from.filled;
-    tls->unsent_text = 0;
+    if (tls->unsent_text > 0) /* the caller may offer fewer bytes than before */
+        done = min_of(tls->unsent_text, total_bytes(pieces, count));
+    fill(&from, done);
+    tls->unsent_text -= done;
     while (result == 0 && from.count > 0) {
         size_t len = seal_records(stream, &from, wire);
 

@@ -2,6 +2,7 @@
 
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/net/stream.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -296,17 +297,14 @@ bool peer_may_read_on(enum status why)
            !status_discards_output(why);
 }
 
-/* TLS may have encrypted this much of the outbox already, so these bytes must still be sent. */
-#define FRONT_BYTES ((size_t)64 << 10)
-
 /* Tells a slow consumer why it is closed, for protocols with explain(). The error must not begin in the middle of a
- * message, so the front of the outbox stays, and only the rest is dropped. <is_closing> is cleared for a moment,
- * because peer_send() ignores a closing peer. */
+ * message, or of what TLS has already encrypted. So the front of the outbox stays, and only the rest is dropped.
+ * <is_closing> is cleared for a moment, because peer_send() ignores a closing peer. */
 static void send_status_after_front(struct peer *p, enum status why)
 {
     struct outbox front = {0};
 
-    while (p->outbox.first != NULL && front.pending < FRONT_BYTES) {
+    while (p->outbox.first != NULL && front.pending < STREAM_BEGUN_BYTES_MAX) {
         p->outbox.first->is_end = true;
         p->outbox.first->is_marked = false; /* its messages count as perhaps lost */
         outbox_move(&front, &p->outbox, 1);
