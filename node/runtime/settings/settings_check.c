@@ -215,6 +215,10 @@ void settings_check(struct reading *r, const struct options *o)
     }
     check_monitoring(r, o);
     check_tls(r, o, "websocket.tls", &o->websocket_tls, false);
+    if (o->websocket_no_tls && tls_is_configured(&o->websocket_tls)) {
+        reading_report(r, true, reading_place(r, "websocket.no_tls", NULL),
+                       "websocket: no_tls contradicts the tls block; remove one of them");
+    }
     if (websocket_lacks_tls(o)) {
         reading_report(
             r, true, reading_place(r, "websocket.no_tls", "websocket.port"),

@@ -10,7 +10,7 @@ const net = require('node:net');
 const tls = require('node:tls');
 const WebSocket = require('ws');
 const { connect, headers } = require('@nats-io/transport-node');
-const { file, startServer, tcpResponse, until, webSocketConversation } = require('../../support/harness');
+const { file, startServer, tcpResponse, tlsBlock, until, webSocketConversation } = require('../../support/harness');
 
 // Starts a node with <more> in its "websocket" block.
 async function httpNode(more, others = '') {
@@ -188,6 +188,10 @@ describe('presence over HTTP', () => {
     });
 });
 
+it('no_tls cannot disable a tls block', async () => {
+    await assert.rejects(httpNode(`no_tls: true, ${tlsBlock()}`).then((server) => server.stop()), /no_tls contradicts/);
+});
+
 describe('the end of a stream', () => {
     it('tells a slow reader why, after whole events', async (t) => {
         const server = await httpNode('no_tls: true', 'max_payload: 100KB, max_pending: 200KB');
@@ -199,6 +203,34 @@ describe('the end of a stream', () => {
         });
         await until(() => reader.resume().closed);
         assert.deepEqual(reader.events().at(-1), { event: 'closed', reason: 'Slow Consumer (Pending Bytes)' });
+    });
+
+    it('tells a slow reader why, after the events that TLS has already encrypted', async (t) => {
+        const server = await httpNode(tlsBlock(), 'max_payload: 100KB, max_pending: 20MB');
+        t.after(() => server.stop());
+        const nc = await connect({ servers: server.address });
+        t.after(() => nc.close());
+        const socket = tls.connect({ port: server.websocketPort, host: '127.0.0.1', ca: fs.readFileSync(file('ca.pem')) });
+        const reader = open(server, head('GET /subscribe?subject=a'), socket);
+        const publish = (count) => {
+            for (let i = 0; i < count; i++) nc.publish('a', 'x'.repeat(4000));
+            return nc.flush();
+        };
+        await reader.has('live');
+        reader.pause();
+        await publish(4000);
+        // When the socket has room again, the node encrypts full batches of its backlog.
+        await new Promise((resolve) => {
+            reader.resume().on('data', function pauseLater() {
+                if (reader.text.length > 5e6) resolve(reader.pause().off('data', pauseLater));
+            });
+        });
+        await until(async () => {
+            await publish(1000);
+            return (await server.page('varz')).slow_consumers > 0;
+        });
+        await until(() => reader.resume().closed);
+        assert.match(reader.events().at(-1).reason, /Slow Consumer/);
     });
 
     it('tells a reader that its token has expired, and takes long tokens from cookies and Bearer', async (t) => {
