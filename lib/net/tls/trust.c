@@ -8,6 +8,7 @@
 #include <arpa/inet.h>
 #include <mbedtls/oid.h>
 #include <mbedtls/pem.h>
+#include <mbedtls/platform.h>
 #include <mbedtls/ssl_ticket.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -394,6 +395,10 @@ int __wrap_mbedtls_x509_crt_verify_restartable(
                                                           flags, callback, arg, restart);
     *flags = 0;
     failure = check_peer(arg, chain, 0, flags);
+    /* From here on, only the peer's own certificate is needed. The others can take 400 KiB in parsed form. */
+    mbedtls_x509_crt_free(chain->next);
+    mbedtls_free(chain->next);
+    chain->next = NULL;
     if (failure != 0) {
         *flags = UINT32_MAX; /* as mbedTLS does */
         return failure;

@@ -168,6 +168,25 @@ Test(tls_trust, only_the_first_certificates_of_a_peer_are_used)
     cr_expect_not(accepts_chain_of(TLS_TRUST_CHAIN_MAX + 1));
 }
 
+Test(tls_trust, only_the_own_certificate_of_a_peer_stays_in_memory)
+{
+    const struct tls_trust trust = {0};
+    mbedtls_ssl_context ssl = {0};
+    mbedtls_x509_crt chain = {0};
+    struct tls_check check;
+    uint32_t flags;
+
+    cr_assert_eq(tls_trust_read_file(&chain, chain_file("good-sub-ca")), 0);
+    cr_assert_not_null(chain.next);
+    tls_check_init(&check, &trust, &ssl);
+    cr_expect_eq(mbedtls_x509_crt_verify_restartable(&chain, NULL, NULL, NULL, NULL, &flags,
+                                                     ssl.f_vrfy, ssl.p_vrfy, NULL),
+                 0);
+    cr_expect_null(chain.next);
+    tls_check_fini(&check);
+    mbedtls_x509_crt_free(&chain);
+}
+
 /* --- session tickets --- */
 
 /* A client of TLS 1.2 that keeps its ticket. natter's own clients do not. */
