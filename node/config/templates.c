@@ -190,7 +190,7 @@ static void add_claimed(struct expansion *e, int index, const json_t *claim)
 
     if (json_is_object(list) || is_deny)
         list = json_object_get(list, is_deny ? "deny" : "allow");
-    for (size_t i = 0; list != NULL && i < count_values(list); i++) {
+    for (size_t i = 0; list != NULL && !json_is_null(list) && i < count_values(list); i++) {
         const json_t *value = value_at(list, i);
         struct bytes subject = bytes_of(json_string_value(value), json_string_length(value));
 

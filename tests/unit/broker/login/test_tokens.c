@@ -213,6 +213,8 @@ Test(tokens, claim_brings_permissions_only_if_configured)
     cr_expect(may_publish(c, "a.a") && may_subscribe(c, "b.a"));
     cr_expect_not(may_publish(c, "a.x") || may_subscribe(c, "b.x") || may_subscribe(c, "c"));
     cr_expect_not(may_publish(end_user("bob", ""), "a.a"));
+    c = end_user("bob", ",\"nats\":{\"publish\":\"a.a\",\"subscribe\":null}");
+    cr_expect(may_publish(c, "a.a") && !may_subscribe(c, "b.a"));
     expect_refusal(token_of("bob", ",\"nats\":{\"publish\":[\"a b\"]}"), "invalid subject");
 }
 
