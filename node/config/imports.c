@@ -29,19 +29,25 @@ const struct export *exports_find(const struct export *exports, size_t count,
 {
     struct bytes subject = bytes_of_str(wanted->subject);
     const struct export *found = NULL;
+    bool has_exact = false;
 
     for (size_t i = 0; i < count; i++) {
         const struct export *e = &exports[i];
+        bool is_exact;
 
         if (e->kind != wanted->kind || strncmp(e->subject, wanted->subject, e->literal_len) != 0 ||
             strcmp(e->account, wanted->account) != 0 ||
             !subject_covers(bytes_of_str(e->subject), subject) ||
             (e->account_position > 0 &&
              !bytes_equal_str(import_token_at(wanted->subject, e->account_position),
-                              wanted->importer)) ||
-            (e->restriction != NULL && !admits(e, arg)))
+                              wanted->importer)))
             continue;
-        if (found == NULL || strcmp(e->subject, wanted->subject) == 0)
+        is_exact = strcmp(e->subject, wanted->subject) == 0;
+        if (is_exact && !has_exact)
+            found = NULL;
+        has_exact |= is_exact;
+        if ((is_exact || (!has_exact && found == NULL)) &&
+            (e->restriction == NULL || admits(e, arg)))
             found = e;
     }
     return found;

@@ -114,8 +114,8 @@ struct wanted_import {
 /* Returns the token of <subject> at an account_token_position, or an empty one. */
 struct bytes import_token_at(const char *subject, size_t position);
 
-/* Finds the export that allows the import, or returns NULL. Prefers one with exactly the same subject. <admits> decides
- * about those with a restriction. */
+/* Finds the export that allows the import, or returns NULL. As in nats-server, exports with exactly the same subject
+ * take precedence, even if they refuse it. <admits> decides about those with a restriction. */
 const struct export *exports_find(const struct export *exports, size_t count,
                                   const struct wanted_import *wanted,
                                   bool (*admits)(const struct export *export, const void *arg),

@@ -100,6 +100,16 @@ Test(imports, service_import_has_response_settings, .fini = end)
     cr_expect_str_eq(exporter_pattern(import, "my.x.b"), "b.x");
 }
 
+Test(imports, private_export_overrides_a_public_wildcard, .fini = end)
+{
+    cr_expect_null(build_auth(EXPORTER "{service: \"*\"}, {service: s, accounts: [C]}" IMPORTER
+                                       "{service: {account: A, subject: s}}" END));
+    cr_expect_null(build_auth(EXPORTER "{service: s, accounts: [C]}, {service: \"*\"}" IMPORTER
+                                       "{service: {account: A, subject: s}}" END));
+    cr_expect_not_null(build_auth(EXPORTER "{service: s, accounts: [C]}, {service: \"*\"}" IMPORTER
+                                           "{service: {account: A, subject: t}}" END));
+}
+
 Test(imports, import_without_matching_export_is_rejected, .fini = end)
 {
     cr_expect(is_refused(
