@@ -49,6 +49,9 @@ void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss);
 /* Whether any client or server is known to subscribe to <subject>. True if the search takes too long. Hold no lock. */
 bool account_has_interest(struct shard *shard, struct account *account, struct bytes subject);
 
+/* Whether messages with this subject also go to a service that the account imports. */
+bool account_imports_service(const struct account *account, struct bytes subject);
+
 /* --- the members of queue groups -------------------------------------------------------------- */
 
 /* Calls on_member() again for all of them. The account is locked for writing. */

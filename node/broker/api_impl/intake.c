@@ -12,6 +12,7 @@
 #include "node/broker/client/subscriber.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/keepalive.h"
 
@@ -110,6 +111,11 @@ bool account_has_interest(struct shard *shard, struct account *account, struct b
     account_read_end(account);
     step_count(shard, visited);
     return !has_none;
+}
+
+bool account_imports_service(const struct account *account, struct bytes subject)
+{
+    return service_import_matches(account, subject);
 }
 
 bool client_send_ping(struct client *c)

@@ -330,16 +330,37 @@ struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags)
     return job;
 }
 
+/* Ends a waiting job that somebody outside the queue has received. */
+static void finish_elsewhere(struct work_queue *q, struct job *job)
+{
+    q->stats.handed_over++;
+    q->stats.finished++;
+    job_unlink(q, job);
+    job_confirm(q, job, LOSS_NONE);
+    job_free(q, job);
+}
+
+bool job_leave_to_exporter(struct work_queue *q, struct job *job)
+{
+    if (q->owner != NULL || !account_imports_service(q->intake.account, job_event(job).subject) ||
+        workers_match(q, job))
+        return false;
+    finish_elsewhere(q, job);
+    return true;
+}
+
 bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
                bool is_rerouted)
 {
     struct work_queue *q = (struct work_queue *)intake;
     struct job *job;
 
-    if (trace != NULL && trace->is_only)
+    if (trace != NULL && trace->is_only) {
         add_to_trace(q, trace, LOSS_NONE, "would keep the job ", describe_wait(q));
-    else if ((job = job_add(q, e, is_rerouted ? JOB_REROUTED : 0)) != NULL)
-        job_attach_trace(q, job, trace);
+    } else if ((job = job_add(q, e, is_rerouted ? JOB_REROUTED : 0)) != NULL) {
+        if (!job_leave_to_exporter(q, job))
+            job_attach_trace(q, job, trace);
+    }
     return q->slows_publishers;
 }
 
@@ -374,15 +395,13 @@ void job_offer(struct work_queue *q, struct job *job)
 {
     struct event e = job_event(job);
 
+    if (job->trace != NULL || job_leave_to_exporter(q, job))
+        return;
     if (q->has_workers || q->owner != NULL || q->is_removed || (job->flags & JOB_REROUTED) != 0 ||
-        job->trace != NULL || queue_now_ns(q) < q->settled_ns ||
+        queue_now_ns(q) < q->settled_ns ||
         !delivery_publish_to_group(q->intake.home, q->intake.account, q->intake.group, &e))
         return;
-    q->stats.handed_over++;
-    q->stats.finished++;
-    job_unlink(q, job);
-    job_confirm(q, job, LOSS_NONE);
-    job_free(q, job);
+    finish_elsewhere(q, job);
 }
 
 /* Returns why nobody waits for the job any more, or LOSS_NONE. */

@@ -684,6 +684,8 @@ static void add_job(struct shard *home, const struct note *note, enum loss loss)
     }
     job->sender = sender;
     q->awaited_count += sender.id != 0;
+    if (loss == LOSS_NONE && sender.id == 0 && job_leave_to_exporter(q, job))
+        return;
     job_attach_trace(q, job, note->trace);
     if (loss != LOSS_NONE) {
         job_unlink(q, job);

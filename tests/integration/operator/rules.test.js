@@ -77,6 +77,29 @@ it('jobs survive the stop of the only node that has loaded their account', async
     assert.deepEqual(jobs, ['jobs.a 1']);
 });
 
+it('a job for an imported service waits only in the queue of the exporter', async (t) => {
+    const operator = await Operator.create();
+    const service = { subject: 'jobs.shop', type: 'service' };
+    const shop = await accountWithUsers(operator, 'shop', { exports: [service] });
+    const bank = await accountWithUsers(operator, 'bank', { imports: [{ ...service, account: shop.public }] });
+    const options = { resolver: 'MEMORY', preload: operator.accounts, text: RULES, isEmpty: true };
+    const first = await operatorServer(t, operator, { ...options, routes: [] });
+    const second = await operatorServer(t, operator, { ...options, routes: [first] });
+    const callers = [await login(t, first, bank.ann), await login(t, second, bank.ann)];
+    const markers = collect(callers[0], 'jobs.marker', 'workers');
+    for (const nc of callers) {
+        for (const name of ['shop', 'own', 'marker']) nc.publish(`jobs.${name}`);
+    }
+    await until(() => markers.length === 2, 'the owner has all jobs');
+
+    const own = collect(await login(t, first, bank.bob), 'jobs.>', 'workers');
+    const exported = collect(await login(t, first, shop.bob), 'jobs.>', 'workers');
+    await until(() => own.length >= 2 && exported.length === 2, 'the jobs arrive');
+    assert.deepEqual(own, ['jobs.own ', 'jobs.own ']);
+    callers[0].publish('jobs.shop');
+    await until(() => own.length === 3 && exported.length === 3, 'both accounts have a worker for it');
+});
+
 it('the node warns of a work queue whose subject an account imports as a stream', async (t) => {
     const operator = await Operator.create();
     const stream = { subject: 'jobs.>', type: 'stream' };
