@@ -218,7 +218,7 @@ static bool read_token(struct bytes text, uint64_t *token)
     return text.len == TOKEN_DIGITS;
 }
 
-/* Returns the request that <inbox> belongs to, if the session's server was asked; or NULL. */
+/* Returns the request that <inbox> belongs to, if the session's server was asked in this account; or NULL. */
 static struct request *find_by_inbox(const struct server_session *session, struct bytes account,
                                      struct bytes inbox)
 {
@@ -235,7 +235,15 @@ static struct request *find_by_inbox(const struct server_session *session, struc
         !read_token(inbox, &token))
         return NULL;
     request = find_request(&registry->requests, token);
-    return request != NULL && request->member == session->member ? request : NULL;
+    if (request == NULL || request->member != session->member)
+        return NULL;
+    if (request->answered == NULL) /* it was cancelled, and has forgotten its account */
+        return request;
+    /* An account that imports the request as a stream learns its token too. */
+    return bytes_equal(bytes_of(request->account, request->account_len),
+                       is_for_node ? bytes_of("", 0) : account)
+               ? request
+               : NULL;
 }
 
 /* Reads "<allowed or denied>[[ user <hash>] <cid> <ip> <name>]". */

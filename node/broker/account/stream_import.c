@@ -1,6 +1,8 @@
 #include "node/broker/account/stream_import.h"
 
 #include "lib/base/log.h"
+#include "lib/nats/micro.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
 #include "node/config/imports.h"
@@ -169,6 +171,13 @@ failed:
     return NULL;
 }
 
+/* Whether lookup daemons take a subscription to <pattern> for a service instance of its account. */
+static bool registers_instance(struct bytes pattern)
+{
+    return subject_matches(bytes_of_str(MICRO_PING_PREFIX "*.*"), pattern) &&
+           !subject_has_wildcard(pattern);
+}
+
 /* Adds imported subscriptions in all accounts that <step> imports from, and so on. */
 static enum status add_imports_of(const struct chain_step *step)
 {
@@ -182,8 +191,9 @@ static enum status add_imports_of(const struct chain_step *step)
         struct chain_step next = *step;
         struct account *account;
 
-        /* A loop subject says something only in its own account. */
+        /* A registration or a loop subject says something only in its own account. */
         if (!import_reaches(import, step->pattern, text, &next.pattern) ||
+            registers_instance(next.pattern) ||
             (step->importer->source != NULL && interest_is_for_loops(next.pattern)))
             continue;
         account = accounts_find(step->importer->accounts, bytes_of_str(import->account));

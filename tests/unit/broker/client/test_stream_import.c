@@ -69,6 +69,18 @@ Test(stream_import, imported_stream_has_the_importers_subject)
     }
 }
 
+Test(stream_import, service_instance_is_not_registered_at_the_exporter)
+{
+    fixture_open(1);
+    configure("accounts { SHOP { users: [ {user: ali, password: x} ], exports: [ {stream: \">\"} ] "
+              "}\n" WEB("{stream: {account: SHOP, subject: \">\"}, prefix: e}") "}");
+    ali = join_as(0, "ali");
+    eve = join_as(0, "eve");
+    cr_expect_str_eq(receive_import("e.$SRV.PING.db.1", "$SRV.PING.db.1"), "");
+    cr_expect_str_neq(receive_import("e.$SRV.PING.db.*", "$SRV.PING.db.1"), "");
+    fixture_close();
+}
+
 /* Messages of the importing account stay there, and reply subjects are not mapped. Importers
  * without subscriptions are no responders. */
 Test(stream_import, messages_flow_only_to_the_importer)

@@ -83,6 +83,16 @@ Test(requests, one_inbox_serves_an_account_until_an_answer_is_missing)
     cr_expect_eq(count_of(ask_in(a, "$G"), "RS+ $G "), 1);
 }
 
+Test(requests, answer_from_another_account_is_ignored)
+{
+    struct server *a = server_registers("a");
+    const char *inbox = ask(a);
+
+    says(a, "RMSG SHOP %s 2\r\n[]\r\n", inbox);
+    says(a, "RMSG $G %s 2\r\n{}\r\n", inbox);
+    cr_expect_str_eq(calls, "no client;{};");
+}
+
 Test(requests, tokens_do_not_follow_from_the_seed)
 {
     struct server *a = server_registers("a");
