@@ -395,10 +395,8 @@ void job_offer(struct work_queue *q, struct job *job)
 {
     struct event e = job_event(job);
 
-    if (job->trace != NULL || job_leave_to_exporter(q, job))
-        return;
     if (q->has_workers || q->owner != NULL || q->is_removed || (job->flags & JOB_REROUTED) != 0 ||
-        queue_now_ns(q) < q->settled_ns ||
+        job->trace != NULL || queue_now_ns(q) < q->settled_ns ||
         !delivery_publish_to_group(q->intake.home, q->intake.account, q->intake.group, &e))
         return;
     finish_elsewhere(q, job);

@@ -379,11 +379,10 @@ struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags);
 bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
                bool is_rerouted);
 
-/* If the queue has no worker, gives a waiting job to a member without credit, if there is one. It first tries
- * job_leave_to_exporter(). */
+/* If the queue has no worker, gives a waiting job to a member without credit, if there is one. */
 void job_offer(struct work_queue *q, struct job *job);
 
-/* Frees a waiting job without a trace, and returns true, if an imported service has received it and no worker of this
+/* Frees a new job without a trace, and returns true, if an imported service has received it and no worker of this
  * account subscribes to it. Otherwise the requester would later be told of its loss. In operator mode, importer and
  * exporter always have the same rules. Only the owner knows all workers, so only it decides. */
 bool job_leave_to_exporter(struct work_queue *q, struct job *job);

@@ -769,7 +769,8 @@ void queue_owner_hand_over(struct work_queue *q)
         if (w != NULL && give_to_named(w, job))
             continue;
         job_insert(q, job);
-        job_offer(q, job);
+        if (!job_leave_to_exporter(q, job))
+            job_offer(q, job);
     }
 }
 
