@@ -476,6 +476,9 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     shard_messages_send(shard, &batch);
 }
 
+#define TARGETS_MAX                                                                                \
+    1024 /* links per call, since their ids must fit into one record for the home shard */
+
 /* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Consecutive links in the
  * plan that know the subject by the same name get the same bytes. */
 static uint32_t forward_plain(struct shard *shard)
@@ -499,7 +502,7 @@ static uint32_t forward_plain(struct shard *shard)
             delivery_would_return(d, link->place, link->cid, link->origin, link->name.len > 0) ||
             (next < d->scratch.assignment_count && d->scratch.assignments[next].link == r))
             continue;
-        if (link->name.end != name_end) {
+        if (link->name.end != name_end || targets.count == TARGETS_MAX) {
             if (targets.count > 0)
                 send_to_routes(shard, &targets, &all);
             targets.count = 0;
