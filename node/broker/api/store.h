@@ -163,6 +163,7 @@ struct store_callbacks {
                  struct bytes body);
     void (*start_reader)(struct client *client); /* its subscriptions are complete */
     void (*end_reader)(struct client *client, struct bytes sid); /* if it has this sid */
+    void (*note_new_imports)(struct client *client); /* its subscriptions match further imports */
     /* Whether <sub> must not get history messages of <account> on their ordinary way. Within a delivery. */
     bool (*is_reader)(struct client *client, const struct subscription *sub,
                       const struct account *account);

@@ -162,6 +162,27 @@ void readers_follow_client(struct store_client *sc)
         follow_client(reader);
 }
 
+static void send_gap_if_imported(const struct reader *reader)
+{
+    for (const struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
+        if (c->store->account != client_view(reader->owner->client).account) {
+            send_gap(reader, GAP_FORGOTTEN);
+            return;
+        }
+    }
+}
+
+void readers_note_new_imports(struct client *client)
+{
+    struct store_client *sc = store_client_of(client);
+    const struct reader *reader;
+
+    if (sc->reader != NULL)
+        send_gap_if_imported(sc->reader);
+    for (uint32_t at = 0; (reader = table_next(&sc->readers, &at)) != NULL;)
+        send_gap_if_imported(reader);
+}
+
 /* Without <sub>, it replaces the reader of the connection. NULL when out of memory. */
 static struct reader *add_reader(struct client *client, struct subscription *sub,
                                  const struct bytes *last_id, struct bytes sid)

@@ -99,6 +99,9 @@ void readers_forget(struct store_client *sc, const struct subscription *sub);
 /* Moves the client's cursors into the lists of its present shard. */
 void readers_follow_client(struct store_client *sc);
 
+/* Sends a gap to each reader of an imported history, since its position has advanced while the import was missing. */
+void readers_note_new_imports(struct client *client);
+
 /* Handles NOTE_REWIND and NOTE_ID. */
 void reader_on_note(struct store *store, struct shard *shard, const struct note *note);
 

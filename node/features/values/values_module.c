@@ -422,6 +422,7 @@ static const struct store_callbacks callbacks = {
     .hold = arrivals_hold,
     .start_reader = reader_start,
     .end_reader = reader_end_sid,
+    .note_new_imports = readers_note_new_imports,
     .is_reader = reader_reads,
     .reader_takes = reader_takes,
     .refill = store_client_refill,

@@ -344,6 +344,28 @@ Test(catch_up, one_id_covers_imports_and_permissions_apply)
     cr_assert_str_eq(visit(">"), "reset live ");
 }
 
+#define IMPORTING(subject)                                                                         \
+    "accounts { A { " CHAT                                                                         \
+    "exports: [ {stream: \"c.>\"} ], users: [ {user: ann, password: x} ] }\n"                      \
+    "B { imports: [ {stream: {account: A, subject: " subject                                       \
+    "}} ], users: [ {user: bob, password: x} ] } }"
+
+Test(catch_up, import_that_returns_causes_a_gap)
+{
+    struct client *c;
+
+    begin(IMPORTING("c.a"));
+    c = resume("c.a");
+    cr_assert_str_eq(events(c), "live ");
+    configure(IMPORTING("c.a"));
+    publish("c.a", "1");
+    configure(IMPORTING("c.other"));
+    publish("c.a", "2");
+    configure(IMPORTING("c.a"));
+    publish("c.a", "3");
+    cr_assert_str_eq(events(c), "1 gap 3 ");
+}
+
 Test(catch_up, reader_of_two_accounts_gets_a_burst_beyond_keep_and_resumes_after_it)
 {
     struct client *own;
