@@ -12,6 +12,7 @@
 #include "lib/base/minmax.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
+#include "node/config/auth.h"
 #include "node/features/work_queues/queue.h"
 
 #include <stdio.h>
@@ -323,6 +324,9 @@ struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags)
     job = job_new(q, e, q->last_arrived_ns);
     if (job != NULL) {
         job->flags = flags;
+        if (account_imports_service(q->intake.account, e->subject) &&
+            auth_is_external(shard_view(q->intake.home).options->auth))
+            job->flags |= JOB_EXPORTED;
         job_insert(q, job);
     }
     q->stats.received++;
@@ -342,8 +346,10 @@ static void finish_elsewhere(struct work_queue *q, struct job *job)
 
 bool job_leave_to_exporter(struct work_queue *q, struct job *job)
 {
-    if (q->owner != NULL || !account_imports_service(q->intake.account, job_event(job).subject) ||
-        workers_match(q, job))
+    if (q->owner != NULL || (job->flags & JOB_EXPORTED) == 0)
+        return false;
+    job->flags &= (uint8_t)~JOB_EXPORTED;
+    if (workers_match(q, job))
         return false;
     finish_elsewhere(q, job);
     return true;

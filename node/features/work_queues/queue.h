@@ -17,7 +17,8 @@ enum {
     JOB_CONFIRMED = 1,
     JOB_REROUTED = 2,  /* a member without credit did not take it; only a worker gets it now */
     JOB_HAS_INBOX = 4, /* the node that has sent it knows a subscriber of its reply subject */
-    JOB_OVERTAKEN = 8  /* at the node that has sent it: see job_is_overtaken() */
+    JOB_OVERTAKEN = 8, /* at the node that has sent it: see job_is_overtaken() */
+    JOB_EXPORTED = 16  /* see job_leave_to_exporter() */
 };
 
 /* A client of this node, or another node, that waits until the owner has a job. */
@@ -382,9 +383,9 @@ bool jobs_take(struct intake *intake, const struct event *e, struct message_trac
 /* If the queue has no worker, gives a waiting job to a member without credit, if there is one. */
 void job_offer(struct work_queue *q, struct job *job);
 
-/* Frees a new job without a trace, and returns true, if an imported service has received it and no worker of this
- * account subscribes to it. Otherwise the requester would later be told of its loss. In operator mode, importer and
- * exporter always have the same rules. Only the owner knows all workers, so only it decides. */
+/* In operator mode, the importer of a service has the same rules as its exporter, so both get a copy of a job. This
+ * frees the importer's copy, and returns true, unless one of its own workers subscribes to it. Otherwise the requester
+ * would later be told of its loss. Only the owner knows all workers, so it decides, once. The job has no trace. */
 bool job_leave_to_exporter(struct work_queue *q, struct job *job);
 
 /* Walks the waiting jobs about twice per second, over several steps if necessary. Drops those whose time to live has

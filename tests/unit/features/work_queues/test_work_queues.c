@@ -248,6 +248,19 @@ Test(work_queue, request_from_another_account_waits_and_is_answered)
     cr_expect_str_eq(heard(publisher), "MSG in 9 2\r\nok\r\n");
 }
 
+Test(work_queue, own_rule_of_an_account_also_covers_its_service_imports)
+{
+    struct client *c;
+
+    configure("accounts { AUDIT { exports: [ {service: \"jobs.>\"} ] }\n"
+              "B { users: [ {user: bob, password: x} ]\n"
+              "imports: [ {service: {account: AUDIT, subject: \"jobs.>\"}} ]\n" RULE("") "} }");
+    say(join_as(1, "bob"), JOB("a", "1"));
+    c = join_as(2, "bob");
+    say(c, "SUB jobs.> w 1\r\n");
+    cr_expect_str_eq(jobs_of(c), "1");
+}
+
 Test(work_queue, jobs_beyond_the_maximum_of_unsub_return_in_order)
 {
     struct client *c = worker_on(2, "jobs.>");
