@@ -20,6 +20,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
+#include "node/config/authority.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -642,7 +643,8 @@ static void confirm_intake(struct client *c, const struct plan_queue *q,
 }
 
 /* Gives the chain that begins at <first> to the group's intake, which lives on the home shard. Returns the number of
- * messages that it gets. An intake never gets back a message that it has published itself. */
+ * messages that it gets. An intake never gets back a message that it has published itself. Nor does it get an auth
+ * callout request, which a dead letter would disclose. */
 static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *q, uint16_t first)
 {
     struct delivery *d = shard->delivery;
@@ -653,7 +655,7 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
     const struct leaf *leaf = d->source.peer == NULL ? NULL : leaf_of(d->source.peer);
     bool is_behind = false;
 
-    if (batch.count == 0 || d->source.kind == SOURCE_INTAKE)
+    if (batch.count == 0 || d->source.kind == SOURCE_INTAKE || authority_uses(batch.subject))
         return 0;
     /* A nats-server does not pass on that a message was rerouted. Assume that it was, or the intakes of two of its leaf
      * nodes would exchange the message for ever. */

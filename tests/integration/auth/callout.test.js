@@ -45,6 +45,19 @@ describe('the example service', () => {
     }
 });
 
+it('a work queue takes no login requests', { skip: isReference }, async (t) => {
+    const node = await startNode(configuration().replace('AUTH {', 'AUTH { work_queues: [{ subject: "*.>", group: w, max_wait: 5m }],'));
+    t.after(() => node.stop());
+    const service = await startService({ servers: node.address, user: 'auth', pass: 's3cr3t' }, issuer, () => ({ error: 'no' }));
+    t.after(() => service.close());
+    await logIn(node.port, { user: 'bob', pass: 'builder' });
+    const worker = await logIn(node.port, { user: 'auth', pass: 's3cr3t' });
+    t.after(() => worker.destroy());
+    worker.write('SUB *.> w 1\r\nPUB jobs.a 0\r\n\r\n');
+    await worker.hears(/MSG /);
+    assert.doesNotMatch(worker.text, /USER\.AUTH/);
+});
+
 describe('without an operator', () => {
     let node, service;
     const client = (name) => ({ caFile: file('ca.pem'), certFile: file(`${name}.pem`), keyFile: file(`${name}.key`) });
