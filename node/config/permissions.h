@@ -102,6 +102,16 @@ bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, 
  * to it, on behalf of the client. The caller must enforce this: the other functions allow it without an entry. */
 bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject);
 
+/* Whether an import must not apply to this user, because it renames a private <subject> of the exporter, such as an
+ * inbox, to an ordinary <name>. The stricter rules would not recognize it. An import whose <pattern> at the exporter
+ * names such subjects does apply. <p> may be NULL, and no text is empty. */
+static inline bool permissions_refuse_import(const struct permissions *p, struct bytes pattern,
+                                             struct bytes subject, struct bytes name)
+{
+    return p != NULL && p->is_strict && subject.data[0] == '_' && name.data[0] != '_' &&
+           pattern.data[0] != '_';
+}
+
 /* Whether messages arrive without their reply subjects. <p> may be NULL. */
 static inline bool permissions_hide_replies(const struct permissions *p)
 {

@@ -212,8 +212,10 @@ static bool collect_imported(struct builder *builder, const struct stream_import
 
     if (!find_imported_name(builder, stream_import, importer, &name))
         return false;
-    if (name.len == 0 || !is_for_client(builder, original, plan_subject_for(p, name),
-                                        &builder->imported_filter_steps))
+    if (name.len == 0 ||
+        !is_for_client(builder, original, plan_subject_for(p, name),
+                       &builder->imported_filter_steps) ||
+        stream_import_is_private(stream_import, plan_subject(p), plan_subject_for(p, name)))
         return true;
     match = add_match(builder, original);
     if (match == NULL)

@@ -413,6 +413,7 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
 {
     const struct imports *imports = atomic_load(&from->account->imports);
     size_t count = import_walk_count(walk, imports, IMPORT_SERVICE);
+    const struct client *c = from->peer == NULL ? NULL : client_of(from->peer);
     char text[TRANSFORM_RESULT_MAX];
     uint32_t reached = 0;
 
@@ -433,7 +434,10 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
         loss = find_service(shard, import, e->subject, text, &target);
         if (loss == LOSS_NONE &&
             (is_for_operators(shard, &target) || is_denied_to_client(from, &target) ||
-             authority_uses(target.subject)))
+             authority_uses(target.subject) ||
+             (c != NULL && permissions_refuse_import(c->login.permissions,
+                                                     subject_transform_source(import->inward),
+                                                     target.subject, e->subject))))
             loss = LOSS_PUBLISH_DENIED;
         if (loss == LOSS_NONE && !import_walk_enter(walk, imports, import, target.subject))
             loss = LOSS_IMPORT_FAILED;
@@ -459,6 +463,10 @@ static uint32_t forward_request(struct shard *shard, const struct source *from,
     struct import_walk walk;
     uint32_t reached;
 
+    /* A lookup daemon's poll of an instance at this leaf node is not for the exporter to answer. */
+    if (from->peer != NULL && from->peer->type == PEER_LEAF &&
+        subject_matches(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), e->reply))
+        return 0;
     if (reject_reply(from, e->reply))
         return lose(shard, LOSS_PUBLISH_DENIED, from, e);
     reached = from->peer != NULL && from->peer->type == PEER_LEAF

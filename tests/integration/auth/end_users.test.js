@@ -61,6 +61,20 @@ it('gives a private message to its end user alone, by HTTP, Redis and MQTT', asy
     }
 });
 
+it('keeps the inboxes of an exporter private behind a renamed import', async (t) => {
+    const node = await startMember(t, `accounts {
+        SHOP { users: [{ user: backend, password: x }], exports: [{ stream: ">" }, { service: ">" }] }
+        WEB { imports: [{ stream: { account: SHOP, subject: ">" }, prefix: shop }, { service: { account: SHOP, subject: ">" }, to: "ask.>" }] } }
+        authorization { timeout: 45, tokens: [${tokenEntry('account: WEB, permissions { subscribe: "shop.>", publish: "ask.>" }')}] }`);
+    const eve = await person(node, 'eve', 'SUB shop.> 1\r\n');
+    const shop = await backend(node, 'PUB _INBOX.a 0\r\n\r\nPUB news 0\r\n\r\nSUB > 1\r\n');
+    await eve.hears(/shop\.news/);
+    assert.doesNotMatch(eve.text, /_INBOX/);
+    await say(eve, 'PUB ask._INBOX.a 0\r\n\r\nPUB ask.stock 0\r\n\r\n');
+    await shop.hears(/stock/);
+    assert.doesNotMatch(shop.text, /_INBOX/);
+});
+
 it('logs the limit that refuses a subscription of a browser', async (t) => {
     const node = await startMember(t, guideConfig());
     assert.match(await say(await person(node, 'eve'), times(1001, (i) => `SUB $SYS.READ.ALL.news.a ${i}\r\n`).join('')), /refused/);

@@ -425,6 +425,22 @@ Test(leaf_rules, gateway_prefix_does_not_hide_a_denied_reply_subject_from_a_serv
     cr_expect_eq(count_of(heard(api), "MSG ask"), 1);
 }
 
+Test(leaf_rules, poll_of_a_lookup_daemon_calls_no_imported_service)
+{
+    struct client *api;
+
+    configure(SHOP(
+        "publish: \">\"",
+        "imports: [ {service: {account: API, subject: \"$SRV.>\"}} ]") "API { users: [ {user: api, "
+                                                                       "password: x} ], exports: [ "
+                                                                       "{service: \">\"} ] } }");
+    say(api = join_as(0, "api"), "SUB $SRV.> 1\r\n");
+    fake_leaf_say(leaf_joins_as("site", "west", ""),
+                  "LMSG $SRV.STATS.db.1 _INBOX.ID.lookupd.1 0\r\n\r\n"
+                  "LMSG $SRV.STATS.db.1 _INBOX.client.1 0\r\n\r\n");
+    cr_expect_eq(count_of(heard(api), "MSG $SRV.STATS"), 1);
+}
+
 Test(leaf_rules, unchecked_subject_is_not_rerouted_to_a_wildcard_member)
 {
     struct leaf *member;
