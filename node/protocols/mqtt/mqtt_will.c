@@ -343,9 +343,9 @@ void mqtt_will_end(struct client *c, enum status why)
     struct mqtt_client *m = client_state(c);
     struct shard *shard = client_view(c).shard;
     struct shard_view view = shard_view(shard);
-    /* A node that stops without lame duck mode drops its wills, except for retained ones in a cluster. Other nodes
-     * would otherwise retain "online" for a device that never returns. */
-    bool ends_status = m->will != NULL && m->will->is_retained && view.has_routes;
+    /* A node that stops without lame duck mode drops its wills, except for retained ones. Other nodes, hubs and leaf
+     * nodes would otherwise retain "online" for a device that never returns. */
+    bool ends_status = m->will != NULL && m->will->is_retained;
 
     if (why == STATUS_OK || (why == STATUS_SHUTDOWN && !view.is_lame_duck && !ends_status))
         mqtt_drop_will(m);

@@ -5,7 +5,7 @@ const assert = require('node:assert/strict');
 const net = require('node:net');
 const { describe, it } = require('node:test');
 const mqtt = require('../../support/js/mqtt.js');
-const { startMember, until } = require('../../support/harness');
+const { startMember, startServer, until } = require('../../support/harness');
 
 const retain = true;
 const hasRoutes = (node, count) => until(async () => (await node.page('varz')).remotes === count);
@@ -133,6 +133,20 @@ describe('wills in a cluster', { concurrency: true }, () => {
         assert.equal(await nextWill(watcher), 'late');
         assert.equal(await first.ended, 0);
     });
+
+    for (const role of ['leaf', 'hub']) {
+        it(`a single ${role} node that stops publishes its retained wills`, async (t) => {
+            const start = (leafnodes) => startServer({ stopAfter: t, config: (node) =>
+                `mqtt { listen: "127.0.0.1:${node.mqttPort}" }, leafnodes { ${leafnodes(node)} }` });
+            const hub = await start((node) => `listen: "127.0.0.1:${node.leafPort}"`);
+            const leaf = await start(() => `remotes: [{ url: "nats-leaf://127.0.0.1:${hub.leafPort}" }]`);
+            const [stopping, other] = role === 'leaf' ? [leaf, hub] : [hub, leaf];
+            await goOnline(stopping, 'dead');
+            await hasStatus(other, 'dead', 'online');
+            await stopping.stop();
+            await hasStatus(other, 'dead', 'offline');
+        });
+    }
 
     it('a small device may take three seconds to log in, with an empty user name', async (t) => {
         const node = await startMember(t, 'authorization { token: secret }');
