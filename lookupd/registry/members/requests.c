@@ -240,10 +240,9 @@ static struct request *find_by_inbox(const struct server_session *session, struc
     if (request->answered == NULL) /* it was cancelled, and has forgotten its account */
         return request;
     /* An account that imports the request as a stream learns its token too. */
-    return bytes_equal(bytes_of(request->account, request->account_len),
-                       is_for_node ? bytes_of("", 0) : account)
-               ? request
-               : NULL;
+    if (is_for_node)
+        return request->account_len == 0 ? request : NULL;
+    return bytes_equal(bytes_of(request->account, request->account_len), account) ? request : NULL;
 }
 
 /* Reads "<allowed or denied>[[ user <hash>] <cid> <ip> <name>]". */

@@ -476,8 +476,8 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     shard_messages_send(shard, &batch);
 }
 
-#define TARGETS_MAX                                                                                \
-    1024 /* links per call, since their ids must fit into one record for the home shard */
+/* Links per call of send_to_routes(), since their ids must fit into one record for the home shard. */
+#define TARGETS_MAX 1024
 
 /* Sends the batch to the links that have plain subscriptions and no messages for queue groups. Consecutive links in the
  * plan that know the subject by the same name get the same bytes. */
