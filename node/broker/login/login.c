@@ -345,8 +345,9 @@ enum status login_check(struct peer *p)
 
     if (keeps_user(p, connect))
         return rules->accept(p, login->user);
-    login->has_password = connect->pass != NULL && !is_token(connect->pass, connect->auth_token) &&
-                          !is_token(connect->pass, connect->jwt);
+    login->has_password =
+        connect->pass != NULL &&
+        !is_token(connect->pass, connect->auth_token != NULL ? connect->auth_token : connect->jwt);
     login->has_other_secret = !credentials_are_empty(&credentials) || connect->jwt != NULL;
     login->has_credentials |=
         !credentials_are_empty(&credentials) ||

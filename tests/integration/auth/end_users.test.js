@@ -378,6 +378,6 @@ it('counts the guesses of each browser behind a trusted proxy', async (t) => {
     }
     assert.deepEqual([await ask('192.0.2.1', bearer('ann', { exp: 4e9 })), await ask('2001:db8::7', bearer('ann', { exp: 4e9 }))], [204, 429]);
     await until(async () => await ask('unknown', { authorization: 'Bearer x' }) === 429);
-    for (let i = 0; i < 3; i++) await logIn(node.port, { user: 'backend', pass: `guess${i}`, auth_token: tokenOf('eve', { exp: 1 }) });
+    for (const jwt of [undefined, 'other', 'guess']) await logIn(node.port, { user: 'backend', pass: 'guess', jwt, auth_token: tokenOf('eve', { exp: 1 }) });
     await listen(dial(node.port)).hears(/maximum connections/);
 });
