@@ -5,9 +5,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/client/client.h"
 #include "node/config/imports.h"
-#include "node/config/permissions.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -383,14 +381,6 @@ uint64_t stream_import_id(const struct stream_import *imported)
     return bytes_digest(stream_import_subject(imported, pattern, name),
                         bytes_digest(pattern, imported->account->index)) |
            1;
-}
-
-bool stream_import_is_private(const struct stream_import *imported, struct bytes subject,
-                              struct bytes name)
-{
-    return permissions_refuse_import(client_of(imported->original->peer)->login.permissions,
-                                     subject_transform_source(imported->import->inward), subject,
-                                     name);
 }
 
 /* --- invalidating plans ---------------------------------------------------------------------- */

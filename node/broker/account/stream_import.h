@@ -100,10 +100,6 @@ uint64_t stream_import_id(const struct stream_import *imported);
 struct bytes stream_import_subject(const struct stream_import *imported, struct bytes subject,
                                    char out[TRANSFORM_RESULT_MAX]);
 
-/* permissions_refuse_import() for the imported subscription of a client, which knows <subject> by <name>. */
-bool stream_import_is_private(const struct stream_import *imported, struct bytes subject,
-                              struct bytes name);
-
 /* Asserts that each imported subscription belongs to <peer> and to one of its subscriptions. */
 void stream_import_check(const struct table *table, const struct peer *peer);
 

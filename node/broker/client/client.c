@@ -16,6 +16,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/imports.h"
 #include "node/config/tokens.h"
 
 #include <assert.h>
@@ -306,6 +307,14 @@ enum status client_rebuild_imports(struct client *c)
     if (table_count(&c->stream_imports) > count && stored_knows(c))
         store_callbacks->note_new_imports(c);
     return st;
+}
+
+bool client_refuses_import(const struct stream_import *imported, struct bytes subject,
+                           struct bytes name)
+{
+    return permissions_refuse_import(client_of(imported->original->peer)->login.permissions,
+                                     subject_transform_source(imported->import->inward), subject,
+                                     name);
 }
 
 void client_drop_subscription(struct client *c, struct subscription *sub)

@@ -24,6 +24,7 @@
 #include "node/broker/login/login.h"
 
 struct permission_cache;
+struct stream_import;
 struct subscription_request;
 struct waiting;
 
@@ -219,6 +220,11 @@ enum status client_add_subscription(struct client *c, const struct subscription_
 
 /* Call it after a reload. Errors are those of stream_import_rebuild(). */
 enum status client_rebuild_imports(struct client *c);
+
+/* permissions_refuse_import() for an imported subscription, whose client knows <subject> by <name>. Any shard, while
+ * the exporting account is locked. */
+bool client_refuses_import(const struct stream_import *imported, struct bytes subject,
+                           struct bytes name);
 
 /* UNSUB: removes and frees the subscription once <max> messages have been delivered since it began.
  * Immediately if that is already so, or if <max> is 0: then the messages that wait for it are sent. If that takes

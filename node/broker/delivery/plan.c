@@ -215,7 +215,7 @@ static bool collect_imported(struct builder *builder, const struct stream_import
     if (name.len == 0 ||
         !is_for_client(builder, original, plan_subject_for(p, name),
                        &builder->imported_filter_steps) ||
-        stream_import_is_private(stream_import, plan_subject(p), plan_subject_for(p, name)))
+        client_refuses_import(stream_import, plan_subject(p), plan_subject_for(p, name)))
         return true;
     match = add_match(builder, original);
     if (match == NULL)

@@ -2,7 +2,6 @@
 
 #include "lib/base/list.h"
 #include "lib/base/log.h"
-#include "lib/net/stream.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -304,7 +303,7 @@ static void send_status_after_front(struct peer *p, enum status why)
 {
     struct outbox front = {0};
 
-    while (p->outbox.first != NULL && front.pending < STREAM_BEGUN_BYTES_MAX) {
+    while (p->outbox.first != NULL && front.pending < PEER_FRONT_BYTES) {
         p->outbox.first->is_end = true;
         p->outbox.first->is_marked = false; /* its messages count as perhaps lost */
         outbox_move(&front, &p->outbox, 1);

@@ -42,6 +42,9 @@ struct unsent;
 
 #define PEER_IP_MAX 62 /* an IPv6 address of 45 characters, '%', and an interface of 15 */
 
+/* TLS may have encrypted this much of the outbox already, so these bytes must precede any further output. */
+#define PEER_FRONT_BYTES ((size_t)128 << 10)
+
 /* How much peer_refill() moves to the outbox from the queues before it (client/waiting.h, cluster/route_queue.h). */
 enum refill {
     REFILL_SOME, /* until the outbox has enough */

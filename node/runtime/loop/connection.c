@@ -20,6 +20,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
+static_assert(PEER_FRONT_BYTES >= STREAM_BEGUN_BYTES_MAX,
+              "a closing peer keeps what TLS has begun");
+
 #define WRITE_PIECES 64
 /* The most unsent output of a route that the kernel may have. The rest waits in the node, in a queue for each
  * account, so that one account's backlog does not delay the others. */
