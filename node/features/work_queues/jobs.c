@@ -324,8 +324,8 @@ struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags)
     job = job_new(q, e, q->last_arrived_ns);
     if (job != NULL) {
         job->flags = flags;
-        if (account_imports_service(q->intake.account, e->subject) &&
-            auth_is_external(shard_view(q->intake.home).options->auth))
+        if (auth_is_external(shard_view(q->intake.home).options->auth) &&
+            account_imports_service(q->intake.account, e->subject))
             job->flags |= JOB_EXPORTED;
         job_insert(q, job);
     }
