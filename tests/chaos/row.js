@@ -1,7 +1,7 @@
 'use strict';
 // row: the process of one row. It repeats the operations of rows/NAME.js, and counts their faults.
 
-const { pause, until } = require('../support/harness');
+const { TIMEOUT_MS, pause, until } = require('../support/harness');
 const { ROWS, SLACK_MS, SPREAD_MS, WAY_MS, isHarmed } = require('./promises.js');
 
 const NAME = process.argv[2];
@@ -180,9 +180,12 @@ class Row {
     }
 
     // Waits until each operation has begun once more.
-    nextRound() {
-        const now = Date.now();
-        return until(() => this.activities.every(({ lastBegin }) => lastBegin > now), 'each operation begins again');
+    async nextRound() {
+        const from = Date.now();
+        while (this.activities.some(({ lastBegin }) => lastBegin <= from)) {
+            if (Date.now() - from - this.stalledMs(from) > TIMEOUT_MS) throw new Error('an operation does not begin again');
+            await pause(TICK_MS);
+        }
     }
 
     async finalFaults() {
