@@ -6,6 +6,7 @@
 #include "lib/nats/jetstream.h"
 #include "lib/nats/request_info.h"
 #include "lib/nats/subject.h"
+#include "node/broker/api/history.h"
 #include "node/broker/api/intake.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -327,6 +328,14 @@ static bool is_for_operators(const struct shard *shard, const struct service_tar
            (shard->options->no_header_support || jetstream_is_for_operators(target->subject));
 }
 
+bool service_import_reserves_subject(const struct shard *shard, const struct account *account,
+                                     struct bytes subject)
+{
+    return bytes_equal_str(subject, CATCH_UP_SUBJECT) ||
+           (bytes_start_with(subject, bytes_of_str(JETSTREAM_RAFT_PREFIX)) &&
+            account != &shard->broker->system);
+}
+
 /* Whether a chain of imports leads back to the client's own account, to a subject that it must
  * not publish to. */
 static bool is_denied_to_client(const struct source *from, const struct service_target *target)
@@ -435,6 +444,7 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
         if (loss == LOSS_NONE &&
             (is_for_operators(shard, &target) || is_denied_to_client(from, &target) ||
              authority_uses(target.subject) ||
+             service_import_reserves_subject(shard, from->account, target.subject) ||
              (c != NULL && permissions_refuse_import(c->login.permissions,
                                                      subject_transform_source(import->inward),
                                                      target.subject, e->subject))))

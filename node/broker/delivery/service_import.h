@@ -49,6 +49,12 @@ struct event;
 struct source;
 struct shard;
 
+/* Whether the clients of <account> must not publish to <subject>, directly or through an import. As in nats-server,
+ * only the system account may use the subjects of JetStream's elections. Nobody may publish to CATCH_UP_SUBJECT: that
+ * would forge the node's notices to readers. */
+bool service_import_reserves_subject(const struct shard *shard, const struct account *account,
+                                     struct bytes subject);
+
 /* Whether <subject> matches a service that <account> imports. */
 bool service_import_matches(const struct account *account, struct bytes subject);
 

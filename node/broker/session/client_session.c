@@ -187,15 +187,13 @@ static bool is_reserved_subject(struct bytes subject)
     return subject_has_gateway(subject) || bytes_start_with(subject, bytes_of("$GR.", 4));
 }
 
-/* Whether the client must not publish to <subject>. As in nats-server, only the system account may use the subjects of
- * JetStream's elections. Nobody may publish to CATCH_UP_SUBJECT: that would forge the node's notices to readers. */
+/* Whether the client must not publish to <subject>. */
 static bool is_reserved_for(const struct client *c, struct bytes subject)
 {
     if (atomic_load(&c->account->leafnodes) > 0) /* see on_message() in leaf_session.c */
         subject = subject_without_gateway(subject);
-    return is_reserved_subject(subject) || bytes_equal_str(subject, CATCH_UP_SUBJECT) ||
-           (bytes_start_with(subject, bytes_of_str(JETSTREAM_RAFT_PREFIX)) &&
-            c->account != &c->peer.shard->broker->system);
+    return is_reserved_subject(subject) ||
+           service_import_reserves_subject(c->peer.shard, c->account, subject);
 }
 
 static bool is_reserved_reply(struct bytes reply)

@@ -61,7 +61,7 @@ it('gives a private message to its end user alone, by HTTP, Redis and MQTT', asy
     }
 });
 
-it('keeps the inboxes of an exporter private behind a renamed import', async (t) => {
+it('keeps the inboxes and reserved subjects of an exporter private behind a renamed import', async (t) => {
     const node = await startMember(t, `accounts {
         SHOP { users: [{ user: backend, password: x }], exports: [{ stream: ">" }, { service: ">" }] }
         WEB { imports: [{ stream: { account: SHOP, subject: ">" }, prefix: shop }, { service: { account: SHOP, subject: ">" }, to: "ask.>" }] } }
@@ -70,9 +70,9 @@ it('keeps the inboxes of an exporter private behind a renamed import', async (t)
     const shop = await backend(node, 'PUB _INBOX.a 0\r\n\r\nPUB news 0\r\n\r\nSUB > 1\r\n');
     await eve.hears(/shop\.news/);
     assert.doesNotMatch(eve.text, /_INBOX/);
-    await say(eve, 'PUB ask._INBOX.a 0\r\n\r\nPUB ask.stock 0\r\n\r\n');
+    await say(eve, 'PUB ask._INBOX.a 0\r\n\r\nPUB ask.$NRG.V.a 0\r\n\r\nPUB ask.$SYS.CATCH_UP 0\r\n\r\nPUB ask.stock 0\r\n\r\n');
     await shop.hears(/stock/);
-    assert.doesNotMatch(shop.text, /_INBOX/);
+    assert.doesNotMatch(shop.text, /_INBOX|NRG|CATCH_UP/);
 });
 
 it('logs the limit that refuses a subscription of a browser', async (t) => {
