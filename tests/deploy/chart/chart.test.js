@@ -473,6 +473,18 @@ describe("published ports", () => {
     ]) assert.equal(verdict({ external: external(), ...values }), expected, JSON.stringify(values));
   });
 
+  it("stay open to pods, and the daemon's API closed, when a user has no password", () => {
+    const users = { authorization: { users: [{ user: "guest" }] } };
+    const guest = { config: { ...users, no_auth_user: "guest" } };
+    const devices = { mqtt: { enabled: true }, config: { ...users, mqtt: { tls: { verify_and_map: true } } } };
+    const install = (values) => attempt("service-accounts", ...withSecret, ...withValues(stringify(values)));
+    assert.match(install(devices), /name: shop-natter-pods/);
+    assert.match(install(guest), /would open port 4222 to all namespaces, but config.no_auth_user .* networkPolicy.clients/);
+    for (const text of [install(devices), install({ ...guest, networkPolicy: { clients: ["web"] } }), refusal("--set", "config.include=/users.conf")])
+      assert.match(text, /public_discovery: true/);
+    assert.match(refusal(), /public_reads: true/);
+  });
+
   it("are accepted with each kind of login, or if the values allow guests", () => {
     for (const values of [
       { config: { authorization: ali } },

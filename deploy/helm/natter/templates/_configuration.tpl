@@ -170,7 +170,8 @@ http:
   no_tls: true
   users: [{user: operator, password: << $OPERATOR_PASSWORD >>, role: operator}]
   # Prometheus scrapes without authentication. The NetworkPolicy restricts who reaches the port.
-  {{- if include "natter.lacksLogin" (dict "root" . "port" (include "natter.port" (list . "nats") | fromYaml)) }}
+  {{- $reason := include "natter.lacksLogin" (dict "root" . "port" (include "natter.port" (list . "nats") | fromYaml)) }}
+  {{- if and (has $reason (list "there are no users" "only the system account has users")) (not .Values.config.include) }}
   public_reads: true
   {{- else }}
   public_discovery: {{ dig "http" "public_reads" true .Values.lookupd.config }}

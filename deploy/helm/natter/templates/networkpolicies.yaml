@@ -126,7 +126,12 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "natter.selector" $node | nindent 14 }}
-{{- if and $.Values.serviceAccounts.enabled (not .clients) (not (include "natter.openToClients" $)) }}
+{{- if and $.Values.serviceAccounts.enabled (not .clients) }}
+{{- $port := include "natter.port" (list $ "nats") | fromYaml }}
+{{- $reason := include "natter.lacksLogin" (dict "root" $ "port" $port) }}
+{{- if and $reason (or .published (not $port.isPublished)) }}
+{{- fail (printf "serviceAccounts would open port 4222 to all namespaces, but %s. List the namespaces of your clients in networkPolicy.clients, and the sources for exposed ports in networkPolicy.published" $reason) }}
+{{- end }}
 ---
 # Pods of all namespaces may connect, since they must authenticate. Nodes from before that option must stay closed.
 apiVersion: networking.k8s.io/v1
