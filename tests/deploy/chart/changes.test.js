@@ -121,6 +121,11 @@ const files = (objects, of = servers(objects)) => of.map(({ spec }) => spec.volu
   return object?.data ?? object?.stringData;
 }));
 
+it("an autoscaled installation names its replicas, for a later rollback", async () => {
+  const objects = await install(plain, { autoscaling: { enabled: true, minReplicas: 4 } });
+  assert.equal(objects.find(({ kind, metadata }) => kind === "Deployment" && metadata.name === "shop-natter").spec.replicas, 4);
+});
+
 describe("old pods", () => {
   const variable = { env: [{ name: "PASSWORD", value: "a" }], config: { no_auth_user: "shop", authorization: { user: "shop", password: "<< $PASSWORD >>" } } };
   for (const [name, values] of Object.entries({

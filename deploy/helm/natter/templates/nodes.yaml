@@ -13,6 +13,11 @@ spec:
   {{- with lookup "apps/v1" (include "natter.nodeKind" .) (include "natter.namespace" .) (include "natter.name" .) }}
   # The number that the autoscaler has chosen. Without it, Kubernetes would start again with one node.
   replicas: {{ .spec.replicas }}
+  {{- else }}
+  {{- if lookup "apps/v1" "Deployment" (include "natter.namespace" .) "" }}{{/* false in `helm template` */}}
+  # Without it, a rollback to this revision would leave one node.
+  replicas: {{ .Values.autoscaling.minReplicas }}
+  {{- end }}
   {{- end }}
   {{- end }}
   strategy:
