@@ -13,6 +13,7 @@
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
+#include "node/config/tokens.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/ending.h"
 #include "node/runtime/loop/input.h"
@@ -672,7 +673,18 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     input_drop(conn);
 }
 
-/* Closes the blocked connections of end users who have too much pending output. An end user with 100 matching
+/* Whether <p> has more than its part of its end user's <share> bytes: as blocked output, or as live messages that wait
+ * for the end of a replay. Healthy clients have some of the latter, also if thousands of them share one name. */
+static bool exceeds_share(const struct peer *p, uint64_t connections, uint64_t share)
+{
+    uint64_t queued = peer_pending(p, NULL) - p->outbox.pending;
+
+    return queued * min_of(connections, END_USER_CONNECTIONS) > share ||
+           (p->blocked_ns != 0 && p->outbox.pending * connections > share &&
+            outbox_memory_bytes(&p->outbox) * connections > share);
+}
+
+/* Closes the stalled connections of end users who have too much pending output. An end user with 100 matching
  * subscriptions gets each message 100 times, and could fill the memory alone. This acts before
  * there is memory pressure, which would pause all publishers of the account. An end user with four connections may have
  * a quarter of <share> on each. */
@@ -693,9 +705,8 @@ static void close_stalled_end_users(struct pressure_end *end, struct worker *wor
         /* A leaf connection can be an end user, and so can a login that was refused. */
         const struct user *user = p->is_end_user && !p->is_closing ? login_of(p)->user : NULL;
 
-        if (user != NULL && user->usage != NULL && p->blocked_ns != 0 &&
-            p->outbox.pending * atomic_load(&user->usage->connections) > share &&
-            outbox_memory_bytes(&p->outbox) * atomic_load(&user->usage->connections) > share)
+        if (user != NULL && user->usage != NULL &&
+            exceeds_share(p, atomic_load(&user->usage->connections), share))
             close_connection(end->pressure, p->owner);
     }
 }
