@@ -108,17 +108,18 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
     int64_t max = limit_for(user, t->issuer->limits.connections, END_USER_CONNECTIONS);
     struct bytes name = bytes_of_str(user->name);
     struct end_user *end_user;
+    uint32_t wills;
 
     if (t->end_user != NULL)
         return STATUS_OK;
     end_user = table_find(&t->issuer->end_users.by_name, bytes_hash(name), has_name, user->name);
     if (end_user == NULL && (end_user = add_end_user(t->issuer, name, now_ns)) == NULL)
         return STATUS_OUT_OF_MEMORY;
-    /* Closed connections that only wait to publish an MQTT will do not count against the limit. A connection that
-     * already belongs to this end user, and only renews its login, is never refused. */
-    if (max >= 0 &&
-        atomic_load(&end_user->usage.connections) >=
-            max + takes_over + atomic_load(&end_user->usage.held) &&
+    /* Closed connections that wait to publish an MQTT will count only beyond the limit of tokens_may_delay_will(). A
+     * connection that already belongs to this end user, and only renews its login, is never refused. */
+    wills = (uint32_t)min_of(atomic_load(&end_user->usage.held),
+                             max_of((uint64_t)max, END_USER_CONNECTIONS));
+    if (max >= 0 && atomic_load(&end_user->usage.connections) >= max + takes_over + wills &&
         (before == NULL || !has_name(end_user, replaced->name) ||
          !tokens_is_same_issuer(before->issuer, t->issuer)))
         return STATUS_TOO_MANY_CONNECTIONS;

@@ -221,6 +221,12 @@ bool client_goes_on(struct client *c)
     return !peer_is_ending(&c->peer) && !peer_is_waiting(&c->peer);
 }
 
+bool client_end_user_is_throttled(const struct client *c)
+{
+    return client_end_user(c) != NULL &&
+           step_end_user_wait_ns(client_end_user(c), c->peer.shard->now_ns) > 0;
+}
+
 void client_begin_operation(struct client *c)
 {
     delivery_flush(c->peer.shard);

@@ -4,7 +4,8 @@
  *   - for the delay that its device has asked for,
  *   - for RETURN_NS at a node that drains, since the device will come back at another node. This applies only to a
  *     retained will: any other could follow the new "online" of a device that returns with another id,
- *   - until RETURN_NS after the node has hung, since the device may have done so already.
+ *   - until RETURN_NS after the node has hung, since the device may have done so already,
+ *   - while its end user is throttled, like any other message of that user.
  * Meanwhile the closed client lingers (client_linger()), and keeps its client id. If the same user claims that id again
  * at any node (client_ids.h), the device is back, and the will is dropped.
  *
@@ -35,7 +36,9 @@
 /* How often a delayed will checks whether the node is shutting down. */
 #define CHECK_INTERVAL_NS CLOCK_NS_PER_SEC
 #define DELAYED_BYTES_MAX ((size_t)64 << 20)
-/* No throttle delays a will, and an end user can trigger those of all its connections at once. */
+/* How often a will checks whether its end user is still throttled. */
+#define THROTTLED_INTERVAL_NS (200 * CLOCK_NS_PER_MS)
+/* A node that stops publishes the wills of all connections of an end user at once. */
 #define END_USER_WILL_BYTES_MAX 1024
 #define PROBLEM_NS (60 * CLOCK_NS_PER_SEC)
 
@@ -197,14 +200,15 @@ uint64_t mqtt_wills_due_ns(const struct shard *shard, bool is_home)
 /* --- after the connection --------------------------------------------------------------------- */
 
 /* Returns true, and sets the timer, if the will must wait longer. Returns false if its time has come, the node stops,
- * another connection has taken the id, or memory runs out. Without a client id, only a retained will waits, because
- * only a new status can show that such a device is back. */
+ * another connection has taken the id, or memory runs out. Without a client id, only a retained will waits for the
+ * device, because only a new status can show that it is back. */
 static bool keep_waiting(struct mqtt_client *m)
 {
     struct shard *shard = client_view(m->client).shard;
     struct shard_view view = shard_view(shard);
     struct mqtt_will *will = m->will;
     bool is_about_to_exit = view.is_lame_duck && !view.has_clients;
+    bool is_throttled = client_end_user_is_throttled(m->client);
     uint64_t delay_ns = will->delay_s * CLOCK_NS_PER_SEC;
     uint64_t wait_ns = is_about_to_exit ? 0 : delay_ns;
     uint64_t due_ns;
@@ -212,11 +216,13 @@ static bool keep_waiting(struct mqtt_client *m)
     if (view.is_leaving && view.has_routes)
         wait_ns = max_of(wait_ns, will->is_retained ? RETURN_NS : min_of(delay_ns, RETURN_NS));
     due_ns = max_of(will->ended_ns + wait_ns, unsure_until_ns(node_of(shard), view.now_ns));
+    due_ns = min_of(due_ns, session_view(m->client).expires_ns);
+    if (is_throttled)
+        due_ns = max_of(due_ns, view.now_ns + THROTTLED_INTERVAL_NS);
     if (view.release_by_ns != 0)
         due_ns = min_of(due_ns, view.release_by_ns);
-    due_ns = min_of(due_ns, session_view(m->client).expires_ns);
     return due_ns > view.now_ns && !node_of(shard)->is_stopping &&
-           (m->claim.owner == NULL ? will->is_retained
+           (m->claim.owner == NULL ? will->is_retained || is_throttled
                                    : client_ids_is_newest(m->client, &m->claim)) &&
            timers_set(view.timers, &will->deadline.timer,
                       min_of(due_ns, view.now_ns + CHECK_INTERVAL_NS));

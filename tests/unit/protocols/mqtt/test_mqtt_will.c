@@ -191,6 +191,29 @@ Test(mqtt_will_of_end_user, is_not_delayed_beyond_the_connection_limit, .init = 
     cr_assert_eq(wills_within(1.1), 50);
 }
 
+Test(mqtt_will_of_end_user, waits_for_the_throttle_and_cannot_pile_up, .init = begin,
+     .fini = fixture_close)
+{
+    struct peer *p;
+
+    trust("permissions { publish: will }");
+    say(watcher = join_as(0, "backend"), "SUB will 1\r\n");
+    for (int i = 0; i < 100; i++) {
+        p = open_device(1, (struct device){.id = i % 2 ? "" : text_of("%d", i),
+                                           .will_topic = "will",
+                                           .user = "eve",
+                                           .password = token_of("eve", "")});
+        client_end_user(client_of(p))->throttled_until_ns = fixture.now_ns + CLOCK_NS_PER_SEC;
+        cut(p);
+    }
+    fixture.port_kind = PORT_MQTT;
+    p = &join_saying(0, NULL)->peer;
+    device_connects(p, DEVICE(.user = "eve", .password = token_of("eve", "")));
+    cr_expect_eq(p->status, STATUS_TOO_MANY_CONNECTIONS);
+    cr_assert_eq(wills_within(0.5), 0);
+    cr_assert_eq(wills_within(1), 100);
+}
+
 Test(mqtt_will_of_end_user, must_be_small, .init = begin, .fini = fixture_close)
 {
     const char *large = text_of("%01025d", 0);
