@@ -477,13 +477,18 @@ static bool add_variables(struct command_common *common)
            check_file("--tlskey", common->tls_key);
 }
 
-static uint64_t read_cert_version(const struct connection *c)
+static uint64_t read_file_version(const char *path)
 {
     struct stat file;
 
-    if (c->options.tls_cert == NULL || stat(c->options.tls_cert, &file) != 0)
+    if (path == NULL || stat(path, &file) != 0)
         return 0;
     return (uint64_t)file.st_ctim.tv_sec * CLOCK_NS_PER_SEC + (uint64_t)file.st_ctim.tv_nsec;
+}
+
+static uint64_t read_cert_version(const struct connection *c)
+{
+    return read_file_version(c->options.tls_cert) + read_file_version(c->options.tls_ca);
 }
 
 bool connection_has_old_certificate(const struct connection *c)

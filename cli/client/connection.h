@@ -90,8 +90,8 @@ bool connection_is_lost(void);
  * user any more. */
 bool connection_has_ended(void);
 
-/* True if the file of the client certificate has changed since connection_open(). libnats reconnects with the old
- * one. */
+/* True if the file of the client certificate or of the CAs has changed since connection_open(). libnats reconnects with
+ * the old ones. */
 bool connection_has_old_certificate(const struct connection *c);
 
 /* True if connection_close() left a lost connection open. Then end the process without waiting

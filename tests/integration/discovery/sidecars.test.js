@@ -140,10 +140,25 @@ it('a sidecar registers although the first address of its server hangs', withClu
     await spreads([node], '1');
 }));
 
+const issue = (name) => execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
+    '-keyout', file(`${name}.key`), '-out', file(`${name}.pem`), '-subj', `/CN=${name}`, '-addext', 'subjectAltName=DNS:localhost'], { stdio: 'ignore' });
+
+it('a sidecar loads its renewed CA file', withCluster(async (cluster, t) => {
+    await cluster.daemon();
+    ['before', 'after'].forEach(issue);
+    const serving = (name) => `tls { cert_file: "${file(`${name}.pem`)}", key_file: "${file(`${name}.key`)}", timeout: 45 }`;
+    const [first] = await startNodes(cluster, 'a', serving('before'));
+    const [second] = await startNodes(cluster, 'b', serving('after'));
+    fs.copyFileSync(file('before.pem'), file('trusted.pem'));
+    register(t, '-s', `localhost:${first.port},localhost:${second.port}`, '--connections', '1', '--tlsca', file('trusted.pem'));
+    await spreads([first], '1');
+    fs.copyFileSync(file('after.pem'), file('trusted.pem'));
+    await first.kill();
+    await spreads([second], '1');
+}));
+
 it('a sidecar loads its renewed certificate when the nodes refuse the old one', withCluster(async (cluster, t) => {
     await cluster.daemon();
-    const issue = (name) => execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
-        '-keyout', file(`${name}.key`), '-out', file(`${name}.pem`), '-subj', `/CN=${name}`, '-addext', 'subjectAltName=DNS:localhost'], { stdio: 'ignore' });
     ['node', 'old', 'new'].forEach(issue);
     const install = (name) => ['key', 'pem'].forEach((type) => fs.copyFileSync(file(`${name}.${type}`), file(`sidecar.${type}`)));
     const trusting = (name) => `tls { cert_file: "${file('node.pem')}", key_file: "${file('node.key')}", timeout: 45
