@@ -40,7 +40,7 @@ static const struct table instance_columns = {{
     {"VERSION", "version", TABLE_TEXT, 4},
     {"CLUSTER", "cluster", TABLE_TEXT, 8},
     {"NODE", "node.name", TABLE_ID, 2},
-    {"ZONE", "node.zone", TABLE_TEXT, 7},
+    {"ZONE", "zone", TABLE_TEXT, 7},
     {"REQUESTS", "requests", TABLE_NUMBER, 3},
     {"ERRORS", "errors", TABLE_NUMBER, 3},
     {"TIME", "average_ms", TABLE_MS, 6},

@@ -114,7 +114,7 @@ static void put_node_members(const struct answer *answer, const struct instance 
     json_put_str(out, "Datacenter", answer->datacenter);
     json_put_raw(out, "TaggedAddresses", bytes_of_str("{}"));
     json_put_open(out, meta_name, '{');
-    json_put_str_if(out, "zone", instance->listed_node->zone);
+    json_put_str_if(out, "zone", instance->zone);
     json_put_close(out, '}');
 }
 

@@ -150,6 +150,7 @@ static bool list_instance(void *arg, const struct instance *instance)
         json_put_text_if(out, "reason", instance_reason(instance, reason));
     json_put_text_if(out, "address", instance->address.text);
     json_put_number_if(out, "port", instance->profile.port);
+    json_put_str_if(out, "zone", instance->zone);
     query_put_tags(out, "tags", instance);
     query_put_metadata(out, "metadata", instance);
     json_put_text_if(out, "version", instance->profile.version);

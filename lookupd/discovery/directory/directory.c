@@ -1,7 +1,6 @@
 #include "lookupd/discovery/directory/directory.h"
 
 #include "lib/base/array.h"
-#include "lib/nats/server_info.h"
 #include "lookupd/registry/catalog/subjects.h"
 
 #include <assert.h>
@@ -185,7 +184,7 @@ struct walk {
 
 static bool is_in_zone(const struct walk *walk, const struct instance *instance, struct bytes zone)
 {
-    return compare(bytes_of_str(instance->listed_node->zone), zone, walk->query->ignores_case) == 0;
+    return compare(bytes_of_str(instance->zone), zone, walk->query->ignores_case) == 0;
 }
 
 static bool is_selected(const struct walk *walk, const struct instance *instance)
@@ -328,6 +327,7 @@ static uint64_t digest_instance(const struct instance *instance)
                                   bytes_of_str(instance->listed_node->id),
                                   bytes_of_str(instance->listed_node->name),
                                   bytes_of_str(instance->listed_node->zone),
+                                  bytes_of_str(instance->zone),
                                   bytes_of_str(instance->client.name),
                                   bytes_of_str(instance->client.ip),
                                   bytes_of_str(instance_status_name(instance->status))};
@@ -474,7 +474,7 @@ void directory_update(struct directory *directory, struct instance *instance)
     const char *ip = instance->client.ip;
     size_t names_len =
         instance->service->account.len + instance->service->name.len + instance->id.len;
-    bool is_beside_node = address.len == 0 && server_info_is_loopback(ip);
+    bool is_beside_node = address.len == 0 && instance->client.is_beside_node;
 
     instance->has_local_address = is_beside_node && instance->client.is_node_local;
     if (is_beside_node && !instance->has_local_address)
@@ -483,6 +483,7 @@ void directory_update(struct directory *directory, struct instance *instance)
     if (address.len == 0)
         address = bytes_of_str(strcmp(ip, "::1") == 0 ? "127.0.0.1" : ip);
     instance->address = instance_address_read(address);
+    instance_update_zone(instance);
     count_instance(directory, instance, digest_instance(instance),
                    sizeof *instance + OVERHEAD_BYTES + NAME_COPIES * names_len +
                        (instance->address.kind == INSTANCE_ADDRESS_NAME ? HOST_NAME_BYTES : 0) +

@@ -89,7 +89,7 @@ struct directory_query {
     struct bytes cluster;
     struct bytes name; /* of the service; needs <account> */
     struct bytes tags; /* see instance_has_tags() */
-    struct bytes zone; /* only instances whose node is in this zone */
+    struct bytes zone; /* only instances in this zone */
     struct bytes near; /* the asker's zone: its instances come first */
     unsigned statuses; /* a set of DIRECTORY_STATUS() */
     bool is_remote;    /* the asker is on another machine than the daemon */

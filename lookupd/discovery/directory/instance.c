@@ -9,7 +9,9 @@
 #include "lib/base/utf8.h"
 #include "lib/json/put.h"
 #include "lib/json/scan.h"
+#include "lookupd/registry/choice/client_url.h"
 #include "lookupd/registry/members/member.h"
+#include "lookupd/registry/members/registry.h"
 #include "lookupd/registry/members/server_session.h"
 
 #include <ctype.h>
@@ -397,6 +399,52 @@ bool instance_stats_read(struct bytes json, struct instance_stats *out)
 }
 
 /* --- its node --------------------------------------------------------------------------------- */
+
+static bool advertises(const struct member *member, const char *ip)
+{
+    const char *urls[CLIENT_URLS_LOOKED_AT];
+    size_t count = client_url_gather(&member->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
+    uint16_t port;
+
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal_str(client_url_split(urls[i], &port), ip))
+            return true;
+    }
+    return false;
+}
+
+void instance_client_locate(struct instance_client *client, const struct member *member)
+{
+    const char *ip = member->session->ip;
+    const char *url;
+    struct bytes host = bytes_of_str(ip);
+    uint16_t port;
+
+    client->is_node_local = server_info_is_loopback(ip);
+    if (client->is_node_local && client_url_gather(&member->info.connect_urls, &url, 0, 1) > 0)
+        host = client_url_split(url, &port);
+    snprintf(client->node_ip, sizeof client->node_ip, "%.*s", BYTES_ARG(host));
+    /* An advertised name may be that of a load balancer. */
+    if (server_info_is_loopback(client->node_ip) ||
+        instance_address_read(host).kind == INSTANCE_ADDRESS_NAME)
+        client->node_ip[0] = '\0';
+    /* A client reconnects to any address that its node advertises, even that of Docker's bridge. Only <ip> is known to
+     * work between machines, but many programs serve only IPv4. */
+    client->is_beside_node = server_info_is_loopback(client->ip) ||
+                             (!client->is_node_local && strchr(ip, ':') == NULL &&
+                              advertises(member, client->ip) && advertises(member, ip));
+}
+
+void instance_update_zone(struct instance *instance)
+{
+    const struct instance_node *node = instance->listed_node;
+    char ip[sizeof instance->client.ip];
+    const char *zone;
+
+    snprintf(ip, sizeof ip, "%.*s", BYTES_ARG(instance->address.text));
+    zone = zones_find(&node->registry->options->zones, ip);
+    snprintf(instance->zone, sizeof instance->zone, "%s", zone != NULL ? zone : node->zone);
+}
 
 void instance_node_release(struct instance_node *node)
 {

@@ -90,8 +90,9 @@ struct instance_client {
     uint64_t cid;  /* 0: the client is not known */
     char name[64]; /* cut if it is longer */
     char ip[46];
-    char node_ip[46];   /* at which other machines reach the machine of its node; "": unknown */
-    bool is_node_local; /* that is the daemon's machine */
+    char node_ip[46];    /* at which other machines reach the machine of its node; "": unknown */
+    bool is_node_local;  /* that is the daemon's machine */
+    bool is_beside_node; /* <ip> is loopback, or another address of its node's machine */
 };
 
 /* The node of an instance. Its instances share this copy, which outlives the node while they are moving. */
@@ -116,6 +117,7 @@ struct instance {
     struct instance_address address; /* from the metadata, or else the client's IP address */
     /* That is a loopback address, which only the daemon's machine may get. */
     bool has_local_address;
+    char zone[65]; /* that of its address in the option "zones", or else that of <listed_node> */
     struct host_name *host_name; /* see host_names.h; may be NULL */
     struct instance_profile profile;
     struct instance_stats stats;
@@ -184,6 +186,12 @@ enum instance_status instance_find_status(const struct instance *instance);
  * but only $SRV.INFO has the description. */
 bool instance_profile_read(struct bytes json, struct instance_profile *out);
 bool instance_stats_read(struct bytes json, struct instance_stats *out);
+
+/* Sets the fields of <client> that describe the machine of its node, <member>. Set client->ip first. */
+void instance_client_locate(struct instance_client *client, const struct member *member);
+
+/* Sets instance->zone from its current address and node. */
+void instance_update_zone(struct instance *instance);
 
 /* Gives <member> a struct instance_node in its <watcher_state>, unless it has one. The member holds the first
  * reference. Returns false if memory runs out. */

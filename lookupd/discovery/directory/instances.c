@@ -6,7 +6,6 @@
 #include "lookupd/discovery/directory/host_names.h"
 #include "lookupd/discovery/directory/reports.h"
 #include "lookupd/discovery/directory/unseen.h"
-#include "lookupd/registry/choice/client_url.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -588,22 +587,6 @@ static void instances_interest(struct registry *registry, struct member *member,
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
-static void describe_machine(const struct member *member, struct instance_client *own)
-{
-    const char *url;
-    struct bytes host = bytes_of_str(member->session->ip);
-    uint16_t port;
-
-    own->is_node_local = server_info_is_loopback(member->session->ip);
-    if (own->is_node_local && client_url_gather(&member->info.connect_urls, &url, 0, 1) > 0)
-        host = client_url_split(url, &port);
-    snprintf(own->node_ip, sizeof own->node_ip, "%.*s", BYTES_ARG(host));
-    /* An advertised name may be that of a load balancer. */
-    if (server_info_is_loopback(own->node_ip) ||
-        instance_address_read(host).kind == INSTANCE_ADDRESS_NAME)
-        own->node_ip[0] = '\0';
-}
-
 /* The answer follows, or the request ends at once. */
 static void on_client(void *arg, uint32_t tag, const struct request_client *client)
 {
@@ -617,10 +600,10 @@ static void on_client(void *arg, uint32_t tag, const struct request_client *clie
         return; /* this may be another client than the one that has answered */
     if (instance->listed_node != instance->node)
         return; /* this is a standby connection */
-    describe_machine(instance->member, own);
     own->cid = client->cid;
     snprintf(own->name, sizeof own->name, "%.*s", BYTES_ARG(client->name));
     snprintf(own->ip, sizeof own->ip, "%.*s", BYTES_ARG(client->ip));
+    instance_client_locate(own, instance->member);
     directory_set_user(directory_of(registry), instance, client->user);
     review_instance(registry, instance);
     if (!instance->may_stay &&

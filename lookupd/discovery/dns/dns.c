@@ -83,11 +83,11 @@ static bool add_instance(void *arg, const struct instance *instance)
             struct instance_address address = instance_address_read(bytes_of_str(name->ips[i]));
 
             if (!lookup->is_remote || !server_info_is_loopback(name->ips[i]))
-                add_target(arg, &address, instance->profile.port, instance->listed_node->zone);
+                add_target(arg, &address, instance->profile.port, instance->zone);
         }
         return lookup->count < DNS_INSTANCES_MAX;
     }
-    return add_target(arg, &instance->address, instance->profile.port, instance->listed_node->zone);
+    return add_target(arg, &instance->address, instance->profile.port, instance->zone);
 }
 
 static bool until_recent_loss(void *arg, const struct service *service)
