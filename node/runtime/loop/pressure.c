@@ -673,11 +673,12 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     input_drop(conn);
 }
 
-/* Whether <p> has more than its part of its end user's <share> bytes: as blocked output, or as live messages that wait
- * for the end of a replay. Healthy clients have some of the latter, also if thousands of them share one name. */
-static bool exceeds_share(const struct peer *p, uint64_t connections, uint64_t share)
+/* Whether <p> has more than its part of its end user's <share> bytes: as blocked output, or as messages that wait behind a
+ * replay or under a slow_subscribers rule. Healthy clients have some of these, also if thousands share one name. */
+static bool exceeds_share(struct peer *p, uint64_t connections, uint64_t share)
 {
-    uint64_t queued = peer_pending(p, NULL) - p->outbox.pending;
+    const struct client *c = client_of(p);
+    uint64_t queued = c == NULL || c->waiting == NULL ? 0 : c->waiting->bytes;
 
     return queued * min_of(connections, END_USER_CONNECTIONS) > share ||
            (p->blocked_ns != 0 && p->outbox.pending * connections > share &&

@@ -214,18 +214,23 @@ it('closes a stalled end user with many copies before there is memory pressure',
     assert.doesNotMatch(node.log, /slow_publishers/);
 });
 
-it('closes an end user whose live messages pile up behind a replay', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
-    const node = await startMember(t, `write_deadline: "10m", max_memory: 200mb\n${guideConfig()}`.replace('WEB {', '$& last_value: [ "news.>" ],'));
-    const message = (i) => `PUB news.${i} 1000\r\n${'x'.repeat(1000)}\r\n`;
-    const publisher = await backend(node, times(2000, message).join(''));
-    for (const socket of await Promise.all(times(10, () => person(node, 'eve'))))
-        socket.pause().write(times(10, (k) => `SUB news.> ${k}\r\n`).join(''));
-    await until(async () => {
-        await say(publisher, times(10, message).join(''));
-        return node.log.includes('memory.closed');
+for (const [name, rule] of Object.entries({
+    'behind a replay': 'last_value: [ "news.>" ]',
+    'under a rule': 'slow_subscribers: [{ subject: "news.>", drop: oldest, max_pending: 4mb }]',
+})) {
+    it(`closes an end user whose live messages pile up ${name}`, { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+        const node = await startMember(t, `write_deadline: "10m", max_memory: 200mb\n${guideConfig()}`.replace('WEB {', `$& ${rule},`));
+        const message = (i) => `PUB news.${i} 1000\r\n${'x'.repeat(1000)}\r\n`;
+        const publisher = await backend(node, times(2000, message).join(''));
+        for (const socket of await Promise.all(times(10, () => person(node, 'eve'))))
+            socket.pause().write(times(10, (k) => `SUB news.> ${k}\r\n`).join(''));
+        await until(async () => {
+            await say(publisher, times(10, message).join(''));
+            return node.log.includes('memory.closed');
+        });
+        assert.doesNotMatch(node.log, /slow_publishers/);
     });
-    assert.doesNotMatch(node.log, /slow_publishers/);
-});
+}
 
 it('drops the output of the ended connections of an end user before there is memory pressure', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
     const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
