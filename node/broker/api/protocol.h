@@ -186,8 +186,8 @@ void client_end_lingering(struct client *client, void (*last)(struct client *cli
 /* Whether to handle another operation now. False if the client closes, waits, or has used up its turn. */
 bool client_goes_on(struct client *client);
 
-/* Whether the client belongs to an end user who has used up its share of CPU time. The client may be lingering. */
-bool client_end_user_is_throttled(const struct client *client);
+/* Returns how long the client's end user is still throttled, or 0. The client may be lingering. */
+uint64_t client_end_user_wait_ns(const struct client *client);
 
 /* Call it before anything other than a message, and for each part of a long operation. Delivers the messages so far. */
 void client_begin_operation(struct client *client);

@@ -221,10 +221,11 @@ bool client_goes_on(struct client *c)
     return !peer_is_ending(&c->peer) && !peer_is_waiting(&c->peer);
 }
 
-bool client_end_user_is_throttled(const struct client *c)
+uint64_t client_end_user_wait_ns(const struct client *c)
 {
-    return client_end_user(c) != NULL &&
-           step_end_user_wait_ns(client_end_user(c), c->peer.shard->now_ns) > 0;
+    const struct end_user_usage *end_user = client_end_user(c);
+
+    return end_user == NULL ? 0 : step_end_user_wait_ns(end_user, c->peer.shard->now_ns);
 }
 
 void client_begin_operation(struct client *c)

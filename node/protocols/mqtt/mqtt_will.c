@@ -5,7 +5,7 @@
  *   - for RETURN_NS at a node that drains, since the device will come back at another node. This applies only to a
  *     retained will: any other could follow the new "online" of a device that returns with another id,
  *   - until RETURN_NS after the node has hung, since the device may have done so already,
- *   - while its end user is throttled, like any other message of that user.
+ *   - while its end user is throttled for more than THROTTLE_LEAD_NS.
  * Meanwhile the closed client lingers (client_linger()), and keeps its client id. If the same user claims that id again
  * at any node (client_ids.h), the device is back, and the will is dropped.
  *
@@ -36,8 +36,8 @@
 /* How often a delayed will checks whether the node is shutting down. */
 #define CHECK_INTERVAL_NS CLOCK_NS_PER_SEC
 #define DELAYED_BYTES_MAX ((size_t)64 << 20)
-/* How often a will checks whether its end user is still throttled. */
-#define THROTTLED_INTERVAL_NS (200 * CLOCK_NS_PER_MS)
+/* A will ignores this much of its end user's throttle, so that the user's later messages cannot overtake it. */
+#define THROTTLE_LEAD_NS (2 * CHECK_INTERVAL_NS)
 /* A node that stops publishes the wills of all connections of an end user at once. */
 #define END_USER_WILL_BYTES_MAX 1024
 #define PROBLEM_NS (60 * CLOCK_NS_PER_SEC)
@@ -208,7 +208,7 @@ static bool keep_waiting(struct mqtt_client *m)
     struct shard_view view = shard_view(shard);
     struct mqtt_will *will = m->will;
     bool is_about_to_exit = view.is_lame_duck && !view.has_clients;
-    bool is_throttled = client_end_user_is_throttled(m->client);
+    bool is_throttled = client_end_user_wait_ns(m->client) > THROTTLE_LEAD_NS;
     uint64_t delay_ns = will->delay_s * CLOCK_NS_PER_SEC;
     uint64_t wait_ns = is_about_to_exit ? 0 : delay_ns;
     uint64_t due_ns;
@@ -218,7 +218,7 @@ static bool keep_waiting(struct mqtt_client *m)
     due_ns = max_of(will->ended_ns + wait_ns, unsure_until_ns(node_of(shard), view.now_ns));
     due_ns = min_of(due_ns, session_view(m->client).expires_ns);
     if (is_throttled)
-        due_ns = max_of(due_ns, view.now_ns + THROTTLED_INTERVAL_NS);
+        due_ns = max_of(due_ns, view.now_ns + CHECK_INTERVAL_NS);
     if (view.release_by_ns != 0)
         due_ns = min_of(due_ns, view.release_by_ns);
     return due_ns > view.now_ns && !node_of(shard)->is_stopping &&

@@ -203,7 +203,7 @@ Test(mqtt_will_of_end_user, waits_for_the_throttle_and_cannot_pile_up, .init = b
                                            .will_topic = "will",
                                            .user = "eve",
                                            .password = token_of("eve", "")});
-        client_end_user(client_of(p))->throttled_until_ns = fixture.now_ns + CLOCK_NS_PER_SEC;
+        client_end_user(client_of(p))->throttled_until_ns = fixture.now_ns + 3 * CLOCK_NS_PER_SEC;
         cut(p);
     }
     fixture.port_kind = PORT_MQTT;
