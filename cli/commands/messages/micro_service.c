@@ -1,14 +1,12 @@
 #include "cli/commands/messages/micro_service.h"
 
 #include "cli/base/report.h"
+#include "cli/commands/messages/own_address.h"
 #include "lib/base/clock.h"
 #include "lib/nats/micro.h"
-#include "lib/nats/server_info.h"
 
 #include <ctype.h>
-#include <ifaddrs.h>
 #include <jansson.h>
-#include <netdb.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -33,8 +31,7 @@ static struct {
     atomic_bool is_failing;
     natsConnection *_Atomic first; /* the connection that is no standby */
     char first_node[MICRO_NODE_ID_SIZE];
-    char first_ip[INET6_ADDRSTRLEN]; /* from which it has first registered */
-    json_t *own_address;             /* see choose_address() */
+    json_t *own_address; /* NULL: the daemon derives it from the first connection */
 } service = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 bool micro_service_check_name(const char *what, const char *name)
@@ -115,58 +112,15 @@ static const struct verb {
     json_t *(*make)(void);
 } verbs[] = {{"INFO", make_info}, {"STATS", make_stats}, {"PING", make_ping}};
 
-static bool machine_has_address(const char *ip)
-{
-    struct ifaddrs *all;
-    char text[INET6_ADDRSTRLEN];
-    bool is_found = false;
-
-    if (getifaddrs(&all) != 0)
-        return false;
-    for (const struct ifaddrs *at = all; at != NULL && !is_found; at = at->ifa_next) {
-        is_found = at->ifa_addr != NULL &&
-                   getnameinfo(at->ifa_addr,
-                               at->ifa_addr->sa_family == AF_INET6 ? sizeof(struct sockaddr_in6)
-                                                                   : sizeof(struct sockaddr_in),
-                               text, sizeof text, NULL, 0, NI_NUMERICHOST) == 0 &&
-                   strcmp(text, ip) == 0;
-    }
-    freeifaddrs(all);
-    return is_found;
-}
-
-/* Returns the address to report, or NULL if the daemon should derive it from the connection. A reconnect can use any
- * address that a node advertises, such as one of IPv6 or of Docker's bridge, so the instance keeps its first one. */
-static json_t *choose_address(natsConnection *nats, const char *own)
-{
-    static atomic_flag is_reported = ATOMIC_FLAG_INIT;
-    char *seen = NULL;
-    bool is_proxied =
-        !server_info_is_loopback(own) &&
-        (natsConnection_GetClientIP(nats, &seen) != NATS_OK || strcmp(seen, own) != 0);
-
-    free(seen);
-    if (is_proxied && !atomic_flag_test_and_set(&is_reported))
-        report_notice("registering %s, although the server sees another address; see --address",
-                      own);
-    if (*service.first_ip == '\0')
-        snprintf(service.first_ip, sizeof service.first_ip, "%s", own);
-    if (!server_info_is_loopback(service.first_ip) &&
-        (strcmp(service.first_ip, own) == 0 || machine_has_address(service.first_ip)))
-        return json_string(service.first_ip);
-    return is_proxied ? json_string(own) : NULL;
-}
-
 static void note_node_and_address(natsConnection *nats)
 {
-    char *own = NULL;
+    char own[INET6_ADDRSTRLEN];
     char node[MICRO_NODE_ID_SIZE] = "";
     json_t *address = NULL;
-    int port;
 
     if (json_object_get(service.options.metadata, "address") == NULL &&
-        natsConnection_GetLocalIPAndPort(nats, &own, &port) == NATS_OK)
-        address = choose_address(nats, own);
+        own_address_choose(nats, own))
+        address = json_string(own);
     natsConnection_GetConnectedServerId(nats, node, sizeof node);
     pthread_mutex_lock(&service.lock);
     if (*node != '\0') { /* it is still connected */
@@ -176,7 +130,6 @@ static void note_node_and_address(natsConnection *nats)
     }
     json_decref(address);
     pthread_mutex_unlock(&service.lock);
-    free(own);
 }
 
 /* <arg> is the verb. Runs on a thread of libnats. */

@@ -72,15 +72,15 @@ Test(api_services, lists_the_instances_of_one_service)
     runs_service(b, "adder", "2");
     runs_service(b, "adder2", "3");
     expect_part("/services/adder", "name", "\"adder\"");
-    expect_part(
-        "/services/adder", "instances",
-        "["
-        "{\"id\":\"1\",\"cluster\":\"shop\",\"node\":{\"id\":\"a\",\"name\":\"name-a\","
-        "\"zone\":\"east\"},\"since\":\"2026-11-30T22:55:26.000Z\",\"status\":\"new\"," IS_NEW
-        "\"requests\":0,\"errors\":0,\"average_ms\":0.0},"
-        "{\"id\":\"2\",\"cluster\":\"shop\",\"node\":{\"id\":\"b\",\"name\":\"name-b\","
-        "\"zone\":\"\"},\"since\":\"2026-11-30T22:55:27.000Z\",\"status\":\"new\"," IS_NEW
-        "\"requests\":0,\"errors\":0,\"average_ms\":0.0}]");
+    expect_part("/services/adder", "instances",
+                "["
+                "{\"id\":\"1\",\"cluster\":\"shop\",\"node\":{\"id\":\"a\",\"name\":\"name-a\","
+                "\"zone\":\"east\"},\"zone\":\"east\","
+                "\"since\":\"2026-11-30T22:55:26.000Z\",\"status\":\"new\"," IS_NEW
+                "\"requests\":0,\"errors\":0,\"average_ms\":0.0},"
+                "{\"id\":\"2\",\"cluster\":\"shop\",\"node\":{\"id\":\"b\",\"name\":\"name-b\","
+                "\"zone\":\"\"},\"since\":\"2026-11-30T22:55:27.000Z\",\"status\":\"new\"," IS_NEW
+                "\"requests\":0,\"errors\":0,\"average_ms\":0.0}]");
     expect_part("/services/adder?limit=1&offset=1", "instances.0.id", "\"2\"");
     expect_part("/services/adder?limit=1&offset=1", "total", "2");
 }
