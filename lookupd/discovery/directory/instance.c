@@ -416,22 +416,26 @@ static bool advertises(const struct member *member, const char *ip)
 void instance_client_locate(struct instance_client *client, const struct member *member)
 {
     const char *ip = member->session->ip;
-    const char *url;
+    const char *url = NULL;
     struct bytes host = bytes_of_str(ip);
     uint16_t port;
 
     client->is_node_local = server_info_is_loopback(ip);
-    if (client->is_node_local && client_url_gather(&member->info.connect_urls, &url, 0, 1) > 0)
+    /* A dual-stack node registers over either protocol, but many programs serve only IPv4. */
+    if (client->is_node_local || (strchr(ip, ':') != NULL && advertises(member, ip)))
+        url = client_url_find_ipv4(&member->info.connect_urls);
+    if (client->is_node_local && url == NULL)
+        client_url_gather(&member->info.connect_urls, &url, 0, 1);
+    if (url != NULL)
         host = client_url_split(url, &port);
     snprintf(client->node_ip, sizeof client->node_ip, "%.*s", BYTES_ARG(host));
     /* An advertised name may be that of a load balancer. */
     if (server_info_is_loopback(client->node_ip) ||
         instance_address_read(host).kind == INSTANCE_ADDRESS_NAME)
         client->node_ip[0] = '\0';
-    /* A client reconnects to any address that its node advertises, even that of Docker's bridge. Only <ip> is known to
-     * work between machines, but many programs serve only IPv4. */
+    /* A client reconnects to any address that its node advertises, even that of Docker's bridge. */
     client->is_beside_node = server_info_is_loopback(client->ip) ||
-                             (!client->is_node_local && strchr(ip, ':') == NULL &&
+                             (!client->is_node_local && strchr(client->node_ip, ':') == NULL &&
                               advertises(member, client->ip) && advertises(member, ip));
 }
 

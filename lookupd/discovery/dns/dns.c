@@ -141,27 +141,31 @@ static int find_instances(struct lookup *lookup, const struct dns_name *name)
 
 /* A node without client_advertise names all addresses of its machine, also that of Docker's bridge. Only the one from
  * which it has registered is known to work between machines. That one also replaces a host name, except in SRV records,
- * because forwarders such as CoreDNS do not follow a CNAME. */
+ * because forwarders such as CoreDNS do not follow a CNAME. A dual-stack node registers over either protocol, so one
+ * that has used IPv6 still needs an A record. */
 static void add_node(struct lookup *lookup, const struct member *member)
 {
     const char *urls[CLIENT_URLS_LOOKED_AT];
     size_t count = client_url_gather(&member->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
     const char *ip = member->session->ip;
+    const char *ipv4_url = client_url_find_ipv4(&member->info.connect_urls);
+    bool suits_query =
+        !server_info_is_loopback(ip) && (lookup->type != ns_t_a || strchr(ip, ':') == NULL);
     uint16_t port;
 
     for (size_t i = 0; i < count && !server_info_is_loopback(ip); i++) {
         if (bytes_equal_str(client_url_split(urls[i], &port), ip)) {
-            urls[0] = urls[i];
+            urls[0] = suits_query || ipv4_url == NULL ? urls[i] : ipv4_url;
             count = 1;
         }
     }
     for (size_t i = 0; i < count && i < URLS_PER_NODE; i++) {
         struct instance_address address = instance_address_read(client_url_split(urls[i], &port));
 
-        if (address.kind == INSTANCE_ADDRESS_NAME && lookup->type != ns_t_srv &&
-            !server_info_is_loopback(ip))
+        if (address.kind == INSTANCE_ADDRESS_NAME && lookup->type != ns_t_srv && suits_query)
             address = instance_address_read(bytes_of_str(ip));
-        (void)add_target(lookup, &address, port, member->zone);
+        if (count == 1 || ipv4_url == NULL || !client_url_is_bridge(urls[i]))
+            (void)add_target(lookup, &address, port, member->zone);
     }
 }
 

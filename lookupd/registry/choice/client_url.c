@@ -1,5 +1,6 @@
 #include "lookupd/registry/choice/client_url.h"
 
+#include "lib/base/ip_network.h"
 #include <assert.h>
 #include <string.h>
 
@@ -56,4 +57,32 @@ struct bytes client_url_split(const char *url, uint16_t *port)
     (void)bytes_to_u64(bytes_of_str(colon + 1), PORT_MAX, &number);
     *port = (uint16_t)number;
     return bytes_of(url + brackets, (size_t)(colon - url) - 2 * brackets);
+}
+
+static bool read_ipv4(const char *url, uint8_t ip[16])
+{
+    uint16_t port;
+
+    return ip_parse(client_url_split(url, &port), ip) == 4;
+}
+
+bool client_url_is_bridge(const char *url)
+{
+    uint8_t ip[16];
+
+    return read_ipv4(url, ip) && ip[0] == 172 && ip[1] >= 17 && ip[1] <= 31 && ip[2] == 0 &&
+           ip[3] == 1;
+}
+
+const char *client_url_find_ipv4(const struct server_urls *urls)
+{
+    const char *usable[CLIENT_URLS_LOOKED_AT];
+    size_t count = client_url_gather(urls, usable, 0, CLIENT_URLS_LOOKED_AT);
+    uint8_t ip[16];
+
+    for (size_t i = 0; i < count; i++) {
+        if (read_ipv4(usable[i], ip) && ip[0] != 127 && !client_url_is_bridge(usable[i]))
+            return usable[i];
+    }
+    return NULL;
 }

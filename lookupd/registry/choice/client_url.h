@@ -24,4 +24,11 @@ size_t client_url_gather(const struct server_urls *urls, const char **out, size_
 /* Returns the host of a usable URL, without brackets, and sets *port. The result points into <url>. */
 struct bytes client_url_split(const char *url, uint16_t *port);
 
+/* Returns the first usable URL with an IPv4 address that other machines can probably reach, or NULL. That excludes
+ * loopback, and the addresses of Docker's bridges. */
+const char *client_url_find_ipv4(const struct server_urls *urls);
+
+/* Whether the host of a usable URL is one that Docker gives its bridges by default: 172.17.0.1 to 172.31.0.1. */
+bool client_url_is_bridge(const char *url);
+
 #endif

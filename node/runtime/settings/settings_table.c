@@ -445,7 +445,7 @@ static const struct option options_table[] = {
      SECTION_CLUSTER, OPTION_TREE, FIELD(cluster_auth_permissions), .default_label = "none",
      .is_reloadable = true, .help = "The same as cluster.permissions, which takes precedence"},
     {"cluster.advertise", "cluster_advertise", "cluster_advertise", "<address>", SECTION_CLUSTER,
-     OPTION_ADDRESS, FIELD(cluster_advertise), .default_label = "the address it listens on",
+     OPTION_ADDRESS, FIELD(cluster_advertise), .default_label = "the address that its peers see",
      .is_reloadable = true, .help = "Address to advertise to other nodes"},
     {"cluster.no_advertise", NULL, "no_advertise", NULL, SECTION_CLUSTER, OPTION_BOOL,
      FIELD(no_advertise), .is_reloadable = true,

@@ -375,9 +375,19 @@ Test(dns, node_has_only_the_address_from_which_it_has_registered)
     expect("nodes.north.zone.natter", ns_t_a, "10.0.0.3");
     for (size_t i = 0; i < 2; i++) {
         snprintf(c->session->ip, sizeof c->session->ip, "%s", others[i]);
-        code_of("nodes.north.zone.natter", ns_t_a);
-        cr_expect_eq(count(ns_s_an), 3);
+        expect("nodes.north.zone.natter", ns_t_a, "10.0.0.3 127.0.0.1");
     }
+}
+
+Test(dns, node_that_has_registered_over_ipv6_keeps_its_a_record)
+{
+    struct server *c = server_registers_with("c", "shop",
+                                             ",\"zone\":\"north\",\"connect_urls\":"
+                                             "[\"172.17.0.1:1\",\"10.0.0.3:1\",\"[fd00::3]:1\"]");
+
+    snprintf(c->session->ip, sizeof c->session->ip, "fd00::3");
+    expect("nodes.north.zone.natter", ns_t_a, "10.0.0.3");
+    expect("nodes.north.zone.natter", ns_t_aaaa, "fd00::3");
 }
 
 Test(dns, node_that_advertises_a_host_name_has_an_address_record)

@@ -188,9 +188,14 @@ Test(health, other_machines_get_no_loopback_address)
 Test(health, client_at_another_address_of_its_node_gets_the_registered_one)
 {
     b = server_registers_with("c", "shop",
-                              NATTER ",\"connect_urls\":[\"172.17.0.1:4222\",\"10.0.0.3:4222\"]");
+                              NATTER ",\"connect_urls\":[\"172.17.0.1:4222\",\"10.0.0.3:4222\","
+                                     "\"[fd00::3]:4222\"]");
     starts(b, 1, "")->ip = "172.17.0.1";
     run_for(1);
+    expect_text(first_instance()->address.text, "10.0.0.3");
+    snprintf(b->session->ip, sizeof b->session->ip, "fd00::3");
+    programs[1].ip = "127.0.0.1";
+    run_for(4);
     expect_text(first_instance()->address.text, "10.0.0.3");
 }
 
