@@ -8,7 +8,10 @@
  *
  * The kind is "message", "retained", or "gone" for a tombstone. The sequence is 0 if it would mean nothing to the
  * receiver: for a local sequence, and always on a leaf connection. The receiver then compares the value with its
- * own, and gives it a new stamp if it wins. */
+ * own, and gives it a new stamp if it wins.
+ *
+ * A leaf connection transfers no history. There, "gone" is a *probe*: it names the version of a history message, and a
+ * receiver that lacks this message gives its readers a gap. */
 #include "node/features/values/dispatch.h"
 #include "node/features/values/exchange.h"
 #include "node/features/values/scan.h"
@@ -117,6 +120,7 @@ static enum status begin_for_leaf(struct exchange *x, struct bytes patterns)
     if (x->patterns == NULL)
         return STATUS_OUT_OF_MEMORY;
     begin_transfer(x, 0);
+    x->transfer.probe_from_ns = wall_ns - min_of(wall_ns, LAG_NS);
     exchange_offer(x, wall_ns - min_of(wall_ns, IN_FLIGHT_NS));
     return STATUS_OK;
 }
@@ -207,6 +211,21 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
     }
 }
 
+/* The last value does not show what a leaf connection has missed, because a live message can have replaced it. So each
+ * recent history message gets a probe, and so does the newest of the earlier ones. */
+static void write_probe(const struct exchange *x, struct portion *p, const struct entry *e)
+{
+    const struct entry *next = entry_after(e->subject->history, IN_HISTORY, entry_key_of(e));
+    uint64_t age_ns = min_of(entry_age_ns(e, shard_view(p->link.shard).now_ns), STAMP_NS_MAX);
+    bool is_from_hub = x->partner->outward == HOLDS_UP && (e->sequence_id & SEQUENCE_LOCAL) != 0;
+
+    if (!is_from_hub && (next == NULL || next->time_ns >= x->transfer.probe_from_ns)) {
+        write_line(x, p, e->subject, "gone",
+                   (const uint64_t[NUMBERS]){[VERSION] = e->version_ns, [AGE] = age_ns},
+                   bytes_of("", 0));
+    }
+}
+
 /* This function, write_entries() and write_tombstones() return true if they have written all, and false if they need
  * another portion. */
 static bool write_holds(struct exchange *x, struct portion *p)
@@ -228,8 +247,7 @@ static bool write_holds(struct exchange *x, struct portion *p)
     return false;
 }
 
-/* A node wants what its version vector lacks. A leaf connection wants what matches its patterns, unless the value
- * was fetched from that very connection. */
+/* A node wants what its version vector lacks. A leaf connection wants what matches its patterns. */
 static bool is_wanted(const struct exchange *x, struct portion *p, const struct entry *e)
 {
     const struct subject *s = e->subject;
@@ -237,8 +255,8 @@ static bool is_wanted(const struct exchange *x, struct portion *p, const struct 
 
     if (exchange_is_route(x))
         return e->time_ns > version_vector_time(&x->transfer.has, e->sequence_id);
-    for (struct bytes rest = bytes_of_str(x->patterns);
-         s->link_cid != (uint32_t)p->link.cid && bytes_take_word(&rest, &pattern); p->visits++) {
+    for (struct bytes rest = bytes_of_str(x->patterns); bytes_take_word(&rest, &pattern);
+         p->visits++) {
         if (interest_is_for_retained(pattern) ? s->rule->is_retained
                                               : subject_matches(pattern, subject_name(s)))
             return true;
@@ -258,8 +276,12 @@ static bool write_entries(struct exchange *x, struct portion *p)
          t->after = entry_key_of(e)) {
         if (!has_room(p))
             return false;
-        if (is_wanted(x, p, e))
+        if (!is_wanted(x, p, e))
+            continue;
+        if (exchange_is_route(x) || e->subject->link_cid != (uint32_t)p->link.cid)
             write_entry(x, p, e);
+        if (!exchange_is_route(x) && e->is_kept)
+            write_probe(x, p, e);
     }
     return true;
 }
@@ -392,6 +414,12 @@ static bool wins_comparison(const struct exchange *x, const struct addition *a)
     return s->link_cid != 0 || entry_age_ns(s->value, store->now_ns) >= IN_FLIGHT_NS;
 }
 
+/* Returns the kind of sequence in which this node stamps what comes from <x>. */
+static unsigned kind_for_link(const struct exchange *x, const struct rule *rule)
+{
+    return rule_kind(rule) | (x->partner->outward == HOLDS_UP ? SEQUENCE_LOCAL : 0);
+}
+
 /* Gives a value that has won the comparison a stamp of this node, but keeps its version. It uses two times. With a
  * history, the first is for a tombstone: the messages before this value are unknown, so readers must get a gap. */
 static void enter_value(const struct exchange *x, const struct rule *rule, struct addition *a)
@@ -399,8 +427,7 @@ static void enter_value(const struct exchange *x, const struct rule *rule, struc
     struct store *store = x->store;
     uint64_t version_ns = a->stamp.version_ns;
 
-    sequences_stamp(store, rule_kind(rule) | (x->partner->outward == HOLDS_UP ? SEQUENCE_LOCAL : 0),
-                    2, &a->stamp);
+    sequences_stamp(store, kind_for_link(x, rule), 2, &a->stamp);
     sequences_note_messages(store, &a->stamp, 2);
     if (rule->keep > 0)
         tombstone_add(store, store->pinned, a->stamp.sequence_id, a->stamp.time_ns);
@@ -411,14 +438,16 @@ static void enter_value(const struct exchange *x, const struct rule *rule, struc
 }
 
 /* Whether this node would have removed the entry by now, or has done so. */
-static bool is_obsolete(const struct store *store, const struct rule *rule,
-                        const struct addition *a)
+static bool is_obsolete(const struct exchange *x, const struct rule *rule, const struct addition *a)
 {
+    const struct store *store = x->store;
     const struct sequence *sequence = sequences_find(&store->sequences, a->stamp.sequence_id);
 
     if (a->message.payload.len == a->message.header_len && rule->keep == 0)
         return a->age_ns >= DELETION_NS;
-    if (rule->grace_ns > 0 && !presence_is_held(store->pinned))
+    /* A starting node has not seen the grace time begin, and the value's client may reconnect to it. */
+    if (rule->grace_ns > 0 && !presence_is_held(store->pinned) &&
+        !(exchange_is_route(x) && shard_view(x->partner->home).is_joining))
         return true;
     if (a->stamp.version_ns <= rule->evicted_ns &&
         (sequence == NULL ? !subject_has_value(store->pinned)
@@ -426,6 +455,42 @@ static bool is_obsolete(const struct store *store, const struct rule *rule,
         return true;
     /* An expired value must still end an older one. */
     return a->age_ns >= rule->max_age_ns && !subject_has_value(store->pinned);
+}
+
+/* Whether the pinned subject has the history message with this version, or a tombstone that may stand for it. */
+static bool knows_version(const struct store *store, uint64_t version_ns)
+{
+    const struct subject *s = store->pinned;
+    const struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(version_ns - 1));
+
+    for (const struct tombstone *t = s->tombstones; t != NULL; t = t->next) {
+        if (t->time_ns >= version_ns)
+            return true;
+    }
+    /* The time of a message is its version, plus the delay with which it has arrived. */
+    for (int i = 0; e != NULL && e->version_ns != version_ns && i < VISITS_MAX; i++)
+        e = entry_after(s->history, IN_HISTORY, entry_key_of(e));
+    return e != NULL && e->version_ns == version_ns;
+}
+
+/* A message that is newer than the value needs no gap here, because a value follows that wins: see enter_value(). */
+static void take_probe(const struct exchange *x, const struct addition *a)
+{
+    struct store *store = x->store;
+    struct stamp stamp = a->stamp;
+    const struct rule *rule;
+
+    store_write(store, x->partner->home);
+    rule = store_open_subject(store, a->message.subject, false);
+    if (rule != NULL && rule->keep > 0 && store->pinned != NULL && store->pinned->value != NULL &&
+        store->pinned->value->version_ns > stamp.version_ns && a->age_ns < rule->max_age_ns &&
+        stamp.version_ns > rule->evicted_ns && !knows_version(store, stamp.version_ns)) {
+        sequences_stamp(store, kind_for_link(x, rule), 1, &stamp);
+        sequences_note_messages(store, &stamp, 1);
+        tombstone_add(store, store->pinned, stamp.sequence_id, stamp.time_ns);
+        dispatch_queue_message(store, NULL, &stamp);
+    }
+    store_write_end(store, x->partner->home);
 }
 
 /* Applies a received entry or tombstone to the pinned subject. Returns whether subscribers must get the subject's
@@ -440,7 +505,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
 
     if (a->stamp.sequence_id != 0)
         sequences_note_time(store, a->stamp.sequence_id, a->stamp.time_ns);
-    if (is_tombstone || is_obsolete(store, rule, a)) {
+    if (is_tombstone || is_obsolete(x, rule, a)) {
         if (sequence_is_kept(a->stamp.sequence_id))
             tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
         return false;
@@ -450,12 +515,16 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     if (a->stamp.sequence_id == 0)
         enter_value(x, rule, a);
     store_add(store, rule, a);
+    if (a->is_new && rule->grace_ns > 0)
+        presence_note_message(store, s, NULL);
     x->has_missed_entry |= a->is_missing;
     x->partner->has_missed_line |= a->is_missing && rule->grace_ns > 0;
     if (a->is_new && a->age_ns < rule->max_age_ns)
         arrivals_add_gap_if_late(store, &a->stamp, x->wants_history);
     x->taken += a->is_new;
     store->figures.fetched += a->is_new;
+    if (a->is_new && rule->keep > 0)
+        store->offered_ns = min_of(store->offered_ns, a->stamp.time_ns);
     if (!a->is_new || !a->has_won || (s->value != NULL && a->age_ns >= entry_expiry_ns(s->value)))
         return false;
     if (may_cross)
@@ -533,6 +602,10 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     if (!may_take(x, entry->subject))
         return STATUS_OK;
     check_stamp(x, &a);
+    if (!exchange_is_route(x) && bytes_equal_str(kind, "gone")) {
+        take_probe(x, &a);
+        return STATUS_OK;
+    }
     if (!exchange_is_route(x) && !passes_rate_limit(x, &a))
         return STATUS_OK;
     store_write(store, home);

@@ -696,3 +696,19 @@ Test(value_exchange, fetched_value_keeps_the_nul_in_its_subject)
     settle();
     cr_expect(has_bytes(peer_hears(&b->route->peer), LITERAL("LVAL $G p.gold\0x message ")));
 }
+
+Test(value_exchange, only_a_starting_node_takes_a_presence_value_whose_client_is_away)
+{
+    struct fake_route *b;
+
+    begin(1, "last_value: [ { subject: \"p.>\", ends_with_client: true, grace: 2s } ]\n");
+    b = met_node("b");
+    test_cluster.admission.is_ready = false;
+    fake_route_say(b, entry("p.ann", in(0), "busy"));
+    test_cluster.admission.is_ready = true;
+    fake_route_say(b, entry("p.bob", in(1), "busy"));
+    cr_expect_str_eq(value_of("p.ann"), "busy");
+    cr_expect_str_neq(value_of("p.bob"), "busy");
+    pass(2.5);
+    cr_expect_str_neq(value_of("p.ann"), "busy");
+}

@@ -183,6 +183,58 @@ Test(value_exchange_leaf, value_that_wins_goes_to_the_other_leaf_nodes_without_t
     cr_expect_eq(count_of(fake_leaf_heard(leaves[0]), "LVAL"), 0);
 }
 
+#define HISTORY "last_value: [ { subject: \"p.>\", keep: 10 } ]\n"
+
+static const char *probe(unsigned long long version_ns)
+{
+    return text_of("LVAL - p.a gone %llu 0 0 0 0 0 0\r\n\r\n", version_ns);
+}
+
+Test(value_exchange_leaf, missed_history_causes_one_gap_although_a_live_message_has_overtaken_it)
+{
+    struct client *reader;
+    struct leaf *leaf;
+    unsigned long long first;
+
+    begin(1, HISTORY);
+    leaf = met_leaf("west");
+    reader = subscriber(0, "SUB $SYS.READ.ALL.p.a 1\r\nPING\r\n");
+    first = in(-SECOND);
+    fake_leaf_say(leaf, text_of("%sLMSG p.a 1\r\n1\r\n%sLMSG p.a 1\r\n3\r\n", lver(first, 1),
+                                lver(first + 2, 1)));
+    fake_leaf_say(leaf, text_of("%s%s", probe(first), probe(first + 2)));
+    settle();
+    cr_expect_eq(count_of(heard(reader), "gap"), 0);
+    for (int i = 0; i < 2; i++) {
+        fake_leaf_say(leaf, probe(first + 1));
+        settle();
+        cr_expect_eq(count_of(heard(reader), "gap"), i == 0);
+    }
+}
+
+Test(value_exchange_leaf, probes_name_recent_and_fetched_history_and_one_older_message)
+{
+    struct fake_route *b;
+    struct leaf *leaf;
+    unsigned long long fetched;
+
+    begin(1, "");
+    fixture.broker.wall_ns = NULL; /* the wall clock follows that of the shards */
+    configure(HISTORY);
+    say(join(0), "PUB p.a 1\r\n1\r\nPUB p.a 1\r\n2\r\nPUB p.a 1\r\n3\r\n");
+    pass(11);
+    fetched = in(-SECOND);
+    say(join(0), "PUB p.a 1\r\n4\r\nPUB p.a 1\r\n5\r\n");
+    b = met_node("b");
+    leaf = met_leaf("west");
+    fake_leaf_say(leaf, "LVSYNC - WANT p.>\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), " gone "), 3);
+    pass(1.5);
+    fake_route_say(b, entry_in(sequence_of("b", SEQUENCE_KEPT), "p.a", fetched, "x"));
+    pass(1.5);
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), text_of(" gone %llu ", fetched)), 1);
+}
+
 /* Returns whether the node asks <leaf> for values within <seconds>. */
 static bool is_asked_within(struct leaf *leaf, double seconds)
 {
