@@ -447,7 +447,8 @@ static void forget_subject(struct store *store, uint32_t id, uint64_t time_ns, u
         sequences_note_forgotten(sequence, time_ns, change);
 }
 
-void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id, uint64_t time_ns)
+struct tombstone *tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
+                                uint64_t time_ns)
 {
     struct tombstone *tombstone = s == NULL ? NULL : s->tombstones;
     struct sequence *known = sequences_find(&store->sequences, sequence_id);
@@ -467,12 +468,13 @@ void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
         store->tombstone_bytes += (uint64_t)TOMBSTONE_BYTES + s->len;
     } else {
         forget_subject(store, sequence_id, time_ns, ++store->change);
-        return;
+        return NULL;
     }
     tombstone->time_ns = max_of(tombstone->time_ns, time_ns);
     tombstone->updated_ns = store->now_ns;
     tombstone->change = ++store->change;
     tree_add(&store->tombstones, &tombstone->node, compare_tombstone, &tombstone->change);
+    return tombstone;
 }
 
 void tombstone_forget(struct store *store, struct tombstone *tombstone)

@@ -54,7 +54,7 @@ struct transfer {
     struct version_vector has; /* what the other node has, or does not want */
     struct entry_key after;    /* the last entry that was looked at */
     uint64_t until_ns;         /* later ones arrive live */
-    uint64_t probe_from_ns;    /* see write_probe() */
+    uint64_t probe_from_ns;    /* see write_probes() */
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
     char *done; /* the arguments of DONE; NULL on a leaf connection */

@@ -45,6 +45,7 @@ static void begin_transfer(struct exchange *x, uint64_t start_ns)
 {
     x->transfer.is_running = true;
     x->transfer.after = entry_key_behind(start_ns);
+    x->transfer.probe_from_ns = start_ns;
     x->transfer.until_ns = x->store->sequences.newest_ns;
     x->transfer.tombstone_change = exchange_is_route(x) && start_ns != NEVER ? 0 : NEVER;
 }
@@ -211,18 +212,34 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
     }
 }
 
+/* Writes a probe for the subject of <e>, unless the message has come from the hubs and would go back there. */
+static void write_probe(const struct exchange *x, struct portion *p, const struct entry *e,
+                        uint32_t sequence_id, uint64_t version_ns)
+{
+    uint64_t age_ns = min_of(entry_age_ns(e, shard_view(p->link.shard).now_ns), STAMP_NS_MAX);
+
+    if (x->partner->outward == HOLDS_DOWN || (sequence_id & SEQUENCE_LOCAL) == 0) {
+        write_line(x, p, e->subject, "gone",
+                   (const uint64_t[NUMBERS]){[VERSION] = version_ns, [AGE] = age_ns},
+                   bytes_of("", 0));
+    }
+}
+
 /* The last value does not show what a leaf connection has missed, because a live message can have replaced it. So each
- * recent history message gets a probe, and so does the newest of the earlier ones. */
-static void write_probe(const struct exchange *x, struct portion *p, const struct entry *e)
+ * recent history message gets a probe, and so does the newest of the earlier ones. The subject's last entry is followed
+ * by probes for the messages that this node has missed itself. */
+static void write_probes(const struct exchange *x, struct portion *p, const struct entry *e)
 {
     const struct entry *next = entry_after(e->subject->history, IN_HISTORY, entry_key_of(e));
-    uint64_t age_ns = min_of(entry_age_ns(e, shard_view(p->link.shard).now_ns), STAMP_NS_MAX);
-    bool is_from_hub = x->partner->outward == HOLDS_UP && (e->sequence_id & SEQUENCE_LOCAL) != 0;
+    uint64_t from_ns = x->transfer.probe_from_ns;
 
-    if (!is_from_hub && (next == NULL || next->time_ns >= x->transfer.probe_from_ns)) {
-        write_line(x, p, e->subject, "gone",
-                   (const uint64_t[NUMBERS]){[VERSION] = e->version_ns, [AGE] = age_ns},
-                   bytes_of("", 0));
+    if (next == NULL || next->time_ns >= from_ns)
+        write_probe(x, p, e, e->sequence_id, e->version_ns);
+    if (next != NULL && next->time_ns <= x->transfer.until_ns)
+        return;
+    for (const struct tombstone *t = e->subject->tombstones; t != NULL; t = t->next) {
+        if (t->link_cid != 0 && t->link_cid != (uint32_t)p->link.cid && t->time_ns >= from_ns)
+            write_probe(x, p, e, t->sequence_id, min_of(t->time_ns, e->version_ns - 1));
     }
 }
 
@@ -281,7 +298,7 @@ static bool write_entries(struct exchange *x, struct portion *p)
         if (exchange_is_route(x) || e->subject->link_cid != (uint32_t)p->link.cid)
             write_entry(x, p, e);
         if (!exchange_is_route(x) && e->is_kept)
-            write_probe(x, p, e);
+            write_probes(x, p, e);
     }
     return true;
 }
@@ -457,6 +474,25 @@ static bool is_obsolete(const struct exchange *x, const struct rule *rule, const
     return a->age_ns >= rule->max_age_ns && !subject_has_value(store->pinned);
 }
 
+/* Schedules a transfer to the leaf connections, which have not received something at <time_ns> live. */
+static void offer_from(struct store *store, uint64_t time_ns)
+{
+    store->offered_ns = min_of(store->offered_ns, time_ns);
+    store_maintain_in(store, TICK_NS);
+}
+
+/* Adds a tombstone for history messages of the pinned subject that have never arrived here. */
+static void add_missed(struct store *store, const struct stamp *stamp, uint32_t link_cid)
+{
+    struct subject *s = store->pinned;
+    struct tombstone *tombstone = tombstone_add(store, s, stamp->sequence_id, stamp->time_ns);
+
+    if (tombstone == NULL || s->value == NULL)
+        return;
+    tombstone->link_cid = link_cid;
+    offer_from(store, min_of(stamp->time_ns, s->value->time_ns));
+}
+
 /* Whether the pinned subject has the history message with this version, or a tombstone that may stand for it. */
 static bool knows_version(const struct store *store, uint64_t version_ns)
 {
@@ -487,7 +523,7 @@ static void take_probe(const struct exchange *x, const struct addition *a)
         stamp.version_ns > rule->evicted_ns && !knows_version(store, stamp.version_ns)) {
         sequences_stamp(store, kind_for_link(x, rule), 1, &stamp);
         sequences_note_messages(store, &stamp, 1);
-        tombstone_add(store, store->pinned, stamp.sequence_id, stamp.time_ns);
+        add_missed(store, &stamp, a->link_cid);
         dispatch_queue_message(store, NULL, &stamp);
     }
     store_write_end(store, x->partner->home);
@@ -507,7 +543,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
         sequences_note_time(store, a->stamp.sequence_id, a->stamp.time_ns);
     if (is_tombstone || is_obsolete(x, rule, a)) {
         if (sequence_is_kept(a->stamp.sequence_id))
-            tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
+            add_missed(store, &a->stamp, a->link_cid);
         return false;
     }
     if (a->stamp.sequence_id == 0 && !wins_comparison(x, a))
@@ -524,12 +560,12 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     x->taken += a->is_new;
     store->figures.fetched += a->is_new;
     if (a->is_new && rule->keep > 0)
-        store->offered_ns = min_of(store->offered_ns, a->stamp.time_ns);
+        offer_from(store, a->stamp.time_ns);
     if (!a->is_new || !a->has_won || (s->value != NULL && a->age_ns >= entry_expiry_ns(s->value)))
         return false;
     if (may_cross)
         exchange_compare_later(store); /* the former value may win at another node */
-    store->offered_ns = min_of(store->offered_ns, a->stamp.time_ns);
+    offer_from(store, a->stamp.time_ns);
     if (!had_value && !subject_has_value(s))
         return false; /* with a new number, other shards would drop the earlier deletion */
     s->number = ++store->node->number;

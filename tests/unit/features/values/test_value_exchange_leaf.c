@@ -235,6 +235,24 @@ Test(value_exchange_leaf, probes_name_recent_and_fetched_history_and_one_older_m
     cr_expect_eq(count_of(fake_leaf_heard(leaf), text_of(" gone %llu ", fetched)), 1);
 }
 
+Test(value_exchange_leaf, missed_history_is_passed_on_to_the_other_leaf_nodes)
+{
+    struct leaf *leaves[2];
+    unsigned long long version;
+
+    begin(1, HISTORY);
+    for (int i = 0; i < 2; i++)
+        fake_leaf_say(leaves[i] = met_leaf(i == 0 ? "west" : "north"), "LVSYNC - WANT p.>\r\n");
+    pass(1.5);
+    say(join(0), "PUB p.a 1\r\n1\r\n");
+    version = version_of("p.a");
+    fake_leaf_say(leaves[0], probe(version - SECOND));
+    pass(0.2);
+    pass(1.5);
+    for (unsigned i = 0; i < 2; i++)
+        cr_expect_eq(count_of(fake_leaf_heard(leaves[i]), text_of(" gone %llu ", version - 1)), i);
+}
+
 /* Returns whether the node asks <leaf> for values within <seconds>. */
 static bool is_asked_within(struct leaf *leaf, double seconds)
 {
