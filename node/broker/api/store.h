@@ -286,6 +286,7 @@ struct store_link_view {
     bool is_trusted;     /* it is a node, or a hub that this node has dialled */
     bool is_restricted;  /* it is a node, and one of the two has cluster.permissions */
     bool lacks_interest; /* a leaf connection has yet to send some interest of this node */
+    bool is_successor;   /* a leaf connection takes over from another one, without a loss */
 };
 
 /* Safe. Also for the link of an arrival, on its shard. */

@@ -100,7 +100,8 @@ struct store_link_view store_link_view(struct link *link)
         .is_upstream = leaf == NULL || leaf->is_hub,
         .is_trusted = leaf == NULL || (leaf->is_hub && link->is_dialled),
         .is_restricted = leaf == NULL && route_permissions_concern(p->shard, route_of(p)),
-        .lacks_interest = leaf != NULL && leaf_is_behind(leaf)};
+        .lacks_interest = leaf != NULL && leaf_is_behind(leaf),
+        .is_successor = leaf != NULL && leaf->twin_cid != 0};
 }
 
 void link_close(struct link *link, enum status why)

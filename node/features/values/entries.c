@@ -470,7 +470,10 @@ struct tombstone *tombstone_add(struct store *store, struct subject *s, uint32_t
         forget_subject(store, sequence_id, time_ns, ++store->change);
         return NULL;
     }
-    tombstone->time_ns = max_of(tombstone->time_ns, time_ns);
+    if (time_ns > tombstone->time_ns) {
+        tombstone->time_ns = time_ns;
+        tombstone->link_cid = 0;
+    }
     tombstone->updated_ns = store->now_ns;
     tombstone->change = ++store->change;
     tree_add(&store->tombstones, &tombstone->node, compare_tombstone, &tombstone->change);

@@ -110,8 +110,14 @@ static void write_want(struct exchange *x, struct buffer *out)
         return;
     }
     for (const struct rule *rule = store->rules; rule != NULL && !rule->is_retired;
-         rule = rule->next)
+         rule = rule->next) {
         BUFFER_FORMAT(out, " %", out->len < PATTERNS_BYTES_MAX ? rule->pattern : bytes_of_str(">"));
+        /* Live messages arrive again from here on. Not even the hub knows which ones this node has missed. */
+        if (x->owes_gap && rule->keep > 0) {
+            x->owes_gap = false;
+            transfer_add_gap(x, 0);
+        }
+    }
 }
 
 /* Forgets what was sent and asked. Both sides do so at a greeting. */
@@ -604,9 +610,15 @@ enum status exchange_on_entry(struct link *link, struct bytes account, const str
 
 /* --- links and stores ------------------------------------------------------------------------- */
 
+static bool is_hub(const struct exchange *x)
+{
+    return !exchange_is_route(x) && x->partner->outward == HOLDS_UP;
+}
+
 /* Lets the exchange begin with a greeting. Returns NULL when out of memory. */
 static struct exchange *open_exchange(struct partner *partner, struct store *store)
 {
+    struct store_link_view view = store_link_view(partner->link);
     struct exchange *x = find_exchange(partner, store);
 
     if (x != NULL) {
@@ -615,6 +627,8 @@ static struct exchange *open_exchange(struct partner *partner, struct store *sto
                table_add(&partner->exchanges, hash_of(store), x)) {
         x->partner = partner;
         x->store = store;
+        x->owes_gap = x->follows_outage =
+            store->has_had_hub && is_hub(x) && view.is_trusted && !view.is_successor;
         LIST_ADD(&store->exchanges, x);
     } else {
         free(x);
@@ -666,6 +680,7 @@ static void close_exchange(struct exchange *x)
     store_write(store, home);
     if (exchange_is_route(x) && x->rules_digest != store->rules_digest)
         exchange_compare_later(store);
+    store->has_had_hub |= is_hub(x);
     if (is_unfinished)
         ask_all_nodes(store, true);
     for (struct exchange *other = store->exchanges; other != NULL && exchange_is_route(x);
@@ -674,7 +689,7 @@ static void close_exchange(struct exchange *x)
         other->wants_history |= is_unfinished && x->wants_history;
         if (is_unfinished)
             other->wanted_sequence_id = x->node_id | SEQUENCE_VALUES;
-        if (!exchange_is_route(other) && other->partner->outward == HOLDS_UP)
+        if (is_hub(other))
             exchange_ask_later(other);
     }
     free_exchange(x);

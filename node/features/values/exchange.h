@@ -54,7 +54,7 @@ struct transfer {
     struct version_vector has; /* what the other node has, or does not want */
     struct entry_key after;    /* the last entry that was looked at */
     uint64_t until_ns;         /* later ones arrive live */
-    uint64_t probe_from_ns;    /* see write_probes() */
+    uint64_t probe_from_ns;    /* see needs_probe() */
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
     char *done; /* the arguments of DONE; NULL on a leaf connection */
@@ -75,6 +75,8 @@ struct exchange {
     struct partner *partner;
     struct store *store;
     bool is_sending;
+    bool follows_outage;   /* this node has reconnected to a hub without a handover */
+    bool owes_gap;         /* readers have yet to learn of that */
     bool must_greet;       /* "HAVE first" is due */
     bool must_announce;    /* "HAVE more" is due */
     bool has_greeting;     /* the partner has greeted or replied since the last reset */
@@ -86,9 +88,10 @@ struct exchange {
     uint64_t announced_ns;
     struct hold_cursor holds;
     struct transfer transfer;
-    char *patterns;     /* that a leaf connection wants; NULL: it has not asked */
-    uint64_t missed_ns; /* it may lack values from this time on; NEVER: none */
-    uint64_t offer_ns;  /* when the transfer of these values begins */
+    char *patterns;         /* that a leaf connection wants; NULL: it has not asked */
+    uint64_t missed_ns;     /* it may lack values from this time on; NEVER: none */
+    uint64_t offer_ns;      /* when the transfer of these values begins */
+    uint64_t probed_change; /* of the last tombstone that was looked at for a leaf connection */
 
     /* fetching from the partner */
     struct holder *holder;       /* the holds that the partner has announced, or NULL */
@@ -189,6 +192,10 @@ bool transfer_prepare(struct exchange *x);
 void transfer_send(struct partner *partner);
 
 void transfer_end(struct transfer *transfer);
+
+/* Gives readers a gap for history messages up to <version_ns> that were lost on a leaf connection: the readers of the
+ * pinned subject, or all if none is pinned. Needs the lock. */
+void transfer_add_gap(const struct exchange *x, uint64_t version_ns);
 
 /* Handle LVAL and HOLD. */
 enum status transfer_on_entry(struct exchange *x, const struct event *entry);

@@ -91,8 +91,8 @@ struct tombstone {
     uint64_t time_ns;    /* of the latest removed message */
     uint64_t updated_ns; /* for its own expiry, on the monotonic clock */
     uint32_t sequence_id;
-    uint32_t
-        link_cid; /* as in struct subject, if a link has reported messages that never arrived */
+    /* The low half of the cid of the link that has reported that message, if it never arrived; otherwise 0. */
+    uint32_t link_cid;
 };
 
 /* A subject exists while it has an entry, a tombstone or presence state, or is pinned. */
@@ -251,6 +251,7 @@ struct store {
     /* Rules or permissions have differed, so a sequence may count as complete although this node has not stored all
      * its messages. Nodes with equal rules are then asked for everything. */
     bool needs_full_sync;
+    bool has_had_hub; /* a connection to a hub has closed */
     struct confirmations confirmations;
     _Atomic(const char *) problem; /* see store_report() */
     _Atomic uint64_t problem_ns;

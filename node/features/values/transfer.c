@@ -45,7 +45,6 @@ static void begin_transfer(struct exchange *x, uint64_t start_ns)
 {
     x->transfer.is_running = true;
     x->transfer.after = entry_key_behind(start_ns);
-    x->transfer.probe_from_ns = start_ns;
     x->transfer.until_ns = x->store->sequences.newest_ns;
     x->transfer.tombstone_change = exchange_is_route(x) && start_ns != NEVER ? 0 : NEVER;
 }
@@ -121,7 +120,8 @@ static enum status begin_for_leaf(struct exchange *x, struct bytes patterns)
     if (x->patterns == NULL)
         return STATUS_OUT_OF_MEMORY;
     begin_transfer(x, 0);
-    x->transfer.probe_from_ns = wall_ns - min_of(wall_ns, LAG_NS);
+    x->transfer.probe_from_ns = x->follows_outage ? 0 : wall_ns - min_of(wall_ns, LAG_NS);
+    x->probed_change = x->store->change;
     exchange_offer(x, wall_ns - min_of(wall_ns, IN_FLIGHT_NS));
     return STATUS_OK;
 }
@@ -226,21 +226,15 @@ static void write_probe(const struct exchange *x, struct portion *p, const struc
 }
 
 /* The last value does not show what a leaf connection has missed, because a live message can have replaced it. So each
- * recent history message gets a probe, and so does the newest of the earlier ones. The subject's last entry is followed
- * by probes for the messages that this node has missed itself. */
-static void write_probes(const struct exchange *x, struct portion *p, const struct entry *e)
+ * recent history message needs a probe, and so does the newest of the earlier ones. */
+static bool needs_probe(const struct exchange *x, const struct entry *e)
 {
-    const struct entry *next = entry_after(e->subject->history, IN_HISTORY, entry_key_of(e));
-    uint64_t from_ns = x->transfer.probe_from_ns;
+    const struct entry *next;
 
-    if (next == NULL || next->time_ns >= from_ns)
-        write_probe(x, p, e, e->sequence_id, e->version_ns);
-    if (next != NULL && next->time_ns <= x->transfer.until_ns)
-        return;
-    for (const struct tombstone *t = e->subject->tombstones; t != NULL; t = t->next) {
-        if (t->link_cid != 0 && t->link_cid != (uint32_t)p->link.cid && t->time_ns >= from_ns)
-            write_probe(x, p, e, t->sequence_id, min_of(t->time_ns, e->version_ns - 1));
-    }
+    if (exchange_is_route(x) || !e->is_kept)
+        return false;
+    next = entry_after(e->subject->history, IN_HISTORY, entry_key_of(e));
+    return next == NULL || next->time_ns >= x->transfer.probe_from_ns;
 }
 
 /* This function, write_entries() and write_tombstones() return true if they have written all, and false if they need
@@ -297,8 +291,8 @@ static bool write_entries(struct exchange *x, struct portion *p)
             continue;
         if (exchange_is_route(x) || e->subject->link_cid != (uint32_t)p->link.cid)
             write_entry(x, p, e);
-        if (!exchange_is_route(x) && e->is_kept)
-            write_probes(x, p, e);
+        if (needs_probe(x, e))
+            write_probe(x, p, e, e->sequence_id, e->version_ns);
     }
     return true;
 }
@@ -317,6 +311,19 @@ static bool write_tombstones(struct exchange *x, struct portion *p)
             break;
         if (tombstone->time_ns > version_vector_time(&t->has, tombstone->sequence_id))
             write_tombstone(x, p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns);
+    }
+    return true;
+}
+
+/* Tells a leaf connection of the messages that this node has missed itself. */
+static bool write_missed(struct exchange *x, struct portion *p)
+{
+    for (const struct tombstone *t; (t = tombstone_after(x->store, x->probed_change)) != NULL;
+         x->probed_change = t->change) {
+        if (!has_room(p))
+            return false;
+        if (t->link_cid != 0 && t->link_cid != (uint32_t)p->link.cid && t->subject->value != NULL)
+            write_probe(x, p, t->subject->value, t->sequence_id, t->time_ns);
     }
     return true;
 }
@@ -350,7 +357,9 @@ static bool write_exchange(struct exchange *x, struct portion *p)
     if (!x->has_greeting || x->rules_digest == 0)
         return true;
     if (!write_holds(x, p) ||
-        (x->transfer.is_running && !(write_entries(x, p) && write_tombstones(x, p))))
+        (x->transfer.is_running &&
+         !(write_entries(x, p) &&
+           (exchange_is_route(x) ? write_tombstones(x, p) : write_missed(x, p)))))
         return false;
     if (x->transfer.done != NULL)
         write_done(x, p);
@@ -431,10 +440,10 @@ static bool wins_comparison(const struct exchange *x, const struct addition *a)
     return s->link_cid != 0 || entry_age_ns(s->value, store->now_ns) >= IN_FLIGHT_NS;
 }
 
-/* Returns the kind of sequence in which this node stamps what comes from <x>. */
-static unsigned kind_for_link(const struct exchange *x, const struct rule *rule)
+/* What comes from another node or a hub without a stamp joins a local sequence. */
+static uint32_t local_flag(const struct exchange *x)
 {
-    return rule_kind(rule) | (x->partner->outward == HOLDS_UP ? SEQUENCE_LOCAL : 0);
+    return x->partner->outward == HOLDS_UP ? SEQUENCE_LOCAL : 0;
 }
 
 /* Gives a value that has won the comparison a stamp of this node, but keeps its version. It uses two times. With a
@@ -444,7 +453,7 @@ static void enter_value(const struct exchange *x, const struct rule *rule, struc
     struct store *store = x->store;
     uint64_t version_ns = a->stamp.version_ns;
 
-    sequences_stamp(store, kind_for_link(x, rule), 2, &a->stamp);
+    sequences_stamp(store, rule_kind(rule) | local_flag(x), 2, &a->stamp);
     sequences_note_messages(store, &a->stamp, 2);
     if (rule->keep > 0)
         tombstone_add(store, store->pinned, a->stamp.sequence_id, a->stamp.time_ns);
@@ -482,15 +491,26 @@ static void offer_from(struct store *store, uint64_t time_ns)
 }
 
 /* Adds a tombstone for history messages of the pinned subject that have never arrived here. */
-static void add_missed(struct store *store, const struct stamp *stamp, uint32_t link_cid)
+static void add_missed(const struct exchange *x, const struct stamp *stamp)
 {
-    struct subject *s = store->pinned;
-    struct tombstone *tombstone = tombstone_add(store, s, stamp->sequence_id, stamp->time_ns);
+    struct store *store = x->store;
+    struct tombstone *tombstone =
+        tombstone_add(store, store->pinned, stamp->sequence_id, stamp->time_ns);
 
-    if (tombstone == NULL || s->value == NULL)
+    if (tombstone == NULL || (exchange_is_route(x) && shard_view(x->partner->home).is_joining))
         return;
-    tombstone->link_cid = link_cid;
-    offer_from(store, min_of(stamp->time_ns, s->value->time_ns));
+    tombstone->link_cid = (uint32_t)store_link_view(x->partner->link).cid;
+    offer_from(store, store->sequences.newest_ns);
+}
+
+void transfer_add_gap(const struct exchange *x, uint64_t version_ns)
+{
+    struct stamp stamp = {.version_ns = version_ns};
+
+    sequences_stamp(x->store, SEQUENCE_KEPT | local_flag(x), 1, &stamp);
+    sequences_note_messages(x->store, &stamp, 1);
+    add_missed(x, &stamp);
+    dispatch_queue_message(x->store, NULL, &stamp);
 }
 
 /* Whether the pinned subject has the history message with this version, or a tombstone that may stand for it. */
@@ -509,23 +529,20 @@ static bool knows_version(const struct store *store, uint64_t version_ns)
     return e != NULL && e->version_ns == version_ns;
 }
 
-/* A message that is newer than the value needs no gap here, because a value follows that wins: see enter_value(). */
+/* A subject without a value needs no gap here, because a value follows that wins: see enter_value(). */
 static void take_probe(const struct exchange *x, const struct addition *a)
 {
     struct store *store = x->store;
-    struct stamp stamp = a->stamp;
+    uint64_t version_ns = a->stamp.version_ns;
     const struct rule *rule;
 
     store_write(store, x->partner->home);
     rule = store_open_subject(store, a->message.subject, false);
     if (rule != NULL && rule->keep > 0 && store->pinned != NULL && store->pinned->value != NULL &&
-        store->pinned->value->version_ns > stamp.version_ns && a->age_ns < rule->max_age_ns &&
-        stamp.version_ns > rule->evicted_ns && !knows_version(store, stamp.version_ns)) {
-        sequences_stamp(store, kind_for_link(x, rule), 1, &stamp);
-        sequences_note_messages(store, &stamp, 1);
-        add_missed(store, &stamp, a->link_cid);
-        dispatch_queue_message(store, NULL, &stamp);
-    }
+        a->age_ns < rule->max_age_ns && version_ns > rule->evicted_ns &&
+        arrivals_accept_time(store, x->partner->link, version_ns) &&
+        !knows_version(store, version_ns))
+        transfer_add_gap(x, version_ns);
     store_write_end(store, x->partner->home);
 }
 
@@ -543,7 +560,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
         sequences_note_time(store, a->stamp.sequence_id, a->stamp.time_ns);
     if (is_tombstone || is_obsolete(x, rule, a)) {
         if (sequence_is_kept(a->stamp.sequence_id))
-            add_missed(store, &a->stamp, a->link_cid);
+            add_missed(x, &a->stamp);
         return false;
     }
     if (a->stamp.sequence_id == 0 && !wins_comparison(x, a))
@@ -637,11 +654,11 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     a.stamp.version_ns = max_of(n[VERSION], 1);
     if (!may_take(x, entry->subject))
         return STATUS_OK;
-    check_stamp(x, &a);
     if (!exchange_is_route(x) && bytes_equal_str(kind, "gone")) {
         take_probe(x, &a);
         return STATUS_OK;
     }
+    check_stamp(x, &a);
     if (!exchange_is_route(x) && !passes_rate_limit(x, &a))
         return STATUS_OK;
     store_write(store, home);

@@ -241,16 +241,41 @@ Test(value_exchange_leaf, missed_history_is_passed_on_to_the_other_leaf_nodes)
     unsigned long long version;
 
     begin(1, HISTORY);
-    for (int i = 0; i < 2; i++)
-        fake_leaf_say(leaves[i] = met_leaf(i == 0 ? "west" : "north"), "LVSYNC - WANT p.>\r\n");
-    pass(1.5);
     say(join(0), "PUB p.a 1\r\n1\r\n");
     version = version_of("p.a");
+    for (int i = 0; i < 2; i++) {
+        leaves[i] = met_leaf(i == 0 ? "west" : "north");
+        fake_leaf_say(leaves[i], "LVSYNC - WANT p.>\r\n");
+        fake_leaf_heard(leaves[i]);
+        pass(1.5);
+        fake_leaf_heard(leaves[i]);
+    }
     fake_leaf_say(leaves[0], probe(version - SECOND));
-    pass(0.2);
     pass(1.5);
     for (unsigned i = 0; i < 2; i++)
-        cr_expect_eq(count_of(fake_leaf_heard(leaves[i]), text_of(" gone %llu ", version - 1)), i);
+        cr_expect_eq(count_of(fake_leaf_heard(leaves[i]), " gone "), i);
+}
+
+Test(value_exchange_leaf, readers_get_a_gap_after_an_outage_of_the_hub_connection)
+{
+    struct client *reader;
+
+    begin(1, HISTORY);
+    reader = subscriber(0, "SUB $SYS.READ.ALL.p.a 1\r\nPING\r\n");
+    for (unsigned outages = 0; outages < 2; outages++) {
+        struct leaf *hub = fake_hub_is_reached();
+
+        fake_leaf_say(hub,
+                      text_of("%.*s" VERSIONS "}\r\n",
+                              (int)(strrchr(fake_hub_info, '}') - fake_hub_info), fake_hub_info));
+        fake_leaf_say(hub, "INFO {\"connect_info\":true,\"remote_account\":\"H\"}\r\n");
+        fake_leaf_heard(hub);
+        fake_leaf_say(hub, "LVSYNC - HAVE first 1 0\r\n");
+        settle();
+        cr_expect_eq(count_of(heard(reader), "gap"), outages);
+        peer_close(&hub->peer, STATUS_STALE);
+        settle();
+    }
 }
 
 /* Returns whether the node asks <leaf> for values within <seconds>. */
