@@ -673,8 +673,9 @@ static void close_connection(struct pressure *pressure, struct connection *conn)
     input_drop(conn);
 }
 
-/* Whether <p> has more than its part of its end user's <share> bytes: as blocked output, or as messages that wait behind a
- * replay or under a slow_subscribers rule. Healthy clients have some of these, also if thousands share one name. */
+/* Whether <p> has more than its part of its end user's <share> bytes: as blocked output, or as messages that wait
+ * behind a replay or under a slow_subscribers rule. Healthy clients have some of these, also if thousands share
+ * one name. */
 static bool exceeds_share(struct peer *p, uint64_t connections, uint64_t share)
 {
     const struct client *c = client_of(p);
