@@ -446,7 +446,8 @@ void instance_update_zone(struct instance *instance)
     const char *zone;
 
     snprintf(ip, sizeof ip, "%.*s", BYTES_ARG(instance->address.text));
-    zone = zones_find(&node->registry->options->zones, ip);
+    zone = zones_find(&node->registry->options->zones,
+                      instance->address.kind == INSTANCE_ADDRESS_NAME ? instance->client.ip : ip);
     snprintf(instance->zone, sizeof instance->zone, "%s", zone != NULL ? zone : node->zone);
 }
 

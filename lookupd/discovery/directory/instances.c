@@ -844,7 +844,7 @@ static void sweep(struct registry *registry)
         for (uint32_t i = 0; i < service->instances.count; i++)
             review_age(registry, service->instances.items[i], nodes);
     }
-    unseen_review_recovery(instances_of(registry), registry->now_ns);
+    unseen_end_sweep(instances_of(registry), registry->now_ns);
     instances_of(registry)->sweep_ns = registry->now_ns + SWEEP_NS;
 }
 

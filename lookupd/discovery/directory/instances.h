@@ -55,8 +55,10 @@ struct instances {
     struct ev_loop *loop;      /* for the probes of unseen.h; NULL: none */
     struct resolver *resolver; /* for host_names.h; may be NULL. The caller owns it */
     uint32_t probe_count;
-    uint64_t sweep_ns;     /* when to look at the age of all instances */
-    uint64_t blind_end_ns; /* a moment after it has a node again */
+    uint64_t probe_round;    /* no instance is probed twice in one round */
+    bool has_waiting_probes; /* the round goes on in the next sweep */
+    uint64_t sweep_ns;       /* when to look at the age of all instances */
+    uint64_t blind_end_ns;   /* a moment after it has a node again */
     uint64_t recovery_end_ns;
     uint64_t doubt_since_wall_ns;
     uint64_t partial_since_wall_ns; /* since when it hears only some nodes */

@@ -22,6 +22,7 @@ struct probe {
     struct dialler dialler;
     struct instances *instances;
     uint64_t due_ns;
+    uint64_t round; /* of its last attempt */
     bool is_open;
     bool was_open; /* at any attempt */
 };
@@ -103,13 +104,15 @@ struct unseen_nodes unseen_find_nodes(struct registry *registry)
     return nodes;
 }
 
-void unseen_review_recovery(struct instances *instances, uint64_t now_ns)
+void unseen_end_sweep(struct instances *instances, uint64_t now_ns)
 {
     struct directory *directory = &instances->directory;
 
     if (!directory->is_known || directory->is_in_doubt || now_ns >= instances->sweep_ns + STALL_NS)
         instances->recovery_end_ns = now_ns + INSTANCES_RECOVERY_NS;
     directory->distrusts_silence = now_ns < instances->recovery_end_ns;
+    instances->probe_round += !instances->has_waiting_probes;
+    instances->has_waiting_probes = false;
 }
 
 /* --- ports ------------------------------------------------------------------------------------ */
@@ -129,15 +132,24 @@ static void probe_port(struct instances *instances, struct instance *instance, u
 {
     struct probe *probe = instance->probe;
 
-    if (instances->loop == NULL || instances->probe_count == UNSEEN_PROBES_MAX ||
-        instance->profile.port == 0 || instance->client.cid == 0 ||
+    if (instances->loop == NULL || instance->profile.port == 0 || instance->client.cid == 0 ||
         !bytes_equal_str(instance->address.text, instance->client.ip) ||
         instance->address.kind == INSTANCE_ADDRESS_NAME)
         return;
+    if (probe != NULL && (dialler_is_active(&probe->dialler) || now_ns < probe->due_ns ||
+                          probe->round == instances->probe_round))
+        return;
+    if (instances->probe_count == UNSEEN_PROBES_MAX) {
+        instances->has_waiting_probes = true;
+        if (probe == NULL && now_ns < instance->answered_ns + UNSEEN_NS_MAX)
+            instance->end_ns = max_of(instance->end_ns, now_ns + REPRIEVE_NS);
+        return;
+    }
     if (probe == NULL)
         instance->probe = probe = calloc(1, sizeof *probe);
-    if (probe == NULL || dialler_is_active(&probe->dialler) || now_ns < probe->due_ns)
+    if (probe == NULL)
         return;
+    probe->round = instances->probe_round;
     probe->instances = instances;
     probe->due_ns = now_ns + PROBE_INTERVAL_NS;
     instances->probe_count++;

@@ -17,7 +17,8 @@
  * it hears are not denied either, since they may have moved to the other side.
  *
  * Threads   The registry's thread.
- * Limits    UNSEEN_PROBES_MAX connections are opened at a time. */
+ * Limits    UNSEEN_PROBES_MAX connections are opened at a time. Beyond that, the instances take turns, and stay listed
+ *           until their first one. */
 #ifndef NATTER_LOOKUPD_DISCOVERY_DIRECTORY_UNSEEN_H
 #define NATTER_LOOKUPD_DISCOVERY_DIRECTORY_UNSEEN_H
 
@@ -35,8 +36,8 @@ struct unseen_nodes {
 
 struct unseen_nodes unseen_find_nodes(struct registry *registry);
 
-/* Updates <distrusts_silence> of the directory. Call it in each sweep, before <sweep_ns> advances. */
-void unseen_review_recovery(struct instances *instances, uint64_t now_ns);
+/* Updates <distrusts_silence> of the directory, and the round of probes. Call it before <sweep_ns> advances. */
+void unseen_end_sweep(struct instances *instances, uint64_t now_ns);
 
 /* Returns a node through which to ask the instance. NULL if there is none, or the daemon hears the instance's node. */
 struct member *unseen_find_relay(struct registry *registry, const struct instance *instance);

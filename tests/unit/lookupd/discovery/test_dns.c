@@ -355,6 +355,15 @@ Test(dns, order_is_random_with_near_instances_first)
     cr_expect(data_of(ns_s_an, 2)[0] == '1' && data_of(ns_s_an, 3)[0] == '2');
 }
 
+Test(dns, zone_follows_the_address_of_an_instance_rather_than_its_node)
+{
+    service_starts(east, "$G", "web", "10.9.0.1", 80, "");
+    service_starts(east, "$G", "web", "10.1.0.1", 80, "");
+    services_answer();
+    expect("web.service.west.zone.natter", ns_t_a, "10.9.0.1");
+    expect("web.service.east.zone.natter", ns_t_a, "10.1.0.1");
+}
+
 Test(dns, nodes_are_those_that_accept_clients)
 {
     expect("nodes.natter", ns_t_a, "10.0.0.1 10.0.0.2");

@@ -199,18 +199,6 @@ Test(health, client_at_another_address_of_its_node_gets_the_registered_one)
     expect_text(first_instance()->address.text, "10.0.0.3");
 }
 
-Test(health, zone_follows_the_address_of_an_instance_rather_than_its_node)
-{
-    const char *why;
-
-    cr_assert(zones_add(&fixture.options.zones, bytes_of_str("10.9.0.0/16"), "north", &why));
-    starts(a, 1, "")->ip = "10.9.0.1";
-    starts(b, 2, "\"address\":\"10.9.0.2\"");
-    starts(a, 3, "");
-    run_for(1);
-    cr_expect_str_eq(list_of(QUERY(.zone = bytes_of_str("north"))), "1:ok 2:ok");
-}
-
 Test(health, client_at_the_loopback_address_of_ipv6_gets_that_of_ipv4)
 {
     snprintf(a->session->ip, sizeof a->session->ip, "127.0.0.1");
