@@ -127,6 +127,8 @@ it("an autoscaled installation names its replicas, for a later rollback", async 
 });
 
 describe("old pods", () => {
+  // With an include, the daemons' API is private from the start, so new logins give them nothing to reload.
+  const base = { ...plain, config: { include: "/base.conf" } };
   const variable = { env: [{ name: "PASSWORD", value: "a" }], config: { no_auth_user: "shop", authorization: { user: "shop", password: "<< $PASSWORD >>" } } };
   for (const [name, values] of Object.entries({
     "a certificate for the cluster": optional,
@@ -139,17 +141,17 @@ describe("old pods", () => {
     "another image": { image: { tag: "next" }, config: { future_option: 1 }, lookupd: { config: { future_option: 1 } } },
   })) {
     it(`keep their files when the new ones need ${name}`, async () => {
-      const old = await install(plain);
-      assert.deepEqual(files(await accepted(plain, values), servers(old)), files(old));
+      const old = await install(base);
+      assert.deepEqual(files(await accepted(base, values), servers(old)), files(old));
     });
   }
 
   it("keep their files through further upgrades, and only until they have gone", async () => {
-    const old = await install(plain);
-    const next = apply(await accepted(plain, variable), podsOf(old));
-    assert.deepEqual(files(await accepted(plain, variable, { drainSeconds: 9 }), servers(old)), files(old));
+    const old = await install(base);
+    const next = apply(await accepted(base, variable), podsOf(old));
+    assert.deepEqual(files(await accepted(base, variable, { drainSeconds: 9 }), servers(old)), files(old));
     apply(next);
-    assert.deepEqual(files(await accepted(plain, variable), servers(old).filter(({ name }) => name === "shop-natter")).flat().filter(Boolean), []);
+    assert.deepEqual(files(await accepted(base, variable), servers(old).filter(({ name }) => name === "shop-natter")).flat().filter(Boolean), []);
   });
 
   it("are replaced when the options need a variable that they may not have", async () => {

@@ -116,7 +116,7 @@ test('service list lists services, and the instances of one', async () => {
     const services = [{ name: 'billing', cluster: 'shop', status: 'degraded', instances: 2, ok: 1, silent: 1, nodes: 1, requests: 70, errors: 3,
         average_ms: 1.5, since: ago(7205) }]
     const instances = [
-        { id: 'I1', cluster: 'shop', node: { id: 'X', name: 'n1', zone: 'eu' }, since: ago(3 * 86400 + 60),
+        { id: 'I1', cluster: 'shop', zone: 'eu', node: { id: 'X', name: 'n1', zone: 'eu' }, since: ago(3 * 86400 + 60),
             status: 'ok', version: '1.0.0', requests: 35, errors: 0, average_ms: 0.25 },
     ]
     const d = await fakeLookupd(({ path, query }) =>
