@@ -440,7 +440,7 @@ static bool wins_comparison(const struct exchange *x, const struct addition *a)
     return s->link_cid != 0 || entry_age_ns(s->value, store->now_ns) >= IN_FLIGHT_NS;
 }
 
-/* What comes from another node or a hub without a stamp joins a local sequence. */
+/* Messages without a stamp join a local sequence if they come from another node or a hub. */
 static uint32_t local_flag(const struct exchange *x)
 {
     return x->partner->outward == HOLDS_UP ? SEQUENCE_LOCAL : 0;
