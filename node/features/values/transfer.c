@@ -115,13 +115,14 @@ static enum status begin_for_leaf(struct exchange *x, struct bytes patterns)
 
     if (patterns.len > WANT_BYTES_MAX)
         return STATUS_BAD_ARGUMENTS;
+    if (x->patterns == NULL)
+        x->probed_change = x->store->change;
     free(x->patterns);
     x->patterns = bytes_dup(patterns);
     if (x->patterns == NULL)
         return STATUS_OUT_OF_MEMORY;
     begin_transfer(x, 0);
     x->transfer.probe_from_ns = x->follows_outage ? 0 : wall_ns - min_of(wall_ns, LAG_NS);
-    x->probed_change = x->store->change;
     exchange_offer(x, wall_ns - min_of(wall_ns, IN_FLIGHT_NS));
     return STATUS_OK;
 }

@@ -251,6 +251,7 @@ Test(value_exchange_leaf, missed_history_is_passed_on_to_the_other_leaf_nodes)
         fake_leaf_heard(leaves[i]);
     }
     fake_leaf_say(leaves[0], probe(version - SECOND));
+    fake_leaf_say(leaves[1], "LVSYNC - WANT p.b\r\n"); /* a new request must not discard the loss */
     pass(1.5);
     for (unsigned i = 0; i < 2; i++)
         cr_expect_eq(count_of(fake_leaf_heard(leaves[i]), " gone "), i);
