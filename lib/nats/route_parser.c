@@ -88,6 +88,8 @@ static enum status read_origin_lmsg(struct line *line, void *out)
 static enum status read_pattern(const struct bytes *words, size_t count, bool has_weight,
                                 struct route_event *event)
 {
+    if (has_weight && count == 2 && line_read_size(words[1], &event->weight))
+        count--; /* natter nodes report the size of a high fan-out: "subject weight" */
     if (count != 1 && count != (has_weight ? 3 : 2))
         return STATUS_BAD_ARGUMENTS;
     event->message.subject = words[0];
@@ -115,8 +117,6 @@ static enum status read_interest(struct line *line, void *out)
     if (count == 0)
         return STATUS_BAD_ARGUMENTS;
     event->account = words[0];
-    if (has_weight && count == 3 && line_read_size(words[2], &event->weight))
-        count--; /* natter nodes report the size of a high fan-out: "account subject weight" */
     return read_pattern(words + 1, count - 1, has_weight, event);
 }
 

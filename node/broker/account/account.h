@@ -120,6 +120,7 @@ struct leaf_view {
     bool is_hub;
     /* The other side is natter, and not a nats-server. */
     bool is_natter;
+    bool learns_fanout; /* it understands "LS+ subject count": see INTEREST_FANOUT_MIN */
     bool is_isolated;   /* it learns no interest of other leaf nodes and hubs */
     bool is_restricted; /* it has logged in here with permissions, so its claims are not trusted */
     /* The other side is a nats-server before 2.11, and this node has a cluster. That server would pass our loop

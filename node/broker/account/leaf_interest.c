@@ -28,7 +28,7 @@ struct leaf_interest_entry {
     struct leaf_interest_entry *older;
     struct leaf_interest_entry *newer;
     struct share *shares; /* sorted, so the sums come first */
-    /* The interest that each connection has told, by its slot: a bit, or a queue weight. Home shard only. */
+    /* The interest that each connection has told, by its slot: a bit, or a weight. Home shard only. */
     union {
         uint32_t words[INLINE_WORDS];
         uint32_t *more; /* if <word_count> is above INLINE_WORDS */
@@ -39,6 +39,7 @@ struct leaf_interest_entry {
     uint32_t refs;    /* connections that have told of it, or have taken it */
     uint16_t pattern_len;
     uint16_t queue_len;
+    bool has_weights; /* <told> has a word for each connection, not a bit; home shard only */
     bool is_position; /* it may be the <position> of a view */
     char text[];      /* pattern, queue group */
 };
@@ -132,7 +133,8 @@ static struct leaf_interest_entry *add_entry(struct leaf_interest *in, struct by
     assert(pattern.len <= UINT16_MAX && queue.len <= UINT16_MAX);
     *e = (struct leaf_interest_entry){.word_count = INLINE_WORDS,
                                       .pattern_len = (uint16_t)pattern.len,
-                                      .queue_len = (uint16_t)queue.len};
+                                      .queue_len = (uint16_t)queue.len,
+                                      .has_weights = queue.len > 0};
     memcpy(e->text, pattern.data, pattern.len);
     if (queue.len > 0)
         memcpy(e->text + pattern.len, queue.data, queue.len);
@@ -276,7 +278,11 @@ static bool add_members(struct leaf_interest *in, struct leaf_interest_entry *e,
 /* Without a queue group, a weight changes only if this number does. */
 static uint32_t count_sources(const struct leaf_interest_entry *e)
 {
-    return e->share_count + (e->clients > 0);
+    uint32_t count = e->share_count + interest_plain_weight(e->clients);
+
+    for (uint32_t i = 0; i < e->share_count && e->shares[i].origin == 0; i++)
+        count += e->shares[i].members;
+    return count;
 }
 
 static void note_change(struct leaf_interest *in, struct leaf_interest_entry *e,
@@ -348,34 +354,40 @@ static uint32_t learned_members(const struct leaf_view *view, const struct share
 static uint32_t weight_for(const struct leaf_view *view, const struct leaf_interest_entry *e)
 {
     struct bytes pattern = name_of(e).pattern;
+    uint32_t clients = e->queue_len > 0 ? e->clients : interest_plain_weight(e->clients);
     uint32_t weight;
 
     if (view->is_withdrawn)
         return 0;
-    weight = learned_members(view, &(struct share){.members = e->clients}, pattern);
+    weight = learned_members(view, &(struct share){.members = clients}, pattern);
     for (uint32_t i = 0; i < e->share_count && e->shares[i].origin == 0; i++)
         weight += learned_members(view, &e->shares[i], pattern);
     for (uint32_t i = search_share(e, &(struct share){.origin = view->origin});
          i < e->share_count && e->shares[i].origin == view->origin; i++)
         weight -= learned_members(view, &e->shares[i], pattern);
-    return e->queue_len == 0 ? weight > 0 : weight;
+    if (e->queue_len > 0)
+        return weight;
+    return view->learns_fanout ? interest_plain_weight(weight) : weight > 0;
 }
 
-/* Returns the connection's index in <told>. It has a whole word there for a queue group, and otherwise one bit. */
-static uint32_t word_of(const struct leaf_interest_entry *e, const struct leaf_view *view)
+/* Returns how many connections <told> has room for. */
+static uint32_t slot_count(const struct leaf_interest_entry *e)
 {
-    return e->queue_len > 0 ? view->slot : view->slot / WORD_BITS;
+    return e->has_weights ? e->word_count : e->word_count * WORD_BITS;
 }
 
-static uint32_t told_weight(const struct leaf_interest_entry *e, const struct leaf_view *view)
+static uint32_t told_weight(const struct leaf_interest_entry *e, uint32_t slot)
 {
     const uint32_t *words = e->word_count > INLINE_WORDS ? e->told.more : e->told.words;
-    uint32_t word = word_of(e, view) < e->word_count ? words[word_of(e, view)] : 0;
 
-    return e->queue_len > 0 ? word : word >> view->slot % WORD_BITS & 1;
+    if (slot >= slot_count(e))
+        return 0;
+    return e->has_weights ? words[slot] : words[slot / WORD_BITS] >> slot % WORD_BITS & 1;
 }
 
-static bool grow_words(struct leaf_interest *in, struct leaf_interest_entry *e, uint32_t count)
+/* Replaces <told> with <count> words. With <has_weights>, each bit becomes a word. */
+static bool grow_words(struct leaf_interest *in, struct leaf_interest_entry *e, uint32_t count,
+                       bool has_weights)
 {
     uint32_t *words = calloc(count, sizeof *words);
 
@@ -383,11 +395,14 @@ static bool grow_words(struct leaf_interest *in, struct leaf_interest_entry *e, 
         return false;
     memcpy(words, e->word_count > INLINE_WORDS ? e->told.more : e->told.words,
            e->word_count * sizeof *words);
+    for (uint32_t slot = 0; has_weights != e->has_weights && slot < count; slot++)
+        words[slot] = told_weight(e, slot);
     if (e->word_count > INLINE_WORDS)
         free(e->told.more);
     count_bytes(in, (int64_t)((count - e->word_count) * sizeof *words));
     e->told.more = words;
     e->word_count = count;
+    e->has_weights = has_weights;
     return true;
 }
 
@@ -396,15 +411,17 @@ bool leaf_interest_note_told(struct leaf_interest *in, struct leaf_view *view,
 {
     struct leaf_interest_entry *e = change->entry;
     uint32_t weight = change->what.weight;
-    uint32_t at = word_of(e, view);
-    uint32_t *words;
+    uint32_t at, *words;
 
     if (weight == change->what.told)
         return true;
-    if (at >= e->word_count && !grow_words(in, e, at + at / 4 + 2))
+    if (weight > 1 && !e->has_weights && !grow_words(in, e, slot_count(e), true))
+        return false;
+    at = e->has_weights ? view->slot : view->slot / WORD_BITS;
+    if (at >= e->word_count && !grow_words(in, e, at + at / 4 + 2, e->has_weights))
         return false;
     words = e->word_count > INLINE_WORDS ? e->told.more : e->told.words;
-    words[at] = e->queue_len > 0 ? weight : words[at] ^ UINT32_C(1) << view->slot % WORD_BITS;
+    words[at] = e->has_weights ? weight : words[at] ^ UINT32_C(1) << view->slot % WORD_BITS;
     view->told_count -= change->is_told;
     change->is_told = weight > 0;
     view->told_count += change->is_told;
@@ -446,7 +463,7 @@ static void take_entry(const struct leaf_view *view, struct leaf_interest_entry 
     out->entry = e;
     out->what = name_of(e);
     out->what.weight = weight_for(view, e);
-    out->what.told = told_weight(e, view);
+    out->what.told = told_weight(e, view->slot);
     out->is_told = out->what.told > 0;
     e->refs += !out->is_told;
 }

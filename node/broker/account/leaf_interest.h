@@ -13,8 +13,8 @@
  * which can stop anywhere. Changes that cancel out are never sent.
  *
  * A *view* (struct leaf_view) is one connection. The *weight* is the number in its LS+ line: the members of a queue
- * group, or 1 without a group; 0 means LS-. A connection has *told* an entry if the last weight that it sent was not
- * 0.
+ * group, or without a group 1 or the size of a high fan-out; 0 means LS-. A connection has *told* an entry if the last
+ * weight that it sent was not 0.
  *
  * account.c adds and removes interest. leafnode/leaf.c sends it in three steps, so that it can check long lists of
  * permissions without the lock: leaf_interest_take(), leaf_interest_note_told() for each entry, and
@@ -24,7 +24,8 @@
  * Threads    The caller holds the account's lock for writing, unless a function says otherwise. Any shard adds and
  *            removes interest. Only the home shard calls the functions that take a view.
  * Cost       About 90 bytes and the text for each entry, and 24 bytes for each link or kind of link that it comes from.
- *            Each connection adds one bit, or four bytes for a queue group. A change may look at each connection. */
+ *            Each connection adds one bit, or four bytes for a queue group or a high fan-out. A change may look at
+ *            each connection. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LEAF_INTEREST_H
 #define NATTER_NODE_BROKER_ACCOUNT_LEAF_INTEREST_H
 

@@ -51,9 +51,7 @@ static uint32_t weight_of(const struct local_interest_entry *e, uint32_t count)
 {
     if (count > 0 && count <= e->silent)
         return INTEREST_WEIGHT_SILENT;
-    if (e->queue_len == 0 && count >= INTEREST_FANOUT_MIN)
-        return UINT32_C(1) << (31 - __builtin_clz(count));
-    return e->queue_len == 0 ? count > 0 : count;
+    return e->queue_len == 0 ? interest_plain_weight(count) : count;
 }
 
 static bool is_up_to_date(const struct local_interest_entry *e)

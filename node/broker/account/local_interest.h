@@ -49,6 +49,11 @@ struct local_interest_entry;
  * down to a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_fanout(). */
 #define INTEREST_FANOUT_MIN 256
 
+static inline uint32_t interest_plain_weight(uint32_t count)
+{
+    return count < INTEREST_FANOUT_MIN ? count > 0 : UINT32_C(1) << (31 - __builtin_clz(count));
+}
+
 enum interest_role {
     INTEREST_EXACT,     /* always announced */
     INTEREST_COVERABLE, /* a rule may be announced in its place */

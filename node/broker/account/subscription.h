@@ -73,14 +73,17 @@ static inline uint32_t subscription_weight(const struct subscription *sub)
     return sub->weight == INTEREST_WEIGHT_SILENT ? 1 : sub->weight & ~INTEREST_WEIGHT_SILENT;
 }
 
-/* How many members of its queue group a subscription of a route or leaf node stands for; 1 without a group. Limited, so
- * that sums cannot overflow. */
+/* How many members of its queue group a subscription of a route or leaf node stands for. Without a group, it is 1 or
+ * the size of a high fan-out. Limited, so that sums cannot overflow. */
 #define SUBSCRIPTION_MEMBERS_MAX 4096
+#define SUBSCRIPTION_FANOUT_MAX 32768
 static inline uint32_t subscription_members(const struct subscription *sub)
 {
-    if (subscription_is_plain(sub) || sub->weight >= INTEREST_WEIGHT_SILENT)
+    uint32_t max = subscription_is_plain(sub) ? SUBSCRIPTION_FANOUT_MAX : SUBSCRIPTION_MEMBERS_MAX;
+
+    if (sub->weight >= INTEREST_WEIGHT_SILENT)
         return 1;
-    return sub->weight < SUBSCRIPTION_MEMBERS_MAX ? sub->weight : SUBSCRIPTION_MEMBERS_MAX;
+    return sub->weight < max ? sub->weight : max;
 }
 
 /* False for subscriptions of routes, leaf nodes, imported subscriptions (stream_import.h), and those for

@@ -169,7 +169,7 @@ struct plan {
     /* deliveries on all shards, if clients receive very many copies; otherwise 0 */
     uint32_t copies;
     uint32_t fanout;         /* subscribers behind each link: see plan_note_fanout() */
-    uint32_t largest_fanout; /* the most subscribers of one pattern on another node */
+    uint32_t largest_fanout; /* the most subscribers of one pattern behind a link */
     uint16_t batch_max;      /* messages */
     uint16_t mixed_max;      /* the same for a batch with several subjects, if <is_general> */
     uint16_t batch_visits;   /* to count for each batch (step.h); 0: it has few receivers */

@@ -125,12 +125,17 @@ void plan_note_fanout(struct plan *p, struct shard *shard, const struct plan_cac
 
     for (uint32_t i = 0; i < cache->match_count; i++) {
         const struct subscription *sub = cache->matches[i].sub;
+        bool is_route = cache->matches[i].place == TO_NODES;
 
-        if (cache->matches[i].place != TO_NODES || subscription_weight(sub) < INTEREST_FANOUT_MIN)
+        if (cache->matches[i].place == 0 || subscription_weight(sub) < INTEREST_FANOUT_MIN)
             continue;
-        *(subscription_is_plain(sub) ? &subscribers : &members) += subscription_weight(sub);
-        if (subscription_is_plain(sub) && subscription_weight(sub) > p->largest_fanout)
-            p->largest_fanout = subscription_weight(sub);
+        if (subscription_is_plain(sub) && subscription_members(sub) > p->largest_fanout)
+            p->largest_fanout = subscription_members(sub);
+        /* Subscribers behind the other node's leaf connections do not delay the route. */
+        if (is_route && !subscription_is_plain(sub))
+            members += subscription_weight(sub);
+        else if (is_route && sub->origin == 0)
+            subscribers += subscription_weight(sub);
     }
     p->fanout = (uint32_t)(subscribers / p->link_count);
     if ((uint64_t)p->fanout * p->batch_max > FANOUT_BATCH_MAX)

@@ -78,6 +78,7 @@ static void send_info(struct leaf *leaf, bool is_accepted)
                                .nonce = leaf->login.nonce,
                                .info_on_connect = true,
                                .value_versions = store_callbacks != NULL,
+                               .fanout = true,
                                .natter_proto = NATTER_PROTOCOL,
                                .leafnode_urls = {.items = urls}};
     char cluster[SERVER_INFO_NAME_MAX + 1];
@@ -247,6 +248,7 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
     leaf->link.store.is_known = leaf->is_natter && connect->value_versions;
+    leaf->view.learns_fanout = leaf->is_natter && connect->fanout;
     leaf->view.is_isolated = connect->isolate;
     leaf->view.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
     st = enter_account(leaf, account, cluster);
@@ -360,6 +362,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
         .is_hub = leaf->remote->is_leaf,
         .isolate = leaf->remote->requests_isolation,
         .value_versions = info->value_versions && store_callbacks != NULL,
+        .fanout = info->fanout,
         .natter_proto = info->natter_proto == 0 ? 0 : NATTER_PROTOCOL,
         .denied = leaf->remote->denied_imports};
     char signature[USER_KEY_SIGNATURE_SIZE];
@@ -387,6 +390,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     snprintf(leaf->name, sizeof leaf->name, "%s", text_or_empty(info->server_name));
     leaf->is_natter = link_check_protocol(&leaf->link, info->natter_proto);
     leaf->proto = info->proto;
+    leaf->view.learns_fanout = leaf->is_natter && info->fanout;
     leaf->link.store.is_known = info->value_versions && store_callbacks != NULL;
     leaf->view.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;

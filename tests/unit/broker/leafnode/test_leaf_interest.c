@@ -326,3 +326,53 @@ Test(leaf_interest, handover_waits_until_all_interest_is_withdrawn)
     pass(0.01);
     cr_expect_str_eq(fake_leaf_heard(leaf), "PING\r\n");
 }
+
+static struct leaf *leaf_that_learns_fanouts(const char *cluster)
+{
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(leaf, text_of("CONNECT {\"name\":\"%s\",\"cluster\":\"%s\",\"natter_proto\":1,"
+                                "\"fanout\":true}\r\n",
+                                cluster, cluster));
+    fake_leaf_heard(leaf);
+    return leaf;
+}
+
+Test(leaf_interest, only_connections_that_ask_for_it_learn_the_size_of_a_fanout)
+{
+    struct leaf *west = leaf_that_learns_fanouts("west"), *others[CROWD];
+    struct client *subscriber = join(0);
+
+    for (int i = 0; i < CROWD; i++)
+        others[i] = fake_leaf_joins(text_of("site%d", i));
+    for (int i = 0; i < CROWD; i++)
+        fake_leaf_heard(others[i]);
+    for (int i = 0; i < 600; i++)
+        sayf(subscriber, "SUB news %d\r\n", i);
+    for (int i = 0; i < 600; i++)
+        sayf(subscriber, "UNSUB %d\r\n", i);
+    cr_expect_str_eq(fake_leaf_heard(west), "LS+ news\r\nLS+ news 256\r\nLS+ news 512\r\n"
+                                            "LS+ news 256\r\nLS+ news\r\nLS- news\r\n");
+    for (int i = 0; i < CROWD; i++)
+        cr_expect_str_eq(fake_leaf_heard(others[i]), "LS+ news\r\nLS- news\r\n");
+}
+
+Test(leaf_interest, size_of_a_fanout_crosses_routes_and_other_leaf_connections)
+{
+    struct fake_route *b = natter_dials_in("b");
+    struct leaf *west = leaf_that_learns_fanouts("west"),
+                *north = leaf_that_learns_fanouts("north");
+
+    fake_leaf_heard(west);
+    fake_route_say(b, "RS+ $G news\r\n");
+    fake_route_say(b, "RS+ $G news 1024\r\n");
+    fake_route_say(b, "RS- $G news\r\n");
+    cr_expect_str_eq(fake_leaf_heard(west), "LS+ news\r\nLS+ news 1024\r\nLS- news\r\n");
+    fake_leaf_heard(north);
+    fake_leaf_say(west, "LS+ chat\r\n");
+    fake_leaf_say(west, "LS+ chat 512\r\n");
+    fake_leaf_say(west, "LS- chat\r\n");
+    cr_expect_str_eq(fake_leaf_heard(north), "LS+ chat\r\nLS+ chat 512\r\nLS- chat\r\n");
+    cr_expect_str_eq(fake_leaf_heard(west), "");
+    cr_expect_eq(count_of(fake_route_heard(b), " $G chat 512\r\n"), 1);
+}

@@ -1,5 +1,6 @@
 /* A user with a token cannot harm the others in its account, and the defences leave legitimate traffic alone. */
 #include "node/config/tokens.h"
+#include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/login/token_users.h"
 
 TestSuite(end_users, .init = begin, .fini = fixture_close);
@@ -143,6 +144,19 @@ Test(end_users, large_messages_to_many_subscribers_are_throttled)
     cr_expect_eq(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
     say_large(ann, "chat", 'x', 60000);
     cr_expect_gt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), CLOCK_NS_PER_SEC);
+}
+
+Test(end_users, fanout_behind_a_leaf_connection_is_throttled_up_to_a_limit)
+{
+    struct client *ann;
+
+    trust(OWN);
+    ann = end_user("ann", "");
+    fake_hub_remote.account = (char *)(uintptr_t)"WEB";
+    fake_leaf_say(fake_hub_accepts(""), "LS+ chat 1048576\r\n");
+    say_large(ann, "chat", 'x', 200);
+    cr_expect_gt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
+    cr_expect_lt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 5 * CLOCK_NS_PER_SEC);
 }
 
 Test(end_users, renewals_that_another_thread_verifies_are_throttled)
