@@ -102,6 +102,13 @@ static void flush_output(struct sim_client *c)
     sim_socket_read(&c->socket, bytes_of(text.data, text.len));
     sim_node_end(c->socket.node);
     sim_text_fini(&text);
+    /* The oracles assume that a message is published by now. */
+    while (c->socket.peer != NULL && (c->socket.peer->waits & WAIT_SHARDS) != 0 &&
+           c->socket.node->ways.waiting > 0) {
+        sim_node_begin(c->socket.node);
+        ways_deliver_one(&c->socket.node->ways, &c->sim->random);
+        sim_node_end(c->socket.node);
+    }
 }
 
 /* The client has sent its last byte. Its node sees the end of the input. */

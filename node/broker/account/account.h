@@ -44,6 +44,7 @@
 struct accounts;
 struct import_change;
 struct key_rules;
+struct last_value_option;
 
 /* Accounts whose interest has changed since other nodes were last told, linked by <next_changed>. */
 struct account_changes {
@@ -184,6 +185,8 @@ struct account {
     _Atomic(const struct mappings *) unrouted;   /* for their messages without subscribers */
     _Atomic(struct rate_limit *) rate_limit;     /* shared by all its clients */
     _Atomic(const struct key_rules *) key_rules; /* of its queue groups */
+    /* Its last_value rules, if any of them keeps a history. */
+    _Atomic(const struct last_value_option *) history_rules;
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
     _Atomic(struct account_load *) load;     /* NULL unless an authority configures it */

@@ -316,6 +316,15 @@ bool account_set_stored(struct account *account, const struct bytes *patterns, u
     return true;
 }
 
+static const struct last_value_option *history_rules_of(const struct auth_account *configured)
+{
+    for (uint32_t i = 0; i < configured->last_value.rule_count; i++) {
+        if (configured->last_value.rules[i].keep > 1)
+            return &configured->last_value;
+    }
+    return NULL;
+}
+
 bool account_configure(struct account *account, const struct auth_account *configured)
 {
     static const struct auth_account none = {
@@ -340,6 +349,7 @@ bool account_configure(struct account *account, const struct auth_account *confi
     account_count_configured(account, true);
     account_write_end(account);
     atomic_store(&account->key_rules, configured->key_rules);
+    atomic_store(&account->history_rules, history_rules_of(configured));
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
     account->configured = configured;

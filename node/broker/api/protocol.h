@@ -286,7 +286,7 @@ enum {
 };
 
 struct published {
-    /* STATUS_MORE: the client waits for a rate limit; call it again when input() gets the message again.
+    /* STATUS_MORE: the client has to wait; call it again when input() gets the message again.
      * STATUS_LINE_TOO_LONG, STATUS_PAYLOAD_TOO_LARGE: these come with LOSS_TOO_LARGE.
      * STATUS_HEADERS_NOT_NEGOTIATED: the node or the format does not support headers. */
     enum status status : 16;

@@ -508,6 +508,13 @@ void client_set_checked(struct client *c)
                       c->login.permissions->is_strict || stored_checks_replies(c->account)));
 }
 
+void client_keep_on_home_shard(struct client *c)
+{
+    c->belongs_on_home = true;
+    if (c->peer.shard->index != SHARD_HOME)
+        atomic_store(&c->peer.shard->broker->has_misplaced_clients, true);
+}
+
 void client_options_changed(struct peer *p)
 {
     struct client *c = client_of(p);

@@ -68,7 +68,7 @@ struct client {
     bool watches_for_close : 1;   /* see client_watch_for_close() */
     bool awaits_ack : 1;          /* see session/publish_acks.h */
     bool is_in_acked_publish : 1; /* the message that is being delivered will get +ACK or -NAK */
-    bool belongs_on_home : 1;     /* see keep_on_home_shard() in delivery/storable.c */
+    bool belongs_on_home : 1;     /* see client_keep_on_home_shard() */
     uint32_t shed_at;             /* where client_shed() continues in <subs> */
     struct table subs;            /* struct subscription by sid */
     uint64_t subscription_bytes;  /* estimated memory for them */
@@ -185,6 +185,9 @@ void client_update_info(struct peer *p);
  *
  * The permissions of other clients are checked once for consecutive messages to one subject. */
 void client_set_checked(struct client *c);
+
+/* Asks the runtime to move the client to the home shard soon, and to leave it there. */
+void client_keep_on_home_shard(struct client *c);
 
 /* Invalidates the plans that contain its subscriptions. If it has moved to another shard, its timers follow. */
 void client_regroup(struct peer *p);

@@ -225,7 +225,7 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
         no_responders_reported(shard, &record.source.client_ref, record.subject);
         break;
     case SHARD_MESSAGES_FENCE:
-        shard_messages_answer_fence(shard, &record.source.client_ref);
+        shard_messages_answer_fence(shard, &record);
         break;
     case SHARD_MESSAGES_FENCED:
         if (p != NULL)

@@ -230,20 +230,6 @@ static bool is_awaited(const struct client *c, const struct source *from)
            ((from->flags & MESSAGE_RETAINED) != 0 && !c->has_ended);
 }
 
-/* Readers get history messages from the home shard, and all others from the publisher's shard. So a backend that
- * publishes history has to run on the home shard, or the two kinds could overtake each other. End users and devices are
- * too many for one shard. */
-static void keep_on_home_shard(struct client *c)
-{
-    struct shard *shard = c->peer.shard;
-
-    if (c->peer.is_end_user || (c->login.type & (CONNECTION_STANDARD | CONNECTION_REDIS)) == 0)
-        return;
-    c->belongs_on_home = true;
-    if (shard->index != SHARD_HOME)
-        atomic_store(&shard->broker->has_misplaced_clients, true);
-}
-
 void storable_store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -271,8 +257,10 @@ void storable_store_batch(struct shard *shard)
         store_callbacks->put(shard, &arrival);
     if (shard->trace != NULL)
         tracing_note_store(shard, arrival.refusal);
-    if (c != NULL && arrival.is_kept)
-        keep_on_home_shard(c);
+    /* See session/history_order.h. End users and devices are too many for one shard. */
+    if (c != NULL && arrival.is_kept && !c->peer.is_end_user &&
+        (c->login.type & (CONNECTION_STANDARD | CONNECTION_REDIS)) != 0)
+        client_keep_on_home_shard(c);
     from->stamp = arrival.stamp;
     from->flags |= arrival.is_kept ? MESSAGE_KEPT : 0;
     d->current.number = arrival.number;

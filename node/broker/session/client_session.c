@@ -21,6 +21,7 @@
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/end_user.h"
+#include "node/broker/session/history_order.h"
 #include "node/broker/session/publish_acks.h"
 #include "node/broker/session/service_checks.h"
 #include "node/broker/shard/broker.h"
@@ -554,7 +555,8 @@ struct published client_session_publish(struct client *c, struct event *e,
     struct published result = {.status = STATUS_OK, .loss = LOSS_NONE};
     bool is_admitted, is_new_subject;
 
-    if (p->has_delaying_limit && !p->is_closing && !login_rate_limit_allows(p, size))
+    if ((history_order_applies(c) && (flags & PUBLISH_LATER) == 0 && !history_order_allows(c, e)) ||
+        (p->has_delaying_limit && !p->is_closing && !login_rate_limit_allows(p, size)))
         return (struct published){.status = STATUS_MORE, .loss = LOSS_NONE};
     if ((flags & PUBLISH_LATER) != 0)
         return result;
@@ -751,14 +753,14 @@ void client_session_end_input(struct client *c)
 
 static inline bool needs_slow_path(const struct client *c)
 {
-    return c->peer.has_delaying_limit || c->connect.publish_acks;
+    return c->peer.has_delaying_limit || c->connect.publish_acks || history_order_applies(c);
 }
 
 /* Processes all complete operations, and returns the rest of the input. The rest may begin with a message that waits
- * for a rate limit.
+ * for a rate limit or for other shards.
  *
- * The function is inlined twice. The copy with <is_plain> is for clients without a delaying rate limit, publish_acks
- * or a protocol log, and omits these checks. It returns early if a CONNECT changes that. */
+ * The function is inlined twice. The copy with <is_plain> is for clients that need neither the slow path
+ * nor a protocol log, and omits these checks. It returns early if a CONNECT changes that. */
 static inline __attribute__((always_inline)) struct bytes
 process_operations(struct client *c, struct bytes in, struct block *input_block, bool is_plain)
 {

@@ -343,13 +343,16 @@ void peer_close(struct peer *p, enum status why)
 }
 
 /* Sends a fence record to each of the other <shards>. Rings keep their order, so the answer proves two things: that
- * shard has handled our earlier records, and its earlier records have arrived here. */
-static void send_fences(struct peer *p, uint64_t shards)
+ * shard has handled our earlier records, and its earlier records have arrived here. With <via_home>, the same holds for
+ * the records that ours have caused at the home shard. */
+static void send_fences(struct peer *p, uint64_t shards, bool via_home)
 {
     struct client_ref ref = {.cid = p->cid, .shard = (uint16_t)p->shard->index};
 
     for (shards &= ~(UINT64_C(1) << ref.shard); shards != 0; shards &= shards - 1) {
-        if (shard_messages_send_fence(p->shard, (unsigned)__builtin_ctzll(shards), &ref))
+        unsigned to = (unsigned)__builtin_ctzll(shards);
+
+        if (shard_messages_send_fence(p->shard, via_home ? SHARD_HOME : to, to, &ref))
             p->awaited_shards++;
     }
 }
@@ -361,7 +364,7 @@ void peer_close_in_order(struct peer *p, enum status why)
     p->status = why;
     /* Waking a shard is expensive. There is nothing to wait for without interest, or from a shard without peers. */
     if (p->kind->has_interest(p))
-        send_fences(p, atomic_load(&p->shard->broker->used_shards));
+        send_fences(p, atomic_load(&p->shard->broker->used_shards), false);
     if (p->awaited_shards == 0)
         peer_close(p, why);
     else
@@ -370,7 +373,11 @@ void peer_close_in_order(struct peer *p, enum status why)
 
 void peer_await_deliveries(struct peer *p)
 {
-    send_fences(p, p->unconfirmed_shards);
+    uint64_t home = UINT64_C(1) << SHARD_HOME;
+
+    send_fences(p, p->unconfirmed_shards, false);
+    if (p->sends_history && p->unconfirmed_shards != 0 && p->shard->index != SHARD_HOME)
+        send_fences(p, atomic_load(&p->shard->broker->used_shards) & ~home, true);
     p->unconfirmed_shards = 0;
 }
 
@@ -378,6 +385,7 @@ void peer_note_fence_answer(struct peer *p)
 {
     if (p->awaited_shards == 0 || --p->awaited_shards > 0)
         return;
+    peer_continue(p, WAIT_SHARDS);
     if (peer_is_ending(p))
         peer_close(p, p->status);
     peer_mark_dirty(p);

@@ -72,6 +72,7 @@ enum wait_reason {
     WAIT_TURN = 16,     /* it has used up its step, or its account's time */
     WAIT_RATE_LIMIT = 32,
     WAIT_OPERATION = 64, /* its last operation is unfinished: see peer_kind.resumed() */
+    WAIT_SHARDS = 128,   /* for peer_await_deliveries(): see session/history_order.h */
     WAIT_TIMED = WAIT_TURN | WAIT_RATE_LIMIT | WAIT_OPERATION /* those of peer_wait_until() */
 };
 
@@ -169,6 +170,7 @@ struct peer {
     bool echo;                 /* its own messages are delivered to its own subscriptions */
     bool allows_responses : 1; /* client with allow_responses: see permission_cache.h */
     unsigned input_kib : 6;    /* since its last pause, up to PACE_TICKS_MAX - 1: see pace.h */
+    bool sends_history : 1;    /* with its latest message: see session/history_order.h */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
     /* How often its closing was put off after a missed deadline, to read its socket again. */

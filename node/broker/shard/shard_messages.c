@@ -463,16 +463,21 @@ void shard_messages_send_no_responders(struct shard *shard, const struct client_
         reply);
 }
 
-bool shard_messages_send_fence(struct shard *shard, unsigned to,
+bool shard_messages_send_fence(struct shard *shard, unsigned via, unsigned to,
                                const struct client_ref *client_ref)
 {
     return send_short_record(
-        shard, to, (struct record_head){.kind = SHARD_MESSAGES_FENCE, .client_ref = *client_ref},
-        bytes_of("", 0));
+        shard, via, (struct record_head){.kind = SHARD_MESSAGES_FENCE, .client_ref = *client_ref},
+        bytes_of(&(char){(char)to}, 1));
 }
 
-void shard_messages_answer_fence(struct shard *shard, const struct client_ref *client_ref)
+void shard_messages_answer_fence(struct shard *shard, const struct shard_messages_record *fence)
 {
+    const struct client_ref *client_ref = &fence->source.client_ref;
+    unsigned to = (uint8_t)fence->subject.data[0];
+
+    if (to != shard->index && shard_messages_send_fence(shard, to, to, client_ref))
+        return;
     send_short_record(
         shard, client_ref->shard,
         (struct record_head){.kind = SHARD_MESSAGES_FENCED, .client_ref = *client_ref},

@@ -80,10 +80,9 @@ void shard_messages_send_no_responders(struct shard *shard, const struct client_
                                        struct bytes reply);
 
 /* Asks shard <to> for an answer. When it arrives, so has everything that <to> had sent before.
- * Returns false if memory runs out. */
-bool shard_messages_send_fence(struct shard *shard, unsigned to,
+ * The question passes through shard <via>, which may be the same. Returns false if memory runs out. */
+bool shard_messages_send_fence(struct shard *shard, unsigned via, unsigned to,
                                const struct client_ref *client_ref);
-void shard_messages_answer_fence(struct shard *shard, const struct client_ref *client_ref);
 
 /* Wakes shard <to>: the record has no contents, and only makes that shard end a turn. Its main use is to let the home
  * shard announce changed interest. Fences and lanes also use it, to wake the shards that wait for them. */
@@ -95,7 +94,7 @@ enum shard_messages_kind {
     SHARD_MESSAGES_NOTE, /* the same; the tail of its only message is the payload */
     SHARD_MESSAGES_NO_RESPONDERS,
     SHARD_MESSAGES_INTEREST_CHANGED,
-    SHARD_MESSAGES_FENCE, /* asks for SHARD_MESSAGES_FENCED */
+    SHARD_MESSAGES_FENCE, /* asks the shard in <subject> for SHARD_MESSAGES_FENCED */
     SHARD_MESSAGES_FENCED /* the answer */
 };
 
@@ -117,6 +116,9 @@ struct shard_messages_record {
 
 /* Reads a complete record from the ring. */
 void shard_messages_read(struct bytes bytes, struct shard_messages_record *out);
+
+/* Answers a SHARD_MESSAGES_FENCE, or passes it on if it is for another shard. */
+void shard_messages_answer_fence(struct shard *shard, const struct shard_messages_record *fence);
 
 /* Reads the contents of SHARD_MESSAGES_NOTE. The caller adds the data of the payload. */
 void shard_messages_read_note(struct bytes contents, struct note *out);

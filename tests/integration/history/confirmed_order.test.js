@@ -85,20 +85,20 @@ it('ends the lanes when a reload adds such a rule', async (t) => {
     await until(async () => !await lanes());
 });
 
-it('keeps the order between the history and the other messages of a backend', async (t) => {
+it('keeps the order between the history and the other messages of a client', async (t) => {
     const node = await startMember(t, 'last_value: [ { subject: price.a, keep: 100 } ]');
-    const [backends, readers] = [[], []];
-    while (backends.length < POOL) backends.push(await open(t, node.port, QUIET));
+    const readers = [];
     while (readers.length < POOL) readers.push(await open(t, node.port, `${QUIET}SUB $SYS.READ.ALL.price.* 1\r\n`));
-    const isInOrder = async (backend) => {
-        const kinds = (reader) => reader.text.match(/(?<=MSG price\.)[ab]/g)?.join('') ?? '';
+    const kinds = (reader) => reader.text.match(/(?<=MSG price\.)[ab]/g)?.join('') ?? '';
+    const check = async (backend, pairs) => {
         for (const reader of readers) reader.text = '';
-        backend.write(`${pub('1')}PUB price.b 1\r\n2\r\n`.repeat(50));
-        await until(() => readers.every((reader) => kinds(reader).length === 100));
-        return readers.every((reader) => kinds(reader) === 'ab'.repeat(50));
+        backend.write(`${pub('1')}PUB price.b 1\r\n2\r\n`.repeat(pairs));
+        await until(() => readers.every((reader) => kinds(reader).length === 2 * pairs));
+        for (const reader of readers) assert.ok(kinds(reader) === 'ab'.repeat(pairs));
     };
-    for (const backend of backends) {
-        await until(() => isInOrder(backend), 'the backend has moved to the home shard');
-        for (let i = 0; i < 5; i++) assert.ok(await isInOrder(backend));
+    for (let i = 0; i < 2 * POOL; i++) {
+        const backend = await open(t, node.port, QUIET);
+        await check(backend, 50);
+        await check(backend, 10000); // long enough to move to the home shard meanwhile
     }
 });

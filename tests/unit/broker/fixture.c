@@ -541,6 +541,8 @@ void fixture_serve(void)
 static void present_rest(struct guest *p)
 {
     while (p->was_waiting && !peer_is_ending(p->peer)) {
+        if ((p->peer->waits & WAIT_SHARDS) != 0 && !fixture.is_still)
+            fixture_carry();
         turn_tick(p->peer->shard, fixture.now_ns);
         if (peer_is_waiting(p->peer))
             return;

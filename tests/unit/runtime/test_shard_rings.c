@@ -51,8 +51,10 @@ static void receive_all(unsigned shard)
 
 static void send_one(void)
 {
-    shard_messages_answer_fence(&shards[WRITER],
-                                &(struct client_ref){.cid = UNKNOWN_CID, .shard = READER});
+    shard_messages_answer_fence(
+        &shards[WRITER],
+        &(struct shard_messages_record){.source.client_ref = {.cid = UNKNOWN_CID, .shard = READER},
+                                        .subject = bytes_of(&(char){WRITER}, 1)});
 }
 
 Test(shard_rings, sleeping_shard_is_woken_by_a_message)

@@ -462,6 +462,9 @@ Test(replay, subscribers_on_all_shards_end_with_the_stored_value)
         cr_assert_str_eq(probe_value(&fixture.broker.global, subject), "5");
         for (unsigned i = 0; i < 3; i++)
             cr_assert_eq(last_heard(clients[i]), '5', "round %d, shard %u", round, i);
+        for (unsigned i = 0; i < 3; i++) /* so that none has to wait when the subject changes */
+            say(clients[i], "PING\r\n");
+        fixture_carry();
     }
 }
 
