@@ -282,15 +282,13 @@ static struct interest_change announcement_of(const struct subscription *sub,
                                               const struct interest_source *source)
 {
     enum interest_role role = source->is_coverable ? INTEREST_COVERABLE : INTEREST_EXACT;
-    /* Without an origin, other nodes would take a fan-out behind a leaf node for one on this node. */
-    uint32_t weight = subscription_is_plain(sub) && source->cluster.len == 0 ? 1 : source->members;
 
     if (sub->peer == &accounts_store_peer)
         role = INTEREST_RULE;
     return (struct interest_change){.pattern = subscription_pattern(sub),
                                     .queue = subscription_queue(sub),
                                     .origin = source->cluster,
-                                    .weight = weight,
+                                    .weight = source->members,
                                     .role = role};
 }
 
@@ -420,12 +418,11 @@ void account_change_weight(struct account *account, struct subscription *sub,
                            const struct interest_source *source, uint32_t weight)
 {
     struct interest_change before = announcement_of(sub, source);
-    struct interest_change after;
+    struct interest_change after = before;
     struct interest_source changed = *source;
 
     sub->weight = weight;
-    changed.members = subscription_members(sub);
-    after = announcement_of(sub, &changed);
+    after.weight = changed.members = subscription_members(sub);
     interest_touch(&account->interest, &sub->entry);
     /* Adding comes first. So the entries stay, and no memory is needed. */
     if (add_for_leafs(account, sub, &changed))

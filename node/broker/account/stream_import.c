@@ -154,8 +154,9 @@ static struct stream_import *add_imported(const struct chain_step *step, struct 
                                        .import = import,
                                        .via = step->via};
     sub->stream_import = imported;
+    /* A fan-out that the importer's leaf node claims must not throttle the exporter's end users. */
     if (importer->source != NULL)
-        sub->weight = step->original->weight;
+        sub->weight = subscription_is_plain(sub) ? 1 : step->original->weight;
     if (!table_add(importer->imported, hash_of(step->original), imported))
         goto failed;
     source = source_of(importer, sub);
@@ -260,7 +261,8 @@ static bool follow_weight(const struct stream_import *imported, void *arg)
 void stream_import_follow_weight(const struct importer *importer,
                                  const struct subscription *original)
 {
-    stream_import_find(importer->imported, original, follow_weight, (void *)importer);
+    if (!subscription_is_plain(original))
+        stream_import_find(importer->imported, original, follow_weight, (void *)importer);
 }
 
 /* --- removing -------------------------------------------------------------------------------- */

@@ -575,6 +575,11 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     /* On links, queue names with this prefix are marks of messages, and not real groups: see service_import.h. */
     if (bytes_start_with(e->message.queue, bytes_of_str(LEFT_ACCOUNT_PREFIX)))
         return STATUS_BAD_SUBJECT;
+    /* A fan-out throttles end users, also at nodes that do not know which subjects the leaf node may receive. */
+    if (weight > 1 && change.queue.len == 0 && leaf->dial == NULL &&
+        permissions_may_subscribe(&leaf->rules.permissions, change.pattern, change.queue) !=
+            SUBSCRIBE_ALLOWED)
+        change.weight = 1;
     return leaf_set_interest(leaf, &change);
 }
 
