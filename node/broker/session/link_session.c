@@ -3,8 +3,10 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/login/login.h"
 #include "node/broker/login/login_rate_limit.h"
+#include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/broker/shard/lost.h"
 #include "node/broker/shard/protocol_log.h"
 #include "node/broker/shard/shard.h"
 
@@ -127,18 +129,32 @@ static enum status handle_event(struct link *link, const struct route_event *e,
     return kind_of(link)->on_message(link, e, input_block);
 }
 
+/* Whether <in> begins with a message that has a CR within its first line. nats-server forwards such subjects. */
+static bool is_message_with_cr(struct bytes in)
+{
+    const char *end = memchr(in.data, '\n', in.len);
+
+    return outbox_reader_has_payload(in) && end != NULL &&
+           memchr(in.data, '\r', (size_t)(end - in.data - 1)) != NULL;
+}
+
 /* Handles input that the parser refuses. A message or a line of interest that exceeds the limits is only skipped: it
  * must not cost other clients the link. */
 static enum status handle_error(struct link *link, enum status why, struct bytes *in)
 {
+    bool is_oversized = why == STATUS_PAYLOAD_TOO_LARGE || why == STATUS_LINE_TOO_LONG;
+
     /* An HTTP server answers CONNECT with "HTTP/1.1 400 Bad Request". */
     if (link->is_dialled && !link->is_registered && bytes_start_with(*in, bytes_of_str("HTTP/")))
         return STATUS_HTTP_PORT;
-    if ((why != STATUS_PAYLOAD_TOO_LARGE && why != STATUS_LINE_TOO_LONG) || !link->is_registered ||
+    if ((!is_oversized && !is_message_with_cr(*in)) || !link->is_registered ||
         !link_begin_skipping(link, *in))
         return why;
     skip_stamp(link);
-    link_count_oversized(link, why, link->skipped.has_payload, link->account);
+    if (is_oversized)
+        link_count_oversized(link, why, link->skipped.has_payload, link->account);
+    else
+        lost_count_one(&link->peer, LOSS_PUBLISH_DENIED, link->account, bytes_of("", 0));
     return link_skip(link, in) ? STATUS_OK : why;
 }
 

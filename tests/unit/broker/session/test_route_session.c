@@ -655,6 +655,18 @@ Test(route_session, payloads_may_exceed_max_payload)
 }
 
 /* During a rolling change, another node may already have a larger max_payload. */
+Test(route_session, subject_with_a_carriage_return_does_not_close_the_route)
+{
+    struct fake_route *b = fake_route_dials_in("b");
+    struct client *a = join(0);
+
+    say(a, "SUB > 1\r\n");
+    fake_route_say(b, "RMSG $G foo\r 2\r\nn");
+    fake_route_say(b, "o\r\nRMSG $G foo 2\r\nhi\r\n");
+    cr_expect_str_eq(heard(a), "MSG foo 1 2\r\nhi\r\n");
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_PUBLISH_DENIED], 1);
+}
+
 Test(route_session, too_large_message_does_not_close_the_route)
 {
     size_t size = ROUTE_PAYLOAD_MAX + ROUTE_PAYLOAD_GROWTH_MAX + 1;
