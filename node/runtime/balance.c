@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/runtime/loop/connection.h"
@@ -30,7 +31,8 @@ static bool may_move(const struct connection *conn)
     if (lane != NULL)
         return lane->is_placed;
     return conn->peer != NULL && conn->peer->type == PEER_CLIENT && conn->handshake == NULL &&
-           !client_of(conn->peer)->belongs_on_home;
+           !client_of(conn->peer)->belongs_on_home &&
+           !client_protocols[client_of(conn->peer)->port_kind].is_single_threaded;
 }
 
 /* Returns how many bytes of a client's output a move has to copy. */

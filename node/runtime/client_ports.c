@@ -75,7 +75,9 @@ static void open_on_worker(void *arg, const struct listener_accepted *accepted)
 {
     struct client_port *port = arg;
     struct node *node = port->node;
-    unsigned chosen = balance_choose(&node->balance);
+    unsigned chosen = client_protocols[port->kind].is_single_threaded
+                          ? SHARD_HOME
+                          : balance_choose(&node->balance);
     struct open_task open = {.task.done = open_posted_client,
                              .kind = port->kind,
                              .accepted = *accepted,

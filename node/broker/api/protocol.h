@@ -63,6 +63,8 @@ struct protocol {
     bool is_http;
     /* It tells each publisher what has become of its messages, by client_await_intakes() and client_await_stored(). */
     bool confirms_publishes;
+    /* Its clients expect their commands on different connections to run in order, so all use the home shard. */
+    bool is_single_threaded;
 
     bool allows_non_tls;         /* the option allow_non_tls applies to its port */
     bool follows_verify_and_map; /* so does tls.verify_and_map, if the port verifies certificates */

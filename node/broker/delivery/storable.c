@@ -259,7 +259,7 @@ void storable_store_batch(struct shard *shard)
         tracing_note_store(shard, arrival.refusal);
     /* See session/history_order.h. End users and devices are too many for one shard. */
     if (c != NULL && arrival.is_kept && !c->peer.is_end_user &&
-        (c->login.type & (CONNECTION_STANDARD | CONNECTION_REDIS)) != 0)
+        (c->login.type & CONNECTION_STANDARD) != 0)
         client_keep_on_home_shard(c);
     from->stamp = arrival.stamp;
     from->flags |= arrival.is_kept ? MESSAGE_KEPT : 0;

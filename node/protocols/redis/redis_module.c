@@ -108,6 +108,7 @@ static const struct protocol protocols[] = {
      .has_interactive_login = true,
      .follows_verify_and_map = true,
      .confirms_subscriptions = true,
+     .is_single_threaded = true,
      .format = &redis_message_format,
      .state_bytes = sizeof(struct redis_client),
      .put_varz = put_varz,

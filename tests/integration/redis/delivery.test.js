@@ -263,3 +263,15 @@ describe('messages for Redis clients', () => {
         await nats.hears(/"sub":\s*"a\.(>|\\u003e)"/);
     });
 });
+
+it('runs the commands of different connections in order, as redis-py expects', async (t) => {
+    const node = await redisNode(t);
+    const [subscriber, publisher] = [await node.redis(), await node.redis()];
+    await publisher.call('PING');
+    for (let i = 0; i < 300; i++) {
+        await subscriber.call('PING');
+        const [, count] = await Promise.all([subscriber.call('SUBSCRIBE', `c${i}`), publisher.call('PUBLISH', `c${i}`, 'hi')]);
+        assert.equal(count, 1, `round ${i}`);
+        await take(subscriber, 1);
+    }
+});
