@@ -6,9 +6,12 @@
 
 #include "tests/support/c/node.h"
 
+#include <arpa/inet.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum {
     NOTICED_MS = 10000, /* an unreachable node is noticed within this time */
@@ -404,4 +407,47 @@ Test(network, simultaneous_dials_leave_one_connection)
     network_end();
     for (size_t i = 0; i < 2; i++)
         delay_stop(lines[i]);
+}
+
+/* --- a nats-server behind a partition --- */
+
+static int dial_cluster_port(void)
+{
+    struct sockaddr_in to = {.sin_family = AF_INET,
+                             .sin_port = htons(NETWORK_ROUTE_PORT),
+                             .sin_addr.s_addr = inet_addr("10.99.0.1")};
+    int fd;
+
+    network_enter_hub();
+    fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    cr_assert_eq(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
+    return fd;
+}
+
+static void await_event(size_t at, const char *event)
+{
+    for (int64_t end = now_ms() + CATCH_UP_MS; network_logged(at, event) == 0; sleep_ms(10))
+        cr_assert_lt(now_ms(), end, "%s is missing", event);
+}
+
+/* A nats-server rejects a new route for as long as it has the old one. */
+Test(network, lost_route_of_a_nats_server_is_reset_when_it_is_reachable_again)
+{
+    struct pollfd old = {0};
+
+    start_cluster(1);
+    old.fd = dial_cluster_port();
+    dprintf(old.fd,
+            "CONNECT {\"name\":\"NTEST\",\"cluster\":\"test\"}\r\n"
+            "INFO {\"server_id\":\"NTEST\",\"server_name\":\"other\",\"proto\":1,"
+            "\"host\":\"10.99.0.254\",\"port\":1,\"cluster\":\"test\"}\r\nPING\r\nPONG\r\n");
+    await_event(0, "cluster.joined");
+    network_filter(0, "out ip daddr 10.99.0.254 drop");
+    await_event(0, "cluster.left");
+    wait_ms(SLACK_MS); /* whatever the node sends when it closes the route is lost too */
+    network_heal(0);
+    close(dial_cluster_port());
+    cr_expect_eq(poll(&old, 1, HEALED_MS), 1, "the connection is still open");
+    close(old.fd);
+    network_end();
 }
