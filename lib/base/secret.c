@@ -45,6 +45,17 @@ bool secret_is_any_line(const char *lines, const char *given)
     return is_found;
 }
 
+bool secret_replaces_all_lines(const char *before, const char *after)
+{
+    for (const char *a = before; a != NULL; a = next_line(a)) {
+        for (const char *b = after; b != NULL; b = next_line(b)) {
+            if (is_equal(a, strcspn(a, "\n"), b, strcspn(b, "\n")))
+                return false;
+        }
+    }
+    return after != NULL && after[0] != '\0';
+}
+
 size_t secret_count_lines(const char *lines)
 {
     size_t count = 1;

@@ -17,6 +17,9 @@ bool secret_is_equal(const char *expected, const char *given);
  * accident, and password files ignore them. The time depends on <lines> and the length of <given> only. */
 bool secret_is_any_line(const char *lines, const char *given);
 
+/* Whether <after> has passwords, but none of those in <before>. Both have one on each line, or are NULL or empty. */
+bool secret_replaces_all_lines(const char *before, const char *after);
+
 /* Copies line number <i>, from 0, without its end. After the last line it starts again with the first. Returns false,
  * and an empty text, if it does not fit. */
 bool secret_copy_line(const char *lines, size_t i, char *out, size_t size);

@@ -50,7 +50,7 @@ static bool tell_random_peer(struct registry *registry, struct member *to, bool 
     uint32_t seen = 0;
 
     for (const struct member *m = registry->members; m != NULL; m = m->next) {
-        if (m == to || !can_dial(to, m) || !member_may_meet(m, to) ||
+        if (m == to || m->session->is_closing || !can_dial(to, m) || !member_may_meet(m, to) ||
             (must_be_ready && m->info.unready))
             continue;
         if (random_below(&registry->random, ++seen) == 0)

@@ -4,6 +4,7 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
+#include "lib/base/secret.h"
 #include "lib/nats/nkey.h"
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/gossip.h"
@@ -65,6 +66,10 @@ void registry_fini(struct registry *registry)
 
 void registry_set_options(struct registry *registry, const struct registry_options *options)
 {
+    if (secret_replaces_all_lines(registry->options->password, options->password)) {
+        for (struct server_session *s = registry->sessions; s != NULL; s = s->next)
+            server_session_close(s, STATUS_NOT_AUTHORIZED);
+    }
     apply_options(registry, options);
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         member_find_zone(m);

@@ -611,7 +611,7 @@ bool dial_targets_has_seed_for(const struct dial_targets *targets, const char *s
 void dial_targets_abandon(struct dial_targets *targets, const char *server_id)
 {
     for (struct dial_target *target = targets->first; target != NULL; target = target->next) {
-        if (target->seed != NULL || !dial_target_leads_to(target, server_id))
+        if (target->seed != NULL || (server_id != NULL && !dial_target_leads_to(target, server_id)))
             continue;
         target->has_other_route = false;
         target->is_abandoned = true;

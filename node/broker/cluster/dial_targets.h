@@ -150,7 +150,7 @@ void dial_targets_route_closed(struct dial_targets *targets, const char *server_
 /* Whether an address of <server_id> comes from a seed. */
 bool dial_targets_has_seed_for(const struct dial_targets *targets, const char *server_id);
 
-/* Stops dialling <server_id>, except at addresses from seeds. The caller closes the route to it. */
+/* Stops dialling <server_id>, or anybody if it is NULL, except at addresses from seeds. The caller closes routes. */
 void dial_targets_abandon(struct dial_targets *targets, const char *server_id);
 
 /* There is a route to <server_id>, whichever side dialled. Its addresses are not dialled. */

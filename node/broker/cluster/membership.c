@@ -204,8 +204,21 @@ static void request_refused_interest(struct cluster *cluster)
     }
 }
 
+/* No server has shown the new password, and an intruder must not get it. So the cluster forms again from the seeds. */
+static void forget_all_members(struct cluster *cluster)
+{
+    log_event(LOG_WARN, "cluster.reload",
+              "reason=\"no earlier password is valid, so all routes close\"");
+    for (struct route *r = cluster->routes; r != NULL; r = r->next)
+        peer_close(&r->peer, STATUS_ROUTE_REMOVED);
+    dial_targets_abandon(&cluster->dial_targets, NULL);
+}
+
 void membership_options_changed(struct cluster *cluster, uint64_t now_ns)
 {
+    bool has_new_password = secret_replaces_all_lines(
+        cluster->dial_targets.options->cluster_password, options_of(cluster)->cluster_password);
+
     cluster->has_new_permissions =
         !conf_is_equal(options_route_permissions(cluster->dial_targets.options),
                        options_route_permissions(options_of(cluster)));
@@ -219,6 +232,8 @@ void membership_options_changed(struct cluster *cluster, uint64_t now_ns)
         log_event(LOG_ERROR, "cluster.reload",
                   "reason=\"out of memory: some addresses in routes or lookupd are missing\"");
     close_removed_seeds(cluster);
+    if (has_new_password)
+        forget_all_members(cluster);
     gossip_send_info_to_all(cluster); /* this node's addresses may have changed */
     request_refused_interest(cluster);
     cluster->callbacks.info_changed(cluster->callbacks.arg);
@@ -374,7 +389,9 @@ void membership_begin_handshake(struct cluster *cluster, struct route *route)
     keepalive_expect(&route->peer, route->peer.is_in_handshake
                                        ? KEEPALIVE_LATER
                                        : route->peer.started_ns + greeting_timeout_ns(route));
-    if (route->link.is_dialled)
+    if (route->link.is_dialled && route->dial_target->is_abandoned)
+        peer_close(&route->peer, STATUS_ROUTE_REMOVED);
+    else if (route->link.is_dialled)
         send_connect(cluster, route);
     gossip_send_info(cluster, route);
     cluster->has_changed = true;
