@@ -48,6 +48,8 @@ struct auth_account {
     int64_t max_leafnodes;
     struct rate_limit *rate_limit; /* shared by all clients of the account; NULL: none */
     struct last_value_option last_value;
+    /* The original, if <last_value> is a copy that can be overwritten while other shards run. */
+    const struct last_value_option *shared_last_value;
     void *of_modules[FEATURES_MAX]; /* by slot; each is one allocation, or NULL */
     bool uses_jetstream; /* its clients may use the streams of nats-servers in the cluster */
 };

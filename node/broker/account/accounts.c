@@ -320,7 +320,8 @@ static const struct last_value_option *history_rules_of(const struct auth_accoun
 {
     for (uint32_t i = 0; i < configured->last_value.rule_count; i++) {
         if (configured->last_value.rules[i].keep > 1)
-            return &configured->last_value;
+            return configured->shared_last_value != NULL ? configured->shared_last_value
+                                                         : &configured->last_value;
     }
     return NULL;
 }

@@ -27,6 +27,7 @@
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/delayed_pongs.h"
+#include "node/broker/session/history_order.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/config/permissions.h"
@@ -592,6 +593,8 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
     }
     if (input_block != d->batch.input_block) /* a batch has its messages in one block */
         delivery_flush(d->shard);
+    if (history_order_applies(c) && (flags & PUBLISH_LATER) == 0 && !history_order_allows(c, e))
+        return (struct published){.status = STATUS_MORE, .loss = LOSS_NONE};
     return client_session_publish(c, e, input_block, flags);
 }
 

@@ -555,8 +555,7 @@ struct published client_session_publish(struct client *c, struct event *e,
     struct published result = {.status = STATUS_OK, .loss = LOSS_NONE};
     bool is_admitted, is_new_subject;
 
-    if ((history_order_applies(c) && (flags & PUBLISH_LATER) == 0 && !history_order_allows(c, e)) ||
-        (p->has_delaying_limit && !p->is_closing && !login_rate_limit_allows(p, size)))
+    if (p->has_delaying_limit && !p->is_closing && !login_rate_limit_allows(p, size))
         return (struct published){.status = STATUS_MORE, .loss = LOSS_NONE};
     if ((flags & PUBLISH_LATER) != 0)
         return result;
@@ -777,6 +776,8 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
             if (on_publish(c, d, &event, input_block))
                 continue;
         } else if (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) {
+            if (!is_plain && history_order_applies(c) && !history_order_allows(c, &event))
+                return left;
             if (!publish_acks_publish(c, &event, input_block) && !is_plain)
                 return left;
         } else {

@@ -133,8 +133,9 @@ void publish_acks_send(struct client *c)
 {
     char line[32];
 
-    /* The store could not wake a client that also has another timed wait, so let that one end first. */
-    if (c->peer.is_closing || (c->peer.waits & WAIT_TIMED) != 0 ||
+    /* The store could not wake a client that also has another timed wait, so let that one end first. After
+     * WAIT_SHARDS, the rest of the input shares this acknowledgement. */
+    if (c->peer.is_closing || (c->peer.waits & (WAIT_TIMED | WAIT_SHARDS)) != 0 ||
         client_await_stored(c, NULL) == CONFIRMATION_PENDING)
         return;
     c->awaits_ack = false;

@@ -446,6 +446,7 @@ void operator_share_rules(const struct auth *auth, struct auth_account *account)
     if (global == NULL || auth_is_system_account(auth, account->name))
         return;
     account->last_value = global->last_value;
+    account->shared_last_value = &global->last_value;
     memcpy(account->of_modules, global->of_modules, sizeof account->of_modules);
     account->key_rules = global->key_rules;
 }

@@ -475,6 +475,16 @@ static void start_with_rules(void)
 
 TestSuite(account_rules, .init = start_with_rules, .fini = finish);
 
+/* Other shards read these rules while an update overwrites the account's options. */
+Test(account_rules, history_rules_are_those_of_the_configuration)
+{
+    const struct auth_account *global =
+        auth_find_account(fixture.options.auth, AUTH_GLOBAL_ACCOUNT);
+
+    push("A", "");
+    cr_expect_eq(log_in(1, "A", "")->account->history_rules, &global->last_value);
+}
+
 /* Returns the number of values and jobs that a new client gets. */
 static size_t count_kept(const char *name)
 {

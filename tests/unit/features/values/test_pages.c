@@ -186,6 +186,14 @@ Test(pages, publish_acks_name_the_message_that_was_not_stored)
     cr_expect_str_eq(heard(page), "-NAK 3 503 abandoned\r\n+ACK 4\r\n");
 }
 
+Test(pages, messages_that_wait_for_other_shards_share_one_acknowledgement)
+{
+    struct client *c = join_as(1, "backend");
+
+    say(c, "CONNECT {\"publish_acks\":true}\r\nPUB c.a 1\r\nx\r\nPUB plain 1\r\nx\r\n");
+    cr_expect_str_eq(heard(c), "+ACK 2\r\n");
+}
+
 static void publish_twice_with_limit(const char *over_limit)
 {
     configure(text_of("accounts { B { users: [ {user: b, password: x} ]\n"
