@@ -14,11 +14,9 @@
 #include "node/runtime/loop/worker.h"
 #include "node/runtime/node.h"
 
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #define DIAL_NS (2 * CLOCK_NS_PER_SEC) /* for each address */
@@ -169,46 +167,6 @@ bool cluster_io_load_tls(struct cluster_io *cluster_io, const struct tls_setting
            tls_context_load(&cluster_io->tls[TLS_CLIENT], TLS_CLIENT, settings, "dialling");
 }
 
-/* --- lost routes to nats-servers --------------------------------------------------------------- */
-
-static void reset_socket(struct lost_socket *lost)
-{
-    if (lost->ip[0] == '\0')
-        return;
-    tcp_socket_discard_on_close(lost->fd);
-    close(lost->fd);
-    lost->ip[0] = '\0';
-}
-
-/* <ip> NULL: all of them. */
-static void reset_lost_sockets(struct cluster_io *cluster_io, const char *ip)
-{
-    for (size_t i = 0; i < CLUSTER_IO_LOST_SOCKETS; i++) {
-        if (ip == NULL || strcmp(cluster_io->lost[i].ip, ip) == 0)
-            reset_socket(&cluster_io->lost[i]);
-    }
-}
-
-bool cluster_io_keep_if_lost(struct cluster_io *cluster_io, struct connection *conn)
-{
-    struct peer *p = conn->peer;
-    struct lost_socket *lost;
-
-    if (route_of(p) == NULL || p->kind->is_lane || p->is_lookupd || route_is_natter(route_of(p)) ||
-        (p->status != STATUS_STALE && status_fate(p->status) != CLOSES_SLOW))
-        return false;
-    lost = &cluster_io->lost[cluster_io->lost_count++ % CLUSTER_IO_LOST_SOCKETS];
-    reset_socket(lost);
-    lost->fd = fcntl(conn->stream.fd, F_DUPFD_CLOEXEC, 0);
-    if (lost->fd < 0)
-        return false;
-    snprintf(lost->ip, sizeof lost->ip, "%s", p->ip);
-    (void)shutdown(lost->fd, SHUT_RDWR);
-    tcp_socket_leave_loop(conn->worker->loop, &conn->watcher);
-    connection_abort(conn);
-    return true;
-}
-
 /* --- dialling ---------------------------------------------------------------------------------- */
 
 /* Remembers the names that the other node's certificate may have, so that open_lane() can expect the same ones. If
@@ -252,7 +210,7 @@ static void on_dialled(void *arg, const struct dialler_result *result)
     if (attempt->dial_target->skips_tls)
         terms.context = NULL;
     if (result->fd >= 0)
-        reset_lost_sockets(cluster_io, result->peer.ip);
+        lost_sockets_reset(&cluster_io->home->lost_sockets, result->peer.ip);
 
     if (result->fd < 0 || !connection_open(cluster_io->home, &setup)) {
         bool is_absent = result->fd < 0 && result->error.is_absent;
@@ -396,7 +354,7 @@ static void on_accepted(void *arg, const struct listener_accepted *accepted)
     struct cluster_io *cluster_io = arg;
     struct handshake_terms terms = route_handshake_terms(cluster_io, TLS_SERVER);
 
-    reset_lost_sockets(cluster_io, accepted->peer.ip);
+    lost_sockets_reset(&cluster_io->home->lost_sockets, accepted->peer.ip);
     connection_open(cluster_io->home, &(struct connection_setup){.fd = accepted->fd,
                                                                  .address = &accepted->peer,
                                                                  .make = make_accepted_route,
@@ -511,7 +469,6 @@ void cluster_io_stop(struct cluster_io *cluster_io)
 
 void cluster_io_fini(struct cluster_io *cluster_io)
 {
-    reset_lost_sockets(cluster_io, NULL);
     membership_fini(&cluster_io->cluster);
     tls_context_unref(cluster_io->tls[TLS_SERVER]);
     tls_context_unref(cluster_io->tls[TLS_CLIENT]);

@@ -20,16 +20,7 @@
 #include <stdbool.h>
 
 struct attempt;
-struct connection;
 struct worker;
-
-#define CLUSTER_IO_LOST_SOCKETS 16
-
-/* See cluster_io_keep_if_lost(). */
-struct lost_socket {
-    int fd;
-    char ip[ADDRESS_HOST_MAX + 1]; /* empty: a free slot */
-};
 
 struct cluster_io {
     struct worker *home; /* worker 0 */
@@ -41,8 +32,6 @@ struct cluster_io {
     ev_timer failing;           /* reports attempts that could not be started */
     /* Any thread sends this to request stop_the_world(), so that lanes_while_stopped() runs. */
     ev_async stopping;
-    struct lost_socket lost[CLUSTER_IO_LOST_SOCKETS]; /* a ring */
-    unsigned lost_count;                              /* since the start */
 };
 
 /* Creates the cluster if the options of <home> configure one. Call it before any worker runs. False if memory or file
@@ -55,11 +44,6 @@ bool cluster_io_load_tls(struct cluster_io *cluster_io, const struct tls_setting
 
 /* Listens and starts dialling. False on failure, which is logged. */
 bool cluster_io_start(struct cluster_io *cluster_io);
-
-/* Call it for a closing connection. If that is a route to a nats-server that has fallen silent, it frees the connection
- * and returns true, but keeps the socket, and resets it when that server is reachable again. Otherwise the server would
- * reject new routes as duplicates until its next retransmission, which can take as long as the partition. Any worker. */
-bool cluster_io_keep_if_lost(struct cluster_io *cluster_io, struct connection *conn);
 
 /* Closes the port and cancels dials. Existing routes stay until the worker closes its connections. */
 void cluster_io_stop(struct cluster_io *cluster_io);

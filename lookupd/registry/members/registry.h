@@ -151,7 +151,7 @@ bool registry_init(struct registry *registry, const struct registry_options *opt
 void registry_fini(struct registry *registry); /* every session must have been freed */
 
 /* Switches to new options, which must outlive the registry. Running timers keep their old
- * intervals, and registered servers keep their cluster. If no earlier password is valid any more, all sessions close. */
+ * intervals, and registered servers keep their cluster. All sessions close if no earlier password is valid. */
 void registry_set_options(struct registry *registry, const struct registry_options *options);
 
 /* Sets the current time. Call it before passing anything new to the registry. now_ns never goes

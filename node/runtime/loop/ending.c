@@ -10,7 +10,6 @@
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/http_port.h"
 #include "node/runtime/loop/worker.h"
-#include "node/runtime/node.h"
 
 #include <linux/sockios.h>
 #include <stdlib.h>
@@ -181,7 +180,7 @@ void ending_begin(struct connection *conn)
     /* A session also ends with this status to pass its socket on to a new client, for an HTTP request. */
     if (conn->peer->status == STATUS_PEER_CLOSED && http_port_reopen(conn))
         return;
-    if (cluster_io_keep_if_lost(&conn->worker->node->cluster_io, conn))
+    if (lost_sockets_keep(&conn->worker->lost_sockets, conn))
         return;
 
     ending = conn->handshake == NULL || is_refused ? make_ending(conn) : NULL;

@@ -576,6 +576,7 @@ void worker_fini(struct worker *worker)
     ev_loop_destroy(worker->loop);
     pthread_mutex_destroy(&worker->tasks_lock);
     delivery_fini(&worker->shard);
+    lost_sockets_reset(&worker->lost_sockets, NULL);
 }
 
 /* Delivers what other shards have already sent. They may still be sending. */

@@ -16,6 +16,7 @@
 #include "lib/net/tls/queue.h"
 #include "node/broker/api/task.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/runtime/loop/lost_sockets.h"
 #include "node/runtime/loop/polling.h"
 #include "node/runtime/loop/pressure.h"
 #include "node/runtime/loop/shard_rings.h"
@@ -84,6 +85,7 @@ struct worker {
     unsigned count;           /* of all workers */
     _Atomic bool is_stopping; /* tasks with discard() no longer run */
     _Atomic(struct task *) discarded;
+    struct lost_sockets lost_sockets;
 };
 
 static inline struct worker *worker_of(struct shard *shard)
