@@ -303,7 +303,7 @@ describe("the table of the guide", () => {
   /** A release that uses most features, so that each value matters. */
   const base = {
     existingSecret: "passwords",
-    config: { authorization: { token: "sesame" } },
+    config: { authorization: { token: "sesame" }, websocket: { no_tls: true } },
     tls: { issuerRef: { name: "ca" }, clients: { enabled: true }, cluster: { enabled: true, secretName: "cluster" }, leafnodes: { enabled: true } },
     clusterName: "shop",
     external: { type: "LoadBalancer", host: "nats.example.org", publish: ["nats", "leafnodes"] },

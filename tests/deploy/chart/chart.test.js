@@ -62,6 +62,15 @@ describe("values", () => {
     assert.match(refusal("--set", "merge.Service/gate.spec.type=NodePort"), /gate was removed.* Use Service\/node/);
     assert.doesNotMatch(JSON.stringify(render("default", "--set", "lookupd.config.gate=null")), /\bgate\b|\\ngate|port":4162/i);
   });
+  it("for an Ingress do not turn TLS off silently", () => {
+    const values = "accessSecret=users,websocket.enabled=true,websocket.host=a.example.org,tls.clients.enabled=true,tls.clients.secretName=a";
+    assert.match(refusal("--set", values), /Set config\.websocket\.no_tls/);
+    for (const [isPlain, protocol] of [[true, "http"], [false, "https"]]) {
+      const objects = render("default", "--set", `${values},config.websocket.no_tls=${isPlain}`);
+      assert.equal(find(objects, "Service", "shop-natter").spec.ports.find(({ port }) => port === 8080).appProtocol, protocol);
+    }
+  });
+
   it("that do not fit together are refused with advice", () => {
     assert.match(refusal("--set", "external.type=NodePort"), /external\.nodePort: choose a port/);
     assert.match(refusal("--set", "tls.clients.enabled=true"), /tls\.clients: set secretName .* or tls\.issuerRef/);
@@ -469,7 +478,7 @@ describe("published ports", () => {
       ["redis: config.redis.no_auth_user admits everybody",
         { redis: { enabled: true }, config: { authorization: ali, redis: { no_auth_user: "ali" } }, external: external("redis") }],
       ["websocket: there are no users", { websocket: ingress, external: { allowAnonymous: ["nats"] } }],
-      ["websocket: there are no users", { websocket: ingress, external: {}, tls: { clients: certificates } }],
+      ["websocket: there are no users", { websocket: ingress, external: {}, tls: { clients: certificates }, config: { websocket: { no_tls: true } } }],
     ]) assert.equal(verdict({ external: external(), ...values }), expected, JSON.stringify(values));
   });
 

@@ -113,6 +113,9 @@ name: it is the name of the pod
 {{- if and .Values.websocket.host (not .Values.websocket.enabled) -}}
 {{- fail "websocket.host: set websocket.enabled, too" -}}
 {{- end -}}
+{{- if and .Values.websocket.host .Values.tls.clients.enabled (not (hasKey (.Values.config.websocket | default dict) "no_tls")) -}}
+{{- fail "websocket.host: an Ingress normally forwards plain HTTP, which conflicts with tls.clients. Set config.websocket.no_tls to true to serve port 8080 without TLS and client certificates, also for direct clients, or to false if your Ingress connects by HTTPS" -}}
+{{- end -}}
 {{- if and .Values.dns.enabled (not .Values.dns.accounts) -}}
 {{- fail "dns.accounts: name the accounts whose services everybody may look up. Without accounts of your own, that is $G" -}}
 {{- end -}}

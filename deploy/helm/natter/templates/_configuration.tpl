@@ -121,7 +121,7 @@ leafnodes:
 {{- if .Values.websocket.enabled }}
 websocket:
   port: 8080
-  no_tls: {{ or .Values.websocket.host (not .Values.tls.clients.enabled) | empty | not }}
+  no_tls: {{ not .Values.tls.clients.enabled }}
   {{- with .Values.websocket.host }}
   advertise: {{ . }}:{{ (include "natter.port" (list $ "websocket") | fromYaml).ingress.hasTls | ternary 443 80 }}
   ping_interval: 30s

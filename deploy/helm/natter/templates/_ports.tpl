@@ -39,7 +39,7 @@
   protocol: TCP
   servicePort: 8080
   {{- if .Values.websocket.host }}
-  appProtocol: http
+  appProtocol: {{ dig "no_tls" true (.Values.config.websocket | default dict) | empty | ternary "https" "http" }}
   ingress: {hasTls: {{ or .Values.websocket.tlsSecret .Values.websocket.parentRefs | empty | not }}, tlsValue: websocket.tlsSecret}
   {{- else }}
   advertise: WEBSOCKET_ADVERTISE

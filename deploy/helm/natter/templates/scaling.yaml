@@ -31,8 +31,9 @@ spec:
   maxReplicas: {{ .maxReplicas }}
   metrics:
     {{- with .cpuPercent }}
-    - type: Resource
-      resource:
+    - type: ContainerResource
+      containerResource:
+        container: node
         name: cpu
         target: {type: Utilization, averageUtilization: {{ . }}}
     {{- end }}
