@@ -25,7 +25,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
 
     shard->now_ns = now_ns;
     p->heard_ns = now_ns;
-    p->input_kib = min_of(p->input_kib + in.len / 1024, PACE_TICKS_MAX - 1) & 63u;
+    pace_count_input(p, in.len);
     step_end(shard);
     shard->step.sender = p;
     shard->step.blocks_others = p->type == PEER_ROUTE;

@@ -33,10 +33,26 @@ struct report {
     bool is_link; /* the consumer */
     bool is_intake;
     bool is_half_full;
+    bool accepts_credit; /* it is a link with room to spare */
     bool is_full_leaf;
 };
 
 /* --- publishers ------------------------------------------------------------------------------- */
+
+void pace_count_input(struct peer *p, size_t bytes)
+{
+    uint64_t received = (uint32_t)(p->out_msgs - p->credited_msgs);
+    uint64_t credit = min_of(p->credit_kib + received * PACE_CREDIT_KIB, PACE_CREDIT_KIB_MAX);
+
+    p->credited_msgs = (uint32_t)p->out_msgs;
+    p->credit_kib = (uint32_t)(credit - min_of(credit, (bytes + 1023) / 1024));
+    p->input_kib = min_of(p->input_kib + bytes / 1024, PACE_TICKS_MAX - 1) & 63u;
+}
+
+static bool has_credit(const struct peer *p, const struct report *report)
+{
+    return report->accepts_credit && p->credit_kib > 0 && p->type == PEER_CLIENT && !p->is_end_user;
+}
 
 /* Whether any consumer for which the publisher waits is no longer behind. */
 static bool has_caught_up(const struct peer *p)
@@ -83,7 +99,8 @@ static bool is_exempt(const struct peer *p, const struct report *report)
 {
     if (report->is_intake)
         return p->is_worker || p->type == PEER_ROUTE;
-    return is_too_small_to_pause(p, report) || (p->type != PEER_CLIENT && report->is_full_leaf);
+    return is_too_small_to_pause(p, report) || has_credit(p, report) ||
+           (p->type != PEER_CLIENT && report->is_full_leaf);
 }
 
 static void handle_report(struct shard *shard, unsigned from, const struct report *report)
@@ -94,7 +111,7 @@ static void handle_report(struct shard *shard, unsigned from, const struct repor
         shard->pace.behind &= (uint16_t)~report->bit;
         shard->pace.has_ended_pauses = true;
     } else if (report->kind == REPORT_CONGESTED) {
-        if (p != NULL && report->ticks > p->congestion_ticks) {
+        if (p != NULL && report->ticks > p->congestion_ticks && !has_credit(p, report)) {
             p->congestion_ticks = (uint8_t)min_of(report->ticks, 1u + p->input_kib);
             peer_pause(p);
         }
@@ -208,6 +225,11 @@ static bool has_stalled(const struct peer *p)
            p->shard->now_ns > p->blocked_ns + (uint64_t)p->shard->options->write_deadline_ns;
 }
 
+static bool accepts_credit(const struct peer *link, size_t pending)
+{
+    return pending < peer_messages_max(link) / 4 * 3;
+}
+
 static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t pending,
                           const struct pace_consumer *fastest)
 {
@@ -218,6 +240,7 @@ static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t
                             .is_intake = fastest->cid == 0,
                             .is_link = consumer != NULL && consumer->type != PEER_CLIENT};
 
+    report.accepts_credit = report.is_link && accepts_credit(consumer, pending);
     report.is_half_full = consumer != NULL && pending > peer_messages_max(consumer) / 2;
     if (consumer != NULL && has_stalled(consumer)) {
         report.kind = REPORT_KEEPS_UP; /* so the publisher does not wait for it */
@@ -301,6 +324,7 @@ void pace_note_link(const struct peer *link, struct pace_bucket *bucket, size_t 
     if (wait_ns > PACE_TICKS_MAX * PACE_TICK_NS)
         wait_ns = PACE_TICKS_MAX * PACE_TICK_NS;
     bucket->empty_ns = shard->now_ns + wait_ns;
+    report.accepts_credit = accepts_credit(link, pending);
     report.ticks = (uint8_t)(wait_ns / PACE_TICK_NS);
     if (report.ticks > 0)
         send_report(shard, from->client_ref.shard, &report);

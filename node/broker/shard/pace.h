@@ -28,7 +28,9 @@
  *   bucket, it then no longer limits anybody.
  *
  * A pause delays all that a client sends, so bulk transfers have to yield first. A link pauses a publisher for at most
- * one tick, plus one per KiB of its input. Replies cause no pause until the link is nearly full (forward.c).
+ * one tick, plus one per KiB of its input. Replies cause no pause until the link is nearly full (forward.c). A service
+ * may also emit events, so each message that a client receives earns it *credit*: input that no link pauses before it
+ * is three quarters full.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
  * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
@@ -58,6 +60,9 @@ struct source;
 #define PACE_TICK_NS UINT64_C(10000000)
 #define PACE_TICKS_MAX 50     /* for a consumer that is full */
 #define PACE_INPUT_KIB_MIN 32 /* between two pauses, while the consumer has room */
+
+#define PACE_CREDIT_KIB 1024 /* for each received message */
+#define PACE_CREDIT_KIB_MAX 2048
 
 /* The publishers of a congested link may together send this many bytes per tick, which is 6.5 MB/s. */
 #define PACE_CONGESTED_BYTES 65536
@@ -98,6 +103,9 @@ struct pace {
         bool seems_behind; /* the publisher's shard believes that all consumers here are behind */
     } last;
 };
+
+/* Call this before each input of <p>, with its size. */
+void pace_count_input(struct peer *p, size_t bytes);
 
 /* In the next two functions, <least_pending> is the least that a consumer on this shard had pending before the
  * messages, or SIZE_MAX if they reached none. <fastest> is that consumer; it is only read if it is behind. */

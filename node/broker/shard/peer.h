@@ -212,6 +212,8 @@ struct peer {
     uint64_t receiver_shards;    /* that received its last messages, one bit each */
     uint64_t unconfirmed_shards; /* that received any since peer_await_deliveries() */
     uint64_t shards_behind;      /* where all receivers of its last messages are behind */
+    uint32_t credit_kib;         /* see pace.h */
+    uint32_t credited_msgs;      /* <out_msgs> at its last input; it wraps around */
 
     uint64_t cid;
     enum status status;       /* why it closes: see peer_close() and peer_close_in_order() */

@@ -193,6 +193,24 @@ Test(pace, replies_wait_only_for_a_route_that_is_nearly_full)
     cr_expect_gt(paused_ticks(&service->peer), PACE_TICKS_MAX / 2);
 }
 
+Test(pace, events_of_a_service_do_not_wait_for_the_backlog_of_others)
+{
+    struct client *service = consumer(1, "ask");
+
+    fixture.options.cluster_max_pending = 11500000;
+    fill(join(1), "far");
+    for (int i = 0; i < 7; i++) {
+        say(join(1), "PUB ask 0\r\n\r\n");
+        say_large(service, "far", 'x', 1000000);
+        cr_expect_eq(paused_ticks(&service->peer), 0, "request %d", i);
+    }
+    say_large(service, "far", 'x', 1000000);
+    cr_expect_gt(paused_ticks(&service->peer), 0, "it sends more than it was asked for");
+    say(join(1), "PUB ask 0\r\n\r\n");
+    say_large(service, "far", 'x', 100000);
+    cr_expect_gt(paused_ticks(&service->peer), 0, "the route is nearly full");
+}
+
 Test(pace, route_waits_for_one_tick_only)
 {
     struct client *from = join(1);
