@@ -33,7 +33,7 @@ struct report {
     bool is_link; /* the consumer */
     bool is_intake;
     bool is_half_full;
-    bool accepts_credit; /* it is a link with room to spare */
+    bool accepts_credit; /* it is a link that has room to spare, or has stopped */
     bool is_full_leaf;
 };
 
@@ -227,7 +227,7 @@ static bool has_stalled(const struct peer *p)
 
 static bool accepts_credit(const struct peer *link, size_t pending)
 {
-    return pending < peer_messages_max(link) / 4 * 3;
+    return has_stopped(link) || pending < peer_messages_max(link) / 4 * 3;
 }
 
 static void report_behind(struct shard *shard, unsigned to, uint64_t cid, size_t pending,

@@ -30,7 +30,7 @@
  * A pause delays all that a client sends, so bulk transfers have to yield first. A link pauses a publisher for at most
  * one tick, plus one per KiB of its input. Replies cause no pause until the link is nearly full (forward.c). A service
  * may also emit events, so each message that a client receives earns it *credit*: input that no link pauses before it
- * is three quarters full.
+ * is three quarters full, and that a stopped link never pauses.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
  * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */

@@ -209,6 +209,13 @@ Test(pace, events_of_a_service_do_not_wait_for_the_backlog_of_others)
     say(join(1), "PUB ask 0\r\n\r\n");
     say_large(service, "far", 'x', 100000);
     cr_expect_gt(paused_ticks(&service->peer), 0, "the route is nearly full");
+    fake_route_takes(b, 1);
+    pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
+    for (int i = 0; i < 2; i++) {
+        say(join(1), "PUB ask 0\r\n\r\n");
+        say_large(service, "far", 'x', 100000);
+        cr_expect_eq(paused_ticks(&service->peer), 0, "the other node hangs");
+    }
 }
 
 Test(pace, route_waits_for_one_tick_only)
