@@ -132,10 +132,9 @@ static enum status handle_event(struct link *link, const struct route_event *e,
 /* Whether <in> begins with a message that has a CR within its first line. nats-server forwards such subjects. */
 static bool is_message_with_cr(struct bytes in)
 {
-    const char *end = memchr(in.data, '\n', in.len);
+    struct bytes line = bytes_take_until(&in, '\n');
 
-    return outbox_reader_has_payload(in) && end != NULL &&
-           memchr(in.data, '\r', (size_t)(end - in.data - 1)) != NULL;
+    return outbox_reader_has_payload(line) && memchr(line.data, '\r', line.len - 1) != NULL;
 }
 
 /* Handles input that the parser refuses. A message or a line of interest that exceeds the limits is only skipped: it

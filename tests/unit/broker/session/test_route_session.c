@@ -667,6 +667,15 @@ Test(route_session, subject_with_a_carriage_return_does_not_close_the_route)
     cr_expect_eq(fixture.broker.losses.by_reason[LOSS_PUBLISH_DENIED], 1);
 }
 
+Test(route_session, empty_line_is_not_taken_for_a_message_with_a_carriage_return)
+{
+    struct fake_route *b = fake_route_dials_in("b");
+
+    fake_route_say(b, "\nMSG a\r");
+    cr_expect(fake_route_is_cut(b));
+    cr_expect_eq(fixture.broker.losses.by_reason[LOSS_PUBLISH_DENIED], 0);
+}
+
 Test(route_session, too_large_message_does_not_close_the_route)
 {
     size_t size = ROUTE_PAYLOAD_MAX + ROUTE_PAYLOAD_GROWTH_MAX + 1;
