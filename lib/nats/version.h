@@ -7,7 +7,7 @@
 
 /* The only place to change for a release. CMake and deploy/release read this line, and deploy/helm/generate copies
  * the number into the chart and the manifests. */
-#define NATTER_RELEASE "0.9.0"
+#define NATTER_RELEASE "0.10.0"
 
 /* The servers report this in INFO and in events. Clients and peers take it for a version of nats-server, and derive
  * from the number which features they may use. */
@@ -15,7 +15,7 @@
 
 /* The version of all lines that only natter's servers exchange: "natter_proto" in INFO, and in the CONNECT of a leaf
  * node. A node treats a server with another number like a nats-server, so an upgrade across two numbers loses stored
- * messages and waiting jobs. The number therefore stays the same within 1.x. "Later versions" in
+ * messages and waiting jobs. The number therefore stays the same until 2.0. "Compatibility and protocol extensions" in
  * docs/internals/cluster-protocol.md says how to extend the protocol instead. */
 #define NATTER_PROTOCOL 1
 
