@@ -94,6 +94,22 @@ static struct end_user *add_end_user(struct token_issuer *issuer, struct bytes n
     return end_user;
 }
 
+static struct end_user *get_end_user(struct token_issuer *issuer, const char *name, uint64_t now_ns)
+{
+    struct end_user *end_user =
+        table_find(&issuer->end_users.by_name, bytes_hash(bytes_of_str(name)), has_name, name);
+
+    return end_user != NULL ? end_user : add_end_user(issuer, bytes_of_str(name), now_ns);
+}
+
+struct end_user_usage *tokens_get_usage(struct token_issuer *issuer, const char *name,
+                                        uint64_t now_ns)
+{
+    struct end_user *end_user = get_end_user(issuer, name, now_ns);
+
+    return end_user == NULL ? NULL : &end_user->usage;
+}
+
 static void set_duplicates(struct token_user *t, uint32_t count)
 {
     atomic_fetch_add(&t->user.usage->duplicates, count - t->duplicates);
@@ -106,14 +122,13 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
     struct token_user *t = token_user_of(user);
     const struct token_user *before = token_user_of(replaced);
     int64_t max = limit_for(user, t->issuer->limits.connections, END_USER_CONNECTIONS);
-    struct bytes name = bytes_of_str(user->name);
     struct end_user *end_user;
     uint32_t wills;
 
     if (t->end_user != NULL)
         return STATUS_OK;
-    end_user = table_find(&t->issuer->end_users.by_name, bytes_hash(name), has_name, user->name);
-    if (end_user == NULL && (end_user = add_end_user(t->issuer, name, now_ns)) == NULL)
+    end_user = get_end_user(t->issuer, user->name, now_ns);
+    if (end_user == NULL)
         return STATUS_OUT_OF_MEMORY;
     /* Closed connections that wait to publish an MQTT will count only beyond the limit of tokens_may_delay_will(). A
      * connection that already belongs to this end user, and only renews its login, is never refused. */

@@ -56,6 +56,7 @@ struct end_user_usage {
     _Atomic uint32_t subscriptions;
     _Atomic uint32_t duplicates;         /* see tokens_admit_duplicates() */
     _Atomic uint64_t throttled_until_ns; /* see node/broker/shard/step.h */
+    _Atomic uint64_t unshared_ns;        /* work that the other nodes have yet to charge */
 };
 
 struct user {

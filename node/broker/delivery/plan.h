@@ -297,7 +297,7 @@ void plan_note_fanout(struct plan *p, struct shard *shard, const struct plan_cac
 void plan_charge_fanout(struct shard *shard, uint64_t receivers);
 
 /* Notes a batch of <bytes> from the step's end user, who pays for writing it on the node with the most subscribers: see
- * step_set_end_user(). */
+ * step_set_end_user() and cluster/throttle_sharing.h. */
 void plan_note_output(const struct plan *p, struct shard *shard, size_t bytes);
 
 /* For plan.c: whether the filter of a client's format accepts <subject>. Notes in <p> if it cannot decide. */

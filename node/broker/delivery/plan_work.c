@@ -9,6 +9,7 @@
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/cluster/throttle_sharing.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/output/batch.h"
@@ -154,11 +155,16 @@ void plan_charge_fanout(struct shard *shard, uint64_t receivers)
 void plan_note_output(const struct plan *p, struct shard *shard, size_t bytes)
 {
     uint64_t receivers = max_of(max_of(p->subscriber_count, p->member_count), p->largest_fanout);
+    uint64_t new_writes = receivers - min_of(receivers, shard->step.output.writes);
+    uint64_t work_ns =
+        new_writes * STEP_NS_PER_WRITE + receivers * bytes * STEP_ORDINARY_NS_PER_BYTE;
 
     if (receivers < RECEIVERS_COUNTED_MIN)
         return;
-    shard->step.output.writes = max_of(shard->step.output.writes, receivers);
-    shard->step.output.bytes += receivers * bytes;
+    shard->step.output.writes += new_writes;
+    shard->step.output.work_ns += work_ns;
+    if (p->link_count > 0)
+        throttle_sharing_charge(shard->delivery->source.peer, work_ns);
     /* Several messages must fit into the step to share their writes, even if they form no batch. */
     shard->step.added_ns = max_of(shard->step.added_ns, p->member_count * STEP_NS_PER_WRITE / 2);
 }

@@ -13,6 +13,7 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
+#include "node/broker/cluster/throttle_sharing.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/session/link_session.h"
@@ -256,6 +257,8 @@ static enum status on_module_line(struct route *route, const struct route_event 
             module = entry->module;
     }
     bytes_skip(&message.args, " ");
+    if (e->kind == ROUTE_MODULE && bytes_equal_str(name, "tokens"))
+        return throttle_sharing_on_line(route, message.args);
     if (e->kind == ROUTE_MODULE)
         return module->on_line == NULL ? STATUS_OK : module->on_line(&route->link, message.args);
     route->peer.in_msgs++;

@@ -103,12 +103,9 @@ struct end_user_usage *step_set_end_user(struct shard *shard, struct end_user_us
     struct shard_step *step = &shard->step;
     struct end_user_usage *before = step->end_user;
 
-    if (before != NULL && step->output.writes > 0) {
-        step_charge_end_user(before, step_now_ns(shard),
-                             step->output.writes * STEP_NS_PER_WRITE +
-                                 step->output.bytes * STEP_ORDINARY_NS_PER_BYTE);
-    }
-    step->output.writes = step->output.bytes = 0;
+    if (before != NULL && step->output.writes > 0)
+        step_charge_end_user(before, step_now_ns(shard), step->output.work_ns);
+    step->output.writes = step->output.work_ns = 0;
     step->end_user = end_user;
     return before;
 }

@@ -69,7 +69,7 @@ struct shard_step {
     struct end_user_usage *end_user; /* whose input or stored messages these are; or NULL */
     struct {
         uint64_t writes;
-        uint64_t bytes;
+        uint64_t work_ns;
     } output;                  /* that its messages will cause */
     const struct peer *sender; /* of the input, or NULL */
     uint64_t begun_ns;

@@ -1,6 +1,7 @@
 /* A user with a token cannot harm the others in its account, and the defences leave legitimate traffic alone. */
 #include "node/config/tokens.h"
 #include "tests/unit/broker/fake_leaf.h"
+#include "tests/unit/broker/fake_route.h"
 #include "tests/unit/broker/login/token_users.h"
 
 TestSuite(end_users, .init = begin, .fini = fixture_close);
@@ -157,6 +158,65 @@ Test(end_users, fanout_behind_a_leaf_connection_is_throttled_up_to_a_limit)
     say_large(ann, "chat", 'x', 200);
     cr_expect_gt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
     cr_expect_lt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 5 * CLOCK_NS_PER_SEC);
+}
+
+static struct fake_route *join_node_with_large_room(void)
+{
+    struct fake_route *b;
+
+    cluster_options(&fixture.options);
+    cr_assert(cluster_begin());
+    fixture.broker.wall_ns = NULL; /* so that pass() advances it */
+    b = natter_dials_in("b");
+    fake_route_say(b, "RS+ WEB chat 8192\r\n");
+    return b;
+}
+
+Test(end_users, fanout_is_charged_at_other_nodes_even_before_the_user_connects_there)
+{
+    struct fake_route *b, *stock;
+    struct client *eve;
+    const char *line;
+
+    trust(OWN);
+    b = join_node_with_large_room();
+    stock = fake_route_dials_in("c");
+    say(eve = end_user("e ve", ""), "PUB chat 0\r\n\r\n");
+    cr_assert_not_null(line = strstr(fake_route_heard(b), "MOD tokens CHARGE "));
+    line = text_of("%.*s\n", (int)strcspn(line, "\n"), line);
+    cr_expect_null(strstr(fake_route_heard(stock), "MOD"));
+    leave(eve);
+    trust(OWN); /* forgets the end users */
+
+    fake_route_say(
+        b, "MOD tokens CHARGE 9000000000000000000 900000000 1 616e6e\r\nMOD tokens LATER\r\n");
+    fake_route_say(b, line);
+    cr_expect_null(strstr(fake_route_heard(b), "MOD"));
+    cr_expect_eq(step_end_user_wait_ns(client_end_user(end_user("ann", "")), fixture.now_ns), 0);
+    eve = end_user("e ve", "");
+    cr_expect_gt(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns), 0);
+    pass(0.5);
+    cr_expect_eq(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns), 0,
+                 "only half counts");
+    pass(2);
+    fake_route_say(b, line);
+    cr_expect_eq(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns), 0, "it is too old");
+    fake_route_sayf(b, "MOD tokens CHARGE 1 1 1 %03000d\r\n", 1);
+    cr_expect_eq(fake_route_status(b), STATUS_BAD_ARGUMENTS);
+}
+
+Test(end_users, backends_and_visitors_with_a_shared_name_are_not_charged_at_other_nodes)
+{
+    struct fake_route *b;
+    const char *sent;
+
+    trust(OWN ", limits { max_connections: -1 }");
+    b = join_node_with_large_room();
+    say(end_user("guest", ""), "PUB chat 0\r\n\r\n");
+    say(join_as(0, "backend"), "PUB chat 0\r\n\r\n");
+    sent = fake_route_heard(b);
+    cr_expect_eq(count_of(sent, "RMSG WEB chat"), 2);
+    cr_expect_null(strstr(sent, "CHARGE"));
 }
 
 Test(end_users, renewals_that_another_thread_verifies_are_throttled)
