@@ -283,6 +283,15 @@ size_t outbox_memory_bytes(const struct outbox *o)
     return bytes;
 }
 
+size_t outbox_pinned_bytes(const struct outbox *o)
+{
+    size_t bytes = 0;
+
+    for (const struct slice *s = o->first; s != NULL; s = s->next)
+        bytes += SLICE_BYTES + s->block->capacity / s->block->refs;
+    return bytes;
+}
+
 void outbox_clear(struct outbox *o, struct slice_pool *slices)
 {
     outbox_consume(o, slices, o->pending);

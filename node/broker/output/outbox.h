@@ -116,6 +116,9 @@ bool outbox_compact(struct outbox *o, struct slice_pool *slices, struct block_po
  * share counts a thousandth for each of them. Visits each slice. */
 size_t outbox_memory_bytes(const struct outbox *o);
 
+/* The same, but including the unused parts of the blocks, which the outbox also keeps in memory. */
+size_t outbox_pinned_bytes(const struct outbox *o);
+
 /* Discards all pending bytes. */
 void outbox_clear(struct outbox *o, struct slice_pool *slices);
 

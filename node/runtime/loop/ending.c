@@ -9,6 +9,7 @@
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/http_port.h"
+#include "node/runtime/loop/unfinished_logins.h"
 #include "node/runtime/loop/worker.h"
 
 #include <linux/sockios.h>
@@ -204,6 +205,7 @@ void ending_begin(struct connection *conn)
     }
     start_write_deadline(conn);
     ending->delivers_by_ns = discards ? 0 : ending->ends_by_ns;
+    unfinished_logins_count(conn, 0);
     write_unsent(conn);
 }
 

@@ -3,6 +3,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/runtime/loop/ending.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/http_port.h"
 #include "node/runtime/loop/password_verifier.h"
@@ -30,6 +31,11 @@ static size_t input_bytes(struct connection *conn)
     return copies * conn->cut_len + (opening == NULL ? 0 : 2 * opening->received.cap);
 }
 
+static size_t output_bytes(const struct peer *p)
+{
+    return p->blocked_ns == 0 ? p->outbox.pending : outbox_pinned_bytes(&p->outbox);
+}
+
 static size_t credential_bytes(struct peer *p)
 {
     const struct connect_options *connect =
@@ -44,11 +50,15 @@ size_t unfinished_logins_bytes(struct connection *conn)
 {
     struct peer *p = conn->peer;
 
+    if (p == NULL && conn->ending->is_limited && conn->ending->unsent.outbox.pending > 0)
+        return outbox_pinned_bytes(&conn->ending->unsent.outbox) +
+               stream_memory_bytes(&conn->stream);
     if (p == NULL || has_logged_in(p))
         return 0;
     /* The structs of a leaf node count, because max_connections limits leaf nodes only after their login. It limits
      * clients from the start. */
-    return input_bytes(conn) + credential_bytes(p) + stream_memory_bytes(&conn->stream) +
+    return input_bytes(conn) + output_bytes(p) + credential_bytes(p) +
+           stream_memory_bytes(&conn->stream) +
            (p->type == PEER_LEAF ? sizeof *conn + sizeof(struct leaf) : 0);
 }
 
@@ -72,8 +82,8 @@ void unfinished_logins_count(struct connection *conn, size_t before)
         worker->shard.must_end_turn = true;
 }
 
-/* Returns the limit for the logins that wait for their check. Thousands of clients can reconnect at once, all to one
- * worker, so <usual_bytes> applies only under memory pressure. */
+/* Returns the limit for the connections that wait for their check, or to finish a response. Thousands of clients can
+ * reconnect or download natter.js at once, all at one worker, so <usual_bytes> applies only under memory pressure. */
 static uint64_t waiting_limit_bytes(struct worker *worker, uint64_t usual_bytes)
 {
     struct pressure_end *end = &worker->pressure;
@@ -90,7 +100,7 @@ static uint64_t waiting_limit_bytes(struct worker *worker, uint64_t usual_bytes)
  * the newest connection. */
 static void close_oldest(struct worker *worker, uint64_t bytes_max)
 {
-    uint64_t sums[2] = {0}; /* of those that send, and those that wait for their check */
+    uint64_t sums[2] = {0}; /* of those that send, and those that wait */
     const uint64_t limits[2] = {bytes_max, waiting_limit_bytes(worker, bytes_max)};
 
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
@@ -100,6 +110,11 @@ static void close_oldest(struct worker *worker, uint64_t bytes_max)
         next = conn->next;
         if (bytes == 0)
             continue;
+        if (p == NULL) {
+            if ((sums[1] += bytes) > limits[1])
+                connection_abort(conn);
+            continue;
+        }
         if (!p->is_closing && (sums[peer_is_waiting(p)] += bytes) > limits[peer_is_waiting(p)])
             peer_close(p, STATUS_UNFINISHED_LOGIN);
         if (p->is_closing) /* all others could be read before its next turn */

@@ -1,8 +1,9 @@
 /* unfinished_logins: limits the memory of all connections that have not logged in, on all ports of a worker.
  *
  * They may have a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond that, the
- * oldest are closed without an error, so that clients try again. Those that wait for the check of their credentials
- * may have as much again, and more while the node has room, since thousands of clients can reconnect at once.
+ * oldest are closed without an error, so that clients try again. Those that wait for the check of their credentials,
+ * or only finish writing a response, may have as much again, and more while the node has room, since thousands of
+ * clients can reconnect at once.
  *
  * Threads   the connection's worker
  * Cost      One walk through the worker's connections each time a quarter of the limit has arrived. */
@@ -13,8 +14,8 @@
 
 #define UNFINISHED_LOGINS_BYTES (UINT64_C(256) << 20)
 
-/* Returns the bytes of a connection's input, handshakes and credentials, and of a leaf node's state.
- * 0 if it has logged in, or its session has ended. */
+/* Returns the bytes of a connection's input, output, handshakes and credentials, and of a leaf node's state.
+ * 0 if it has logged in, or its session has ended and its output is written. */
 size_t unfinished_logins_bytes(struct connection *connection);
 
 /* Call it after opening or reading, with that number from <before>. Ends the turn early if the limit needs checking. */

@@ -117,6 +117,19 @@ it('admits 3,000 end users with large tokens who arrive at the same moment', { s
     t.diagnostic(`${peakMbOf(node.pid).toFixed()} MB`);
 });
 
+it('serves 3,000 simultaneous downloads of natter.js within max_memory', { skip }, async (t) => {
+    const node = await startMember(t, NODE);
+    const script = await (await fetch(`http://127.0.0.1:${node.websocketPort}/natter.js`)).text();
+    const sockets = Array.from({ length: 3000 }, () => listen(dial(node.websocketPort)));
+    await until(() => sockets.every(({ connecting }) => !connecting));
+    node.signal('SIGSTOP');
+    for (const socket of sockets) socket.write('GET /natter.js HTTP/1.1\r\nHost: a\r\n\r\n');
+    node.signal('SIGCONT');
+    await until(() => sockets.every(({ isClosed }) => isClosed));
+    assert.equal(sockets.filter(({ text }) => text.endsWith(script.slice(-100))).length, sockets.length);
+    assert.ok(peakMbOf(node.pid) < MEMORY_MB, `${peakMbOf(node.pid)} MB`);
+});
+
 it('counts the guesses of each client behind a trusted proxy of a daemon', withCluster(async (cluster) => {
     const daemon = await cluster.daemon({ http: 'trusted_proxies: [ "127.0.0.1" ], users: [ { user: a, password: b, role: viewer } ]' });
     const ask = async (ip, login) => (await fetch(`${daemon.url}/nodes`,

@@ -38,13 +38,12 @@ static void allow_files(rlim_t count)
 }
 
 /* With the large segments of the loopback interface, the node's socket would accept the whole message. */
-static void open_narrow(struct wire *wire)
+static void open_narrow(struct wire *wire, uint16_t port)
 {
-    struct sockaddr_in address = {.sin_family = AF_INET,
-                                  .sin_port = htons(node_port(node)),
-                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int segment_bytes = 536;
-    int receive_bytes = 4096;
+    int receive_bytes = 2048;
     int on = 1;
 
     *wire = (struct wire){.fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
@@ -59,7 +58,7 @@ static struct stream subscribe_with_tls(struct tls_context *context)
     struct secure secure;
     struct wire wire;
 
-    open_narrow(&wire);
+    open_narrow(&wire, node_port(node));
     cr_assert(wire_expect_info(&wire));
     cr_assert(secure_begin(&secure, &wire, context, "localhost"));
     cr_assert(secure_send(&secure, "CONNECT {\"verbose\":false}\r\nSUB news 1\r\nPING\r\n"));
@@ -99,6 +98,52 @@ Test(bursts, one_message_to_many_tls_subscribers_that_do_not_read_closes_nobody)
     cr_expect(node_end(node)); /* completes the log */
     cr_expect_eq(node_log_count(node, "memory.closed"), 0);
     cr_expect_eq(node_log_count(node, "memory.pressure"), 0);
+}
+
+/* --- unauthenticated clients that do not read --- */
+
+enum { UNAUTHENTICATED = 4000 };
+
+/* <block> begins the configuration of a port. */
+static void expect_bounded_responses(const char *block, const char *request)
+{
+    static struct wire wires[UNAUTHENTICATED];
+    uint16_t port = node_free_port();
+    char config[300];
+
+    if (!node_has_steady_memory())
+        return;
+    allow_files(UNAUTHENTICATED + 1000);
+    snprintf(config, sizeof config,
+             "max_memory: 64mb, write_deadline: 300s, authorization { token: x, timeout: 300 }\n"
+             "%s port: %u }\n",
+             block, port);
+    node = node_start(config);
+    cr_assert(node_logs(node, "Server is ready"));
+    for (int i = 0; i < UNAUTHENTICATED; i++) {
+        open_narrow(&wires[i], port);
+        wire_send_text(&wires[i], request);
+        cr_assert_eq(
+            poll(&(struct pollfd){.fd = wires[i].fd, .events = POLLIN}, 1, NODE_DEADLINE_MS), 1);
+    }
+    cr_expect_leq(node_peak_kib(node), LIMIT_KIB, "peak: %lld KiB", (long long)node_peak_kib(node));
+    for (int i = 0; i < UNAUTHENTICATED; i++)
+        wire_close(&wires[i]);
+}
+
+Test(bursts, unread_downloads_of_the_javascript_client_stay_within_max_memory)
+{
+    expect_bounded_responses("websocket { no_tls: true, http: true,",
+                             "GET /natter.js HTTP/1.1\r\nHost: a\r\n\r\n");
+}
+
+Test(bursts, unread_redis_errors_stay_within_max_memory)
+{
+    char commands[4501] = {0};
+
+    for (size_t i = 0; i < sizeof commands - 1; i++)
+        commands[i] = "a\r\n"[i % 3];
+    expect_bounded_responses("redis {", commands);
 }
 
 /* --- rings between shards --- */
