@@ -11,12 +11,6 @@
 /* Covers the age of an idle reader's id, and the time that a browser needs to leave a silent node. */
 #define RECENT_NS (120 * CLOCK_NS_PER_SEC)
 
-/* The part of a rule that one end user uses. */
-struct share {
-    struct entry_set set; /* first */
-    uint64_t end_user;
-};
-
 /* --- orders ----------------------------------------------------------------------------------- */
 
 int entry_key_compare(struct entry_key a, struct entry_key b)

@@ -403,6 +403,13 @@ void subject_move(struct store *store, struct subject *s, struct rule *rule);
 struct entry_set *entry_set_of(const struct entry *e);
 uint64_t entry_bytes(const struct entry *e);
 
+/* The part of a rule that one end user uses. */
+struct share {
+    struct entry_set set; /* first */
+    uint64_t end_user;
+    uint64_t departures_until_ns; /* see defer_departure() in presence.c */
+};
+
 /* Both return the share of an end user, or NULL for end user 0. The second adds a missing one if memory allows. */
 struct entry_set *share_find(const struct table *shares, uint64_t end_user);
 struct entry_set *share_get(struct table *shares, uint64_t end_user);

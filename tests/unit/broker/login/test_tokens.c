@@ -724,6 +724,30 @@ Test(tokens, holds_of_deleted_values_leave_room_for_other_end_users)
     cr_expect_str_eq(probe_value(holder->account, "c.ann"), "a");
 }
 
+Test(tokens, many_presence_values_of_an_end_user_end_gradually_and_delay_no_others)
+{
+    struct client *eve, *ann;
+    struct account *account;
+
+    trust_with_rule("ends_with_client: true, grace: 1s");
+    eve = end_user("eve", "");
+    ann = end_user("ann", "");
+    account = ann->account;
+    for (int i = 0; i < 320; i++)
+        sayf(i < 300 ? eve : ann, "PUB c.%d 1\r\nb\r\n", i);
+    leave(eve);
+    leave(ann);
+    pass(1.1);
+    cr_expect(probe_figures(account).values >= 250 && probe_figures(account).values <= 275);
+    for (int i = 300; i < 320; i++)
+        cr_expect_str_neq(probe_value(account, text_of("c.%d", i)), "b");
+    eve = end_user("eve", "");
+    for (int i = 0; i < 100; i++)
+        sayf(eve, "PUB c.%d 1\r\nb\r\n", i);
+    pass(3);
+    cr_expect_eq(probe_figures(account).values, 100, "those that are held again stay");
+}
+
 Test(tokens, end_user_cannot_roll_up_a_history)
 {
     struct client *ann;
