@@ -29,6 +29,7 @@ struct ending {
     bool is_written;         /* nothing is left to write: waits for the other side */
     bool is_delivering;      /* waits only for the kernel to send the rest */
     bool is_limited;         /* counts towards LINGERING_MAX */
+    bool lacks_login;        /* its output counts for unfinished_logins.h */
     bool is_of_nats_client;  /* over TCP or WebSocket */
     bool is_of_end_user;     /* the client was an end user with a token */
     struct account *account; /* of a client; otherwise NULL */

@@ -50,7 +50,7 @@ size_t unfinished_logins_bytes(struct connection *conn)
 {
     struct peer *p = conn->peer;
 
-    if (p == NULL && conn->ending->is_limited && conn->ending->unsent.outbox.pending > 0)
+    if (p == NULL && conn->ending->lacks_login && conn->ending->unsent.outbox.pending > 0)
         return outbox_pinned_bytes(&conn->ending->unsent.outbox) +
                stream_memory_bytes(&conn->stream);
     if (p == NULL || has_logged_in(p))
