@@ -220,9 +220,10 @@ enum {
 };
 
 /* Delivers messages to one subject to the plain subscriptions of this node's clients. It causes no backpressure.
- * Other shards drop a value or a notice unless check() finds its <number> current. Not within a delivery. */
-void delivery_publish_stored(struct shard *shard, struct account *account, unsigned flags,
-                             uint64_t number, const struct event *messages, uint32_t count);
+ * Other shards drop a value or a notice unless check() finds its <number> current. Not within a delivery. Returns an
+ * estimate of the number of subscribers. */
+uint32_t delivery_publish_stored(struct shard *shard, struct account *account, unsigned flags,
+                                 uint64_t number, const struct event *messages, uint32_t count);
 
 /* --- clients ---------------------------------------------------------------------------------- */
 

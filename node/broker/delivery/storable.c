@@ -1,5 +1,6 @@
 #include "node/broker/delivery/storable.h"
 
+#include "lib/base/minmax.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
@@ -309,8 +310,8 @@ static uint32_t publish_stored_batch(struct shard *shard, const struct event *me
 }
 
 /* The store may call this at the end of another batch, whose caller still needs that batch's source and trace. */
-void delivery_publish_stored(struct shard *shard, struct account *account, unsigned flags,
-                             uint64_t number, const struct event *messages, uint32_t count)
+uint32_t delivery_publish_stored(struct shard *shard, struct account *account, unsigned flags,
+                                 uint64_t number, const struct event *messages, uint32_t count)
 {
     bool is_for_readers = (flags & STORED_FOR_READERS) != 0;
     struct delivery *d = shard->delivery;
@@ -319,6 +320,7 @@ void delivery_publish_stored(struct shard *shard, struct account *account, unsig
     struct message_trace *trace = shard->trace;
     enum loss last_loss = shard->last_loss;
     struct source from = {.account = account, .kind = SOURCE_STORED};
+    uint32_t subscribers = 0;
 
     assert(current.plan == NULL);
     from.flags = is_for_readers                 ? MESSAGE_FOR_READERS
@@ -332,6 +334,8 @@ void delivery_publish_stored(struct shard *shard, struct account *account, unsig
         from.release_number = number + done;
         if (!delivery_begin_batch(shard, &from, messages->subject, NULL))
             break;
+        subscribers =
+            (uint32_t)max_of(d->current.plan->subscriber_count, d->current.plan->member_count);
         d->current.number = is_for_readers ? 0 : number;
         if ((flags & STORED_ON_THIS_SHARD) != 0)
             d->current.rule.plain = TO_HERE;
@@ -340,4 +344,5 @@ void delivery_publish_stored(struct shard *shard, struct account *account, unsig
     d->source = source;
     shard->trace = trace;
     shard->last_loss = last_loss;
+    return subscribers;
 }

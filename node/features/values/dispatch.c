@@ -15,6 +15,11 @@
 #define PROBED_BYTES_MAX ((size_t)1 << 20) /* of subjects */
 #define RECENT_PROBES 1024                 /* slots of the cache that skips repeated subjects */
 
+#define NOTICE_BURST 25 /* of one end user under one rule; then one per round */
+#define ROUND_NS (250 * CLOCK_NS_PER_MS)
+#define ROUND_DELIVERIES 10000
+#define BULK_BYTES_MAX (DISPATCH_BYTES_MAX / 4)
+
 const char *const value_end_names[] = {"expired", "evicted", "client_gone", "node_lost"};
 
 /* A copy of a history message, a value or a notice, which can be published after the store is unlocked. */
@@ -88,13 +93,15 @@ void dispatch_free(struct queued_message *first)
     }
 }
 
-static void publish_one(struct store *store, struct shard *shard, const struct queued_message *n,
-                        unsigned flags)
+/* Returns the number of subscribers. */
+static uint32_t publish_one(struct store *store, struct shard *shard,
+                            const struct queued_message *n, unsigned flags)
 {
     struct event message = event_of(n);
 
-    if (shard_view(shard).has_clients)
-        delivery_publish_stored(shard, store->account, flags, n->number, &message, 1);
+    if (!shard_view(shard).has_clients)
+        return 0;
+    return delivery_publish_stored(shard, store->account, flags, n->number, &message, 1);
 }
 
 /* --- values and notices ----------------------------------------------------------------------- */
@@ -134,39 +141,88 @@ void dispatch_publish_value(struct store *store, struct shard *shard, struct byt
     free(n);
 }
 
-void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why)
+/* Counts a notice for <share>, which may be NULL. False if that exceeds its burst. */
+static bool admit_notice(const struct store *store, struct share *share)
+{
+    if (share == NULL)
+        return true;
+    if (share->notices_until_ns > store->now_ns + (NOTICE_BURST - 1) * ROUND_NS)
+        return false;
+    share->notices_until_ns = max_of(share->notices_until_ns, store->now_ns) + ROUND_NS;
+    return true;
+}
+
+static void append_notice(struct store *store, struct queued_message *n)
+{
+    n->next = NULL;
+    n->number = ++store->node->number;
+    *(store->notices == NULL ? &store->notices : store->notices_end) = n;
+    store->notices_end = &n->next;
+    store->queued_bytes += bytes_of_queued(n);
+}
+
+void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why,
+                           struct share *share)
 {
     struct event empty = {.subject = subject, .payload = bytes_of("", 0)};
-    struct queued_message *n = store->queued_bytes > DISPATCH_BYTES_MAX
-                                   ? NULL
-                                   : copy_as_stored(&empty, 0, value_end_names[why]);
+    bool is_bulk = !admit_notice(store, share);
+    bool is_full =
+        is_bulk ? store->bulk.bytes > BULK_BYTES_MAX : store->queued_bytes > DISPATCH_BYTES_MAX;
+    struct queued_message *n = is_full ? NULL : copy_as_stored(&empty, 0, value_end_names[why]);
 
     if (n == NULL) {
         log_ratelimited(LOG_WARN, "last_value.notice_dropped", "account=\"%s\" subject=\"%.*s\"",
                         store->name, BYTES_ARG(subject));
         return;
     }
-    n->number = ++store->node->number;
-    *(store->notices == NULL ? &store->notices : store->notices_end) = n;
-    store->notices_end = &n->next;
-    store->queued_bytes += bytes_of_queued(n);
+    if (is_bulk) {
+        *(store->bulk.first == NULL ? &store->bulk.first : store->bulk.end) = n;
+        store->bulk.end = &n->next;
+        store->bulk.bytes += bytes_of_queued(n);
+    } else {
+        append_notice(store, n);
+    }
     store_maintain_in(store, 0);
 }
 
 /* Unlocks the store, and publishes its first notice. Drops the notice if the subject has a value again, since
- * subscribers would take it for the end of the new value. */
-static void publish_notice(struct store *store, struct shard *home)
+ * subscribers would take it for the end of the new value. Returns the number of subscribers. */
+static uint32_t publish_notice(struct store *store, struct shard *home)
 {
     struct queued_message *n = store->notices;
     bool is_outdated = subject_has_value(subject_find(store, event_of(n).subject));
+    uint32_t subscribers;
 
     store->notices = n->next;
     store->ended[SHARD_HOME] = max_of(store->ended[SHARD_HOME], n->number);
     store->queued_bytes -= bytes_of_queued(n);
     store_write_end(store, home);
-    if (!is_outdated)
-        publish_one(store, home, n, STORED_NOTICE);
+    subscribers = is_outdated ? 0 : publish_one(store, home, n, STORED_NOTICE);
     free(n);
+    return subscribers;
+}
+
+/* Ends the round if it is complete, and sets the timer for the next one. Returns whether a bulk notice is due. */
+static bool schedule_bulk(struct store *store)
+{
+    if (store->bulk.deliveries >= (store->bulk.first == NULL ? 1 : ROUND_DELIVERIES)) {
+        store->bulk.deliveries = 0;
+        store->bulk.due_ns = store->now_ns + ROUND_NS;
+    }
+    if (store->bulk.first != NULL && store->bulk.due_ns > store->now_ns)
+        store_maintain_in(store, store->bulk.due_ns - store->now_ns);
+    return store->bulk.first != NULL && store->bulk.due_ns <= store->now_ns;
+}
+
+/* Unlocks the store, which must have no other notices. */
+static void publish_bulk_notice(struct store *store, struct shard *home)
+{
+    struct queued_message *n = store->bulk.first;
+
+    store->bulk.first = n->next;
+    store->bulk.bytes -= bytes_of_queued(n);
+    append_notice(store, n);
+    store->bulk.deliveries += publish_notice(store, home);
 }
 
 /* --- history messages ------------------------------------------------------------------------- */
@@ -404,6 +460,8 @@ void dispatch_publish(struct store *store, struct shard *home, bool with_notices
             rewind_readers(store, home);
         } else if (with_notices && store->notices != NULL) {
             publish_notice(store, home);
+        } else if (with_notices && schedule_bulk(store)) {
+            publish_bulk_notice(store, home);
         } else {
             store_write_end(store, home);
             return;

@@ -16,9 +16,13 @@
  * Notices. Here a notice is an empty message whose header says why a value has ended. Values end under the store's
  * lock, where nothing may be published, so notices wait in a list.
  *
+ * Bulk notices. Thousands of an end user's values can end at once, by a disconnect, expiry or eviction, and each notice
+ * goes to all subscribers. Beyond a small burst, that user's notices therefore wait in a second list. It is published
+ * in rounds with a limited number of deliveries, which share their writes.
+ *
  * Threads    The first four functions need the store's lock. The next three take it themselves.
  * Limits     DISPATCH_BYTES_MAX for each account. Beyond half of that, readers rewind. Beyond all of it, notices are
- *            logged and dropped. */
+ *            logged and dropped. Bulk notices may use a further quarter. */
 #ifndef NATTER_NODE_FEATURES_VALUES_DISPATCH_H
 #define NATTER_NODE_FEATURES_VALUES_DISPATCH_H
 
@@ -43,8 +47,9 @@ enum rewind_scope { REWIND_ALL, REWIND_PROBED };
 /* The name of each enum value_end, as notices and HOLD lines have it. */
 extern const char *const value_end_names[];
 
-/* Queues the notice that the value of <subject> has ended. */
-void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why);
+/* Queues the notice that the value of <subject> has ended. <share> is that of its end user, or NULL. */
+void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why,
+                           struct share *share);
 
 /* Queues a copy of a history message, if the store has readers. Call it before sequences_note_messages(). If <message>
  * is NULL, there is nothing to copy, and readers will rewind at this stamp. */

@@ -8,9 +8,6 @@
 /* An end user may use this part of the room. Holds can outlive their values, so they need a share of their own. */
 #define SHARE_PART 8
 
-#define DEPARTURE_INTERVAL_NS (250 * CLOCK_NS_PER_MS)
-#define DEPARTURES_PER_INTERVAL 25 /* of one end user under one rule */
-
 /* A node of a tree that is sorted by time, and then by change number. In the trees <changed>, all times are 0. */
 struct place {
     struct tree_node node; /* first */
@@ -28,7 +25,6 @@ struct held {
     uint32_t holders[HOLD_DIRECTIONS];
     enum value_end why; /* the last hold has ended */
     bool lingers;       /* its grace time is over */
-    bool is_deferred;   /* by defer_departure() */
 };
 
 struct holder {
@@ -92,7 +88,6 @@ static void begin_wait(struct store *store, struct held *h, bool lingers)
     uint64_t wait_ns = lingers ? LINGER_NS : grace_of(h->subject);
 
     h->lingers = lingers;
-    h->is_deferred = false;
     take_place(store, &store->presence->due, &h->due, store->now_ns + wait_ns);
     store_maintain_in(store, wait_ns);
 }
@@ -142,35 +137,12 @@ static struct held *get_held(struct store *store, struct subject *s)
     return s->held;
 }
 
-/* Each value that ends causes a notice to all subscribers, so an end user with thousands could stall the node by
- * disconnecting. Its values therefore end in small groups, whose notices share their writes. Returns true if <h> has to
- * wait for a later group. */
-static bool defer_departure(struct store *store, struct held *h)
-{
-    const struct subject *s = h->subject;
-    struct share *share = h->is_deferred || grace_of(s) == 0 || !subject_has_value(s)
-                              ? NULL
-                              : (struct share *)share_find(&s->rule->shares, s->value->end_user);
-    uint64_t due_ns;
-
-    if (share == NULL)
-        return false;
-    due_ns = max_of(share->departures_until_ns, store->now_ns);
-    share->departures_until_ns = due_ns + DEPARTURE_INTERVAL_NS / DEPARTURES_PER_INTERVAL;
-    h->is_deferred = due_ns >= store->now_ns + DEPARTURE_INTERVAL_NS;
-    if (h->is_deferred)
-        take_place(store, &store->presence->due, &h->due, due_ns - due_ns % DEPARTURE_INTERVAL_NS);
-    return h->is_deferred;
-}
-
 /* Drops the value. Then <h> lingers if it has ever had a holder and has not lingered yet. Otherwise it is freed. */
 static void end_wait(struct store *store, struct held *h)
 {
     struct presence *p = store->presence;
     struct subject *s = h->subject;
 
-    if (defer_departure(store, h))
-        return;
     leave_place(&p->due, &h->due);
     if (grace_of(s) > 0 && subject_has_value(s))
         store_end(store, s->value, h->why);

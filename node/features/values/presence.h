@@ -13,7 +13,7 @@
  *
  * Threads    All functions need the store's lock.
  * Limits     The holds of an account may take max_last_value_bytes, and an eighth of the node's memory. One end user
- *            may use an eighth of that, and its values end at 100 per second. */
+ *            may use an eighth of that. */
 #ifndef NATTER_NODE_FEATURES_VALUES_PRESENCE_H
 #define NATTER_NODE_FEATURES_VALUES_PRESENCE_H
 

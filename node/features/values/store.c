@@ -145,7 +145,8 @@ void store_end(struct store *store, struct entry *e, enum value_end why)
     struct subject *s = e->subject;
 
     if (s->value == e && subject_has_value(s) && !s->rule->is_retained && !s->rule->is_retired)
-        dispatch_queue_notice(store, subject_name(s), why);
+        dispatch_queue_notice(store, subject_name(s), why,
+                              (struct share *)share_find(&s->rule->shares, e->end_user));
     entry_remove(store, e);
 }
 
@@ -564,7 +565,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
         tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
     /* Otherwise subscribers would show a value that the store does not have. */
     if (subject_has_value(s) ? ends_value && !rule->is_retained : rule->grace_ns > 0)
-        dispatch_queue_notice(store, name, VALUE_EVICTED);
+        dispatch_queue_notice(store, name, VALUE_EVICTED, NULL);
     if (ends_value && s != NULL)
         subject_drop_value(store, s);
     a->has_won = false;

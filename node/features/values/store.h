@@ -230,6 +230,13 @@ struct store {
     struct queued_message *notices;
     struct queued_message **notices_end;
     uint64_t queued_bytes;
+    struct {
+        struct queued_message *first;
+        struct queued_message **end;
+        uint64_t bytes;
+        uint64_t due_ns;     /* of the next round */
+        uint64_t deliveries; /* in this round; only for the home shard */
+    } bulk;
     /* For each shard, the highest update number that it has delivered for a subject without a value. */
     uint64_t ended[SHARDS_MAX];
     uint64_t released;     /* the last release number */
@@ -407,7 +414,7 @@ uint64_t entry_bytes(const struct entry *e);
 struct share {
     struct entry_set set; /* first */
     uint64_t end_user;
-    uint64_t departures_until_ns; /* see defer_departure() in presence.c */
+    uint64_t notices_until_ns; /* a leaky bucket: see admit_notice() in dispatch.c */
 };
 
 /* Both return the share of an end user, or NULL for end user 0. The second adds a missing one if memory allows. */

@@ -83,7 +83,7 @@ static enum account_use find_use(const void *state)
     bool is_empty;
 
     account_lock_read(&store->lock);
-    is_empty = store->subjects == NULL && store->notices == NULL;
+    is_empty = store->subjects == NULL && store->notices == NULL && store->bulk.first == NULL;
     account_lock_read_end(&store->lock);
     if (!is_empty)
         return ACCOUNT_IN_USE;
@@ -106,6 +106,7 @@ static void free_store(void *state)
     rules_free(store->rules);
     sequences_free(store);
     dispatch_free(store->notices);
+    dispatch_free(store->bulk.first);
     LIST_REMOVE(store);
     account_view(store->account).states[values_slot] = NULL;
     free(store->reviewed);

@@ -724,28 +724,45 @@ Test(tokens, holds_of_deleted_values_leave_room_for_other_end_users)
     cr_expect_str_eq(probe_value(holder->account, "c.ann"), "a");
 }
 
-Test(tokens, many_presence_values_of_an_end_user_end_gradually_and_delay_no_others)
+/* Under <rule>, 300 values of one end user and 20 of another end after a second, for 500 subscriptions. */
+static void expect_gradual_notices(const char *rule)
 {
-    struct client *eve, *ann;
-    struct account *account;
+    struct client *eve, *ann, *watcher, *others;
+    const char *text;
+    size_t count;
 
-    trust_with_rule("ends_with_client: true, grace: 1s");
+    trust_with_rule(rule);
+    say(watcher = join_as(1, "backend"), "SUB c.* 1\r\n");
     eve = end_user("eve", "");
     ann = end_user("ann", "");
-    account = ann->account;
     for (int i = 0; i < 320; i++)
-        sayf(i < 300 ? eve : ann, "PUB c.%d 1\r\nb\r\n", i);
+        sayf(i < 300 ? eve : ann, "PUB c.%s%d 1\r\nb\r\n", i < 300 ? "eve" : "ann", i);
+    others = join_as(0, "backend");
+    for (int i = 1; i < 500; i++)
+        sayf(others, "SUB c.* %d\r\n", i);
+    cr_assert_eq(count_of(heard(watcher), "MSG c."), 320);
     leave(eve);
     leave(ann);
-    pass(1.1);
-    cr_expect(probe_figures(account).values >= 250 && probe_figures(account).values <= 275);
-    for (int i = 300; i < 320; i++)
-        cr_expect_str_neq(probe_value(account, text_of("c.%d", i)), "b");
-    eve = end_user("eve", "");
-    for (int i = 0; i < 100; i++)
-        sayf(eve, "PUB c.%d 1\r\nb\r\n", i);
-    pass(3);
-    cr_expect_eq(probe_figures(account).values, 100, "those that are held again stay");
+    pass(1.2);
+    cr_expect_eq(probe_figures(watcher->account).values, 0);
+    fixture_carry();
+    text = heard(watcher);
+    cr_expect_eq(count_of(text, "HMSG c.ann"), 20);
+    count = count_of(text, "HMSG c.eve");
+    cr_expect(count >= 25 && count < 100, "%zu", count);
+    pass(4);
+    fixture_carry();
+    cr_expect_eq(count + count_of(heard(watcher), "HMSG c.eve"), 300);
+}
+
+Test(tokens, end_user_who_leaves_many_presence_values_causes_gradual_notices)
+{
+    expect_gradual_notices("ends_with_client: true, grace: 1s");
+}
+
+Test(tokens, many_expiring_values_of_an_end_user_cause_gradual_notices)
+{
+    expect_gradual_notices("max_age: 1s");
 }
 
 Test(tokens, end_user_cannot_roll_up_a_history)
