@@ -165,17 +165,16 @@ void dispatch_queue_notice(struct store *store, struct bytes subject, enum value
                            struct share *share)
 {
     struct event empty = {.subject = subject, .payload = bytes_of("", 0)};
-    bool is_bulk = !admit_notice(store, share);
-    bool is_full =
-        is_bulk ? store->bulk.bytes > BULK_BYTES_MAX : store->queued_bytes > DISPATCH_BYTES_MAX;
-    struct queued_message *n = is_full ? NULL : copy_as_stored(&empty, 0, value_end_names[why]);
+    struct queued_message *n = store->queued_bytes > DISPATCH_BYTES_MAX
+                                   ? NULL
+                                   : copy_as_stored(&empty, 0, value_end_names[why]);
 
     if (n == NULL) {
         log_ratelimited(LOG_WARN, "last_value.notice_dropped", "account=\"%s\" subject=\"%.*s\"",
                         store->name, BYTES_ARG(subject));
         return;
     }
-    if (is_bulk) {
+    if (!admit_notice(store, share) && store->bulk.bytes < BULK_BYTES_MAX) {
         *(store->bulk.first == NULL ? &store->bulk.first : store->bulk.end) = n;
         store->bulk.end = &n->next;
         store->bulk.bytes += bytes_of_queued(n);
@@ -185,12 +184,14 @@ void dispatch_queue_notice(struct store *store, struct bytes subject, enum value
     store_maintain_in(store, 0);
 }
 
-/* Unlocks the store, and publishes its first notice. Drops the notice if the subject has a value again, since
- * subscribers would take it for the end of the new value. Returns the number of subscribers. */
+/* Unlocks the store, and publishes its first notice. Drops the notice if the subject has a value again or has lost its
+ * rule, since subscribers would take it for the end of a newer value. Returns the number of subscribers. */
 static uint32_t publish_notice(struct store *store, struct shard *home)
 {
     struct queued_message *n = store->notices;
-    bool is_outdated = subject_has_value(subject_find(store, event_of(n).subject));
+    struct bytes subject = event_of(n).subject;
+    bool is_outdated =
+        subject_has_value(subject_find(store, subject)) || rules_find(store, subject) == NULL;
     uint32_t subscribers;
 
     store->notices = n->next;

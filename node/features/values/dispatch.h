@@ -22,7 +22,7 @@
  *
  * Threads    The first four functions need the store's lock. The next three take it themselves.
  * Limits     DISPATCH_BYTES_MAX for each account. Beyond half of that, readers rewind. Beyond all of it, notices are
- *            logged and dropped. Bulk notices may use a further quarter. */
+ *            logged and dropped. Bulk notices may use a further quarter, and then count as ordinary ones. */
 #ifndef NATTER_NODE_FEATURES_VALUES_DISPATCH_H
 #define NATTER_NODE_FEATURES_VALUES_DISPATCH_H
 
