@@ -278,7 +278,9 @@ enum freshness arrivals_check(struct shard *shard, struct account *account, stru
 
     account_lock_read(&store->lock);
     s = subject_find(store, subject);
-    if (s != NULL && s->value != NULL && number != s->number) {
+    if (s != NULL && s->value != NULL && !subject_has_value(s) && number > s->number) {
+        freshness = FRESHNESS_ENDED; /* an expired value can leave a deletion */
+    } else if (s != NULL && s->value != NULL && number != s->number) {
         freshness =
             number > s->number || (s->seen_shards & bit) != 0 ? FRESHNESS_LOST : FRESHNESS_OLD;
     } else if (s != NULL && s->value != NULL) {

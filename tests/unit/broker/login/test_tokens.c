@@ -765,6 +765,20 @@ Test(tokens, many_expiring_values_of_an_end_user_cause_gradual_notices)
     expect_gradual_notices("max_age: 1s");
 }
 
+Test(tokens, expiry_of_a_replacing_value_reaches_the_subscribers_of_other_shards)
+{
+    struct client *watcher;
+
+    trust_with_rule("max_age: 1h");
+    say(watcher = join_as(1, "backend"), "SUB c.* 1\r\n");
+    say(end_user("ann", ""), "PUB c.a 1\r\na\r\n");
+    say(end_user("ann", ""), "HPUB c.a 36 37\r\nNATS/1.0\r\nMqtt-Message-Expiry: 1\r\n\r\nb\r\n");
+    cr_assert_eq(count_of(heard(watcher), "MSG c.a"), 2);
+    pass(2.5);
+    fixture_carry();
+    cr_expect_eq(count_of(heard(watcher), "Deleted: expired"), 1);
+}
+
 Test(tokens, end_user_cannot_roll_up_a_history)
 {
     struct client *ann;
