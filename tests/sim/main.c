@@ -22,7 +22,7 @@ struct kind {
 };
 
 static const struct kind ordinary = {"", workload_run, 240};
-static const struct kind last_values = {" --last-values", value_workload_run, 40};
+static const struct kind last_values = {" --last-values", value_workload_run, 60};
 static const struct kind work_queues = {" --work-queues", job_workload_run, 140};
 static const struct kind keys = {" --keys", key_workload_run, 60};
 
