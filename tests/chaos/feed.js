@@ -63,9 +63,13 @@ class Feed {
             } else if (message.isConfirmed) {
                 // Confirmations skip a node that is late or partitioned, so history messages on such a way can change
                 // places.
-                const excuses = this.isKept && { nodes: wayOf(message), isExcused: this.row.stalledMs(message.at, arrivedAt) >= LATE_NODE_MS / 2 };
-                if (message.number < newest.get(message.source)) yield fault('out of order', message, excuses);
-                else if (message.source) newest.set(message.source, message.number);
+                const later = newest.get(message.source);
+                if (message.number < later?.number) {
+                    const isExcused = this.row.stalledMs(message.at, arrivedAt) >= LATE_NODE_MS / 2 || this.mayOvertake(later, message);
+                    yield fault('out of order', message, this.isKept && { nodes: wayOf(message), isExcused });
+                } else if (message.source) {
+                    newest.set(message.source, message);
+                }
 
                 const from = Math.max(message.at, ...connection.breaksIn(message.at, arrivedAt).map(({ to }) => to));
                 const ms = arrivedAt - from - this.row.stalledMs(from, arrivedAt);
@@ -82,6 +86,12 @@ class Feed {
             yield fault('missing', message, this.isKept ? { isExcused: this.fellIntoGap(message, reader) || hasDied }
                 : { nodes: wayOf(message), isExcused: this.fellIntoBreak(message, reader) });
         }
+    }
+
+    // Whether <later> took another node, and the message's own node has reported that it skipped a late one meanwhile.
+    mayOvertake(later, { nodes, at, answeredAt }) {
+        const { skips = [] } = this.row.event;
+        return skips.some(({ node, from, to }) => nodes.includes(node) && !later.nodes.includes(node) && from <= answeredAt && at <= to);
     }
 
     // Whether the reader got a gap after <message> was sent, and before any later message from the same node. Messages

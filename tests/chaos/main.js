@@ -61,6 +61,7 @@ async function runColumn(site, name, names) {
         await Promise.all([expiry, variant?.event(site, noticed) ?? (name === 'burst' ? askAll('burst') : site[name](noticed))]);
         event.end = Date.now();
         await pause(column.harms ? RECOVERY_MS + JUDGED_MS : AFTERMATH_MS);
+        if (column.starvesNodes) event.skips = site.confirmationSkips();
         const [cells] = await Promise.all([askAll('finish', event), problems.expectNone()]);
         if (oldHistories) await problems.expectOldHistory(oldHistories);
         await dashboard?.check(problems.cell, names);

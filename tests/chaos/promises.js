@@ -17,6 +17,7 @@ const [FIRST, SECOND] = ['natter-node-1', 'natter-node-2'];
 const ANY_NODE = 'any'; // a queue group or the proxy has chosen a node, and the client cannot tell which
 
 //   reconnects      the limit for each client. In an upgrade, a client can move to a node that stops later
+//   starvesNodes    the event takes all CPU time of a small machine, so a confirmation may skip a late node
 //   expiresTokens   the tokens of workers and services expire during the event
 //   replacesNodes   the new nodes must have the history that filled the old ones
 //   harms           a failure may harm only the traffic that passes all of these nodes
@@ -30,7 +31,7 @@ const LOSSES = ['slow_consumers', 'lost_messages', 'jobs_lost'];
 const FAILURE = { reconnects: 0, lastsAMinute: true, harms: [FIRST], problem: 'node_lost', namedMs: 20_000, leaves: LOSSES };
 const CUT = { ...FAILURE, avoidedAfterMs: SILENCE_MS, blindDaemon: 'natter-lookupd-1' };
 const COLUMNS = {
-    burst: { title: 'a burst', reconnects: 0, wayMs: 20_000 }, // it takes all CPU time of a small machine
+    burst: { title: 'a burst', reconnects: 0, wayMs: 20_000, starvesNodes: true },
     reload: { title: 'a reload', reconnects: 0, expiresTokens: true },
     upgrade: { title: 'a rolling upgrade', reconnects: 3, lastsAMinute: true, expiresTokens: true, replacesNodes: true },
     scale: { title: 'two nodes are added, then two removed', reconnects: 1, lastsAMinute: true },

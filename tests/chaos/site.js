@@ -20,6 +20,7 @@ const { CHART, PODS, makeCertificate, makeValues } = require('./values.js');
 const SHARDS = process.env.NATTER_SHARDS ?? 4;
 const PASSWORD = 'example'; // of the cluster and of the operator
 const HOUR_MS = 3_600_000;
+const LOG_WINDOW_MS = 10_000; // a node logs a repeated warning once in this time
 const SHORT_TOKEN_MS = 20_000;
 const HISTORY = { people: 20_000, payload: Buffer.alloc(1000, 'x'), batch: 5000, samples: 100 };
 const STALL = { subscribers: 12, subscriptions: 50, payload: Buffer.alloc(500, 'x'), batch: 30, everyMs: 100, forMs: 15_000 };
@@ -83,6 +84,12 @@ class Site {
     memoryPeaks() {
         return this.servers.filter((server) => !server.hasExited).map(({ name, pid, limitMb }) => (
             { name, limitMb, usedMb: (fs.readFileSync(`/proc/${pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)?.[1] ?? 0) >> 10 }));
+    }
+
+    // Returns the periods in which a node may have confirmed messages that a late node lacked, according to its log.
+    confirmationSkips() {
+        return this.running(NODE).flatMap(({ name, log }) => [...log.matchAll(/(\S+ \S+) \[WRN\] last_value\.node_late/g)]
+            .map(([, time]) => ({ node: name, from: Date.parse(time), to: Date.parse(time) + LOG_WINDOW_MS })));
     }
 
     // Returns an evenly spread sample of the messages of fillStore() at each node, oldest first.
