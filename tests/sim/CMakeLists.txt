@@ -45,6 +45,9 @@ natter_add_test(sim/work_queues LABELS sim
 # A node that has just become ready must not take itself for hung, and keep its jobs.
 natter_add_test(sim/work_queues_new_owner LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 484974295532)
+# During a handover, all jobs of one subject are behind a request whose caller has just left.
+natter_add_test(sim/work_queues_departed_caller LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 492613560884)
 natter_add_test(sim/keys LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --keys --fixed --part 0/${parts})
 

@@ -37,7 +37,7 @@ struct counts {
     int64_t perhaps_jobs;
     int64_t depth;
     int64_t in_flight;
-    bool needs_room; /* jobs wait for a worker, and not only for an inbox; not in sums */
+    int64_t arriving; /* those of <depth> that wait for an inbox, not for a worker; not in sums */
 };
 
 /* A node takes its counters with it, so the oracle copies them after each turn. */
@@ -94,7 +94,7 @@ static void copy_stats(const struct work_queue_stats *s, void *arg)
                                             .perhaps_jobs = (int64_t)s->perhaps_lost,
                                             .depth = (int64_t)s->depth,
                                             .in_flight = (int64_t)s->in_flight,
-                                            .needs_room = s->depth > s->arriving};
+                                            .arriving = (int64_t)s->arriving};
 }
 
 static void copy_counters(struct sim_node *node)
@@ -280,22 +280,31 @@ static bool are_on_one_side(const struct sim_node *a, const struct sim_node *b)
 static bool reaches_waiting_jobs(const struct sim_node *node)
 {
     for (const struct sim_node *n = o.sim->nodes; n < o.sim->nodes + o.sim->node_count; n++) {
-        if (sim_node_runs(n) && o.nodes[n->host.index].queue.needs_room && are_on_one_side(node, n))
+        const struct counts *queue = &o.nodes[n->host.index].queue;
+
+        if (sim_node_runs(n) && queue->depth > queue->arriving && are_on_one_side(node, n))
             return true;
     }
     return false;
 }
 
-/* The stats do not name subjects. But in a phase without losses, each job waits until a worker has it. */
+/* The stats do not name subjects. But in a phase without losses, each job waits until a worker has it. So one of
+ * the worker's jobs is ready if they outnumber the jobs that wait for an inbox. */
 static bool could_take_one(const struct job_worker *worker)
 {
+    int64_t ready = 0;
+
     if (worker->kind == WORKER_FOR_ALL || (o.promises & JOBS_NONE_LOST) == 0)
         return worker->kind == WORKER_FOR_ALL;
     for (const struct job *job = o.jobs + o.first; job < o.jobs + o.count; job++) {
         if (job->taker == NULL && is_for(job, worker) && job->published_ns <= worker->idle_since_ns)
-            return true;
+            ready++;
     }
-    return false;
+    for (const struct sim_node *n = o.sim->nodes; n < o.sim->nodes + o.sim->node_count; n++) {
+        if (sim_node_runs(n))
+            ready -= o.nodes[n->host.index].queue.arriving;
+    }
+    return ready > 0;
 }
 
 static void watch_worker(struct job_worker *worker)
