@@ -40,6 +40,9 @@ foreach(seed 493 655 1191 1543 1711 4735 11612733166 81809196017 93468366001 106
         478015287448 1041720403859)
     natter_add_test(sim/last_values_${seed} LABELS sim COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
 endforeach()
+# The stores exceed the node's limit until the home shard's next turn.
+natter_add_test(sim/last_values_late_eviction LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 460194154465)
 natter_add_test(sim/work_queues LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --fixed --part 0/${parts})
 # A node that has just become ready must not take itself for hung, and keep its jobs.

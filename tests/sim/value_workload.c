@@ -538,6 +538,19 @@ static struct sim_node *pick_node_with_rules(struct run *run)
     return node;
 }
 
+/* Unlike the other limits, that of the node is enforced by the home shard, whose next turn may be a little late. */
+static void await_eviction(const struct run *run)
+{
+    for (unsigned i = 0; i < run->sim->node_count && run->limit == NODE_BYTES; i++) {
+        const struct sim_node *node = &run->sim->nodes[i];
+
+        if (stores_have_rules(node) && stores_figures(node).bytes > bound_of(NODE_BYTES)) {
+            sim_run(run->sim, 5 * SIM_MS_NS);
+            return;
+        }
+    }
+}
+
 static void check_bounds(const struct run *run)
 {
     for (unsigned i = 0; i < run->sim->node_count; i++) {
@@ -583,6 +596,7 @@ static void overfill_stores(struct run *run)
         if (sim_happens(sim, 4))
             value_oracle_subscribe(node, pick_account(sim));
         sim_run(sim, sim_between(sim, 0, 3 * sim->network.latency_ns));
+        await_eviction(run);
         check_bounds(run);
     }
     sim_run_seconds(sim, 3); /* so the next messages are the newest, whatever the clocks say */
