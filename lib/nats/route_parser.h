@@ -72,7 +72,7 @@ struct route_event {
      * one space in canonical form, else by one or more spaces and tabs. May be empty. */
     struct bytes queues;
 
-    uint32_t weight; /* ROUTE_INTEREST with a queue group: number of members, at least 1; else 0 */
+    uint32_t weight; /* ROUTE_INTEREST: group members, at least 1; or a large fan-out; else 0 */
     bool is_silent;  /* set only for ROUTE_INTEREST and its withdrawal: the line had the weight 0 */
     uint32_t throttle_ms; /* ROUTE_THROTTLE; 0 in that of a gateway, which has no number */
 

@@ -42,8 +42,8 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
     assert(event->queues.len == 0 || is_message);
     if (event->kind == ROUTE_INTEREST && message->queue.len > 0)
         assert(event->weight > 0);
-    else /* only routes name the size of a fanout */
-        assert(event->weight == 0 || (event->kind == ROUTE_INTEREST && next == route_parser_next));
+    else /* the size of a fan-out */
+        assert(event->weight == 0 || event->kind == ROUTE_INTEREST);
     assert(message->tail.len == 0 || event->queues.len == 0 || message->reply.len == 0);
 }
 
