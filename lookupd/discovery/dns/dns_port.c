@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/net/acceptor.h"
 #include "lib/net/channel/channel.h"
 #include "lookupd/discovery/dns/message.h"
@@ -29,17 +30,25 @@ struct dns_client {
     struct dns_client *newer;
     struct dns_port *port;
     struct channel *channel;
+    struct client_list *list;
     bool is_dropped; /* to make room; it no longer counts */
+    bool has_unanswered_query;
+};
+
+struct client_list {
+    struct dns_client *oldest;
+    struct dns_client *newest;
+    uint32_t count;
+    uint32_t max;
 };
 
 struct dns_port {
     struct dns dns;
     struct acceptor acceptor;
     struct channels channels;
-    struct dns_client *oldest;
-    struct dns_client *newest;
-    uint32_t client_count;
-    unsigned tcp_turn; /* of the loop, in which TCP queries have taken <tcp_ns> */
+    struct client_list active;
+    struct client_list unused; /* they have sent nothing yet, and so have no buffers */
+    unsigned tcp_turn;         /* of the loop, in which TCP queries have taken <tcp_ns> */
     uint64_t tcp_ns;
     ev_io udp[LISTENER_SOCKETS_MAX];
     size_t udp_count; /* 0: it does not serve yet */
@@ -155,6 +164,36 @@ static int open_udp_like(int tcp_fd)
 
 /* --- TCP -------------------------------------------------------------------------------------- */
 
+/* Dropped clients stay on the list until the end of the turn. */
+static void drop_oldest(struct client_list *list)
+{
+    struct dns_client *client = list->oldest;
+
+    while (client->is_dropped)
+        client = client->newer;
+    client->is_dropped = true;
+    list->count--;
+    channel_abort(client->channel);
+}
+
+static void leave_list(struct dns_client *client)
+{
+    QUEUE_REMOVE(client->list, client);
+    client->list->count -= !client->is_dropped;
+}
+
+/* Makes the client the newest of <list>. */
+static void move_to_list(struct dns_client *client, struct client_list *list)
+{
+    if (client->list != NULL)
+        leave_list(client);
+    if (list->count == list->max)
+        drop_oldest(list);
+    QUEUE_ADD(list, client);
+    list->count++;
+    client->list = list;
+}
+
 /* Answers one query. Each message has its length before it (RFC 7766). */
 static size_t on_input(void *arg, struct channel *channel, struct bytes in)
 {
@@ -165,6 +204,8 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
     size_t query_len;
     size_t len;
 
+    if (client->list == &port->unused)
+        move_to_list(client, &port->active);
     if (in.len < NS_INT16SZ)
         return 0;
     query_len = (size_t)(unsigned char)in.data[0] << 8 | (unsigned char)in.data[1];
@@ -181,19 +222,21 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
                      channel_peer(channel)->ip, DNS_TCP, port->tcp_answer + NS_INT16SZ);
     port->tcp_ns += clock_now_ns() - begin_ns;
     if (len == 0 &&
-        dns_query_read(&(struct dns_query){0}, bytes_of(in.data + NS_INT16SZ, query_len)))
-        return NS_INT16SZ +
-               query_len; /* it is left to other daemons, but further queries may follow */
-    if (len == 0) {
+        !dns_query_read(&(struct dns_query){0}, bytes_of(in.data + NS_INT16SZ, query_len))) {
         channel_close(channel);
         return 0;
+    }
+    if (!client->has_unanswered_query)
+        channel_set_deadline(channel,
+                             len == 0 ? DNS_PORT_UNANSWERED_SECONDS : DNS_PORT_IDLE_SECONDS);
+    if (len == 0) { /* it is left to other daemons, but further queries may follow */
+        client->has_unanswered_query = true;
+        return NS_INT16SZ + query_len;
     }
     prefix = buffer_over(port->tcp_answer, NS_INT16SZ);
     dns_put_16(&prefix, len);
     channel_write(channel, bytes_of(port->tcp_answer, NS_INT16SZ + len));
-    channel_set_deadline(channel, DNS_PORT_IDLE_SECONDS);
-    QUEUE_REMOVE(port, client);
-    QUEUE_ADD(port, client);
+    move_to_list(client, &port->active);
     return NS_INT16SZ + query_len;
 }
 
@@ -203,21 +246,8 @@ static void on_closed(void *arg, struct channel *channel, enum channel_end end)
 
     (void)channel;
     (void)end;
-    QUEUE_REMOVE(client->port, client);
-    client->port->client_count -= !client->is_dropped;
+    leave_list(client);
     free(client);
-}
-
-/* Dropped clients stay on the list until the end of the turn. */
-static void drop_oldest(struct dns_port *port)
-{
-    struct dns_client *client = port->oldest;
-
-    while (client->is_dropped)
-        client = client->newer;
-    client->is_dropped = true;
-    port->client_count--;
-    channel_abort(client->channel);
 }
 
 static void accept_client(void *arg, const struct listener_accepted *accepted)
@@ -236,11 +266,8 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
         free(client);
         return;
     }
-    if (port->client_count == DNS_PORT_CONNECTIONS_MAX)
-        drop_oldest(port);
     client->port = port;
-    QUEUE_ADD(port, client);
-    port->client_count++;
+    move_to_list(client, &port->unused);
     channel_set_deadline(client->channel, DNS_PORT_IDLE_SECONDS);
 }
 
@@ -306,6 +333,11 @@ struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
     dns_init(&port->dns, registry, options);
     acceptor_serve(&port->acceptor, accept_client, port);
     acceptor_reserve_files(&port->acceptor);
+    port->active.max = DNS_PORT_CONNECTIONS_MAX;
+    port->unused.max = DNS_PORT_UNUSED_MAX;
+    if (port->acceptor.fd_end > 0)
+        port->unused.max =
+            (uint32_t)min_of(DNS_PORT_UNUSED_MAX, (uint64_t)port->acceptor.fd_end / 4);
     log_event(LOG_INFO, "dns.open", "host=%s port=%u", host, dns_port_number(port));
     return port;
 }
@@ -329,6 +361,14 @@ unsigned dns_port_number(const struct dns_port *port)
     return port == NULL ? 0 : listener_port(port->acceptor.listener);
 }
 
+static void free_clients(const struct client_list *list)
+{
+    for (struct dns_client *client = list->oldest, *next; client != NULL; client = next) {
+        next = client->newer;
+        free(client);
+    }
+}
+
 void dns_port_close(struct dns_port *port)
 {
     if (port == NULL)
@@ -336,9 +376,7 @@ void dns_port_close(struct dns_port *port)
     close_udp(port);
     acceptor_close(&port->acceptor);
     channels_fini(&port->channels);
-    for (struct dns_client *client = port->oldest, *next; client != NULL; client = next) {
-        next = client->newer;
-        free(client);
-    }
+    free_clients(&port->active);
+    free_clients(&port->unused);
     free(port);
 }

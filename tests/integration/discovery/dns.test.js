@@ -94,7 +94,10 @@ describe('DNS', { concurrency: true }, () => {
     test('idle connections and garbage do not keep others from asking', withCluster(async (cluster, t) => {
         const daemon = await servingDaemon(cluster);
         const sockets = [];
-        for (let i = 0; i <= CONNECTIONS_MAX; i++) sockets.push(await connection(t, daemon.dnsPort));
+        for (let i = 0; i <= CONNECTIONS_MAX; i++) {
+            sockets.push(await connection(t, daemon.dnsPort));
+            sockets[i].write(query(1).subarray(0, 1));
+        }
         await until(() => sockets[0].destroyed, 'the oldest connection is closed');
         assert.match(await dig(daemon.dnsPort, '+tcp', 'natter', 'SOA'), /status: NOERROR/);
 
@@ -108,6 +111,38 @@ describe('DNS', { concurrency: true }, () => {
             return ids.size >= 2;
         });
         assert.deepEqual([...ids].sort(), [1, 2]);
+    }));
+
+    test('unused connections, as HAProxy leaks them, displace no other connection', withCluster(async (cluster, t) => {
+        const daemon = await servingDaemon(cluster);
+        const ask = async (socket, id) => {
+            socket.write(query(id));
+            await until(() => socket.destroyed || socket.ids.includes(id));
+            assert.ok(socket.ids.includes(id), `query ${id} is answered`);
+        };
+        const active = await connection(t, daemon.dnsPort);
+        await ask(active, 1);
+        const unused = await Promise.all(Array.from({ length: 2 * CONNECTIONS_MAX }, () => connection(t, daemon.dnsPort)));
+        await ask(unused.at(-1), 2);
+        await ask(unused[0], 3);
+        await ask(active, 4);
+    }));
+
+    test('a busy connection is closed after an unanswered query, so that HAProxy does not leak it', withCluster(async (cluster, t) => {
+        const daemon = await dnsDaemon(cluster);
+        const node = await cluster.node();
+        await until(async () => /status: NOERROR/.test(await dig(daemon.dnsPort, '+tcp', 'natter', 'SOA')));
+        await node.kill();
+        await until(async () => /status: SERVFAIL/.test(await dig(daemon.dnsPort, '+tcp', 'a.service.natter')));
+
+        const socket = await connection(t, daemon.dnsPort);
+        const srvQuery = Buffer.from([0, 34, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...Buffer.from('\x01a\x07service\x06natter'), 0, 0, 33, 0, 1]);
+        socket.write(Buffer.concat([srvQuery, query(2)]));
+        await until(() => {
+            socket.write(query(2));
+            return socket.destroyed;
+        }, 'the connection is closed');
+        assert.deepEqual([...new Set(socket.ids)], [2]);
     }));
 
     test('the daemon warns about accounts without a port', withCluster(async (cluster) => {
