@@ -31,7 +31,6 @@ struct dns_client {
     struct dns_port *port;
     struct channel *channel;
     struct client_list *list;
-    bool is_dropped; /* to make room; it no longer counts */
     bool has_unanswered_query;
 };
 
@@ -39,7 +38,6 @@ struct client_list {
     struct dns_client *oldest;
     struct dns_client *newest;
     uint32_t count;
-    uint32_t max;
 };
 
 struct dns_port {
@@ -47,8 +45,10 @@ struct dns_port {
     struct acceptor acceptor;
     struct channels channels;
     struct client_list active;
-    struct client_list unused; /* they have sent nothing yet, and so have no buffers */
-    unsigned tcp_turn;         /* of the loop, in which TCP queries have taken <tcp_ns> */
+    struct client_list unused;  /* they have sent nothing yet, and so have no buffers */
+    struct client_list dropped; /* to make room; they close at the end of the turn */
+    uint32_t unused_max;
+    unsigned tcp_turn; /* of the loop, in which TCP queries have taken <tcp_ns> */
     uint64_t tcp_ns;
     ev_io udp[LISTENER_SOCKETS_MAX];
     size_t udp_count; /* 0: it does not serve yet */
@@ -164,34 +164,29 @@ static int open_udp_like(int tcp_fd)
 
 /* --- TCP -------------------------------------------------------------------------------------- */
 
-/* Dropped clients stay on the list until the end of the turn. */
-static void drop_oldest(struct client_list *list)
-{
-    struct dns_client *client = list->oldest;
-
-    while (client->is_dropped)
-        client = client->newer;
-    client->is_dropped = true;
-    list->count--;
-    channel_abort(client->channel);
-}
-
 static void leave_list(struct dns_client *client)
 {
     QUEUE_REMOVE(client->list, client);
-    client->list->count -= !client->is_dropped;
+    client->list->count--;
 }
 
-/* Makes the client the newest of <list>. */
 static void move_to_list(struct dns_client *client, struct client_list *list)
 {
     if (client->list != NULL)
         leave_list(client);
-    if (list->count == list->max)
-        drop_oldest(list);
     QUEUE_ADD(list, client);
     list->count++;
     client->list = list;
+}
+
+/* Makes the client the newest of <list>, and drops the oldest if there are more than <max>. */
+static void admit(struct dns_client *client, struct client_list *list, uint32_t max)
+{
+    move_to_list(client, list);
+    if (list->count > max) {
+        channel_abort(list->oldest->channel);
+        move_to_list(list->oldest, &client->port->dropped);
+    }
 }
 
 /* Answers one query. Each message has its length before it (RFC 7766). */
@@ -205,7 +200,7 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
     size_t len;
 
     if (client->list == &port->unused)
-        move_to_list(client, &port->active);
+        admit(client, &port->active, DNS_PORT_CONNECTIONS_MAX);
     if (in.len < NS_INT16SZ)
         return 0;
     query_len = (size_t)(unsigned char)in.data[0] << 8 | (unsigned char)in.data[1];
@@ -267,7 +262,7 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
         return;
     }
     client->port = port;
-    move_to_list(client, &port->unused);
+    admit(client, &port->unused, port->unused_max);
     channel_set_deadline(client->channel, DNS_PORT_IDLE_SECONDS);
 }
 
@@ -333,10 +328,9 @@ struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
     dns_init(&port->dns, registry, options);
     acceptor_serve(&port->acceptor, accept_client, port);
     acceptor_reserve_files(&port->acceptor);
-    port->active.max = DNS_PORT_CONNECTIONS_MAX;
-    port->unused.max = DNS_PORT_UNUSED_MAX;
+    port->unused_max = DNS_PORT_UNUSED_MAX;
     if (port->acceptor.fd_end > 0)
-        port->unused.max =
+        port->unused_max =
             (uint32_t)min_of(DNS_PORT_UNUSED_MAX, (uint64_t)port->acceptor.fd_end / 4);
     log_event(LOG_INFO, "dns.open", "host=%s port=%u", host, dns_port_number(port));
     return port;
@@ -378,5 +372,6 @@ void dns_port_close(struct dns_port *port)
     channels_fini(&port->channels);
     free_clients(&port->active);
     free_clients(&port->unused);
+    free_clients(&port->dropped);
     free(port);
 }
