@@ -11,6 +11,7 @@
 
 #define MESSAGES_MAX 4000 /* so that a long history stays far below its limit */
 #define READERS 8
+#define SHORT_KEEP 3 /* as in HISTORY_RULES */
 #define ENDLESS UINT32_MAX
 
 enum { LONG_END = 2, SHORT_END = 4, SUBJECTS };
@@ -37,6 +38,7 @@ struct history_reader {
     uint32_t began;   /* the last message before its first id */
     uint32_t excused; /* the last message before its last gap */
     uint64_t losses;  /* see excuse_losses() */
+    uint32_t oldest[SUBJECTS];                      /* see note_full_histories() */
     char id[sizeof CATCH_UP_PREFIX + EVENT_ID_MAX]; /* the subject to resume with */
     bool has[MESSAGES_MAX];                         /* since its last gap */
 };
@@ -203,6 +205,19 @@ static void subscribe(const struct history_reader *r)
     }
 }
 
+/* A new reader has no claim to what `keep` has already removed at its first node. Other nodes may still have those
+ * messages for good, if that node crashes before it has replicated their successors. */
+static void note_full_histories(struct history_reader *r, const struct sim_node *node)
+{
+    uint32_t numbers[STORES_KEEP_MAX];
+
+    for (unsigned i = LONG_END; i < SHORT_END; i++) {
+        bool is_full = stores_history(node, r->account, subjects[i], numbers) == SHORT_KEEP;
+
+        r->oldest[i] = is_full ? numbers[0] : 0;
+    }
+}
+
 /* In a calm time it uses only nodes that are ready, as behind a load balancer. */
 static void connect_reader(struct history_reader *r, uint32_t budget)
 {
@@ -223,6 +238,8 @@ static void connect_reader(struct history_reader *r, uint32_t budget)
         sim_client_join(r->client, r->account, false);
         sim_log(&sim->trace, "r%td reads at %s from \"%s\"", r - oracle.readers, node->host.name,
                 r->id);
+        if (r->id[0] == '\0')
+            note_full_histories(r, node);
         subscribe(r);
         return;
     }
@@ -344,7 +361,7 @@ static const char *reader_flaw(const struct history_reader *r)
     for (uint32_t n = r->excused + 1; n <= oracle.count; n++) {
         const struct kept_message *m = &oracle.messages[n];
 
-        if (reads(r, m) && !r->has[n] &&
+        if (reads(r, m) && !r->has[n] && n >= r->oldest[m->subject] &&
             (n > r->began ? is_stored[n] || must_survive(m) : is_stored[n] && !m->may_be_absent))
             return sim_flaw("r%td misses k%u without a gap", r - oracle.readers, n);
     }
