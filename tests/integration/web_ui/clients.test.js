@@ -274,7 +274,9 @@ test('a user who is limited to an account gets its services, work queues, subjec
         page = await browser.look(daemon, '', { user: 'store:sesame' });
         await page.sees('stock', 'main.services');
         await page.goTo('queues');
-        await page.sees(/jobs\.>\s+workers · STORE\s+ok\s+(n\d+\s+)?2\s+[\d.]+ m?s\s+1\s+1\s/, '.queues');
+        // On a busy machine, the jobs can be older than 10 s by now.
+        const [young, old] = [/ok\s+(n\d+\s+)?2\s+([\d.]+ ms|\d(\.\d+)? s|10\.0 s)/, /behind\s+(n\d+\s+)?2\s+\d\d+(\.\d+)? s/];
+        await page.sees(new RegExp(`jobs\\.>\\s+workers · STORE\\s+(${young.source}|${old.source})\\s+1\\s+1\\s`), '.queues');
         await page.press('jobs.>', 'link');
         await page.sees(/All queues[^]*2\s*waiting\s+1\s*in flight/, '.queues');
         const { queues } = await until(async () => {
