@@ -30,6 +30,15 @@ async function connection(t, port) {
     return socket;
 }
 
+const connections = (t, port, count) => Promise.all(Array.from({ length: count }, () => connection(t, port)));
+
+// Sends a query. False if the daemon has closed the connection instead of answering.
+async function isAnswered(socket, id) {
+    socket.write(query(id));
+    await until(() => socket.destroyed || socket.ids.includes(id));
+    return socket.ids.includes(id);
+}
+
 // A daemon opens its port soon after a node has registered.
 async function servingDaemon(cluster, options) {
     const daemon = await dnsDaemon(cluster, options);
@@ -115,17 +124,35 @@ describe('DNS', { concurrency: true }, () => {
 
     test('unused connections, as HAProxy leaks them, displace no other connection', withCluster(async (cluster, t) => {
         const daemon = await servingDaemon(cluster);
-        const ask = async (socket, id) => {
-            socket.write(query(id));
-            await until(() => socket.destroyed || socket.ids.includes(id));
-            assert.ok(socket.ids.includes(id), `query ${id} is answered`);
-        };
         const active = await connection(t, daemon.dnsPort);
-        await ask(active, 1);
-        const unused = await Promise.all(Array.from({ length: 2 * CONNECTIONS_MAX }, () => connection(t, daemon.dnsPort)));
-        await ask(unused.at(-1), 2);
-        await ask(unused[0], 3);
-        await ask(active, 4);
+        assert.ok(await isAnswered(active, 1));
+        const unused = await connections(t, daemon.dnsPort, 2 * CONNECTIONS_MAX);
+        assert.ok(await isAnswered(unused.at(-1), 2));
+        assert.ok(await isAnswered(unused[0], 3));
+        assert.ok(await isAnswered(active, 4));
+    }));
+
+    test('beyond the limit of active connections, the oldest is closed', withCluster(async (cluster, t) => {
+        const daemon = await servingDaemon(cluster);
+        const oldest = await connection(t, daemon.dnsPort);
+        assert.ok(await isAnswered(oldest, 1));
+        const others = await connections(t, daemon.dnsPort, CONNECTIONS_MAX);
+        assert.ok((await Promise.all(others.map((socket) => isAnswered(socket, 2)))).every(Boolean));
+        assert.ok(!await isAnswered(oldest, 3));
+    }));
+
+    test('unused connections get a quarter of the open files, and the oldest is closed', withCluster(async (cluster, t) => {
+        const files = 800;
+        const daemon = await servingDaemon(cluster);
+        await daemon.stop();
+        daemon.program = 'prlimit';
+        daemon.start([`--nofile=${files}`, programs.daemon, ...daemon.args]);
+        await until(async () => /status: NOERROR/.test(await dig(daemon.dnsPort, 'natter', 'SOA')) || pause(100));
+
+        const oldest = await connection(t, daemon.dnsPort);
+        await connections(t, daemon.dnsPort, files / 4);
+        assert.ok(await isAnswered(await connection(t, daemon.dnsPort), 1));
+        assert.ok(!await isAnswered(oldest, 2));
     }));
 
     test('a busy connection is closed after an unanswered query, so that HAProxy does not leak it', withCluster(async (cluster, t) => {
