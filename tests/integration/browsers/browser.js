@@ -11,7 +11,9 @@
 
 const assert = require('node:assert/strict');
 const puppeteer = require('puppeteer-core');
-const { OPERATOR, TIMEOUT_MS, until } = require('../../support/harness');
+const { OPERATOR, TIMEOUT_MS, pause, until } = require('../../support/harness');
+
+const READ_INTERVAL_MS = 50; // reading the text of a page takes several milliseconds of CPU time
 
 // Other tests may change the machine's network interfaces. Chromium then ends all its requests.
 // On a busy machine, a node may answer too late (504).
@@ -34,7 +36,7 @@ class Look {
     // Waits until the text of <selector> contains <text>, or fits a pattern.
     async sees(text, selector) {
         const fits = (all) => (text instanceof RegExp ? text.test(all) : all.includes(text));
-        await until(async () => fits(await this.text(selector)), `${selector ?? 'the page'} shows ${text}`)
+        await until(async () => fits(await this.text(selector)) || pause(READ_INTERVAL_MS), `${selector ?? 'the page'} shows ${text}`)
             .catch(async (error) => { throw new Error(`${error.message}; it shows: ${(await this.text(selector)).slice(0, 1500)}`); });
     }
 
