@@ -38,7 +38,8 @@ natter_add_test(sim/last_values LABELS sim
 # Rare cases: the messages of a node without rules are late or cross others, or a node ends while it sends.
 foreach(seed 493 655 1191 1543 1711 4735 11612733166 81809196017 93468366001 106624120046 296293750849 408211765978
         478015287448 1041720403859 1066496064455)
-    natter_add_test(sim/last_values_${seed} LABELS sim COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
+    natter_add_test(sim/last_values_${seed} LABELS sim same_in_asan
+        COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
 endforeach()
 # The stores exceed the node's limit until the home shard's next turn.
 natter_add_test(sim/last_values_late_eviction LABELS sim
@@ -65,6 +66,6 @@ foreach(test ${tests})
     add_executable(test_sim_${test} test_${test}.c)
     target_link_libraries(test_sim_${test} PRIVATE natter_sim natter_broker natter_lookupd_discovery
         natter_flags PkgConfig::CRITERION)
-    natter_add_test(sim/test_${test} LABELS sim
+    natter_add_test(sim/test_${test} LABELS sim same_in_asan
         COMMAND $<TARGET_FILE:test_sim_${test}>)
 endforeach()
