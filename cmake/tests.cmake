@@ -10,8 +10,8 @@
 #          interop, browser                     it needs a nats-server, or Chromium
 #          same_in_asan                         tests/run --all runs it only with AddressSanitizer
 #          threads                              worth running under ThreadSanitizer
-#          slow                                 only tests/run --all runs it; so are all tests of one shard, as
-#                                               the same test with two shards covers nearly everything
+#          slow                                 it is left to tests/run --all, except for a few that --ci names. All
+#                                               tests of one shard are slow, as two shards cover nearly everything
 #          timed                                judges speed: it is slow, and runs alone by tests/tools/timed
 function(natter_add_test name)
     cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT" "LABELS;COMMAND")

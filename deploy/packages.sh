@@ -48,19 +48,25 @@ packages_coverage=(gcovr)
 # For deploy/release, which compiles in containers.
 packages_release=(podman runc netavark iptables debootstrap)
 
+# For the chaos test, of which tests/run --ci runs a part.
+packages_chaos=(
+    haproxy    # the load balancer
+    prometheus # promtool, and a real Prometheus
+    golang-go golang-github-nats-io-go-nats-dev # the Go client
+)
+
 # For the slow tests (tests/run --all): containers, packages and monitoring.
 packages_full=(
+    "${packages_chaos[@]}"
     podman runc catatonit # containers and pods
     netavark aardvark-dns iptables # their networks
     podman-compose        # deploy/compose/compose.yaml
     debootstrap           # clean Debian systems
     chromium fonts-inter pngquant # the web UI in a real browser, and its screenshots
     tmux                  # recordings of the CLI for the documentation
-    prometheus            # promtool, and a real Prometheus
     python3               # the web servers of deploy/examples/discovery and deploy/examples/chat
     python3-jwt python3-cryptography # tokens of another library
-    haproxy nginx         # load balancers that find services; the proxy of tests/chaos
-    golang-go golang-github-nats-io-go-nats-dev # the Go client
+    nginx                 # a load balancer that finds services
     libnginx-mod-stream   # nginx with the PROXY protocol
     libnginx-mod-nchan    # the benchmark of browsers
     dnsperf               # the benchmark of service discovery

@@ -12,12 +12,12 @@ permissions:
 jobs:
   tests:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
         include:
-          - {debian: bookworm, options: --all}
+          - {debian: bookworm, options: --ci}
           - {debian: trixie, options: ""}
     container:
       image: debian:${{ matrix.debian }}

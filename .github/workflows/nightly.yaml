@@ -1,5 +1,6 @@
-# Looks for new bugs each night. This workflow has never run on GitHub; only actionlint has checked it.
-name: search
+# Runs every test each night, and looks for new bugs. This workflow has never run on GitHub; only actionlint has checked
+# it.
+name: nightly
 
 on:
   schedule:
@@ -10,6 +11,24 @@ permissions:
   contents: read
 
 jobs:
+  all:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    container:
+      image: debian:bookworm
+      options: --privileged --init # the tests make namespaces and containers
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: tests/run --all
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          path: build/logs
+
   search:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
