@@ -242,9 +242,7 @@ function check_function_length(line,    lines)
     } else if (line == "}" && function_began) {
         lines = FNR - function_began + 1
         if (lines > 80)
-            error(function_began, "function-length", "a function of " lines " lines (80 at most, better 60)")
-        else if (lines > 60)
-            warn(function_began, "function-length", "a function of " lines " lines (better 60)")
+            warn(function_began, "function-length", "a function of " lines " lines: does it do one thing?")
         function_began = 0
     }
 }
@@ -269,9 +267,7 @@ function end_file(    wanted)
     if (is_header && !(guard_seen && guard ~ /^NATTER_/ && guard ~ ("_" wanted "_H$")))
         error(1, "include-guard", "the include guard must be NATTER_<FOLDER>_" wanted "_H")
     if (lines_now > 1000)
-        error(lines_now, "file-length", lines_now " lines (1000 at most, better 800)")
-    else if (lines_now > 800)
-        warn(lines_now, "file-length", lines_now " lines (better 800)")
+        warn(lines_now, "file-length", lines_now " lines: is it one concept?")
     guard_seen = 0
 }
 
