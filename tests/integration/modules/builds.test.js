@@ -50,7 +50,7 @@ it('it refuses the options of each module, and says how to get it', async () => 
             'authorization { auth_callout { issuer: AABC } }'],
     };
     const folders = ['protocols', 'features'].flatMap((kind) => fs.readdirSync(`${source}/node/${kind}`));
-    assert.deepEqual(Object.keys(examples).sort(), folders.filter((name) => name !== 'README.md').sort());
+    assert.deepEqual(Object.keys(examples).sort(), folders.sort());
     for (const [name, texts] of Object.entries(examples)) {
         for (const text of texts) {
             fs.writeFileSync(file('node.conf'), text);
