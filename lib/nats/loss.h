@@ -53,10 +53,10 @@
       "its request from another account was answered or has expired",                              \
       "Respond once and sooner, or set response_type and response_threshold of the export.")       \
     X(LOSS_ROUTE_FULL, "route_full", "the route's send buffer is full",                            \
-      "Check the other node ('natter server report routes' names it) and the network, or raise "   \
-      "cluster.max_pending.")                                                                      \
+      "Check the other node ('natter server report routes' names it) and the network, or limit "   \
+      "the publishers' rates.")                                                                    \
     X(LOSS_LEAFNODE_FULL, "leafnode_full", "the leaf connection's send buffer is full",            \
-      "Check the leaf node or hub and the network to it, or raise max_pending.")                   \
+      "Check the leaf node or hub and the network to it, or limit the publishers' rates.")         \
     X(LOSS_ROUTE_CLOSED, "route_closed",                                                           \
       "the connection to another node, a leaf node or a hub has ended",                            \
       "Find the cause in the log events cluster.left and leafnode.disconnected.")                  \

@@ -44,21 +44,6 @@ void tcp_socket_limit_buffers(int fd, uint32_t bytes)
         (void)setsockopt(fd, SOL_SOCKET, SO_BUF_LOCK, &no_lock, sizeof no_lock);
 }
 
-bool tcp_socket_limit_unread_if_full(int fd, uint32_t bytes, uint32_t round_trip_us)
-{
-    uint32_t memory[SK_MEMINFO_VARS] = {0};
-    struct tcp_info info = {.tcpi_min_rtt = UINT32_MAX};
-    socklen_t memory_len = sizeof memory;
-    socklen_t info_len = sizeof info;
-    int unread = (int)bytes;
-
-    return getsockopt(fd, SOL_SOCKET, SO_MEMINFO, memory, &memory_len) == 0 &&
-           memory[SK_MEMINFO_RMEM_ALLOC] >= memory[SK_MEMINFO_RCVBUF] / 8 * 5 &&
-           getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_len) == 0 &&
-           info.tcpi_last_data_recv > 0 && info.tcpi_min_rtt <= round_trip_us &&
-           setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &unread, sizeof unread) == 0;
-}
-
 void tcp_socket_keep_alive(int fd, uint64_t interval_ns, uint64_t unanswered_max)
 {
     uint64_t wanted = (interval_ns + 999999999) / 1000000000;

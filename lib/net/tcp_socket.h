@@ -22,11 +22,6 @@ void tcp_socket_limit_buffers(int fd, uint32_t bytes);
  * This costs no speed on long lines, since data that is on its way does not count. */
 void tcp_socket_limit_unsent(int fd, uint32_t bytes);
 
-/* Limits the data that the program has not read to about twice <bytes>, for good, and returns true. It does so only if
- * the buffer is full and nothing arrives, since the kernel would drop data that is on its way. The limit also applies
- * to such data, so a line whose shortest round trip exceeds <round_trip_us> gets none. Up to three system calls. */
-bool tcp_socket_limit_unread_if_full(int fd, uint32_t bytes, uint32_t round_trip_us);
-
 /* Breaks the connection if the peer acknowledges nothing for so long, while data waits for it. */
 void tcp_socket_limit_unacknowledged(int fd, uint32_t ms);
 

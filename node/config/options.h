@@ -225,7 +225,7 @@ struct options {
     int64_t connect_retries; /* to nodes known by gossip; -1: until they are forgotten */
     /* time until an unreachable node known by gossip is forgotten */
     int64_t cluster_forget_after_ns;
-    /* bytes waiting to be sent to one route; further messages are dropped */
+    /* bytes waiting to be sent to one route; further messages are dropped. 0: see link_messages_max() */
     int64_t cluster_max_pending;
     int64_t cluster_lanes;            /* enum lanes_mode */
     int64_t cluster_auth_timeout_ns;  /* for the whole route handshake */
@@ -234,12 +234,13 @@ struct options {
 
     /* leaf nodes */
     char *leafnode_host;
-    int64_t leafnode_port;      /* for leaf nodes to connect to; 0: none; -1: any free port */
-    char *leafnode_advertise;   /* the address that leaf nodes learn; empty: that of the port */
-    bool leafnode_isolate;      /* no leaf connection learns the interest of another */
-    bool leafnode_no_advertise; /* leaf nodes learn no addresses */
-    char *leafnode_min_version; /* of leaf nodes; empty: any */
-    char *leafnode_user;        /* that leaf nodes log in as; empty: see options_leaf_auth() */
+    int64_t leafnode_port;        /* for leaf nodes to connect to; 0: none; -1: any free port */
+    char *leafnode_advertise;     /* the address that leaf nodes learn; empty: that of the port */
+    bool leafnode_isolate;        /* no leaf connection learns the interest of another */
+    bool leafnode_no_advertise;   /* leaf nodes learn no addresses */
+    int64_t leafnode_max_pending; /* like cluster_max_pending */
+    char *leafnode_min_version;   /* of leaf nodes; empty: any */
+    char *leafnode_user;          /* that leaf nodes log in as; empty: see options_leaf_auth() */
     char *leafnode_password;
     char *leafnode_nkey;
     char *leafnode_account;                    /* the account of leaf nodes */

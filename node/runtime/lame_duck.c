@@ -313,6 +313,7 @@ void lame_duck_drain(struct lame_duck *duck, struct node *node)
               node_connection_count(node), (unsigned long long)(seconds * 1000));
     duck->is_drain = true;
     node->broker.release_by_ns = clock_now_ns() + (uint64_t)(seconds * RELEASE_PART * 1e9);
+    node->leaves_by_ns = clock_now_ns() + (uint64_t)node_options(node)->drain_timeout_ns;
     duck->drain_seconds = seconds;
     duck->closing_seconds = seconds * CLOSE_PART;
     ev_init(&duck->timer, stop_accepting);

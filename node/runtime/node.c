@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/process/files.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -311,13 +312,14 @@ bool node_start(struct node *node)
 /* node_leave() closes the clients. continue_leaving() then runs every LEAVE_SECONDS, and takes these steps:
  *
  *     1. wait until the clients are gone, and their output is written     is_all_written()
- *     2. wait until no message is on its way from another node            is_cluster_flushed()
+ *     2. wait until no message is on its way to or from another server    is_cluster_flushed()
  *     3. close the routes and leaf connections                            close_routes()
  *     4. wait until their output is written, then end the event loop      is_all_written() */
 #define LEAVE_SECONDS 0.005 /* interval of the checks whether everything is written */
 
-/* After LEAVE_NS_MAX the node stops even if output is left, because "docker stop" kills it after ten seconds. Step 2
- * gives up CLOSE_ROUTES_NS earlier, even if other nodes still send messages, so that there is time for step 4. */
+/* After LEAVE_NS_MAX the node stops even if output is left, because "docker stop" kills it after ten seconds. A drain
+ * may use the rest of drain_timeout instead. Step 2 gives up CLOSE_ROUTES_NS earlier, even if other nodes still send
+ * messages, so that there is time for step 4. */
 #define LEAVE_NS_MAX (9 * CLOCK_NS_PER_SEC)
 #define CLOSE_ROUTES_NS (2 * CLOCK_NS_PER_SEC)
 
@@ -363,6 +365,16 @@ static bool is_all_written(struct node *node)
     return true;
 }
 
+/* Whether a leaf connection has more output than its socket takes, and still accepts data. */
+static bool has_leaf_backlog(const struct node *node)
+{
+    for (const struct leaf *l = node->leaf_io.leafnodes.first; l != NULL; l = l->next) {
+        if (l->peer.blocked_ns != 0 && !peer_has_stopped(&l->peer))
+            return true;
+    }
+    return false;
+}
+
 /* True if the routes may be closed. Other nodes send messages for queue groups here until they learn that the
  * members are gone, and this node passes those messages on to other members. So it first waits for its modules and
  * leaf nodes, then withdraws its interest with cluster_flush(), and waits for the confirmations. Also true when the
@@ -370,17 +382,18 @@ static bool is_all_written(struct node *node)
 static bool is_cluster_flushed(struct node *node)
 {
     struct cluster *cluster = node->broker.cluster;
+    bool is_time_up = clock_now_ns() + CLOSE_ROUTES_NS >= node->leaves_by_ns;
 
     if (cluster == NULL)
-        return true;
+        return is_time_up || !has_leaf_backlog(node);
     if (!broker_drain_modules(cluster->home, DRAIN_NODE)) {
         node->is_flushing = false; /* another node that stops may have sent more to pass on */
     } else if (!node->is_flushing && leaf_handover_is_done(&node->leaf_io.leafnodes)) {
         node->is_flushing = true;
         cluster_flush(cluster);
     }
-    return (node->is_flushing && cluster_is_flushed(cluster)) ||
-           clock_now_ns() + CLOSE_ROUTES_NS >= node->leaves_by_ns;
+    return is_time_up ||
+           (node->is_flushing && cluster_is_flushed(cluster) && !has_leaf_backlog(node));
 }
 
 /* Closes the routes last: they still carry messages that clients have published. */
@@ -413,7 +426,7 @@ void node_leave(struct node *node)
     if (node->is_leaving)
         return;
     node->is_leaving = true;
-    node->leaves_by_ns = clock_now_ns() + LEAVE_NS_MAX;
+    node->leaves_by_ns = max_of(node->leaves_by_ns, clock_now_ns() + LEAVE_NS_MAX);
     client_ports_close(node);
     system_account_say(&node->workers[SHARD_HOME].shard, ".SHUTDOWN");
     if (node->broker.cluster != NULL)

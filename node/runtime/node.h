@@ -86,7 +86,7 @@ void node_stop(struct node *node);
 
 /* Stops the node in order: announces the shutdown to other nodes, closes all clients, passes on queue messages that
  * still arrive for them, then closes all routes. node_run() returns when all pending output is written, or after nine
- * seconds. A second call does nothing. */
+ * seconds, unless a drain has set a later <leaves_by_ns>. A second call does nothing. */
 void node_leave(struct node *node);
 
 /* Makes node_run() return without waiting for pending output. */

@@ -83,7 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fixture_open((data[0] & 1) == 0 ? 1 : 2);
     fixture.pieces = (data[0] & 6) == 0 ? WHOLE : (data[0] & 6) == 2 ? BYTE_BY_BYTE : WHOLE_COPIED;
     if ((data[0] & 8) != 0)
-        fixture.options.max_pending = 2000;
+        fixture.options.max_pending = fixture.options.leafnode_max_pending = 2000;
     fake_leafs_begin();
     client = join(fixture.shard_count - 1);
     say(client, "SUB foo 1\r\nSUB foo.* q 2\r\n");

@@ -43,7 +43,6 @@ static const struct options default_options = {
     .zone = (char *)(uintptr_t)"",
     .connect_retries = -1,
     .cluster_forget_after_ns = 30 * (int64_t)SIM_SECOND_NS,
-    .cluster_max_pending = 64 << 20,
     .cluster_auth_timeout_ns = 2 * (int64_t)SIM_SECOND_NS,
     .cluster_ping_interval_ns = 3 * (int64_t)SIM_SECOND_NS,
     .cluster_ping_max = 2,

@@ -217,7 +217,7 @@ void sim_socket_flush(struct sim_socket *s)
         write_outbox(s);
     else
         keepalive_written(p, 0, true, sim_host_now(&s->node->host));
-    pace_resume(p); /* the runtime pauses a publisher; the simulator does not */
+    p->is_paused = false; /* the runtime pauses a publisher; the simulator does not */
     if (!peer_is_closing(p))
         return;
     if (s->kind->is_patient && p->outbox.pending > 0)

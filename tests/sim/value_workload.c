@@ -382,21 +382,19 @@ static void use_for_a_while(struct sim *sim, uint64_t pause_ns)
     }
 }
 
-/* Only the connection between a leaf node and its hub drops messages: max_pending also limits clients. */
 static void fill_leaf_connection(struct sim *sim, struct sim_node *leaf)
 {
     struct sim_node *hub = leaf->leaf.hubs[0].node;
     bool is_upward = sim_happens(sim, 2);
     struct sim_node *from = is_upward ? leaf : hub;
-    int64_t max_pending = from->options.max_pending;
 
     sim->network.bytes_a_second[from->host.index][(is_upward ? hub : leaf)->host.index] = 100000;
-    from->options.max_pending = 150000;
+    from->options.leafnode_max_pending = 150000;
     for (unsigned i = 0; i < 40; i++) {
         publish_at(sim, from, 1, 30000);
         sim_run(sim, 20 * SIM_MS_NS);
     }
-    from->options.max_pending = max_pending;
+    from->options.leafnode_max_pending = 0;
     faults_restore_lines(sim);
 }
 

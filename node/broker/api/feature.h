@@ -254,7 +254,7 @@ struct link_view {
     const char *name;
     void **states; /* by slot; NULL at first. Free them in link_closed() */
     uint64_t cid;
-    bool is_behind; /* its output has reached half of its limit */
+    bool is_behind; /* its output has reached half of max_pending */
 };
 
 struct link_view link_view(struct link *link);

@@ -211,7 +211,7 @@ struct link_view link_view(struct link *link)
                               .name = route_name(route_of(p)),
                               .states = link->states,
                               .cid = p->cid,
-                              .is_behind = p->outbox.pending > link_pending_max(p) / 2};
+                              .is_behind = p->outbox.pending > peer_max_pending(p) / 2};
 }
 
 struct link *link_next(const struct shard *home, struct link *after)
@@ -266,7 +266,7 @@ enum status link_send_message(struct link *link, unsigned slot, struct account *
     interest_sync_changes(route->cluster);
     outbox = p->is_closing ? NULL : route_queue_outbox(&route->queue, p, account);
     if (outbox == NULL || outbox->pending > LINK_BUSY_BYTES ||
-        outbox->pending > peer_messages_max(&link->peer) / 2)
+        outbox->pending > peer_max_pending(&link->peer) / 2)
         return STATUS_MORE;
     /* If this process was suspended, the other node may have closed the route meanwhile. The message would be lost, so
      * wait until the socket has been read. */

@@ -743,7 +743,7 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
     step_set_end_user(shard, end_user);
     shard->stats.in_msgs += p->in_msgs - msgs_before;
     shard->stats.in_bytes += p->in_bytes - bytes_before;
-    delivery_reset_pacing(shard->delivery); /* a will causes no backpressure */
+    shard->delivery->receiver_shards = 0; /* no client waits for a will */
 }
 
 static void end_protocol(struct client *c)

@@ -223,18 +223,6 @@ void lane_set_stage(struct route *link, enum lane_stage stage)
     lane->stage = stage;
 }
 
-unsigned lane_parallel_count(const struct peer *p)
-{
-    struct lanes_shared *shared = ((const struct route *)p)->lane->shared;
-    unsigned count = 0;
-
-    if (shared == NULL || atomic_load(&shared->arrived) > 0 || atomic_load(&shared->expected) > 0)
-        return 1;
-    for (unsigned sender = 0; sender < SHARDS_MAX; sender++)
-        count += atomic_load(&shared->slots[LANE_IN][sender]) != NULL;
-    return count > 0 ? count : 1;
-}
-
 void lane_closed(struct peer *p)
 {
     struct route *link = route_of(p);

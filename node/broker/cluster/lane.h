@@ -118,9 +118,6 @@ void lane_publish(struct route *link);
 /* Sets the stage, and logs when a lane begins and ends to carry messages. */
 void lane_set_stage(struct route *link, enum lane_stage stage);
 
-/* For struct peer_kind: the incoming lanes of its route. It is 1 during a barrier, which has a deadline. */
-unsigned lane_parallel_count(const struct peer *p);
-
 /* For struct peer_kind. If messages may be missing, the home shard closes the route. */
 void lane_closed(struct peer *p);
 

@@ -83,8 +83,8 @@ bool route_make_room(struct route *route, const struct outbox *outbox, size_t by
     struct peer *p = &route->peer;
     struct shard *shard = p->shard;
     struct outbox dropped = {0};
-    bool has_room = route_queue_make_room(&route->queue, p, outbox, bytes,
-                                          peer_messages_max(&route->peer), &dropped);
+    size_t max = link_messages_max(&route->link, p->outbox.pending + route->queue.pending);
+    bool has_room = route_queue_make_room(&route->queue, p, outbox, bytes, max, &dropped);
 
     if (dropped.pending > 0) {
         enum loss last_loss = shard->last_loss;

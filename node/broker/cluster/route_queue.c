@@ -131,13 +131,6 @@ void route_queue_added(struct route_queue *queue, const struct peer *peer, struc
     update_length(queue, queue_of(outbox));
 }
 
-size_t route_queue_bytes(const struct route_queue *queue, const struct account *account)
-{
-    const struct account_queue *waiting = find_queue(queue, account);
-
-    return waiting == NULL ? 0 : waiting->messages.pending;
-}
-
 bool route_queue_has_interest(const struct route_queue *queue, const struct account *account)
 {
     const struct account_queue *waiting = find_queue(queue, account);

@@ -46,7 +46,7 @@ static void send_charge(struct task *task, struct shard *home)
 {
     for (struct route *r = cluster_first_node(home->broker->cluster); r != NULL;
          r = cluster_next_node(r)) {
-        if (route_is_natter(r) && r->peer.outbox.pending < peer_messages_max(&r->peer) / 2)
+        if (route_is_natter(r) && r->peer.outbox.pending < peer_max_pending(&r->peer) / 2)
             peer_send(&r->peer, bytes_of_str(((struct charge *)task)->line));
     }
     free_charge(task);

@@ -37,7 +37,6 @@ bool delivery_init(struct shard *shard, struct broker *broker, unsigned index, u
     }
     d->shard = shard;
     d->scratch.cleaned.pool = d->scratch.fanout.pool = &shard->blocks;
-    d->pacing.least_pending = SIZE_MAX;
     shard->delivery = d;
     shard->closed_clients = &d->closed_clients;
     plan_cache_init(&d->plans, index);
@@ -167,11 +166,9 @@ void delivery_note_receivers(struct shard *shard, struct peer *from)
 {
     struct delivery *d = shard->delivery;
 
-    from->unconfirmed_shards |= d->pacing.receiver_shards;
-    if (d->pacing.receiver_shards != 0 || d->pacing.least_pending != SIZE_MAX)
-        pace_note_input(from, d->pacing.receiver_shards, d->pacing.least_pending,
-                        &d->pacing.fastest);
-    delivery_reset_pacing(d);
+    from->unconfirmed_shards |= d->receiver_shards;
+    from->receiver_shards = d->receiver_shards;
+    d->receiver_shards = 0;
 }
 
 /* Writes the tail of a message in normal form, for a PUB with extra blanks or leading zeros. The
@@ -278,7 +275,7 @@ __attribute__((always_inline)) static inline bool open_batch(struct shard *shard
 
     if (from->peer != NULL) {
         d->source.client_ref = (struct client_ref){.cid = from->peer->cid,
-                                                   .shard = (uint16_t)shard->index,
+                                                   .shard = (uint8_t)shard->index,
                                                    .type = from->peer->type,
                                                    .copy = copy};
     }
@@ -822,7 +819,7 @@ size_t delivery_publish_own(struct shard *shard, struct account *account, const 
 {
     struct source nobody = {.account = account, .kind = SOURCE_RESPONSE};
     struct delivery *d = shard->delivery;
-    struct delivery_pacing of_publisher;
+    uint64_t of_publisher;
     size_t pending = SIZE_MAX;
 
     /* The subject is usually a reply subject that a client has chosen. So the message is flagged as an answer, which
@@ -833,13 +830,12 @@ size_t delivery_publish_own(struct shard *shard, struct account *account, const 
         bytes_start_with(event->subject, bytes_of_str("$SYS.REQ.SERVER.")))
         nobody.flags = storable_answer_flags(event->subject);
     delivery_flush(shard);
-    /* The caller wants the backlog of this message's receivers. A client's input may be in progress, for example if
-     * this is its trace event, so that client's measurement is set aside. */
-    of_publisher = d->pacing;
-    delivery_reset_pacing(d);
+    /* A client's input may be in progress, for example if this is its trace event. */
+    of_publisher = d->receiver_shards;
+    shard->pace.least_pending = SIZE_MAX;
     if (delivery_publish_at_once(shard, &nobody, event, NULL) > 0)
-        pending = d->pacing.least_pending == SIZE_MAX ? 0 : d->pacing.least_pending;
-    d->pacing = of_publisher;
+        pending = shard->pace.least_pending == SIZE_MAX ? 0 : shard->pace.least_pending;
+    d->receiver_shards = of_publisher;
     return pending;
 }
 

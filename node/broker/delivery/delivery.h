@@ -86,14 +86,6 @@ struct delivery_results {
     bool had_no_subscribers;
 };
 
-/* How far the receivers of one publisher are behind. The batches of one read, or of one record from another shard, add
- * to it. Afterwards shard/pace.h decides from it whether the publisher must pause. */
-struct delivery_pacing {
-    size_t least_pending; /* bytes in the shortest outbox reached; SIZE_MAX: none was reached */
-    struct pace_consumer fastest; /* the receiver with that outbox, if it is behind */
-    uint64_t receiver_shards;     /* bit set of other shards that received messages */
-};
-
 /* Memory that each batch uses again. */
 struct delivery_scratch {
     char *prefix; /* the beginning of each message for one receiver */
@@ -141,7 +133,7 @@ struct delivery {
     uint64_t dated_ns; /* see client_backdate() */
     bool has_request;  /* a batch began with a request; the runtime resets it in each turn */
     struct delivery_results results;
-    struct delivery_pacing pacing;
+    uint64_t receiver_shards; /* other shards that got messages: see delivery_note_receivers() */
     struct delivery_scratch scratch;
 
     /* the state of other modules */
@@ -257,31 +249,17 @@ static inline struct event delivery_event_of(struct bytes subject, const struct 
                           .tail = bytes_of(m->tail, m->tail_len)};
 }
 
-/* Forgets the receivers of the messages so far, so that they do not slow down the next publisher. */
-static inline void delivery_reset_pacing(struct delivery *d)
-{
-    d->pacing.receiver_shards = 0;
-    d->pacing.least_pending = SIZE_MAX;
-}
-
-/* Notes that a receiver had <pending> bytes of unsent output before this batch. Only the smallest backlog is kept: a
- * publisher is paused only if even its fastest receiver is behind. <to> and <account>: see peer_pending(); <to> is
- * NULL for an intake.
- *
- * End users (clients with a token) count as behind only if they are many, and their sockets still accept data.
- * Otherwise one stalled browser could slow down the backend that publishes to it. */
+/* Notes for backpressure (pace.h) that a receiver had <pending> bytes of unsent output before it got <what>. <to> is
+ * NULL if that receiver must not slow down the publisher. */
 static inline void delivery_note_pending(struct delivery *d, size_t pending, const struct peer *to,
-                                         const struct account *account)
+                                         const struct selection *what)
 {
-    if (pending >= d->pacing.least_pending || !d->current.rule.paces_publisher)
-        return;
-    if (pending > PACE_BEHIND_BYTES) {
-        if (to != NULL && to->is_end_user &&
-            (to->blocked_ns != 0 || plan_receiver_count(d->current.plan) <= PACE_HIGH_FANOUT))
-            return;
-        d->pacing.fastest = (struct pace_consumer){to == NULL ? 0 : to->cid, account};
-    }
-    d->pacing.least_pending = pending;
+    if (pending < d->shard->pace.least_pending)
+        d->shard->pace.least_pending = pending;
+    if (pending > PACE_BACKLOG_BYTES_MIN && to != NULL)
+        pace_note_backlog(to, pending, &d->source,
+                          (struct pace_amount){what->tail_bytes, what->count},
+                          plan_receiver_count(d->current.plan));
 }
 
 /* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is
@@ -329,8 +307,7 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from
  * client. */
 void delivery_flush(struct shard *shard);
 
-/* Tells <from> which shards its messages have reached since the last call, and how far the receivers are
- * behind. This paces the publisher: see pace.h. */
+/* Tells <from> which shards its messages have reached since the last call. */
 void delivery_note_receivers(struct shard *shard, struct peer *from);
 
 /* Handles one record from shard <from>. <record> may be freed afterwards. */

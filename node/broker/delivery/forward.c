@@ -1,7 +1,6 @@
 #include "node/broker/delivery/forward.h"
 
 #include "lib/base/array.h"
-#include "lib/nats/subject.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
@@ -100,16 +99,6 @@ __attribute__((noinline)) static bool append_stamp(struct link *link, struct out
     return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, len));
 }
 
-/* Whether the batch has a client's replies, and the link still has room. Requesters limit their rate, and a pause would
- * keep the service from answering its other callers. */
-static bool is_unpaced_reply(const struct delivery *d, const struct peer *link, size_t pending)
-{
-    return d->source.client_ref.type == PEER_CLIENT && d->source.client_ref.cid != 0 &&
-           pending < peer_messages_max(link) / 8 * 7 &&
-           (subject_is_generated_reply(d->current.subject) ||
-            storable_is_inbox(d->current.subject));
-}
-
 /* Appends the rendered messages, which have <bytes>, or drops them if the link is full. On a route, accounts take
  * turns: see route_queue.h. */
 static void append_to_link(struct shard *shard, struct link *link, const struct selection *what,
@@ -124,18 +113,12 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
     size_t pending = to->outbox.pending + (must_wait ? outbox->pending : 0);
     bool has_room = must_wait ? route_make_room(route, outbox, bytes) : link_has_room(link, bytes);
 
-    if (pending > PACE_BEHIND_BYTES && is_unpaced_reply(shard->delivery, to, pending))
-        pending = 0;
-    /* slows down a publisher that reaches only slow links */
-    delivery_note_pending(shard->delivery, pending, to, account);
-    if (pending > PACE_BEHIND_BYTES && shard->delivery->current.rule.paces_publisher)
-        pace_note_link(to, &link->congestion, pending, has_room ? bytes : 0,
-                       &shard->delivery->source);
     if (!has_room) {
         drop_for_link(shard, link, route == NULL ? LOSS_LEAFNODE_FULL : LOSS_ROUTE_FULL,
                       what->count);
         return;
     }
+    delivery_note_pending(shard->delivery, pending, to, what);
     if ((route != NULL && route->lane != NULL &&
          !lane_follow_interest(route, shard->delivery->source.account, outbox, &bytes)) ||
         (shard->delivery->source.stamp.version_ns != 0 && link->store.is_known &&
@@ -472,7 +455,7 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     batch.next = chain->next;
     batch.at = chain->at;
     batch.count = chain->count;
-    d->pacing.receiver_shards |= UINT64_C(1) << SHARD_HOME;
+    d->receiver_shards |= UINT64_C(1) << SHARD_HOME;
     shard_messages_send(shard, &batch);
 }
 

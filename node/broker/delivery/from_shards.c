@@ -2,7 +2,7 @@
  *
  * A *record* (shard/shard_messages.h) is one entry in the ring between two shards. Most records carry a batch: the
  * publisher's shard has seen in its plan that this shard has receivers. This shard finds its own plan, forms the
- * batch again, and delivers it. The other records are notes of modules, reports for pacing and for "no responders",
+ * batch again, and delivers it. The other records are notes of modules, reports for pace.h and for "no responders",
  * and fences, by which a client learns that its earlier records have been handled.
  *
  * Two different things are called a stamp here. record->stamp is the version of the account's interest with which
@@ -157,18 +157,6 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
     delivery_call_store(d, account, record->subject);
 }
 
-/* Delivers the messages of a record, and tells the publisher's shard whether their receivers keep up. */
-static void receive_paced(struct shard *shard, unsigned from, struct shard_messages_record *record)
-{
-    struct delivery *d = shard->delivery;
-
-    d->pacing.least_pending = SIZE_MAX;
-    receive_messages(shard, record);
-    pace_note_record(shard, from, &record->source.client_ref, record->pace_mark,
-                     d->pacing.least_pending, &d->pacing.fastest);
-    delivery_reset_pacing(d);
-}
-
 /* Passes a module's note (api/intake.h) to that module. Its payload is missing if the sender has run out of memory. */
 static void receive_note(struct shard *shard, struct shard_messages_record *record)
 {
@@ -211,13 +199,14 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
         if (record.kind == SHARD_MESSAGES_NOTE)
             receive_note(shard, &record);
         else
-            receive_paced(shard, from, &record);
+            receive_messages(shard, &record);
+        shard->delivery->receiver_shards = 0;
         if (record.trace != NULL)
             tracing_end(shard);
         shard->is_bulk = false;
         break;
     case SHARD_MESSAGES_PACE:
-        pace_receive(shard, from, record.subject);
+        pace_receive(shard, record.subject);
         break;
     case SHARD_MESSAGES_NO_RESPONDERS:
         if (p != NULL)

@@ -73,8 +73,7 @@ deliver_to_subscriber(struct shard *shard, struct subscription *sub, const struc
 
     if (subscription_is_exhausted(sub))
         return; /* its last message was this one, received by another import */
-    if (sets_pace)
-        delivery_note_pending(d, to->outbox.pending, to, NULL);
+    delivery_note_pending(d, to->outbox.pending, sets_pace ? to : NULL, what);
     if (!subscriber_append(sub, &shard->renderer.message.subject, &d->batch, what)) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
@@ -291,7 +290,7 @@ static void deliver_or_wait(struct shard *shard, const struct waiting_messages *
         waiting_add(c, what);
         if (sets_pace)
             delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes, &c->peer,
-                                  NULL);
+                                  passing);
     } else if (d->batch.piece_count > 0 ||
                batch_render(&d->batch, &shard->writer, what->form, passing)) {
         deliver_to_subscriber(shard, what->sub, passing, sets_pace);
@@ -316,7 +315,6 @@ static void deliver_with_suffix(struct delivery *d, struct subscription *sub, st
     size_t pending = to->outbox.pending;
     bool ended_soon = subscription_ends_soon(sub);
 
-    delivery_note_pending(d, pending, to, NULL);
     for (uint32_t i = 0; i < d->batch.count && !to->is_closing; i++) {
         struct event e =
             delivery_event_of(plan_subject_for(d->current.plan, name), &d->batch.messages[i]);
@@ -424,7 +422,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
             continue;
         if (is_for_reader(d, what.sub)) {
             if (g->rule == NULL)
-                delivery_note_pending(d, what.sub->peer->outbox.pending, what.sub->peer, NULL);
+                delivery_note_pending(d, what.sub->peer->outbox.pending, what.sub->peer, &passing);
         } else if (!tracing_is_only(shard) && !is_left_out(d, what.sub)) {
             deliver_or_wait(shard, &what, &passing);
         }
@@ -608,7 +606,7 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
                                  is_first ? SOURCE_SHARD_QUEUE : SOURCE_SHARD_REROUTED,
                                  plan_text(d->current.plan, q->name_at, q->name_len), first);
 
-    d->pacing.receiver_shards |= UINT64_C(1) << batch.to;
+    d->receiver_shards |= UINT64_C(1) << batch.to;
     if (d->current.plan->queue_count > SEPARATE_QUEUES_MAX && is_first &&
         batch.count >= d->batch.count && gather_queue(shard, &batch))
         return;
@@ -653,7 +651,6 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
                                  plan_text(d->current.plan, q->name_at, q->name_len), first);
     struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
     const struct leaf *leaf = d->source.peer == NULL ? NULL : leaf_of(d->source.peer);
-    bool is_behind = false;
 
     if (batch.count == 0 || d->source.kind == SOURCE_INTAKE || authority_uses(batch.subject))
         return 0;
@@ -664,7 +661,7 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
     if (shard->index == SHARD_HOME)
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
-        d->pacing.receiver_shards |= UINT64_C(1) << SHARD_HOME;
+        d->receiver_shards |= UINT64_C(1) << SHARD_HOME;
     if (c != NULL &&
         (client_protocols[c->port_kind].confirms_publishes || c->is_in_acked_publish) &&
         !tracing_is_only(shard)) {
@@ -679,10 +676,11 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         struct event e = delivery_event_of(batch.subject, &d->batch.messages[at]);
 
         e.reply.len -= reply_cut(d, false);
-        is_behind = modules[q->intake_slot].module->on_intake(q->intake, &e, shard->trace,
-                                                              batch.source.reroutes > 0);
+        if (modules[q->intake_slot].module->on_intake(q->intake, &e, shard->trace,
+                                                      batch.source.reroutes > 0))
+            pace_note_behind(&shard->pace, (struct pace_amount){e.tail.len, 1});
     }
-    delivery_note_pending(d, is_behind ? PACE_BEHIND_BYTES + 1 : 0, NULL, NULL);
+    delivery_note_pending(d, 0, NULL, NULL);
     return batch.count;
 }
 
@@ -781,8 +779,8 @@ static uint32_t send_to_plain_shards(struct shard *shard)
         shard_messages_send(shard, &batch);
         count++;
     }
-    if (d->current.rule.paces_publisher)
-        d->pacing.receiver_shards |= d->current.plan->plain_shards;
+    if (d->source.kind != SOURCE_STORED) /* no client waits for these */
+        d->receiver_shards |= d->current.plan->plain_shards;
     return count;
 }
 
@@ -858,12 +856,22 @@ static void count_work(struct shard *shard, const struct plan *p, struct tally t
         step_charge(shard, shard->step.payer, (copies - tally.reached) * COPY_ELSEWHERE_NS);
 }
 
+static inline void apply_backpressure(struct shard *shard)
+{
+    const struct delivery *d = shard->delivery;
+
+    if (pace_has_notes(&shard->pace))
+        pace_end_batch(shard, &d->source, (struct pace_amount){d->batch.tail_bytes, d->batch.count},
+                       d->current.subject.len);
+}
+
 /* Counts the work and a loss, and records the results. */
 static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t copies_before)
 {
     struct delivery *d = shard->delivery;
     const struct plan *p = d->current.plan;
 
+    apply_backpressure(shard);
     if (p->batch_visits > 0)
         count_work(shard, p, tally);
     if (p->has_too_many_wildcards)
@@ -912,8 +920,12 @@ uint32_t deliver_batch(struct shard *shard)
 
     assert(p->account == d->source.account);
     d->has_request |= d->batch.messages[0].reply_len > 0;
-    if ((rule->plain & TO_NAMED_LINKS) != 0)
-        return forward_to_named(shard);
+    shard->pace.least_pending = SIZE_MAX;
+    if ((rule->plain & TO_NAMED_LINKS) != 0) {
+        tally.reached = forward_to_named(shard);
+        apply_backpressure(shard);
+        return tally.reached;
+    }
     if ((p->is_stored || p->checks_replies) &&
         storable_count_alike(d, d->batch.messages, d->batch.count) < d->batch.count)
         return deliver_in_parts(shard);

@@ -41,7 +41,7 @@
  *
  * Ownership  A leaf owns the other side's subscriptions.
  * Threads    The home shard's. All shards move <view.position>, with the account locked for writing.
- * Limits     max_pending for messages: further ones are dropped, and counted. max_subscriptions. Beyond
+ * Limits     link_messages_max(): further messages are dropped, and counted. max_subscriptions. Beyond
  *            LINK_PROTOCOL_PENDING_MAX of changes the connection closes. */
 #ifndef NATTER_NODE_BROKER_LEAFNODE_LEAF_H
 #define NATTER_NODE_BROKER_LEAFNODE_LEAF_H

@@ -2,6 +2,7 @@
 
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/version.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/output/outbox_reader.h"
@@ -83,17 +84,6 @@ uint64_t link_ping(struct link *link)
     return link->pongs + link->peer.pongs_due;
 }
 
-bool link_request_pause(struct peer *p)
-{
-    struct link *link = link_of(p);
-
-    if (link_has_answered(link, link->backlog_ping)) {
-        link->backlog_ping = link_ping(link);
-        link->backlog_ping_ns = p->shard->now_ns;
-    }
-    return p->shard->now_ns < link->backlog_ping_ns + LINK_BACKLOG_NS;
-}
-
 bool link_is_unauthenticated(const struct peer *p)
 {
     const struct link *link = (const struct link *)p;
@@ -124,19 +114,47 @@ void link_set_limits(struct link *link, uint32_t payload_max)
         .headers_allowed = true};
 }
 
+/* Returns the memory for pending messages from which links without a fixed limit drop messages. */
+static size_t shared_bytes_max(const struct shard *shard)
+{
+    return shard->memory.limit_bytes == 0 ? LINK_MESSAGES_BYTES_MAX : shard->memory.limit_bytes / 2;
+}
+
+/* A leaf node that logs in as an end user gets no more memory than a client. */
+static bool has_fixed_limit(const struct peer *p)
+{
+    return peer_fixed_max_pending(p) != 0 || p->is_end_user;
+}
+
+static size_t highest_messages_max(const struct peer *p)
+{
+    return has_fixed_limit(p) ? peer_max_pending(p) : shared_bytes_max(p->shard);
+}
+
+size_t link_messages_max(const struct link *link, size_t pending)
+{
+    const struct peer *p = &link->peer;
+    const struct shard_memory *memory = &p->shard->memory;
+    size_t max = highest_messages_max(p);
+
+    if (memory->is_under_pressure || (!has_fixed_limit(p) && memory->message_bytes >= max))
+        return min_of(max, max_of(pace_behind_bytes(p), pending));
+    return max;
+}
+
 size_t link_pending_max(const struct peer *p)
 {
     const struct link *link = (const struct link *)p;
 
     if (link_is_unauthenticated(p))
         return LINK_UNAUTHENTICATED_PENDING_MAX;
-    return peer_messages_max(&link->peer) + LINK_PROTOCOL_PENDING_MAX + link->interest_bytes;
+    return highest_messages_max(p) + LINK_PROTOCOL_PENDING_MAX + link->interest_bytes;
 }
 
 bool link_has_room(struct link *link, size_t bytes)
 {
     size_t pending = link->peer.outbox.pending;
-    size_t max = peer_messages_max(&link->peer);
+    size_t max = link_messages_max(link, pending);
 
     if (pending == 0)
         link->interest_bytes = 0;
@@ -158,7 +176,7 @@ void link_tell_store(struct link *link, enum link_event event)
 
 size_t link_portion_bytes(const struct link *link)
 {
-    size_t quarter = peer_messages_max(&link->peer) / 4 + 1;
+    size_t quarter = peer_max_pending(&link->peer) / 4 + 1;
 
     return quarter < LINK_READY_BYTES / 2 ? quarter : LINK_READY_BYTES / 2;
 }

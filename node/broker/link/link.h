@@ -16,7 +16,6 @@
 #include "node/broker/account/account.h"
 #include "node/broker/api/store.h"
 #include "node/broker/shard/fences.h"
-#include "node/broker/shard/pace.h"
 #include "node/broker/shard/peer.h"
 
 /* Maximum length of a line that we read: INFO with many URLs, messages with many queue groups. */
@@ -37,7 +36,10 @@
  * closed. */
 #define LINK_PROTOCOL_PENDING_MAX ((size_t)16 << 20)
 
-/* With less pending output, a link is not behind. */
+/* On a node without a memory limit, links drop messages when so many bytes are pending. */
+#define LINK_MESSAGES_BYTES_MAX ((size_t)1 << 30)
+
+/* With less pending output, a link has no backlog. */
 #define LINK_READY_BYTES ((size_t)64 << 10)
 
 /* Maximum size of an operation that is skipped because it exceeds the limits. */
@@ -81,9 +83,6 @@ struct link {
     size_t sent_payload_max; /* the other side's limit, as far as known; otherwise SIZE_MAX */
     uint64_t dropped;        /* messages, in either direction */
     uint64_t pongs;          /* PINGs that the other side has answered */
-    uint64_t backlog_ping;   /* the last PING of link_request_pause(), and when it was sent */
-    uint64_t backlog_ping_ns;
-    struct pace_bucket congestion;
     struct skipped_operation skipped;
     /* The bytes of interest that were sent at once. They raise the limits of the outbox, until it has been empty. */
     size_t interest_bytes;
@@ -151,20 +150,19 @@ static inline bool link_has_answered(const struct link *link, uint64_t ping)
     return link->pongs >= ping || link->peer.is_closing;
 }
 
-/* For struct peer_kind: whether the link may be paused for its consumers. It measures the backlog with a PING, whose
- * PONG follows all messages that the other side has queued. While that PONG is more than LINK_BACKLOG_NS late, the
- * answer is no, so pauses delay a message by at most twice that time. */
-#define LINK_BACKLOG_NS UINT64_C(250000000)
-bool link_request_pause(struct peer *p);
-
 /* For struct peer_kind. */
 bool link_is_unauthenticated(const struct peer *p);
 size_t link_pending_max(const struct peer *p);
 bool link_has_interest(const struct peer *p);
 struct account *link_account(const struct peer *p);
 
+/* Returns how many bytes of messages the link may have now, if it has <pending>. Unless the operator has fixed that
+ * limit, the link may use the node's free memory. When memory is short, a link that is behind (pace.h) stops growing,
+ * so that the node need not close clients for it. */
+size_t link_messages_max(const struct link *link, size_t pending);
+
 /* Whether the outbox has room for <bytes> of messages. If not, the caller drops them. A single message may exceed the
- * limit if the link is not behind. */
+ * limit if the link has no backlog. */
 bool link_has_room(struct link *link, size_t bytes);
 
 /* Passes an event to the store. Does nothing before LINK_OPENED, for a second one, or if there is no store. */

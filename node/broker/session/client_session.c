@@ -885,14 +885,6 @@ static size_t client_session_pending_max(const struct peer *p)
     return (size_t)p->shard->options->max_pending;
 }
 
-static size_t client_session_queued_bytes(const struct peer *p, const struct account *account)
-{
-    const struct client *c = (const struct client *)p;
-
-    (void)account;
-    return c->waiting == NULL ? 0 : c->waiting->held_bytes;
-}
-
 static bool client_session_has_interest(const struct peer *p)
 {
     return client_subscription_count((const struct client *)p) > 0;
@@ -922,7 +914,6 @@ const struct peer_kind client_kind = {
     .has_interest = client_session_has_interest,
     .regroup = client_regroup,
     .refill = client_refill,
-    .queued_bytes = client_session_queued_bytes,
     .set_silent = silent_member_set,
     .expired = client_expired,
     .shed = client_session_shed,

@@ -38,7 +38,6 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *input_b
 /* The members of struct peer_kind that are the same for all links. */
 #define LINK_PEER_KIND                                                                             \
     .account_of = link_account, .is_unauthenticated = link_is_unauthenticated,                     \
-    .pending_max = link_pending_max, .has_interest = link_has_interest,                            \
-    .request_pause = link_request_pause
+    .pending_max = link_pending_max, .has_interest = link_has_interest
 
 #endif

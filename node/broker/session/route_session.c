@@ -349,11 +349,6 @@ static bool route_session_has_waiting(const struct peer *p)
     return ((const struct route *)p)->queue.pending > 0;
 }
 
-static size_t route_session_queued_bytes(const struct peer *p, const struct account *account)
-{
-    return route_queue_bytes(&((const struct route *)p)->queue, account);
-}
-
 static void route_session_resumed(struct peer *p)
 {
     struct route *route = route_of(p);
@@ -426,9 +421,8 @@ static const struct link_kind route_kind = {
              .need = route_session_need, .options_changed = route_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .refill = route_session_refill, .has_waiting = route_session_has_waiting,
-             .queued_bytes = route_session_queued_bytes, .resumed = route_session_resumed,
-             .closed = route_session_closed, .shed = link_shed, .free = route_session_free,
-             .check = route_session_check},
+             .resumed = route_session_resumed, .closed = route_session_closed, .shed = link_shed,
+             .free = route_session_free, .check = route_session_check},
     .parse = route_parser_next,
     .on_message = on_route_message,
     .on_interest = on_route_interest,
@@ -493,17 +487,9 @@ static void lane_session_options_changed(struct peer *p)
     set_limits(route_of(p));
 }
 
-/* The receiver measures the lane's backlog with its PING: see link_request_pause(). */
-static bool delay_lane_pong(struct link *link)
-{
-    route_queue_ping(&route_of(&link->peer)->queue, &link->peer);
-    return true;
-}
-
 static void lane_session_refill(struct peer *p, enum refill how)
 {
     route_queue_refill(&route_of(p)->queue, p, how);
-    route_queue_answer_pings(&route_of(p)->queue, p);
     lane_publish(route_of(p));
 }
 
@@ -536,14 +522,12 @@ static const struct link_kind lane_kind = {
              .options_changed = lane_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .regroup = lane_session_regroup, .refill = lane_session_refill,
-             .has_waiting = route_session_has_waiting, .queued_bytes = route_session_queued_bytes,
-             .parallel_count = lane_parallel_count, .closed = lane_closed,
+             .has_waiting = route_session_has_waiting, .closed = lane_closed,
              .free = lane_session_free, .check = lane_session_check},
     .parse = route_parser_next,
     .on_message = on_lane_message,
     .on_interest = on_lane_interest,
     .on_other = on_lane_other,
-    .delay_pong = delay_lane_pong,
 };
 
 /* --- opening ---------------------------------------------------------------------------------- */

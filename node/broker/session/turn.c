@@ -25,7 +25,6 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
 
     shard->now_ns = now_ns;
     p->heard_ns = now_ns;
-    pace_count_input(p, in.len);
     step_end(shard);
     shard->step.sender = p;
     shard->step.blocks_others = p->type == PEER_ROUTE;
@@ -40,7 +39,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
     step_end(shard);
     shard->is_bulk = false;
     delivery_note_receivers(shard, p);
-    if (shard->confirms)
+    if (shard->confirms || (pace_is_slowed(p) && p->type == PEER_CLIENT))
         peer_await_deliveries(p);
     if (p->in_msgs != msgs_before)
         p->active_ns = now_ns;
@@ -177,7 +176,7 @@ static void run_modules(struct shard *home)
     }
     accounts->has_new_options = false;
     MODULES_CALL(turn_end, home);
-    delivery_reset_pacing(home->delivery); /* their messages slow down no publisher */
+    home->delivery->receiver_shards = 0; /* no client waits for their messages */
 }
 
 void turn_tick(struct shard *shard, uint64_t now_ns)
@@ -226,7 +225,6 @@ void turn_end(struct shard *shard)
     shard->has_new_interest = shard->has_system_changes = false;
     if (shard->broker->fences.are_used)
         fence_turn_end(shard);
-    pace_turn_end(shard);
     if (shard->waiting_lanes != NULL)
         lane_resume_waiting(shard);
     usage_publish(&shard->shown, &shard->stats);

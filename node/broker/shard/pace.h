@@ -1,141 +1,109 @@
-/* pace: backpressure. It pauses a publisher while all its consumers are behind, until one of them has caught up.
+/* pace: backpressure. docs/internals/overload.md has the rules.
  *
- * A *consumer* is a client, link or intake that gets the publisher's messages. The fastest consumer sets the pace, so a
- * slow subscriber cannot slow down the others. For example, a publisher on shard 0 has consumers on shards 1 and 2:
+ * A *consumer* is a client, a link or an intake that gets a publisher's messages. Messages for consumers that are
+ * behind cost their publisher time, and the runtime does not read from a publisher that owes more than
+ * PACE_FREE_DEBT_NS. Only the passing of time pays that debt.
  *
- *   1. After an input of the publisher, all its consumers on shard 1 are behind. Shard 1 sends REPORT_BEHIND to
- *      shard 0, and *watches* the consumer with the least pending bytes.
- *   2. Shard 2 reports the same. Now all shards that the input reached are behind, so shard 0 pauses the publisher.
- *   3. A watched consumer catches up or closes. Its shard sends REPORT_CAUGHT_UP, which ends the pause.
+ *     pace_note_backlog()   for each consumer of a batch that has much pending output
+ *     pace_note_sent()      for the messages of that batch that go to other shards
+ *     pace_end_batch()      charges the publisher, or reports the charge to its shard: pace_receive()
  *
- * A pause also ends after one *tick* of the runtime's timer, so a stopped consumer does not stop a publisher. The
- * publisher is then read once, and paused again without waiting for new reports. Otherwise it would run ahead while the
- * reports travel. A shard whose consumers are no longer all behind says so with REPORT_KEEPS_UP.
- *
- * Two kinds of pauses last for more ticks, in proportion to the pending bytes, as long as the consumer accepts data:
- *
- * - Very many clients may publish to one link, which drops what exceeds its limit. They wait up to PACE_TICKS_MAX,
- *   unless the link is a leaf connection of another account.
- * - Each of N lanes from one node waits up to N ticks, so that together they are read as often as one route. That would
- *   delay other accounts on these lanes, so it applies only until a second account has been active on the node.
- *
- * Links carry the messages of many clients, so two more rules protect them:
- *
- * - Consumers do not pause a link that has a backlog (link_request_pause()). Otherwise a slow one would delay all
- *   other messages on it, and finally make the sending server drop them.
- * - A link that is half full is *congested*. A leaky bucket then limits the total rate of its publishers, even if their
- *   other consumers keep up. A link that is slower than this rate fills up. Since dropped messages do not enter the
- *   bucket, it then no longer limits anybody.
- *
- * A pause delays all that a client sends, so bulk transfers have to yield first. A link pauses a publisher for at most
- * one tick, plus one per KiB of its input. Replies cause no pause until the link is nearly full (forward.c). A service
- * may also emit events, so each message that a client receives earns it *credit*: input that no link pauses before it
- * is three quarters full, and that a stopped link never pauses.
+ * A batch can reach consumers on several shards. So the publisher's shard remembers its latest batches, and never
+ * charges more for one than all its messages cost.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
- * Cost      Each turn looks at the watched consumers. Nothing is sent between shards unless a consumer is behind. */
+ * Cost      Nothing is sent between shards unless a consumer is behind, or the node is under memory pressure. */
 #ifndef NATTER_NODE_BROKER_SHARD_PACE_H
 #define NATTER_NODE_BROKER_SHARD_PACE_H
 
 #include "lib/base/bytes.h"
+#include "lib/base/clock.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-struct account;
-struct client_ref;
 struct peer;
 struct shard;
 struct source;
 
-/* A consumer with more pending bytes is behind, until it has no more than PACE_CAUGHT_UP_BYTES. */
-#define PACE_BEHIND_BYTES ((size_t)1 << 20)
-#define PACE_CAUGHT_UP_BYTES (PACE_BEHIND_BYTES / 4)
+/* A consumer with no more pending bytes never slows down a publisher. */
+#define PACE_BACKLOG_BYTES_MIN ((size_t)64 << 10)
 
-/* End users slow down a publisher only if a message has very many receivers. By default one end user cannot have this
- * many subscriptions, and so cannot slow down a backend by not reading. */
-#define PACE_HIGH_FANOUT 1000
+/* The runtime checks paused publishers this often, so it can allow this much debt without lowering their rate. */
+#define PACE_FREE_DEBT_NS (10 * CLOCK_NS_PER_MS)
 
-#define PACE_TICK_NS UINT64_C(10000000)
-#define PACE_TICKS_MAX 50     /* for a consumer that is full */
-#define PACE_INPUT_KIB_MIN 32 /* between two pauses, while the consumer has room */
+#define PACE_BATCHES 256 /* that a shard remembers */
 
-#define PACE_CREDIT_KIB 1024 /* for each received message */
-#define PACE_CREDIT_KIB_MAX 2048
-
-/* The publishers of a congested link may together send this many bytes per tick, which is 6.5 MB/s. */
-#define PACE_CONGESTED_BYTES 65536
-
-/* A consumer that has accepted no data for this long may be dead. Its publishers wait for one tick only. */
-#define PACE_STOPPED_NS UINT64_C(1000000000)
-
-/* The most clients that a shard watches. The publishers of further ones wait for the tick. */
-#define PACE_WATCHED_MAX 64
-
-struct pace_consumer {
-    uint64_t cid;                  /* 0: it is no connection, so it cannot be watched */
-    const struct account *account; /* whose turn the messages wait for on a route; otherwise NULL */
+/* Some messages of a batch. <bytes> are those of their tails. */
+struct pace_amount {
+    uint64_t bytes;
+    uint32_t count;
 };
 
-/* A link's leaky bucket. Zeroed: it is empty. */
-struct pace_bucket {
-    uint64_t empty_ns; /* when it will have drained */
+/* A batch of a publisher on this shard. */
+struct pace_batch {
+    uint32_t bytes;
+    uint32_t charged_ns;
+    /* Its copies, one for each message and shard, whose receivers are not known to lag: see <has_lagging>. */
+    uint32_t unreported;
+    uint16_t count;
+    uint16_t number;
 };
 
 /* A shard's part. Zeroed: nobody is behind. */
 struct pace {
-    /* for the publishers of this shard */
-    uint16_t behind;       /* watched consumers of any shard, as bits chosen by a hash */
-    uint16_t inputs;       /* numbers the inputs, for pace_mark(); it wraps around */
-    bool has_ended_pauses; /* the runtime has to ask pace_is_over() again, and resets this */
-    uint64_t asked;        /* shards that will answer the current input, one bit each */
+    /* of the current batch */
+    size_t least_pending;      /* bytes of its fastest consumer here; SIZE_MAX: it has none */
+    struct pace_amount behind; /* the sum for the consumers that are behind */
+    bool has_lagging;          /* there is memory pressure, and a consumer has over 1 MiB pending */
+    uint32_t sent;             /* copies that went to other shards */
 
-    /* for its consumers */
-    struct pace_watch *watched;
-    uint32_t watched_count;
-    uint32_t watched_cap;
-    struct { /* the last input from another shard */
-        uint64_t cid;
-        uint16_t mark;
-        bool keeps_up;     /* it has reached a consumer that is not behind */
-        bool is_reported;  /* as behind */
-        bool seems_behind; /* the publisher's shard believes that all consumers here are behind */
-    } last;
+    uint16_t next_number;
+    struct pace_batch batches[PACE_BATCHES]; /* the latest that went to other shards, by number */
 };
 
-/* Call this before each input of <p>, with its size. */
-void pace_count_input(struct peer *p, size_t bytes);
+/* Returns the pending bytes from which a client or link is behind. */
+size_t pace_behind_bytes(const struct peer *consumer);
 
-/* In the next two functions, <least_pending> is the least that a consumer on this shard had pending before the
- * messages, or SIZE_MAX if they reached none. <fastest> is that consumer; it is only read if it is behind. */
+/* Notes that <consumer> had <pending> bytes before it got <messages> of the current batch, which has <receivers> on
+ * this shard. Only needed above PACE_BACKLOG_BYTES_MIN. */
+void pace_note_backlog(const struct peer *consumer, size_t pending, const struct source *from,
+                       struct pace_amount messages, size_t receivers);
 
-/* Call this after an input of <p> that has reached consumers, here or on the other <shards>. */
-void pace_note_input(struct peer *p, uint64_t shards, size_t least_pending,
-                     const struct pace_consumer *fastest);
+/* Notes that <messages> of the current batch went to a consumer that is behind. */
+static inline void pace_note_behind(struct pace *pace, struct pace_amount messages)
+{
+    pace->behind.bytes += messages.bytes;
+    pace->behind.count += messages.count;
+}
 
-/* Call this after each record with messages from the shard <from>. <mark> is the result of pace_mark() there. */
-void pace_note_record(struct shard *shard, unsigned from, const struct client_ref *publisher,
-                      uint16_t mark, size_t least_pending, const struct pace_consumer *fastest);
+/* Notes that <count> messages of the current batch go to another shard. Returns the batch's number. */
+static inline uint16_t pace_note_sent(struct pace *pace, uint32_t count)
+{
+    pace->sent += count;
+    return pace->next_number;
+}
 
-/* Call this before appending messages to a link that has more than PACE_BEHIND_BYTES <pending> for their account.
- * <added> is their size in bytes, or 0 if they are dropped. */
-void pace_note_link(const struct peer *link, struct pace_bucket *bucket, size_t pending,
-                    size_t added, const struct source *from);
+/* Whether the current batch needs pace_end_batch(). */
+static inline bool pace_has_notes(const struct pace *pace)
+{
+    return (pace->behind.count | pace->sent | pace->has_lagging) != 0;
+}
 
-/* Returns what a record with messages of <p> has to carry to the shard <to>. <p> may be NULL. */
-uint16_t pace_mark(const struct peer *p, unsigned to);
+/* Call this after delivering a batch, which has <all> messages to a subject of <subject_len> bytes. It may pause the
+ * publisher (peer_pause()). Messages of the node itself cost nothing. */
+void pace_end_batch(struct shard *shard, const struct source *from, struct pace_amount all,
+                    size_t subject_len);
 
 /* Handles the contents of a record of the kind SHARD_MESSAGES_PACE. */
-void pace_receive(struct shard *shard, unsigned from, struct bytes contents);
+void pace_receive(struct shard *shard, struct bytes contents);
 
-/* Reports the watched consumers that have caught up. Call it after writing. */
-void pace_turn_end(struct shard *shard);
+/* Whether the pause of <p> has to go on, because it still owes too much. */
+bool pace_is_in_debt(const struct peer *p, uint64_t now_ns);
 
-/* Whether a paused peer need not wait for its consumers any longer. <is_tick>: another tick has passed. */
-bool pace_is_over(struct peer *p, bool is_tick);
-
-/* Ends the pause, whatever its reason was. */
-void pace_resume(struct peer *p);
+/* Whether <p> was recently paused for its debt. What it sends before a charge arrives is almost free, since the debt
+ * has a maximum. So such a publisher is read in small portions, and a client also awaits the other shards. */
+bool pace_is_slowed(const struct peer *p);
 
 #endif

@@ -95,11 +95,25 @@ void peer_mark_unwritten(struct peer *p)
     }
 }
 
-size_t peer_messages_max(const struct peer *p)
+size_t peer_fixed_max_pending(const struct peer *p)
 {
     const struct options *options = p->shard->options;
 
-    return (size_t)(p->type == PEER_ROUTE ? options->cluster_max_pending : options->max_pending);
+    if (p->type == PEER_ROUTE)
+        return (size_t)options->cluster_max_pending;
+    return p->type == PEER_LEAF ? (size_t)options->leafnode_max_pending : 0;
+}
+
+size_t peer_max_pending(const struct peer *p)
+{
+    size_t fixed = peer_fixed_max_pending(p);
+
+    return fixed != 0 ? fixed : (size_t)p->shard->options->max_pending;
+}
+
+bool peer_has_stopped(const struct peer *p)
+{
+    return p->blocked_ns != 0 && p->shard->now_ns >= p->blocked_ns + 2 * CLOCK_NS_PER_SEC;
 }
 
 void peer_wait(struct peer *p, enum wait_reason reason)
@@ -347,7 +361,7 @@ void peer_close(struct peer *p, enum status why)
  * the records that ours have caused at the home shard. */
 static void send_fences(struct peer *p, uint64_t shards, bool via_home)
 {
-    struct client_ref ref = {.cid = p->cid, .shard = (uint16_t)p->shard->index};
+    struct client_ref ref = {.cid = p->cid, .shard = (uint8_t)p->shard->index};
 
     for (shards &= ~(UINT64_C(1) << ref.shard); shards != 0; shards &= shards - 1) {
         unsigned to = (unsigned)__builtin_ctzll(shards);
@@ -541,9 +555,6 @@ bool peer_move(struct peer *p, struct shard *to)
     p->shard = to;
     p->flow = flows_get(&to->ready, p->flow->key);
     p->receiver_shards = 0;
-    p->shards_behind = 0;
-    p->awaited_consumers = 0;
-    p->ticks_left = p->congestion_ticks = 0;
     add_to_shard(p);
     timers_set(&to->timers, &p->deadline.timer, due_ns);
     if (was_marked || p->outbox.pending > 0)

@@ -125,12 +125,6 @@ struct peer_kind {
     size_t (*writable)(struct peer *p, size_t written);
     /* Whether messages wait elsewhere, so that a PING would overtake them. NULL: never. */
     bool (*has_waiting)(const struct peer *p);
-    /* For peer_pending(): bytes that wait elsewhere, and set a publisher's pace. NULL: none. */
-    size_t (*queued_bytes)(const struct peer *p, const struct account *account);
-    /* How many connections share the messages of its sender, and may therefore wait longer: see pace.h. NULL: one. */
-    unsigned (*parallel_count)(const struct peer *p);
-    /* Called before a pause for its consumers, which false prevents: see pace.h. NULL: it may always be paused. */
-    bool (*request_pause)(struct peer *p);
     /* Called when the time of peer_wait_until() has come, and that wait has ended. May be NULL. */
     void (*resumed)(struct peer *p);
     /* keepalive_watch() calls it after queue_member_timeout of silence, and when that ends. Only for clients. */
@@ -161,15 +155,12 @@ struct peer {
     struct outbox outbox;
     struct shard *shard;
     const struct peer_kind *kind;
-    enum peer_type type;        /* copy of kind->type, to save a load for each message */
-    uint8_t ticks_left;         /* of its pause for consumers that are behind: see pace.h */
-    uint16_t awaited_consumers; /* bits as in struct pace */
+    enum peer_type type; /* copy of kind->type, to save a load for each message */
     bool is_closing;
     bool is_dirty;             /* see peer_mark_dirty() */
     bool is_paused;            /* see peer_pause() */
     bool echo;                 /* its own messages are delivered to its own subscriptions */
     bool allows_responses : 1; /* client with allow_responses: see permission_cache.h */
-    unsigned input_kib : 6;    /* since its last pause, up to PACE_TICKS_MAX - 1: see pace.h */
     bool sends_history : 1;    /* with its latest message: see session/history_order.h */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
@@ -188,7 +179,6 @@ struct peer {
     struct parser_limits limits;
     uint8_t waits;               /* enum wait_reason */
     bool is_in_burst : 1;        /* the end of a step has interrupted its last input */
-    unsigned pause_ticks : 6;    /* the length of its next pause */
     bool has_delaying_limit : 1; /* any message may have to wait: see login_rate_limit.h */
     uint8_t : 0;                 /* writing the bits above does not touch those below */
     bool is_in_handshake : 1;    /* TLS or WebSocket: no NATS operations yet */
@@ -211,15 +201,13 @@ struct peer {
     uint64_t receiver_cid;       /* cid of a recent receiver of its messages; 0: none */
     uint64_t receiver_shards;    /* that received its last messages, one bit each */
     uint64_t unconfirmed_shards; /* that received any since peer_await_deliveries() */
-    uint64_t shards_behind;      /* where all receivers of its last messages are behind */
-    uint32_t credit_kib;         /* see pace.h */
-    uint32_t credited_msgs;      /* <out_msgs> at its last input; it wraps around */
+    uint64_t debt_until_ns;      /* when it will have paid for its messages: see pace.h */
+    uint64_t slowed_until_ns;    /* see pace_is_slowed() */
 
     uint64_t cid;
-    enum status status;       /* why it closes: see peer_close() and peer_close_in_order() */
-    uint16_t pings_out;       /* PINGs unanswered since it last showed signs of life */
-    bool is_lookupd;          /* a route to a lookup daemon, which carries no messages of users */
-    uint8_t congestion_ticks; /* what is left of its pause for a congested link: see pace.h */
+    enum status status; /* why it closes: see peer_close() and peer_close_in_order() */
+    uint16_t pings_out; /* PINGs unanswered since it last showed signs of life */
+    bool is_lookupd;    /* a route to a lookup daemon, which carries no messages of users */
     struct peer *next;
     struct peer **back; /* see list.h */
     uint64_t number;    /* order in the shard's list, where the highest comes first */
@@ -432,18 +420,18 @@ static inline bool peer_is_waiting(const struct peer *p)
 }
 
 /* Asks the runtime not to read from the peer for now. It reads again when memory, the rings to other shards and the
- * peer's consumers (pace.h) allow it. */
+ * peer's debt (pace.h) allow it. */
 void peer_pause(struct peer *p);
 
-/* Returns how many bytes of messages may be pending: cluster.max_pending for a route, otherwise max_pending. */
-size_t peer_messages_max(const struct peer *p);
+/* Returns cluster.max_pending for a route, and leafnodes.max_pending for a leaf connection. 0 if that is not set, or if
+ * the peer is a client. */
+size_t peer_fixed_max_pending(const struct peer *p);
 
-/* Returns how many bytes it has to take before a new message. On a route that depends on the message's <account>. */
-static inline size_t peer_pending(const struct peer *p, const struct account *account)
-{
-    return p->outbox.pending +
-           (p->kind->queued_bytes == NULL ? 0 : p->kind->queued_bytes(p, account));
-}
+/* Returns that limit, or else the option max_pending. A link may exceed the latter: see link_messages_max(). */
+size_t peer_max_pending(const struct peer *p);
+
+/* Whether its socket is full, and has accepted no data for two seconds. */
+bool peer_has_stopped(const struct peer *p);
 
 static inline uint32_t peer_cid_hash(uint64_t cid)
 {

@@ -28,7 +28,6 @@ void shard_fini(struct shard *shard)
     if (timer_is_set(&shard->step.log_timer.timer))
         step_flush_log(shard, UINT64_MAX);
     free(shard->traffic);
-    free(shard->pace.watched);
     outbox_clear(&shard->discarded, &shard->slices);
     shard_messages_fini(&shard->shard_messages);
     flows_fini(&shard->ready);

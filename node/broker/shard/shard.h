@@ -78,6 +78,13 @@ struct refill_allowance {
     uint64_t overdraft_due_ns;              /* when the next such portion may be sent */
 };
 
+/* The node's memory, as the runtime last measured it. Zeroed: there is no limit. */
+struct shard_memory {
+    uint64_t limit_bytes;   /* max_memory; 0: none */
+    uint64_t message_bytes; /* of pending messages; without a limit, only of those at this shard */
+    bool is_under_pressure; /* messages have taken the node to 85 % of its limit */
+};
+
 struct shard {
     struct delivery *delivery; /* delivers the messages: see delivery/delivery.h */
     /* Whether the socket of <p> is making progress: it has sent some, but not all, of the data that
@@ -104,7 +111,7 @@ struct shard {
     struct renderer renderer;
     struct writer writer;
     struct shard_messages shard_messages;
-    struct pace pace;
+    struct shard_memory memory;
     struct random random;
     uint8_t secret[16];   /* a key for crypto_shorthash(); the runtime sets it */
     struct timers timers; /* each is part of a struct deadline */
@@ -155,6 +162,7 @@ struct shard {
     struct fence_waiters fence_waiters[FENCE_SCOPES];
 
     struct refill_allowance refills;
+    struct pace pace;
 };
 
 bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsigned shard_count,

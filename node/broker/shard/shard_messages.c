@@ -27,7 +27,6 @@ struct record_head {
     uint32_t origin_len;
     uint32_t left_accounts_len;
     uint32_t stored_len;
-    uint16_t pace_mark;
     uint8_t kind;
     uint8_t source_kind;
     uint8_t flags;
@@ -84,7 +83,6 @@ void shard_messages_read(struct bytes record, struct shard_messages_record *out)
     memcpy(&head, record.data, sizeof head);
     out->kind = head.kind;
     out->is_bulk = head.is_bulk;
-    out->pace_mark = head.pace_mark;
     out->number = head.number;
     out->stamp = head.stamp;
     out->subject_max = head.subject_max;
@@ -264,7 +262,7 @@ static char *put_name(char *at, struct bytes name)
 }
 
 /* Writes the head, links and names for <count> messages from <first> on. Returns where the messages begin. */
-static char *put_names(char *at, const struct shard *shard, const struct shard_batch *batch,
+static char *put_names(char *at, struct shard *shard, const struct shard_batch *batch,
                        uint32_t first, uint32_t count)
 {
     const struct source *source = &batch->source;
@@ -283,7 +281,6 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .origin_len = (uint32_t)source->origin.len,
                                .left_accounts_len = (uint32_t)source->left_accounts.len,
                                .stored_len = (uint32_t)source->stored_subject.len,
-                               .pace_mark = pace_mark(source->peer, batch->to),
                                .kind = SHARD_MESSAGES_MESSAGES,
                                .source_kind = source->kind,
                                .flags = source->flags,
@@ -291,6 +288,8 @@ static char *put_names(char *at, const struct shard *shard, const struct shard_b
                                .is_bulk = shard->is_bulk};
     char *end;
 
+    if (source->peer != NULL)
+        head.client_ref.batch = pace_note_sent(&shard->pace, count);
     memcpy(at, &head, sizeof head);
     at = put_name(at + sizeof head,
                   bytes_of((const char *)batch->links, batch->link_count * sizeof *batch->links));

@@ -9,7 +9,7 @@
  * If the ring to a shard is full, records wait, and accounts take turns (backlog.h). Meanwhile the runtime does not
  * read from clients of an account that has records waiting. So each account has little more than one read waiting.
  *
- * Shards also tell each other which consumers are behind: see pace.h.
+ * Shards also report to a publisher's shard that its consumers are behind: see pace.h.
  *
  * Threads    Call each function on the thread of the shard it is given. The runtime's rings pass records between
  *            threads. */
@@ -103,7 +103,6 @@ struct shard_messages_record {
     enum shard_messages_kind kind;
     struct source source; /* without <peer>; other kinds than messages have only <client_ref> */
     bool is_bulk;         /* see struct shard */
-    uint16_t pace_mark;   /* see pace_mark() */
     uint64_t number;
     uint64_t stamp; /* these two: see struct shard_batch */
     uint32_t subject_max;

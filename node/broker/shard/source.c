@@ -13,23 +13,23 @@
  * node, so a queue group could get one copy from each of them. */
 /* clang-format off */
 const struct source_rule source_rules[SOURCE_KINDS] = {
-    /*                          plain           groups        members                   reroutes stored services pace */
-    [SOURCE_CLIENT]          = {EVERYWHERE,     GROUPS_ALL,   EVERYWHERE,               false,   true,  true,    true},
-    [SOURCE_RESPONSE]        = {EVERYWHERE,     GROUPS_ALL,   EVERYWHERE,               false,   true,  false,   true},
-    [SOURCE_ROUTE]           = {BELOW,          GROUPS_NAMED, BELOW,                    true,    true,  false,   true},
-    [SOURCE_LEAF]            = {EVERYWHERE,     GROUPS_NAMED, EVERYWHERE,               true,    true,  true,    true},
-    [SOURCE_HUB]             = {NO_NODES,       GROUPS_NAMED, NO_NODES,                 true,    true,  true,    true},
-    [SOURCE_LEAF_RENAMED]    = {EVERYWHERE,     GROUPS_ALL,   EVERYWHERE,               true,    true,  true,    true},
-    [SOURCE_HUB_RENAMED]     = {NO_NODES,       GROUPS_ALL,   NO_NODES,                 false,   true,  true,    true},
-    [SOURCE_ROUTE_REROUTED]  = {0,              GROUPS_NAMED, BELOW,                    true,    false, false,   true},
-    [SOURCE_LEAF_REROUTED]   = {0,              GROUPS_NAMED, NO_NODES,                 true,    false, false,   true},
-    [SOURCE_REFUSED]         = {0,              GROUPS_NAMED, 0,                        true,    false, false,   true},
-    [SOURCE_INTAKE]          = {0,              GROUPS_NAMED, EVERYWHERE,               false,   false, false,   true},
-    [SOURCE_STORED]          = {THIS_NODE,      GROUPS_NONE,  0,                        false,   false, false,   false},
-    [SOURCE_SHARD]           = {TO_HERE,        GROUPS_NONE,  0,                        false,   false, false,   true},
-    [SOURCE_SHARD_QUEUE]     = {0,              GROUPS_NAMED, TO_HERE | TO_NEXT_SHARD,  true,    false, false,   true},
-    [SOURCE_SHARD_REROUTED]  = {0,              GROUPS_NAMED, TO_HERE | TO_LATER_SHARD, true,    false, false,   true},
-    [SOURCE_SHARD_LINKS]     = {TO_NAMED_LINKS, GROUPS_NONE,  0,                        false,   false, false,   true},
-    [SOURCE_SHARD_INTAKE]    = {0,              GROUPS_NAMED, TO_HERE,                  true,    false, false,   true},
+    /*                          plain           groups        members                   reroutes stored services */
+    [SOURCE_CLIENT]          = {EVERYWHERE,     GROUPS_ALL,   EVERYWHERE,               false,   true,  true},
+    [SOURCE_RESPONSE]        = {EVERYWHERE,     GROUPS_ALL,   EVERYWHERE,               false,   true,  false},
+    [SOURCE_ROUTE]           = {BELOW,          GROUPS_NAMED, BELOW,                    true,    true,  false},
+    [SOURCE_LEAF]            = {EVERYWHERE,     GROUPS_NAMED, EVERYWHERE,               true,    true,  true},
+    [SOURCE_HUB]             = {NO_NODES,       GROUPS_NAMED, NO_NODES,                 true,    true,  true},
+    [SOURCE_LEAF_RENAMED]    = {EVERYWHERE,     GROUPS_ALL,   EVERYWHERE,               true,    true,  true},
+    [SOURCE_HUB_RENAMED]     = {NO_NODES,       GROUPS_ALL,   NO_NODES,                 false,   true,  true},
+    [SOURCE_ROUTE_REROUTED]  = {0,              GROUPS_NAMED, BELOW,                    true,    false, false},
+    [SOURCE_LEAF_REROUTED]   = {0,              GROUPS_NAMED, NO_NODES,                 true,    false, false},
+    [SOURCE_REFUSED]         = {0,              GROUPS_NAMED, 0,                        true,    false, false},
+    [SOURCE_INTAKE]          = {0,              GROUPS_NAMED, EVERYWHERE,               false,   false, false},
+    [SOURCE_STORED]          = {THIS_NODE,      GROUPS_NONE,  0,                        false,   false, false},
+    [SOURCE_SHARD]           = {TO_HERE,        GROUPS_NONE,  0,                        false,   false, false},
+    [SOURCE_SHARD_QUEUE]     = {0,              GROUPS_NAMED, TO_HERE | TO_NEXT_SHARD,  true,    false, false},
+    [SOURCE_SHARD_REROUTED]  = {0,              GROUPS_NAMED, TO_HERE | TO_LATER_SHARD, true,    false, false},
+    [SOURCE_SHARD_LINKS]     = {TO_NAMED_LINKS, GROUPS_NONE,  0,                        false,   false, false},
+    [SOURCE_SHARD_INTAKE]    = {0,              GROUPS_NAMED, TO_HERE,                  true,    false, false},
 };
 /* clang-format on */

@@ -68,8 +68,6 @@ struct source_rule {
     bool reroutes;             /* if no such member can receive it, another server may */
     bool is_stored;            /* as the subject's last value */
     bool calls_services;       /* of other accounts */
-    /* Slow receivers can pause the connection that is being read: see pace.h. */
-    bool paces_publisher;
 };
 
 extern const struct source_rule source_rules[SOURCE_KINDS];
@@ -88,9 +86,10 @@ enum message_flag {
 /* The publisher of messages, so that other shards can report back. */
 struct client_ref {
     uint64_t cid; /* 0: none */
-    uint16_t shard;
-    uint8_t type;  /* enum peer_type */
-    uint32_t copy; /* numbers what was sent to other shards: see no_responders.h */
+    uint8_t shard;
+    uint8_t type;   /* enum peer_type */
+    uint16_t batch; /* in a record from another shard: see pace_note_sent() */
+    uint32_t copy;  /* numbers what was sent to other shards: see no_responders.h */
 };
 
 struct source {

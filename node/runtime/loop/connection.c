@@ -28,11 +28,6 @@ static_assert(PEER_FRONT_BYTES >= STREAM_BEGUN_BYTES_MAX,
  * account, so that one account's backlog does not delay the others. */
 #define ROUTE_UNSENT_BYTES (128u << 10)
 
-/* For limit_unread(): the receive buffer, which is the most that Linux usually lets a process set, and the longest
- * round trip at which it is applied. Together they permit about 500 MB/s. */
-#define LANE_UNREAD_BYTES (208u << 10)
-#define LANE_ROUND_TRIP_US 500
-
 /* Every idle client costs this struct and a struct client, which has such a limit, too. */
 static_assert(sizeof(struct connection) <= 200, "keep idle connections small");
 
@@ -195,7 +190,7 @@ static void leave_paused_list(struct connection *conn)
     if (conn->next_paused == NULL)
         conn->worker->paused_end = at;
     conn->is_in_paused_list = false;
-    pace_resume(conn->peer);
+    conn->peer->is_paused = false;
 }
 
 void connection_end_session(struct connection *conn)
@@ -290,26 +285,10 @@ bool connection_probe_socket(struct peer *p)
     return tcp_socket_unsent_bytes(conn->stream.fd) == 0;
 }
 
-/* Shrinks the receive buffer of a route or lane that was paused for a slow subscriber. Otherwise the route and each
- * of its lanes would collect megabytes in the kernel, and the messages of other accounts would wait behind them.
- * With a small buffer, the backlog stays on the sending node, which has a queue for each account. A node with only
- * one account does not need this. */
-static void limit_unread(struct connection *conn)
-{
-    const struct route *link = route_of(conn->peer);
-
-    if (link != NULL && (link->lane != NULL || link->lanes != NULL) && !conn->limits_unread &&
-        !sharing_was_always_alone(&conn->worker->shard.broker->sharing))
-        conn->limits_unread =
-            tcp_socket_limit_unread_if_full(conn->stream.fd, LANE_UNREAD_BYTES, LANE_ROUND_TRIP_US);
-}
-
 /* Tries to read at once, which is cheaper than asking the kernel first. */
 void connection_end_pause(struct connection *conn)
 {
-    if (conn->peer->awaited_consumers != 0)
-        limit_unread(conn);
-    pace_resume(conn->peer);
+    conn->peer->is_paused = false;
     note_events(conn, EV_READ);
 }
 

@@ -44,7 +44,6 @@ struct connection {
     bool was_waiting;           /* the peer waited after its last input, so process <cut> first */
     bool is_in_paused_list : 1; /* in worker->paused */
     bool limits_unsent : 1;     /* see tcp_socket_limit_unsent() */
-    bool limits_unread : 1;     /* see tcp_socket_limit_unread_if_full() */
     bool is_reset : 1;          /* see may_have_disconnect() in connection.c */
     bool is_input_over;         /* the other side has closed, or sent too much after the end */
     uint64_t paused_until_ns;   /* the earliest end of a pause for lack of memory */

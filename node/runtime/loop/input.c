@@ -19,7 +19,7 @@
 
 /* How much is read at once. */
 #define MESSAGE_BYTES_MIN 11                  /* of a whole message: PUB a 0, and CR LF twice */
-#define METERED_READ_BYTES (16u << 10)        /* from clients with a rate limit */
+#define METERED_READ_BYTES (16u << 10)        /* see is_metered() */
 #define LONG_READ_BYTES_MIN 1024              /* from publishers whose messages take long */
 #define FULL_READ_BYTES_MIN (BLOCK_BYTES / 2) /* there is probably more */
 
@@ -192,15 +192,21 @@ void input_resume(struct connection *conn)
 
 /* --- reading ----------------------------------------------------------------------------------- */
 
+/* Whether a rate limit or backpressure applies, so that a large read would take the peer far beyond its rate. */
+static bool is_metered(const struct peer *p)
+{
+    return p->has_delaying_limit || pace_is_slowed(p);
+}
+
 /* A client may have to wait for the check of its password or for its rate limit. Everything that was read behind that
  * point stays in memory meanwhile, so read less and leave the rest in the kernel's buffer. */
 static size_t read_limit(const struct connection *conn, size_t room)
 {
     bool is_unauthenticated = conn->peer->admit_due_ns != 0 || conn->was_waiting;
-    size_t max = is_unauthenticated               ? INPUT_UNAUTHENTICATED_BYTES
-                 : conn->peer->has_delaying_limit ? METERED_READ_BYTES
-                 : conn->read_bytes_max != 0      ? conn->read_bytes_max
-                                                  : room;
+    size_t max = is_unauthenticated          ? INPUT_UNAUTHENTICATED_BYTES
+                 : is_metered(conn->peer)    ? METERED_READ_BYTES
+                 : conn->read_bytes_max != 0 ? conn->read_bytes_max
+                                             : room;
 
     return room > max ? max : room;
 }
@@ -294,7 +300,7 @@ static ssize_t read_growing(struct connection *conn)
 static ssize_t read_gathered(struct connection *conn, struct block *input)
 {
     size_t missing = conn->cut_need - conn->cut_len;
-    bool is_exact_read = conn->peer->has_delaying_limit || conn->read_bytes_max != 0;
+    bool is_exact_read = is_metered(conn->peer) || conn->read_bytes_max != 0;
     struct iovec pieces[] = {
         {.iov_base = conn->cut->data + conn->cut_len, .iov_len = missing},
         {.iov_base = input->data, .iov_len = input->capacity},

@@ -287,6 +287,9 @@ static void measure(struct pressure_end *end, struct shard *shard)
     end->level = memory_budget_update(&end->budget, pressure_used_bytes(pressure));
     if (end->level != MEMORY_NORMAL)
         end->level = memory_budget_level_for_messages(&end->budget, sum_message_bytes(pressure));
+    shard->memory = (struct shard_memory){.limit_bytes = end->budget.bytes,
+                                          .message_bytes = blocks,
+                                          .is_under_pressure = end->level != MEMORY_NORMAL};
 }
 
 void pressure_update(struct pressure_end *end, struct shard *shard)
@@ -864,8 +867,10 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     }
     report_transit(end->pressure, shard); /* also without a budget: a reload can set one */
     share_sockets(end, shard);
-    if (budget_bytes == MEMORY_BUDGET_NONE)
+    if (budget_bytes == MEMORY_BUDGET_NONE) {
+        shard->memory = (struct shard_memory){.message_bytes = pressure_message_bytes(shard)};
         return;
+    }
     if (end->level != MEMORY_NORMAL) /* rather than close another client */
         waiting_free_discarded(shard, false);
     measure(end, shard);

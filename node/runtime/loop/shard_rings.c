@@ -141,9 +141,6 @@ static bool receive_from(struct shard_rings_end *end, unsigned from, uint64_t en
             clock_now_ns() >= end_ns)
             break;
     }
-    /* The other shard must learn that consumers are behind before it gets room for more: see shard/pace.h. */
-    if (count > 0 && end->shard->pace.watched_count > 0)
-        shard_rings_publish(end);
     if (count == 0)
         ring_set_idle(ring);
     else if (ring_release(ring))

@@ -285,13 +285,12 @@ static void reschedule_ticker(struct worker *worker)
     ev_timer_start(worker->loop, &worker->ticker);
 }
 
-/* Releases the publishers that waited for room in the rings, or for consumers that have caught up. */
+/* Releases the publishers that waited for room in the rings. */
 static void release_early(struct worker *worker)
 {
-    if (worker->shard.pace.has_ended_pauses ||
-        (worker->waits_for_room &&
-         worker->accounts_done != worker->shard.shard_messages.accounts_done))
-        worker_release_paused(worker, false);
+    if (worker->waits_for_room &&
+        worker->accounts_done != worker->shard.shard_messages.accounts_done)
+        worker_release_paused(worker);
 }
 
 /* Delivers what other shards have sent. */
@@ -406,16 +405,13 @@ void worker_add_paused(struct worker *worker, struct connection *conn)
     *worker->paused_end = conn;
     worker->paused_end = &conn->next_paused;
     worker->waits_for_room |= shard_messages_is_congested(&worker->shard.shard_messages);
-    /* its consumers may have caught up while it waited for its turn */
-    worker->shard.pace.has_ended_pauses |=
-        conn->peer->awaited_consumers != 0 && pace_is_over(conn->peer, false);
     if (!ev_is_active(&worker->pause_timer)) {
         ev_timer_set(&worker->pause_timer, WORKER_PAUSE_MS / 1e3, WORKER_PAUSE_MS / 1e3);
         ev_timer_start(worker->loop, &worker->pause_timer);
     }
 }
 
-void worker_release_paused(struct worker *worker, bool is_tick)
+void worker_release_paused(struct worker *worker)
 {
     struct connection *conn = worker->paused;
     uint64_t now_ns = clock_now_ns();
@@ -428,14 +424,13 @@ void worker_release_paused(struct worker *worker, bool is_tick)
         struct connection *next = conn->next_paused;
 
         conn->is_in_paused_list = false;
-        if (!pace_is_over(conn->peer, is_tick) || now_ns < conn->paused_until_ns ||
+        if (pace_is_in_debt(conn->peer, now_ns) || now_ns < conn->paused_until_ns ||
             connection_must_wait_for_room(conn))
             worker_add_paused(worker, conn);
         else
             connection_end_pause(conn);
         conn = next;
     }
-    worker->shard.pace.has_ended_pauses = false;
     if (worker->paused == NULL)
         ev_timer_stop(worker->loop, &worker->pause_timer);
 }
@@ -444,7 +439,7 @@ static void on_pause_timer(struct ev_loop *loop, ev_timer *timer, int events)
 {
     (void)loop;
     (void)events;
-    worker_release_paused(timer->data, true);
+    worker_release_paused(timer->data);
 }
 
 /* --- stalls of the node ---------------------------------------------------------------------- */

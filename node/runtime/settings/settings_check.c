@@ -91,6 +91,19 @@ void settings_imply(struct options *options)
     }
 }
 
+static void check_link_limit(struct reading *r, const struct options *o, const char *name,
+                             int64_t max_pending)
+{
+    char a[32];
+    char b[32];
+
+    show_size(o->max_payload, a, sizeof a);
+    show_size(max_pending, b, sizeof b);
+    if (max_pending != 0 && o->max_payload > max_pending)
+        reading_report(r, true, reading_place(r, name, "max_payload"),
+                       "max_payload (%s) must not be larger than %s (%s)", a, name, b);
+}
+
 static void check_sizes(struct reading *r, const struct options *o)
 {
     char a[32];
@@ -105,10 +118,8 @@ static void check_sizes(struct reading *r, const struct options *o)
         reading_report(r, false, reading_place(r, "max_payload", NULL),
                        "max_payload (%s) is larger than the recommended maximum of 8mb", a);
     }
-    show_size(o->cluster_max_pending, b, sizeof b);
-    if (options_have_cluster(o) && o->max_payload > o->cluster_max_pending)
-        reading_report(r, true, reading_place(r, "cluster.max_pending", "max_payload"),
-                       "max_payload (%s) must not be larger than cluster.max_pending (%s)", a, b);
+    check_link_limit(r, o, "cluster.max_pending", o->cluster_max_pending);
+    check_link_limit(r, o, "leafnodes.max_pending", o->leafnode_max_pending);
     show_size(o->max_memory_bytes, a, sizeof a);
     show_size(MEMORY_MIN, b, sizeof b);
     if (o->max_memory_bytes != 0 && o->max_memory_bytes < MEMORY_MIN)
@@ -251,12 +262,6 @@ void settings_check_merged(struct reading *r, const struct options *merged)
             r, true, READING_NOWHERE,
             "max_payload cannot be larger than the running max_pending; restart the node to "
             "change that");
-    }
-    if (options_have_cluster(merged) && merged->max_payload > merged->cluster_max_pending) {
-        reading_report(
-            r, true, READING_NOWHERE,
-            "max_payload cannot be larger than cluster.max_pending while the node is in a "
-            "cluster");
     }
     if (merged->https_port != 0 && !tls_is_configured(&merged->tls)) {
         reading_report(r, true, READING_NOWHERE,

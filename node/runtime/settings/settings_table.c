@@ -464,10 +464,10 @@ static const struct option options_table[] = {
      .max = DURATION_MAX, .is_reloadable = true, .is_unstable = true,
      .help = "Forget a discovered node after it has been unreachable for this long"},
     {"cluster.max_pending", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_SIZE,
-     FIELD(cluster_max_pending), .default_number = 64 * MIB, .min = 1, .max = 1024 * GIB,
-     .zero_is_default = true, .is_reloadable = true,
-     .help = "Maximum amount of data waiting to be sent to a node, at least max_payload. Further "
-             "messages to that node are dropped and counted"},
+     FIELD(cluster_max_pending), .min = 0, .max = 1024 * GIB,
+     .default_label = "depends on the free memory", .is_reloadable = true,
+     .help = "Drop and count the messages for a node when this much data is waiting to be sent to "
+             "it. At least max_payload"},
     {"cluster.lanes", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_CHOICE, FIELD(cluster_lanes),
      .choices = "auto always never", .default_number = LANES_AUTO, .is_reloadable = true,
      .help = "When a shard opens a lane, its own connection to another node: under heavy traffic "
@@ -499,6 +499,11 @@ static const struct option options_table[] = {
     {"leafnodes.no_advertise", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_BOOL,
      FIELD(leafnode_no_advertise),
      .help = "Do not advertise addresses to leaf nodes, for example behind a load balancer"},
+    {"leafnodes.max_pending", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_SIZE,
+     FIELD(leafnode_max_pending), .min = 0, .max = 1024 * GIB,
+     .default_label = "depends on the free memory", .is_reloadable = true,
+     .help = "Drop and count the messages for a leaf node or hub when this much data is waiting to "
+             "be sent to it. At least max_payload"},
     {"leafnodes.min_version", "minimum_version", NULL, NULL, SECTION_LEAFNODES, OPTION_TEXT,
      FIELD(leafnode_min_version), .default_label = "any", .is_reloadable = true,
      .help = "Reject new leaf nodes that are older than this version of nats-server, such as "
@@ -652,7 +657,8 @@ static const struct unsupported_option unsupported_table[] = {
      .ignored = "natter-node has no Go runtime to profile"},
     {"disable_sublist_cache no_sublist_cache",
      .ignored = "natter-node limits its caches by itself"},
-    {"no_fast_producer_stall", .ignored = "publishers only wait for their fastest consumer"},
+    {"no_fast_producer_stall",
+     .ignored = "subscribers with a slow_subscribers rule never slow down publishers"},
     {"write_timeout", .ignored = "clients that exceed write_deadline are always closed"},
 };
 

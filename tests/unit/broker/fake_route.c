@@ -72,7 +72,6 @@ void cluster_options(struct options *options)
     options->cluster_host = (char *)(uintptr_t)"0.0.0.0";
     options->cluster_port = PORT;
     options->cluster_forget_after_ns = 600 * (int64_t)CLOCK_NS_PER_SEC;
-    options->cluster_max_pending = 64 << 20;
     options->cluster_auth_timeout_ns = 2 * (int64_t)CLOCK_NS_PER_SEC;
     options->cluster_ping_interval_ns = 3 * (int64_t)CLOCK_NS_PER_SEC;
     options->cluster_ping_max = 2;

@@ -431,22 +431,18 @@ void leave(struct client *c)
         fixture_carry();
 }
 
-unsigned paused_ticks(struct peer *p)
+unsigned take_debt_ms(struct peer *p)
 {
-    unsigned ticks = 0;
+    uint64_t ns = p->debt_until_ns > fixture.now_ns ? p->debt_until_ns - fixture.now_ns : 0;
 
-    for (unsigned i = 0; i < fixture.shard_count; i++)
-        turn_end(fixture.shards[i]);
-    fixture_carry();
-    while (p->is_paused && !pace_is_over(p, ticks > 0))
-        ticks++;
-    pace_resume(p);
-    return ticks;
+    p->debt_until_ns = p->slowed_until_ns = 0;
+    p->is_paused = false;
+    return (unsigned)((ns + CLOCK_NS_PER_MS / 2) / CLOCK_NS_PER_MS);
 }
 
 void release(struct client *c)
 {
-    pace_resume(&c->peer);
+    take_debt_ms(&c->peer);
 }
 
 /* --- input ------------------------------------------------------------------------------------ */

@@ -129,12 +129,11 @@ void fixture_serve(void);
 /* Lets time pass. Each timer runs when it is due. */
 void pass(double seconds);
 
-/* Ends the pauses of all clients, as the runtime does after a moment. */
+/* Ends the pause of a client, as the runtime does after a moment. */
 void release(struct client *c);
 
-/* Ends the turn of each shard, and returns for how many further ticks the runtime would not read from <p>. The pause is
- * over afterwards. */
-unsigned paused_ticks(struct peer *p);
+/* Returns the rounded milliseconds that <p> owes for its messages (pace.h), and cancels its debt and its pause. */
+unsigned take_debt_ms(struct peer *p);
 
 /* --- for all peers, as fake_route.h needs it for routes --------------------------------------- */
 

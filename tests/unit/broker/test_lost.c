@@ -225,7 +225,7 @@ static struct expected leafnode_full(void)
 {
     fake_leafs_begin();
     fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
-    fixture.options.max_pending = 10000;
+    fixture.options.leafnode_max_pending = 10000;
     publish(5, 3000);
     return (struct expected){"$G", 2};
 }

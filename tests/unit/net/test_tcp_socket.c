@@ -171,24 +171,6 @@ Test(tcp_socket, limits_what_the_kernel_keeps_for_a_slow_receiver, .init = conne
     cr_expect_gt(tcp_socket_unsent_bytes(sender), 2 * limited);
 }
 
-Test(tcp_socket, limits_unread_data_only_when_the_buffer_is_full, .init = connect_pair,
-     .fini = close_pair, .timeout = 45)
-{
-    int bytes = 0;
-    socklen_t len = sizeof bytes;
-
-    cr_assert_eq(setsockopt(receiver, SOL_SOCKET, SO_RCVBUF, &(int){200000}, sizeof(int)), 0);
-    cr_assert_eq(send(sender, "x", 1, 0), 1);
-    wait_until_acked(2);
-    cr_expect_not(tcp_socket_limit_unread_if_full(receiver, LIMIT_BYTES, UINT32_MAX));
-    while (!tcp_socket_limit_unread_if_full(receiver, LIMIT_BYTES, UINT32_MAX)) {
-        fill();
-        poll(NULL, 0, 1);
-    }
-    cr_assert_eq(getsockopt(receiver, SOL_SOCKET, SO_RCVBUF, &bytes, &len), 0);
-    cr_expect_eq(bytes, 2 * LIMIT_BYTES);
-}
-
 Test(tcp_socket, reports_room_until_it_is_full, .init = connect_pair, .timeout = 45)
 {
     static char block[64 << 10];

@@ -40,7 +40,7 @@ Test(settings_cluster, node_has_no_cluster_by_default)
     cr_expect_eq(o->queue_affinity, AFFINITY_NONE);
     cr_expect_eq(o->connect_retries, -1);
     cr_expect_eq(o->cluster_forget_after_ns, 600000000000);
-    cr_expect_eq(o->cluster_max_pending, 64 << 20);
+    cr_expect_eq(o->cluster_max_pending, 0);
     cr_expect_eq(o->cluster_auth_timeout_ns, 2000000000);
     cr_expect_eq(o->cluster_ping_interval_ns, 3000000000);
     cr_expect_eq(o->cluster_ping_max, 2);
@@ -172,7 +172,7 @@ Test(settings_cluster, zero_means_the_default)
     cr_assert_not_null(o, "%s", err_text);
     cr_expect_eq(o->cluster_ping_interval_ns, 3000000000);
     cr_expect_eq(o->cluster_ping_max, 2);
-    cr_expect_eq(o->cluster_max_pending, 64 << 20);
+    cr_expect_eq(o->cluster_max_pending, 0);
     cr_expect_eq(o->cluster_auth_timeout_ns, 2000000000);
 }
 
@@ -328,12 +328,14 @@ Test(settings_cluster, advertised_address_must_be_valid)
     cr_expect_null(config("cluster { advertise: \"h:0\" }"));
 }
 
-Test(settings_cluster, max_payload_must_fit_cluster_max_pending)
+Test(settings_cluster, max_payload_must_fit_the_limits_of_links)
 {
     cr_expect(is_refused(
         "cluster { listen: 1, max_pending: 1kb }",
         "n.conf:1:35: max_payload (1mb) must not be larger than cluster.max_pending (1kb)"));
-    cr_expect_not_null(config("cluster { max_pending: 1kb }"), "not in a cluster");
+    cr_expect(is_refused(
+        "leafnodes { max_pending: 1kb }",
+        "n.conf:1:26: max_payload (1mb) must not be larger than leafnodes.max_pending (1kb)"));
 }
 
 Test(settings_cluster, password_needs_a_user_and_plain_text)
@@ -625,7 +627,7 @@ Test(settings_cluster, reload_applies_reloadable_options)
                      "\"***\"\ncluster.authorization.timeout: 2s -> 3s\ncluster.advertise: \"\" -> "
                      "\"d\"\ncluster.no_advertise: false -> true\nclient_advertise: \"\" -> "
                      "\"c\"\ncluster.connect_retries: -1 -> 1\ncluster.forget_after: 10m -> "
-                     "1m\ncluster.max_pending: 64mb -> 2mb\ncluster.ping_interval: 3s -> "
+                     "1m\ncluster.max_pending: 0 -> 2mb\ncluster.ping_interval: 3s -> "
                      "5s\ncluster.ping_max: 2 -> 3\nqueue_affinity: none -> node\n");
     cr_expect_str_eq(seeds(o), "[\"nats-route://a:1\", \"nats-route://u:***@b:2\"]");
     cr_expect_str_eq(o->seeds.items[1].password, SECRET);
@@ -683,12 +685,4 @@ Test(settings_cluster, reload_keeps_routes_from_the_command_line)
     cr_expect_str_eq(seeds(reload("cluster { listen: 1, routes: [c:1], ping_max: 3 }")),
                      "[\"nats-route://b:1\"]");
     cr_expect_str_eq(reload_text, "cluster.ping_max: 2 -> 3\n");
-}
-
-Test(settings_cluster, reload_fails_if_it_does_not_fit_the_running_cluster)
-{
-    cr_assert_not_null(config("cluster { listen: 1 }"));
-    cr_expect_null(reload("cluster { max_pending: 1kb }"));
-    cr_expect_str_eq(reload_text, "error max_payload cannot be larger than cluster.max_pending "
-                                  "while the node is in a cluster\n");
 }

@@ -148,7 +148,7 @@ mqtt:
      replace it. */}}
 {{- define "natter.raisesMaxPayload" -}}
 {{- $raises := and (or .Values.redis.enabled .Values.mqtt.enabled) (kindIs "invalid" .Values.config.max_payload) -}}
-{{- range list .Values.config.max_pending (.Values.config.cluster).max_pending -}}
+{{- range list .Values.config.max_pending (.Values.config.cluster).max_pending (.Values.config.leafnodes).max_pending -}}
 {{- $size := toJson . | trimAll `"` | lower -}}
 {{- $unit := get (dict "" 1 "k" 1024 "m" 1048576) (regexFind "[a-z]" $size) -}}
 {{- $bytes := mul (regexFind "^[0-9]+" $size) $unit -}}

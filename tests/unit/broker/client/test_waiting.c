@@ -164,7 +164,6 @@ Test(waiting, subscriber_with_a_rule_is_no_slow_consumer_and_pauses_nobody)
     cr_expect_eq(count_of(heard(reader), "MSG ") + lost(LOSS_DROPPED_OLDEST), 100);
 }
 
-/* Its outbox is always short. If it counted as the fastest receiver, nothing would protect the others. */
 Test(waiting, subscriber_without_a_rule_still_slows_down_the_publisher)
 {
     configure("authorization { users: [ {user: bob, password: x}, {user: ann, password: x, " LATEST
@@ -172,7 +171,8 @@ Test(waiting, subscriber_without_a_rule_still_slows_down_the_publisher)
     feed = join_as(0, "bob");
     say(join_as(0, "ann"), "SUB > 1\r\n");
     say(join_as(0, "bob"), "SUB > 1\r\n");
-    for (int i = 0; i < 15; i++)
+    fixture.options.max_pending = 2000000;
+    for (int i = 0; i < 18; i++)
         say_large(feed, "p.a", 'x', 100000);
     cr_expect(feed->peer.is_paused);
 }

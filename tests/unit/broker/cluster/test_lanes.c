@@ -515,54 +515,12 @@ Test(lanes, lane_carries_no_interest_and_no_message_before_its_barrier)
 
 /* --- pauses --- */
 
-Test(lanes, paused_lanes_take_turns_unless_a_barrier_or_another_account_would_wait)
-{
-    struct fake_route *one = fake_lane_joins(b, "OUT 1");
-    struct fake_route *two = fake_lane_joins(b, "OUT 2");
-
-    fixture.options.max_pending = 8 << 20;
-    fake_route_say(one, "LANE BARRIER 1\r\n");
-    fake_route_say(two, "LANE BARRIER 1\r\n");
-    fake_route_say(b, "LANE BARRIER 1 2\r\n");
-    cluster_stop_shards(false);
-    for (int i = 0; i < 3; i++)
-        fake_route_sayf(one, "RMSG $G in 900000\r\n%s\r\n", large('x', 900000));
-    cr_expect_eq(paused_ticks(&one->route->peer), 2);
-    fake_route_say(two, "LANE BARRIER 2\r\n");
-    fake_route_sayf(one, "RMSG $G in 40000\r\n%s\r\n", large('x', 40000));
-    cr_expect_eq(paused_ticks(&one->route->peer), 1);
-    fake_route_say(one, "LANE BARRIER 2\r\n");
-    fake_route_say(b, "LANE BARRIER 2 2\r\n");
-    cluster_stop_shards(false);
-    fake_route_sayf(one, "RMSG $G in 40000\r\n%s\r\n", large('x', 40000));
-    cr_expect_eq(paused_ticks(&one->route->peer), 2);
-    client_join(publisher, broker_account(&fixture.broker, bytes_of_str("OTHER")));
-    say(publisher, "PUB foo 0\r\n\r\n");
-    fake_route_sayf(one, "RMSG $G in 40000\r\n%s\r\n", large('x', 40000));
-    cr_expect_eq(paused_ticks(&one->route->peer), 1);
-}
-
-Test(lanes, slow_subscriber_stops_pausing_a_lane_with_a_backlog)
+Test(lanes, lane_is_charged_for_a_subscriber_that_is_behind)
 {
     struct fake_route *lane = open_incoming();
 
-    fixture.options.max_pending = 8 << 20;
-    for (int i = 0; i < 3; i++)
-        fake_route_sayf(lane, "RMSG $G in 900000\r\n%s\r\n", large('x', 900000));
-    cr_expect_eq(paused_ticks(&lane->route->peer), 1);
-    pass(0.3);
-    fake_route_sayf(lane, "RMSG $G in 40000\r\n%s\r\n", large('x', 40000));
-    cr_expect_eq(paused_ticks(&lane->route->peer), 0);
-}
-
-Test(lanes, pong_follows_the_backlog_of_a_lane)
-{
-    struct fake_route *lane = open_outgoing();
-    const char *pong;
-
-    for (int i = 0; i < 4; i++)
-        say_large(publisher, "out", 'x', 100000);
-    fake_route_say(lane, "PING\r\n");
-    pong = strstr(fake_route_heard(lane), "PONG\r\n");
-    cr_expect(pong != NULL && strstr(pong, "RMSG") == NULL);
+    fixture.options.max_pending = 2 << 20;
+    for (int i = 0; i < 7; i++)
+        fake_route_sayf(lane, "RMSG $G in 290000\r\n%s\r\n", large('x', 290000));
+    cr_expect_eq(take_debt_ms(&lane->route->peer), 3);
 }

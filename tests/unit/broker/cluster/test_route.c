@@ -343,16 +343,3 @@ Test(route, slow_consumer_is_closed_but_not_the_route)
     cr_expect_eq(fake_route_status(b), STATUS_OK);
     cr_expect_not(peer_is_closing(&other->peer));
 }
-
-Test(route, is_paused_while_all_its_receivers_are_behind)
-{
-    struct client *a = subscriber(0, "SUB foo 1\r\n");
-
-    for (int i = 0; i < 3; i++)
-        fake_route_sayf(b, "RMSG $G foo 800000\r\n%s\r\n", large('x', 800000));
-    cr_expect(b->route->peer.is_paused);
-    take(a, SIZE_MAX);
-    b->route->peer.is_paused = false;
-    fake_route_say(b, "RMSG $G foo 2\r\nhi\r\n");
-    cr_expect_not(b->route->peer.is_paused);
-}

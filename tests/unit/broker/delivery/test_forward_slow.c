@@ -3,7 +3,7 @@
 
 #include <criterion/criterion.h>
 
-/* A slow route loses messages, but no protocol lines. Its publishers are slowed down. */
+/* A slow route loses messages, but no protocol lines. */
 
 /* --- slow routes ------------------------------------------------------------------------------ */
 
@@ -104,7 +104,7 @@ Test(forward_to_slow, endless_pings_do_not_fill_memory)
     cr_expect_eq(fake_route_status(b), STATUS_SLOW_PENDING);
 }
 
-/* --- pacing ----------------------------------------------------------------------------------- */
+/* --- several accounts ------------------------------------------------------------------------- */
 
 static void two_shards(void)
 {
@@ -112,62 +112,7 @@ static void two_shards(void)
     b = fake_route_dials_in("b");
 }
 
-TestSuite(forward_paced, .init = two_shards, .fini = fixture_close);
-
-Test(forward_paced, publisher_is_paused_while_its_only_receiver_route_is_behind)
-{
-    struct client *a = join(0);
-
-    fake_route_say(b, "RS+ $G foo\r\n");
-    say_large(a, "foo", 'x', 900000);
-    cr_expect_not(a->peer.is_paused);
-    say_large(a, "foo", 'x', 900000);
-    say_large(a, "foo", 'x', 100000);
-    cr_expect(a->peer.is_paused);
-    release(a);
-    fake_route_takes(b, SIZE_MAX);
-    say_large(a, "foo", 'x', 100000);
-    cr_expect_not(a->peer.is_paused);
-}
-
-Test(forward_paced, full_route_pauses_its_publisher)
-{
-    struct client *a = join(0);
-
-    fixture.options.cluster_max_pending = 3 << 20;
-    fake_route_say(b, "RS+ $G foo\r\n");
-    for (int i = 0; i < 5; i++) {
-        release(a);
-        say_large(a, "foo", 'x', 1000000);
-    }
-    cr_expect_gt(b->route->link.dropped, 0);
-    cr_expect(a->peer.is_paused);
-}
-
-Test(forward_paced, publisher_on_another_shard_is_paused)
-{
-    struct client *a = join(1);
-
-    fake_route_say(b, "RS+ $G foo\r\n");
-    for (int i = 0; i < 4; i++)
-        say_large(a, "foo", 'x', 900000);
-    cr_expect(a->peer.is_paused);
-}
-
-Test(forward_paced, publisher_is_not_paused_while_one_receiver_keeps_up)
-{
-    struct client *fast = subscriber(0, "SUB foo 1\r\n");
-    struct client *a = join(0);
-
-    fake_route_say(b, "RS+ $G foo\r\n");
-    for (int i = 0; i < 4; i++) {
-        say_large(a, "foo", 'x', 900000);
-        take(fast, SIZE_MAX);
-    }
-    cr_expect_not(a->peer.is_paused);
-}
-
-/* --- several accounts ------------------------------------------------------------------------- */
+TestSuite(forward_shared, .init = two_shards, .fini = fixture_close);
 
 /* Returns how many bytes the route sends before it sends <text>. */
 static size_t bytes_before(const char *text)
@@ -179,7 +124,7 @@ static size_t bytes_before(const char *text)
     return (size_t)(at - all);
 }
 
-Test(forward_paced, account_that_floods_a_route_hardly_delays_others)
+Test(forward_shared, account_that_floods_a_route_hardly_delays_others)
 {
     struct client *flood = join(0);
     struct client *other = join(0);
@@ -195,7 +140,7 @@ Test(forward_paced, account_that_floods_a_route_hardly_delays_others)
                  LINK_READY_BYTES + 2 * ROUTE_QUANTUM_BYTES);
 }
 
-Test(forward_paced, full_route_has_room_for_other_accounts)
+Test(forward_shared, full_route_has_room_for_other_accounts)
 {
     struct client *flood = join(0);
     struct client *other = join(0);
@@ -240,7 +185,7 @@ static struct client *fill_with_two_accounts(struct client *publishers[3])
     return publishers[2];
 }
 
-Test(forward_paced, two_busy_accounts_leave_room_for_a_third)
+Test(forward_shared, two_busy_accounts_leave_room_for_a_third)
 {
     struct client *publishers[3];
     struct client *quiet = fill_with_two_accounts(publishers);
@@ -262,7 +207,7 @@ Test(forward_paced, two_busy_accounts_leave_room_for_a_third)
     cr_expect_geq(b->route->link.dropped, dropped);
 }
 
-Test(forward_paced, ping_does_not_cancel_the_shares)
+Test(forward_shared, ping_does_not_cancel_the_shares)
 {
     struct client *publishers[3];
     struct client *quiet;
@@ -275,7 +220,7 @@ Test(forward_paced, ping_does_not_cancel_the_shares)
 }
 
 /* One message may be as large as all messages that may wait. */
-Test(forward_paced, largest_message_leaves_room_for_other_accounts)
+Test(forward_shared, largest_message_leaves_room_for_other_accounts)
 {
     struct client *publishers[2];
     const char *all;
@@ -290,7 +235,7 @@ Test(forward_paced, largest_message_leaves_room_for_other_accounts)
 }
 
 /* Everything that waits moves to the outbox when the node stops. That must not make the route a slow consumer. */
-Test(forward_paced, all_waiting_messages_fit_into_the_outbox)
+Test(forward_shared, all_waiting_messages_fit_into_the_outbox)
 {
     struct client *publishers[5];
 
@@ -310,7 +255,7 @@ Test(forward_paced, all_waiting_messages_fit_into_the_outbox)
 }
 
 /* Messages of one account stay in order, whole, and none is lost. Large ones consist of two slices. */
-Test(forward_paced, waiting_messages_stay_in_order)
+Test(forward_shared, waiting_messages_stay_in_order)
 {
     struct client *publishers[3];
     const char *all;
@@ -332,7 +277,7 @@ Test(forward_paced, waiting_messages_stay_in_order)
 }
 
 /* A node that stops sends PING, and closes the route when the PONG has arrived. */
-Test(forward_paced, pong_follows_all_messages)
+Test(forward_shared, pong_follows_all_messages)
 {
     struct client *a = join(0);
     const char *all;
@@ -347,7 +292,7 @@ Test(forward_paced, pong_follows_all_messages)
     cr_expect_str_eq(all + strlen(all) - strlen("PONG\r\n"), "PONG\r\n");
 }
 
-Test(forward_paced, each_ping_is_answered_once)
+Test(forward_shared, each_ping_is_answered_once)
 {
     struct client *a = join(0);
     const char *all;

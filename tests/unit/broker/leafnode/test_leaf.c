@@ -721,7 +721,7 @@ Test(leaf_session, slow_leaf_node_loses_messages_but_stays_connected)
     struct leaf *leaf = fake_leaf_joins("west");
     struct client *a = join(0);
 
-    fixture.options.max_pending = 10000;
+    fixture.options.leafnode_max_pending = 10000;
     fake_leaf_say(leaf, "LS+ big\r\n");
     for (int i = 0; i < 5; i++)
         say_large(a, "big", 'x', 3000);

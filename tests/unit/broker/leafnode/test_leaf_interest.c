@@ -169,7 +169,7 @@ Test(leaf_interest, changed_interest_does_not_raise_the_limits_of_a_slow_leaf_no
     struct leaf *leaf = fake_leaf_joins("west");
     struct client *a = join(0);
 
-    fixture.options.max_pending = 10000;
+    fixture.options.leafnode_max_pending = 10000;
     fake_leaf_say(leaf, "LS+ big\r\n");
     subscribe_to_long_subjects(a, 5);
     say_large(a, "big", 'x', 1000);

@@ -386,7 +386,8 @@ static bool max_pending(void)
     struct client *from;
     struct peer *p;
 
-    fixture.options.max_pending = fixture.options.cluster_max_pending = 100000;
+    fixture.options.max_pending = 100000;
+    fixture.options.cluster_max_pending = fixture.options.leafnode_max_pending = 100000;
     set_up((struct setup){0});
     from = join_as(0, "a");
     p = open_peer();

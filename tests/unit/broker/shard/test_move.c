@@ -145,23 +145,18 @@ Test(move, queue_group_keeps_all_members)
     cr_expect_eq(total, 120);
 }
 
-Test(move, publisher_is_paced_on_the_new_shard)
+Test(move, publisher_keeps_its_debt_on_the_new_shard)
 {
     struct client *slow = join(1);
     struct client *from = join(0);
 
+    fixture.options.max_pending = 2000000;
     say(slow, "SUB foo 1\r\n");
-    for (int i = 0; i < 12; i++)
+    for (int i = 0; i < 16; i++)
         say_large(from, "foo", 'x', 100000);
-    cr_expect(from->peer.is_paused);
-    release(from);
     move(from, 1);
     say_large(from, "foo", 'x', 100000);
-    cr_expect(from->peer.is_paused);
-    release(from);
-    heard(slow);
-    say_large(from, "foo", 'x', 100000);
-    cr_expect_not(from->peer.is_paused);
+    cr_expect_eq(take_debt_ms(&from->peer), 10);
 }
 
 /* If any allocation fails, the client must stay completely on its shard. */

@@ -1,18 +1,22 @@
-/* When the pause of a publisher begins and ends, wherever its consumers are. */
+/* The rules of backpressure (docs/internals/overload.md), wherever the publisher and its consumers are. */
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
 
 #define SHARDS 3
+#define MB 1000000
 
 static struct fake_route *b;
 
+/* Consumers are behind from 6 MB. */
 static void open_node(void)
 {
     cluster_open(SHARDS);
+    fixture.options.max_pending = 8 * MB;
     b = fake_route_dials_in("b");
     fake_route_say(b, "RS+ $G far\r\nRS+ OTHER far\r\n");
+    fake_leafs_begin();
 }
 
 TestSuite(pace, .init = open_node, .fini = fixture_close);
@@ -25,322 +29,346 @@ static struct client *consumer(unsigned shard, const char *subject)
     return c;
 }
 
-static void fill(struct client *from, const char *subject)
+static struct leaf *leaf_consumer(const char *subject)
 {
-    for (int i = 0; i < 13; i++)
-        say_large(from, subject, 'x', 100000);
+    struct leaf *leaf = fake_leaf_joins("west");
+
+    fake_leaf_say(leaf, "LS+ ");
+    fake_leaf_say(leaf, subject);
+    fake_leaf_say(leaf, "\r\n");
+    return leaf;
 }
 
-Test(pace, pause_ends_when_a_client_has_caught_up_or_is_gone)
+static void fill(const char *subject, int megabytes)
+{
+    struct client *from = join(0);
+
+    for (int i = 0; i < megabytes; i++)
+        say_large(from, subject, 'x', MB);
+    leave(from);
+}
+
+static void set_memory(struct shard_memory memory)
+{
+    for (unsigned i = 0; i < SHARDS; i++)
+        fixture.shards[i]->memory = memory;
+}
+
+/* Returns the milliseconds that a client owes for <count> messages of 13 kB, which cost 2 ms each at 6.5 MB/s. */
+static unsigned cost_ms(unsigned shard, const char *subject, int count)
+{
+    struct client *from = join(shard);
+    unsigned ms;
+
+    for (int i = 0; i < count; i++)
+        say_large(from, subject, 'x', 13000);
+    ms = take_debt_ms(&from->peer);
+    leave(from);
+    return ms;
+}
+
+static void expect_cost_on_each_shard(const char *subject, unsigned ms)
 {
     for (unsigned shard = 0; shard < SHARDS; shard++) {
-        struct client *slow = consumer(1, "foo");
-        struct client *from = join(shard);
+        unsigned actual = cost_ms(shard, subject, 2);
 
-        fill(from, "foo");
-        take(slow, PACE_BEHIND_BYTES / 2);
-        cr_expect_eq(paused_ticks(&from->peer), 1);
-        fill(from, "foo");
-        take(slow, slow->peer.outbox.pending - PACE_CAUGHT_UP_BYTES);
-        cr_expect_eq(paused_ticks(&from->peer), 0);
-        fill(from, "foo");
-        leave(slow);
-        cr_expect_eq(paused_ticks(&from->peer), 0);
+        cr_expect_eq(actual, 2 * ms, "shard %u: %u ms for two messages", shard, actual);
     }
 }
 
-Test(pace, pause_ends_when_the_queue_of_a_route_is_short)
+/* --- who is behind ---------------------------------------------------------------------------- */
+
+Test(pace, subscriber_is_behind_from_three_quarters_of_max_pending)
+{
+    struct client *slow = consumer(1, "foo");
+
+    fill("foo", 5);
+    expect_cost_on_each_shard("foo", 0);
+    fill("foo", 1);
+    expect_cost_on_each_shard("foo", 2);
+    take(slow, MB);
+    expect_cost_on_each_shard("foo", 0);
+}
+
+Test(pace, subscriber_is_behind_from_an_eighth_of_the_memory)
+{
+    consumer(1, "foo");
+    set_memory((struct shard_memory){.limit_bytes = 16 * MB});
+    fill("foo", 1);
+    expect_cost_on_each_shard("foo", 0);
+    fill("foo", 1);
+    expect_cost_on_each_shard("foo", 2);
+}
+
+Test(pace, links_are_behind_like_subscribers)
+{
+    leaf_consumer("foo");
+    fill("far", 6);
+    fill("foo", 6);
+    expect_cost_on_each_shard("far", 2);
+    expect_cost_on_each_shard("foo", 2);
+}
+
+Test(pace, route_is_only_behind_for_the_account_that_has_filled_it)
+{
+    struct client *from = join(1);
+
+    client_join(from, broker_account(&fixture.broker, bytes_of_str("OTHER")));
+    for (int i = 0; i < 7; i++)
+        say_large(from, "far", 'x', MB);
+    cr_expect_gt(take_debt_ms(&from->peer), 0);
+    expect_cost_on_each_shard("far", 0);
+}
+
+/* --- what a publisher owes -------------------------------------------------------------------- */
+
+Test(pace, consumer_that_keeps_up_does_not_end_the_backpressure)
+{
+    consumer(1, "foo");
+    fill("foo", 6);
+    for (unsigned shard = 0; shard < SHARDS; shard++)
+        consumer(shard, "foo");
+    expect_cost_on_each_shard("foo", 2);
+}
+
+Test(pace, other_messages_are_free)
+{
+    consumer(1, "foo");
+    consumer(1, "bar");
+    fill("foo", 6);
+    expect_cost_on_each_shard("bar", 0);
+}
+
+Test(pace, message_is_charged_once_for_all_consumers)
 {
     for (unsigned shard = 0; shard < SHARDS; shard++) {
-        struct client *from = join(shard);
-
-        fill(from, "far");
-        fake_route_takes(b, 100000);
-        cr_expect_eq(paused_ticks(&from->peer), 1);
-        fill(from, "far");
-        fake_route_takes(b, 2500000 - PACE_CAUGHT_UP_BYTES / 2);
-        cr_expect_eq(paused_ticks(&from->peer), 0);
-        fake_route_takes(b, SIZE_MAX);
+        consumer(shard, "far");
+        sayf(join(shard), "SUB far group%u 1\r\n", shard);
     }
+    leaf_consumer("far");
+    fill("far", 6);
+    expect_cost_on_each_shard("far", 2);
 }
 
-Test(pace, pause_ends_while_another_account_fills_the_route)
+Test(pace, only_messages_for_the_slow_member_of_a_queue_group_are_charged)
 {
-    struct client *flood = join(1);
-    struct client *from = join(2);
+    struct client *from = join(0);
+    unsigned ms;
 
-    client_join(flood, broker_account(&fixture.broker, bytes_of_str("OTHER")));
-    for (int i = 0; i < 4; i++)
-        fill(flood, "far");
-    fill(from, "far");
-    cr_expect(from->peer.is_paused);
-    fake_route_takes(b, 3000000);
-    cr_expect_eq(paused_ticks(&from->peer), 0);
-    cr_expect_gt(paused_ticks(&flood->peer), 0);
+    say(join(0), "SUB foo workers 1\r\n");
+    fill("foo", 6);
+    say(join(0), "SUB foo workers 1\r\n");
+    for (int i = 0; i < 20; i++) {
+        struct buffer text = {.max = SIZE_MAX};
+
+        for (int n = 0; n < 10; n++)
+            buffer_printf(&text, "PUB foo 1000\r\n%s\r\n", large('x', 1000));
+        say_bytes(from, buffer_bytes(&text));
+        buffer_fini(&text);
+    }
+    ms = take_debt_ms(&from->peer);
+    cr_expect(ms > 10 && ms < 21, "%u ms; all messages would cost 31", ms);
 }
 
-Test(pace, pause_ends_when_any_consumer_has_caught_up)
+Test(pace, message_costs_5_ms_and_a_pause_lasts_40_ms_at_most)
+{
+    struct client *from = join(0);
+
+    consumer(1, "foo");
+    fill("foo", 6);
+    say_large(from, "foo", 'x', MB);
+    cr_expect_not(from->peer.is_paused);
+    cr_expect_eq(take_debt_ms(&from->peer), 5);
+    cr_expect_eq(cost_ms(0, "foo", 50), 40);
+}
+
+Test(pace, client_below_the_rate_is_never_paused)
 {
     struct client *slow = consumer(1, "foo");
     struct client *from = join(0);
 
-    consumer(2, "foo");
-    fill(from, "foo");
-    cr_expect(from->peer.is_paused);
-    heard(slow);
-    cr_expect_eq(paused_ticks(&from->peer), 0);
+    fill("foo", 7);
+    for (int i = 0; i < 200; i++) {
+        say_large(from, "foo", 'x', 30000);
+        take(slow, 30000);
+        pass(0.005);
+    }
+    cr_expect_not(from->peer.is_paused);
 }
 
-Test(pace, publisher_is_paused_again_before_the_other_shard_has_answered)
+Test(pace, only_time_ends_a_pause)
+{
+    struct client *slow = consumer(1, "foo");
+    struct client *from = join(0);
+
+    fill("foo", 6);
+    for (int i = 0; i < 10; i++)
+        say_large(from, "foo", 'x', 13000);
+    cr_expect(from->peer.is_paused);
+    leave(slow);
+    cr_expect(pace_is_in_debt(&from->peer, fixture.now_ns));
+    pass(0.011);
+    cr_expect_not(pace_is_in_debt(&from->peer, fixture.now_ns));
+}
+
+Test(pace, paused_client_does_not_run_ahead_of_another_shard_but_a_link_does)
 {
     struct client *from = join(0);
 
     consumer(1, "foo");
-    fill(from, "foo");
-    release(from);
+    fill("foo", 6);
+    for (int i = 0; i < 10; i++)
+        say_large(from, "foo", 'x', 13000);
+    for (int i = 0; i < 3; i++)
+        fake_route_sayf(b, "RMSG $G foo 500000\r\n%s\r\n", large('x', 500000));
+    cr_assert(from->peer.is_paused && b->route->peer.is_paused);
     fixture.is_still = true;
     say(from, "PUB foo 0\r\n\r\n");
-    cr_expect(from->peer.is_paused);
+    fake_route_say(b, "RMSG $G foo 0\r\n\r\n");
+    cr_expect_eq(from->peer.awaited_shards, 1);
+    cr_expect_eq(b->route->peer.awaited_shards, 0);
     fixture_carry();
 }
 
-Test(pace, stopped_consumer_pauses_no_input_that_reaches_another_one_on_its_shard)
+Test(pace, link_may_send_100_mb_per_second_to_a_subscriber_that_is_behind)
 {
-    struct client *from = join(0);
+    struct leaf *leaf = fake_leaf_joins("west");
 
-    consumer(1, "stopped");
-    consumer(1, "fast");
-    fill(from, "stopped");
-    release(from);
-    from->peer.input_kib = PACE_INPUT_KIB_MIN;
-    say(from, "PUB stopped 0\r\n\r\nPUB fast 0\r\n\r\nPUB stopped 0\r\n\r\n");
-    cr_expect_eq(paused_ticks(&from->peer), 0);
-    from->peer.input_kib = PACE_INPUT_KIB_MIN;
-    say(from, "PUB fast 0\r\n\r\nPUB stopped 0\r\n\r\n");
-    cr_expect_not(from->peer.is_paused);
-    say(from, "PUB stopped 0\r\n\r\n");
-    cr_expect_eq(paused_ticks(&from->peer), 1);
-}
-
-Test(pace, pause_grows_with_a_route_until_it_accepts_nothing)
-{
-    struct client *from = join(1);
-
-    fixture.options.cluster_max_pending = 2 << 20;
-    fill(from, "far");
-    cr_expect_gt(paused_ticks(&from->peer), PACE_TICKS_MAX / 2);
-    fake_route_takes(b, 1);
-    fill(from, "far");
-    cr_expect_geq(paused_ticks(&from->peer), PACE_TICKS_MAX - 5);
-    pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
-    fill(from, "far");
-    cr_expect_eq(paused_ticks(&from->peer), 1);
-}
-
-Test(pace, small_publisher_does_not_wait_for_the_backlog_of_others)
-{
-    fixture.options.cluster_max_pending = 2 << 20;
-    fill(join(1), "far");
-    for (unsigned shard = 0; shard < SHARDS; shard++) {
-        struct client *from = join(shard);
-
-        say(from, "PUB far 0\r\n\r\n");
-        cr_expect_eq(paused_ticks(&from->peer), 1);
-    }
-}
-
-Test(pace, single_messages_wait_only_for_a_subscriber_that_is_half_full)
-{
-    struct client *stopped = consumer(1, "foo");
-
-    fixture.options.max_pending = 4 << 20;
-    for (unsigned ticks = 0; ticks < 2; ticks++) {
-        fill(join(1), "foo");
-        take(stopped, 1);
-        pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
-        for (unsigned shard = 0; shard < SHARDS; shard++) {
-            struct client *from = join(shard);
-
-            say_large(from, "foo", 'x', 4000);
-            cr_expect_eq(paused_ticks(&from->peer), ticks);
-        }
-    }
-}
-
-Test(pace, single_messages_do_not_wait_for_a_hung_node)
-{
-    struct client *from = join(1);
-
-    fill(join(1), "far");
-    fake_route_takes(b, 1);
-    pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
-    say_large(from, "far", 'x', 4000);
-    cr_expect_eq(paused_ticks(&from->peer), 0);
-}
-
-Test(pace, replies_wait_only_for_a_route_that_is_nearly_full)
-{
-    struct client *service = NULL;
-
-    fixture.options.cluster_max_pending = 2 << 20;
-    fake_route_say(b, "RS+ $G _INBOX.1\r\n");
-    fill(join(1), "far");
-    for (unsigned shard = 0; shard < SHARDS; shard++) {
-        say_large(service = join(shard), "_INBOX.1", 'x', 200000);
-        cr_expect_eq(paused_ticks(&service->peer), 0);
-    }
-    say_large(service, "_INBOX.1", 'x', 100000);
-    cr_expect_gt(paused_ticks(&service->peer), PACE_TICKS_MAX / 2);
-}
-
-Test(pace, events_of_a_service_do_not_wait_for_the_backlog_of_others)
-{
-    struct client *service = consumer(1, "ask");
-
-    fixture.options.cluster_max_pending = 11500000;
-    fill(join(1), "far");
-    for (int i = 0; i < 7; i++) {
-        say(join(1), "PUB ask 0\r\n\r\n");
-        say_large(service, "far", 'x', 1000000);
-        cr_expect_eq(paused_ticks(&service->peer), 0, "request %d", i);
-    }
-    say_large(service, "far", 'x', 1000000);
-    cr_expect_gt(paused_ticks(&service->peer), 0, "it sends more than it was asked for");
-    say(join(1), "PUB ask 0\r\n\r\n");
-    say_large(service, "far", 'x', 100000);
-    cr_expect_gt(paused_ticks(&service->peer), 0, "the route is nearly full");
-    fake_route_takes(b, 1);
-    pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
-    for (int i = 0; i < 2; i++) {
-        say(join(1), "PUB ask 0\r\n\r\n");
-        say_large(service, "far", 'x', 100000);
-        cr_expect_eq(paused_ticks(&service->peer), 0, "the other node hangs");
-    }
-}
-
-Test(pace, route_waits_for_one_tick_only)
-{
-    struct client *from = join(1);
-
-    fixture.options.max_pending = 2 << 20;
-    fake_leafs_begin();
-    fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
-    fill(from, "foo");
-    cr_expect_gt(paused_ticks(&from->peer), 1);
-    fake_route_say(b, "RMSG $G foo 0\r\n\r\n");
-    cr_expect_eq(paused_ticks(&b->route->peer), 1);
-}
-
-/* <message> is for a subscriber of "foo" that does not read. */
-static void expect_bounded_pauses(struct peer *link, const char *message)
-{
     consumer(1, "foo");
-    fill(join(0), "foo");
-    peer_hears(link);
-    for (int round = 0; round < 2; round++) {
-        for (int i = 0; i < 3; i++) {
-            link->input_kib = PACE_INPUT_KIB_MIN;
-            peer_says(link, bytes_of_str(message));
-            cr_expect_eq(paused_ticks(link), i < 2 ? 1 : 0);
-            pass(i < 2 ? 0.15 : 0);
-        }
-        while (link->pongs_due > 0)
-            peer_says(link, bytes_of_str("PONG\r\n"));
-    }
+    fill("foo", 6);
+    fake_route_sayf(b, "RMSG $G foo 300000\r\n%s\r\n", large('x', 300000));
+    cr_expect_eq(take_debt_ms(&b->route->peer), 3);
+    fake_leaf_say(leaf, "LMSG foo 300000\r\n");
+    fake_leaf_say(leaf, large('x', 300000));
+    fake_leaf_say(leaf, "\r\n");
+    cr_expect_eq(take_debt_ms(&leaf->peer), 3);
 }
 
-Test(pace, route_is_not_paused_while_it_has_a_backlog)
+Test(pace, link_does_not_wait_for_another_link)
 {
-    expect_bounded_pauses(&b->route->peer, "RMSG $G foo 0\r\n\r\n");
+    leaf_consumer("foo");
+    fill("foo", 6);
+    fake_route_sayf(b, "RMSG $G foo 900000\r\n%s\r\n", large('x', 900000));
+    cr_expect_eq(take_debt_ms(&b->route->peer), 0);
 }
 
-Test(pace, leaf_connection_is_not_paused_while_it_has_a_backlog)
+/* --- who slows down nobody -------------------------------------------------------------------- */
+
+Test(pace, consumer_that_accepts_nothing_for_two_seconds_slows_down_nobody)
 {
-    fake_leafs_begin();
-    expect_bounded_pauses(&fake_leaf_joins("west")->peer, "LMSG foo 0\r\n\r\n");
+    struct client *stalled = consumer(1, "far");
+
+    fill("far", 7);
+    take(stalled, 1);
+    fake_route_takes(b, 1);
+    pass(1.9);
+    expect_cost_on_each_shard("far", 2);
+    pass(0.2);
+    expect_cost_on_each_shard("far", 0);
+    take(stalled, 1);
+    expect_cost_on_each_shard("far", 2);
 }
 
-Test(pace, route_is_not_paused_for_a_full_leaf_connection)
+Test(pace, end_user_slows_down_nobody)
 {
-    struct client *from = join(1);
+    struct client *browser = consumer(1, "foo");
 
-    fixture.options.max_pending = 2 << 20;
-    fake_leafs_begin();
-    fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
-    fill(from, "foo");
-    fill(from, "foo");
-    cr_expect_gt(paused_ticks(&from->peer), 1);
-    fake_route_say(b, "RMSG $G foo 0\r\n\r\n");
-    cr_expect_eq(paused_ticks(&b->route->peer), 0);
+    fill("foo", 6);
+    browser->peer.is_end_user = true;
+    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
+    expect_cost_on_each_shard("foo", 0);
+    browser->peer.is_end_user = false;
 }
 
-Test(pace, congested_route_pauses_a_publisher_whose_other_consumer_keeps_up)
+Test(pace, node_that_is_late_in_writing_to_very_many_receivers_slows_down_the_publisher)
 {
-    fixture.options.cluster_max_pending = 4 << 20;
-    for (unsigned shard = 0; shard < 2; shard++) {
-        struct client *fast = consumer(shard, "far");
-        struct client *from = join(shard);
+    struct client *c = join(1);
 
-        for (int i = 0; i < 5; i++) {
-            say_large(from, "far", 'x', 900000);
-            take(fast, SIZE_MAX);
-            cr_expect_eq(paused_ticks(&from->peer) > 0, i >= 3);
-        }
-        fake_route_takes(b, 1);
-        pass((double)PACE_STOPPED_NS / 1e9 + 0.1);
-        say_large(from, "far", 'x', 100000);
-        cr_expect_eq(paused_ticks(&from->peer), 0, "a hung node slows down nobody");
-        fake_route_takes(b, SIZE_MAX);
+    fixture.options.max_pending = 64 * MB;
+    for (int i = 0; i < 1001; i++)
+        sayf(c, "SUB foo %d\r\n", i);
+    say_large(join(0), "foo", 'x', 2000);
+    cr_expect_eq(cost_ms(0, "foo", 1), 2);
+    take(c, 1);
+    cr_expect_eq(cost_ms(0, "foo", 1), 0, "its socket is full, so the client is late");
+}
+
+/* --- memory pressure -------------------------------------------------------------------------- */
+
+Test(pace, under_memory_pressure_messages_cost_more_if_all_their_consumers_lag)
+{
+    for (unsigned shard = 0; shard < SHARDS; shard++)
+        consumer(shard, "foo");
+    consumer(1, "bar");
+    fill("foo", 2);
+    expect_cost_on_each_shard("foo", 0);
+    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
+    expect_cost_on_each_shard("foo", 20);
+    expect_cost_on_each_shard("bar", 0);
+    cr_expect_eq(cost_ms(0, "foo", 10), 100);
+    fake_route_sayf(b, "RMSG $G foo 13000\r\n%s\r\n", large('x', 13000));
+    cr_expect_eq(take_debt_ms(&b->route->peer), 20);
+}
+
+Test(pace, under_memory_pressure_a_fast_subscriber_on_any_shard_keeps_its_feed)
+{
+    for (unsigned shard = 0; shard < SHARDS; shard++)
+        consumer(shard, "foo");
+    fill("foo", 2);
+    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
+    for (unsigned shard = 0; shard < SHARDS; shard++) {
+        struct client *fast = consumer(shard, "foo");
+
+        expect_cost_on_each_shard("foo", 0);
         leave(fast);
     }
 }
 
-/* Publishes ten ticks' worth of data from a new client, and returns the length of its pause. */
-static unsigned pause_of_new_publisher(struct client *fast, unsigned shard, const char *subject)
-{
-    struct client *from = join(shard);
+/* --- the limit of a link ---------------------------------------------------------------------- */
 
-    say_large(from, subject, 'x', (size_t)10 * PACE_CONGESTED_BYTES);
-    take(fast, SIZE_MAX);
-    return paused_ticks(&from->peer);
+static void expect_drops(const struct leaf *leaf, uint64_t count)
+{
+    cr_expect_eq(b->route->link.dropped, count);
+    cr_expect_eq(leaf->link.dropped, count);
+    cr_expect_not(b->route->peer.is_closing || leaf->peer.is_closing);
 }
 
-static void expect_shared_rate(const char *subject)
+Test(pace, link_drops_messages_from_half_of_the_memory)
 {
-    struct client *fast = consumer(1, subject);
+    struct leaf *leaf = leaf_consumer("far");
 
-    fixture.options.cluster_max_pending = fixture.options.max_pending = 5000000;
-    for (unsigned i = 0; i < 4; i++)
-        cr_expect_eq(pause_of_new_publisher(fast, 1, subject), 0);
-    for (unsigned i = 0; i < SHARDS; i++)
-        cr_expect_eq(pause_of_new_publisher(fast, i, subject), 10 * (i + 1));
-    pause_of_new_publisher(fast, 1, subject);
-    pass(0.5);
-    cr_expect_eq(pause_of_new_publisher(fast, 1, subject), 0, "the link is full, so it is slow");
+    set_memory((struct shard_memory){.limit_bytes = 61 * MB});
+    fill("far", 30);
+    expect_drops(leaf, 0);
+    fill("far", 2);
+    expect_drops(leaf, 2);
 }
 
-Test(pace, publishers_of_a_congested_route_share_one_rate)
+Test(pace, link_that_is_behind_stops_growing_when_the_node_is_short_of_memory)
 {
-    expect_shared_rate("far");
+    static const struct shard_memory states[] = {
+        {.limit_bytes = 100 * MB, .message_bytes = 50 * MB},
+        {.limit_bytes = 100 * MB, .message_bytes = 10 * MB, .is_under_pressure = true},
+        {.message_bytes = 1 << 30}};
+    struct leaf *leaf = leaf_consumer("far");
+
+    for (unsigned i = 0; i < 3; i++) {
+        set_memory(states[i]);
+        fill("far", 5);
+        expect_drops(leaf, 3 * i);
+        fill("far", 3);
+        expect_drops(leaf, 3 * (i + 1));
+        fake_route_takes(b, SIZE_MAX);
+        peer_takes(&leaf->peer, SIZE_MAX);
+    }
 }
 
-Test(pace, publishers_of_a_congested_leaf_connection_share_one_rate)
+Test(pace, link_with_a_fixed_limit_drops_there_and_dropped_messages_are_free)
 {
-    fake_leafs_begin();
-    fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
-    expect_shared_rate("foo");
-}
+    struct leaf *leaf = leaf_consumer("far");
 
-Test(pace, client_does_not_wait_for_what_a_route_sends_to_a_congested_leaf_connection)
-{
-    struct client *fast = consumer(1, "foo");
-
-    fake_leafs_begin();
-    fake_leaf_say(fake_leaf_joins("west"), "LS+ foo\r\n");
-    fixture.options.max_pending = 5000000;
-    for (int i = 0; i < 4; i++)
-        pause_of_new_publisher(fast, 1, "foo");
-    for (int i = 0; i < 200; i++)
-        fake_route_sayf(b, "RMSG $G foo 900\r\n%900s\r\n", "");
-    cr_expect_eq(pause_of_new_publisher(fast, 1, "foo"), 10);
+    fixture.options.cluster_max_pending = fixture.options.leafnode_max_pending = 2 * MB + 1000;
+    fill("far", 3);
+    expect_drops(leaf, 1);
+    expect_cost_on_each_shard("far", 0);
 }

@@ -105,19 +105,6 @@ Test(peer, counts_messages_and_bytes)
     cr_expect_eq(get_route_peer()->out_bytes, 3);
 }
 
-/* ---- pacing ---- */
-
-/* A route carries the messages of many publishers, and is paced like one. */
-Test(peer, route_is_paced_across_shards)
-{
-    struct client *subscriber = join(1);
-
-    say(subscriber, "SUB foo 1\r\n");
-    for (int i = 0; i < 4; i++)
-        fake_route_sayf(b, "RMSG $G foo 900000\r\n%s\r\n", large('x', 900000));
-    cr_expect(get_route_peer()->is_paused);
-}
-
 /* Waking the thread of an unused shard costs far more than closing a connection. */
 Test(peer, closing_waits_only_for_shards_that_have_had_peers)
 {

@@ -393,68 +393,13 @@ Test(shard_messages, waiting_records_are_freed_at_the_end)
     cr_expect(shard_messages_is_congested(&fixture.shards[0]->shard_messages));
 }
 
-/* ---- pacing ---- */
+/* ---- reports about consumers that are behind ---- */
 
 static void fill(struct client *from)
 {
-    for (int i = 0; i < 12; i++)
+    fixture.options.max_pending = 2000000;
+    for (int i = 0; i < 18; i++)
         say_large(from, "foo", 'x', 100000);
-}
-
-Test(shard_messages_of_three, publisher_is_paused_when_all_remote_consumers_are_behind)
-{
-    struct client *from = join(0);
-    struct client *b = join_and_subscribe(1, "SUB foo 1\r\n");
-
-    say_large(from, "foo", 'x', 100000);
-    cr_expect_not(from->peer.is_paused);
-    fill(from);
-    cr_expect(from->peer.is_paused);
-    heard(b);
-    release(from);
-    say_large(from, "foo", 'x', 100000);
-    cr_expect_eq(paused_ticks(&from->peer), 0);
-}
-
-Test(shard_messages_of_three, publisher_continues_while_a_consumer_on_any_shard_keeps_up)
-{
-    struct client *from = join(0);
-    struct client *fast = join_and_subscribe(2, "SUB foo 1\r\n");
-    struct client *slow = join_and_subscribe(1, "SUB foo 1\r\n");
-    struct client *slow_here = join_and_subscribe(0, "SUB foo 1\r\n");
-
-    for (int i = 0; i < 15; i++) {
-        say_large(from, "foo", 'x', 100000);
-        heard(fast);
-        cr_expect_not(from->peer.is_paused);
-    }
-    cr_expect_gt(slow->peer.outbox.pending, PACE_BEHIND_BYTES);
-    leave(fast);
-    say_large(from, "foo", 'x', 100000);
-    cr_expect(from->peer.is_paused, "the rest are behind");
-    heard(slow_here);
-    release(from);
-    say_large(from, "foo", 'x', 100000);
-    cr_expect_not(from->peer.is_paused);
-}
-
-Test(shard_messages_of_three, consumer_that_caught_up_no_longer_counts_as_behind)
-{
-    struct client *from = join(0);
-    struct client *here = join_and_subscribe(0, "SUB foo 1\r\n");
-    struct client *there = join_and_subscribe(1, "SUB foo 1\r\n");
-
-    for (int i = 0; i < 15; i++) {
-        say_large(from, "foo", 'x', 100000);
-        heard(there);
-    }
-    cr_expect_gt(here->peer.outbox.pending, PACE_BEHIND_BYTES);
-    for (int i = 0; i < 15; i++) {
-        heard(here);
-        say_large(from, "foo", 'x', 100000);
-        cr_expect_not(from->peer.is_paused);
-    }
-    cr_expect_gt(there->peer.outbox.pending, PACE_BEHIND_BYTES);
 }
 
 Test(shard_messages_of_three, report_for_a_closed_publisher_is_ignored)

@@ -506,20 +506,16 @@ Test(work_queue, request_of_a_pod_that_has_gone_ends_too)
     expect_part(heard(publisher), "requester_gone");
 }
 
-Test(work_queue, full_queue_pauses_no_worker_and_other_publishers_only_while_it_advances)
+Test(work_queue, full_queue_slows_down_publishers_only_while_it_advances)
 {
-    struct client *c = worker_on(2, "jobs.>");
-
+    worker_on(2, "jobs.>");
     begin_with(RULE("max_pending: 1000"));
-    say(publisher, JOB("a", "1") JOB("a", "2") JOB("a", "3"));
-    say(c, JOB("a", "4"));
-    cr_expect_not(c->peer.is_paused);
-    say(publisher, JOB("a", "5"));
-    cr_expect(publisher->peer.is_paused);
+    say(publisher, JOB("a", "1") JOB("a", "2") JOB("a", "3") JOB("a", "4"));
+    say_large(publisher, "jobs.a", 'x', 13000);
+    cr_expect_eq(take_debt_ms(&publisher->peer), 2);
     wait_for(1);
-    publisher = join(1);
-    say(publisher, JOB("a", "6"));
-    cr_expect_not(publisher->peer.is_paused);
+    say_large(publisher, "jobs.a", 'x', 13000);
+    cr_expect_eq(take_debt_ms(&publisher->peer), 0);
 }
 
 Test(work_queue, waiting_jobs_go_to_a_member_behind_a_leaf_node)

@@ -228,14 +228,15 @@ Test(redis_session, busy_subscriber_outlasts_write_deadline_and_then_pauses_no_p
         struct client *from = join(shard);
 
         ask(busy, "SUBSCRIBE a\n");
-        for (int i = 0; i < 13; i++)
+        fixture.options.max_pending = 2000000;
+        for (int i = 0; i < 17; i++)
             say_large(from, "a", 'x', 100000);
         take(busy, 1000);
-        cr_assert_eq(paused_ticks(&from->peer), 1);
+        cr_assert_gt(take_debt_ms(&from->peer), 0);
         pass(25);
         cr_assert_not(peer_is_closing(&busy->peer));
-        say_large(from, "a", 'x', 100);
-        cr_assert_eq(paused_ticks(&from->peer), 0);
+        say_large(from, "a", 'x', 100000);
+        cr_assert_eq(take_debt_ms(&from->peer), 0);
         leave(busy);
         leave(from);
     }
