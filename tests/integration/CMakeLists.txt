@@ -184,6 +184,11 @@ foreach(word NATS WebSocket events Redis MQTT)
 endforeach()
 natter_test_run(overload/fanout VARIANT others LABELS slow ARGS "--test-name-pattern=^delivers (?!a burst)")
 
+# A sanitizer slows a node too much for the bursts to build a backlog.
+foreach(shards 1 4)
+    natter_test_unsanitized(overload/backpressure VARIANT shards_${shards} SHARDS ${shards})
+endforeach()
+
 natter_test_with_nats_server(interop/confirm LABELS slow)
 natter_test_with_nats_server(interop/resolver LABELS slow)
 natter_test_with_nats_server(work_queues/cluster)
@@ -249,6 +254,7 @@ natter_test_timed(memory/limit ARGS "--test-name-pattern=full speed|leaks|sustai
 natter_test_timed(memory/pressure ARGS --filter pressure_with_routes/*)
 natter_test_timed(memory/soak COMMAND $<TARGET_FILE:natter-soak> --seconds 5)
 natter_test_timed(network/network WRAPPER ${here}/network/run ARGS --jobs 6)
+natter_test_timed(overload/backpressure)
 natter_test_timed(overload/malicious_clients ARGS --jobs 1)
 natter_test_timed(overload/message_cost)
 natter_test_timed(overload/rate_limits)
