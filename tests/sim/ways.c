@@ -43,11 +43,12 @@ static char *reserve_record(void *arg, unsigned to, size_t len)
     return record->data;
 }
 
-static void commit_record(void *arg, unsigned to, size_t len)
+static void commit_record(void *arg, unsigned to, size_t len, size_t block_bytes)
 {
     struct ways_sender *sender = arg;
     struct way *way = &sender->ways->ways[sender->from][to];
 
+    (void)block_bytes;
     assert(way->reserved != NULL && way->reserved->len == len);
     *way->last = way->reserved;
     way->last = &way->reserved->next;

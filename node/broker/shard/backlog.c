@@ -101,6 +101,11 @@ struct bytes backlog_peek(struct backlog *backlog)
     return bytes_of(record->data, record->len);
 }
 
+size_t backlog_peeked_block_bytes(const struct backlog *backlog)
+{
+    return backlog->next->first->block_bytes;
+}
+
 bool backlog_pop(struct backlog *backlog)
 {
     struct backlog_queue *queue = backlog->next;

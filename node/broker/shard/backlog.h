@@ -47,6 +47,9 @@ char *backlog_add(struct backlog *backlog, const struct account *account, size_t
 /* Returns the next record to send. There must be one. */
 struct bytes backlog_peek(struct backlog *backlog);
 
+/* Returns the <block_bytes> of that record. */
+size_t backlog_peeked_block_bytes(const struct backlog *backlog);
+
 /* Frees that record. True if its account has no other. */
 bool backlog_pop(struct backlog *backlog);
 

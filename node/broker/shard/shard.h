@@ -41,10 +41,10 @@ struct waiting_entry;
 struct shard_callbacks {
     void *arg;
     /* Reserves <len> bytes, aligned to eight, on the ring to shard <to>. Returns NULL if the ring
-     * is full. commit() completes the record. The other shard receives it by delivery_receive(), at
-     * the latest when this shard's turn ends. */
+     * is full. commit() completes the record, which refers to <block_bytes> of further memory. The other shard
+     * receives it by delivery_receive(), at the latest when this shard's turn ends. */
     char *(*reserve)(void *arg, unsigned to, size_t len);
-    void (*commit)(void *arg, unsigned to, size_t len);
+    void (*commit)(void *arg, unsigned to, size_t len, size_t block_bytes);
     /* task_send() and task_work() of api/task.h */
     void (*post)(struct shard *from, struct task *task, unsigned to);
     void (*work)(struct shard *from, struct slow_task *slow);

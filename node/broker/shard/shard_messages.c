@@ -177,12 +177,13 @@ static char *reserve_record(struct shard *shard, unsigned to, const struct accou
     return room;
 }
 
-static void commit_record(struct shard *shard, unsigned to, size_t len, bool waits)
+static void commit_record(struct shard *shard, unsigned to, size_t len, size_t block_bytes,
+                          bool waits)
 {
     if (waits)
         shard->shard_messages.transit_bytes += (int64_t)len;
     else
-        shard->callbacks.commit(shard->callbacks.arg, to, len);
+        shard->callbacks.commit(shard->callbacks.arg, to, len, block_bytes);
 }
 
 static bool travels_in_block(const struct message *m)
@@ -335,7 +336,7 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         to = (char *)(heads + count);
         for (uint32_t i = 0; i < count; i++, at = next_message(batch, at))
             to = put_message(shard, &heads[i], to, &batch->messages[at]);
-        commit_record(shard, batch->to, len, waits);
+        commit_record(shard, batch->to, len, block_bytes, waits);
         if (waits && batch->source.peer != NULL)
             peer_pause(batch->source.peer);
         shard->stats.forwarded += count;
@@ -361,9 +362,9 @@ void shard_messages_send_note(struct shard *shard, unsigned to, const struct not
     struct message m = {.tail = e->payload.len > 0 ? e->payload.data : "",
                         .tail_len = (uint32_t)e->payload.len};
     size_t len = sizeof head + padded(contents_len) + message_room(&m);
+    size_t block_bytes = travels_in_block(&m) ? m.tail_len : 0;
     bool waits;
-    char *room = reserve_record(shard, to, note->account, len,
-                                travels_in_block(&m) ? m.tail_len : 0, &waits);
+    char *room = reserve_record(shard, to, note->account, len, block_bytes, &waits);
     char *at;
 
     if (room == NULL) {
@@ -378,7 +379,7 @@ void shard_messages_send_note(struct shard *shard, unsigned to, const struct not
     put_name(put_name(at, e->subject), e->reply);
     at = room + len - message_room(&m);
     put_message(shard, (void *)at, at + sizeof(struct record_message), &m);
-    commit_record(shard, to, len, waits);
+    commit_record(shard, to, len, block_bytes, waits);
     shard->stats.forwarded++;
     shard->step.ordinary_ns += STEP_ORDINARY_NS_PER_DELIVERY + step_ordinary_ns(0, m.tail_len);
 }
@@ -409,7 +410,8 @@ bool shard_messages_retry(struct shard *shard)
             if (room == NULL)
                 break;
             memcpy(room, record.data, record.len);
-            shard->callbacks.commit(shard->callbacks.arg, to, record.len);
+            shard->callbacks.commit(shard->callbacks.arg, to, record.len,
+                                    backlog_peeked_block_bytes(backlog));
             shard_messages->waiting--;
             shard_messages->transit_bytes -= (int64_t)record.len;
             shard_messages->accounts_done += backlog_pop(backlog);
@@ -444,7 +446,7 @@ static bool send_short_record(struct shard *shard, unsigned to, struct record_he
     head.subject_len = (uint32_t)subject.len;
     memcpy(room, &head, sizeof head);
     put_name(room + sizeof head, subject);
-    commit_record(shard, to, len, waits);
+    commit_record(shard, to, len, 0, waits);
     return true;
 }
 

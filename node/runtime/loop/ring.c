@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 /* An index counts all bytes since the ring was opened; 64 bits never wrap in practice. Its distance from the origin,
- * modulo the capacity, is the position in memory. A record is a header with its length, then its bytes, rounded up to
- * RING_ALIGN. If a record does not fit before the end of the memory, a SKIP header marks the gap and the record starts
- * at position 0.
+ * modulo the capacity, is the position in memory. A record is a header with its weight and length, then its bytes,
+ * rounded up to RING_ALIGN. If a record does not fit before the end of the memory, a SKIP header marks the gap and the
+ * record starts at position 0.
  *
  * When the ring is empty, the writer may begin again at position 0, so that light traffic always uses the same pages.
  * It does so by moving the origin, from which positions count. The origin needs no atomic access: the reader loads it
@@ -58,6 +58,7 @@ struct ring {
     uint64_t published_seen;
     uint64_t released_copy;
     uint64_t origin_seen;
+    uint32_t peeked_weight;
     uint32_t read_records;
 
     _Alignas(RING_CACHE_LINE) _Atomic uint64_t released; /* stored by the reader */
@@ -220,13 +221,18 @@ char *ring_reserve(struct ring *ring, size_t len)
 
 void ring_commit(struct ring *ring, size_t len)
 {
+    ring_commit_weighted(ring, len, 1);
+}
+
+void ring_commit_weighted(struct ring *ring, size_t len, uint32_t weight)
+{
     uint64_t size = record_size(len);
 
     assert(ring->reserved_size > 0);
     assert(size <= ring->reserved_size);
-    *header_at(ring, ring->reserved_at - ring->origin_copy) = (ring_header)len;
+    *header_at(ring, ring->reserved_at - ring->origin_copy) = (ring_header)weight << 32 | len;
     ring->committed = ring->reserved_at + size;
-    ring->committed_records++;
+    ring->committed_records += weight;
     ring->reserved_size = 0;
 }
 
@@ -307,16 +313,17 @@ struct bytes ring_peek(struct ring *ring)
         ring->read += bytes_to_end(ring, ring->read - ring->origin_seen);
         header = header_at(ring, 0);
     }
-    ring->peeked_end = ring->read + record_size((size_t)*header);
+    ring->peeked_end = ring->read + record_size((uint32_t)*header);
+    ring->peeked_weight = (uint32_t)(*header >> 32);
     assert(ring->peeked_end <= ring->published_seen);
-    return bytes_of((char *)(header + 1), (size_t)*header);
+    return bytes_of((char *)(header + 1), (uint32_t)*header);
 }
 
 void ring_pop(struct ring *ring)
 {
     assert(ring->peeked_end > ring->read);
     ring->read = ring->peeked_end;
-    ring->read_records++;
+    ring->read_records += ring->peeked_weight;
     ring->peeked_end = 0;
 }
 
@@ -368,8 +375,8 @@ void ring_check(const struct ring *ring)
             at += bytes_to_end(ring, at - ring->origin);
             header = *header_at(ring, 0);
         }
-        assert(header <= ring_record_max(ring));
-        at += record_size((size_t)header);
+        assert((uint32_t)header <= ring_record_max(ring));
+        at += record_size((uint32_t)header);
         assert(!is_visible || at <= published);
     }
     assert(at == ring->committed);

@@ -79,6 +79,9 @@ char *ring_reserve(struct ring *ring, size_t len);
 /* Completes the reserved record. <len> may be less than was reserved. The reader does not see the record yet. */
 void ring_commit(struct ring *ring, size_t len);
 
+/* The same for a record that counts as <weight> records towards <records_max>, because it refers to other memory. */
+void ring_commit_weighted(struct ring *ring, size_t len, uint32_t weight);
+
 /* Makes all committed records visible, in order. True if the caller must wake the reader. */
 bool ring_publish(struct ring *ring);
 

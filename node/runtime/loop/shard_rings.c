@@ -10,6 +10,9 @@
 
 #define RING_BYTES ((size_t)1 << 20)
 #define RING_RECORDS 1024
+/* Large messages travel in blocks outside the ring, where each 4 KiB count as a record. Otherwise a publisher could be
+ * a gigabyte ahead of the other shard, and of its backpressure. */
+#define BLOCK_BYTES_PER_RECORD 4096
 #define TRIM_SECONDS 1.0
 
 /* Receiving takes about this long at most, then other connections have their turn. */
@@ -75,11 +78,12 @@ static char *reserve_record(void *arg, unsigned to, size_t len)
     return ring_reserve(ring_between(end->shard_rings, end->shard->index, to), len);
 }
 
-static void commit_record(void *arg, unsigned to, size_t len)
+static void commit_record(void *arg, unsigned to, size_t len, size_t block_bytes)
 {
     struct shard_rings_end *end = arg;
 
-    ring_commit(ring_between(end->shard_rings, end->shard->index, to), len);
+    ring_commit_weighted(ring_between(end->shard_rings, end->shard->index, to), len,
+                         (uint32_t)(1 + block_bytes / BLOCK_BYTES_PER_RECORD));
     end->has_sent |= UINT64_C(1) << to;
 }
 

@@ -76,11 +76,12 @@ static char *fake_ring_reserve(void *arg, unsigned to, size_t len)
     return ring->reserved->data;
 }
 
-static void fake_ring_commit(void *arg, unsigned to, size_t len)
+static void fake_ring_commit(void *arg, unsigned to, size_t len, size_t block_bytes)
 {
     struct shard *from = arg;
     struct fake_ring *ring = &fixture.rings[from->index][to];
 
+    (void)block_bytes;
     assert(ring->reserved != NULL && ring->reserved->len == len);
     *ring->last = ring->reserved;
     ring->last = &ring->reserved->next;

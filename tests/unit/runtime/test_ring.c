@@ -350,6 +350,21 @@ Test(ring, waiting_writer_is_woken_when_half_of_the_ring_is_free)
 }
 
 /* Short records can take the reader as long as large ones. */
+Test(ring, weighted_record_counts_as_several)
+{
+    struct ring *few = ring_open(CAPACITY, 4, &bell, 1);
+
+    cr_assert_not_null(ring_reserve(few, 8));
+    ring_commit_weighted(few, 8, 5);
+    ring_publish(few);
+    cr_expect_null(ring_reserve(few, 8));
+    cr_expect_eq(ring_peek(few).len, 8);
+    ring_pop(few);
+    ring_release(few);
+    cr_expect_not_null(ring_reserve(few, 8));
+    ring_close(few);
+}
+
 Test(ring, writer_waits_also_for_too_many_short_records)
 {
     struct ring *few = ring_open(CAPACITY, 4, &bell, 1);
