@@ -862,7 +862,7 @@ static inline void apply_backpressure(struct shard *shard)
 
     if (pace_has_notes(&shard->pace))
         pace_end_batch(shard, &d->source, (struct pace_amount){d->batch.tail_bytes, d->batch.count},
-                       d->current.subject.len);
+                       sizeof "PUB " + d->current.subject.len);
 }
 
 /* Counts the work and a loss, and records the results. */

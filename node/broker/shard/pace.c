@@ -124,14 +124,14 @@ void pace_receive(struct shard *shard, struct bytes contents)
 }
 
 void pace_end_batch(struct shard *shard, const struct source *from, struct pace_amount all,
-                    size_t subject_len)
+                    size_t head_len)
 {
     struct pace *pace = &shard->pace;
     const struct client_ref *publisher = &from->client_ref;
     bool has_consumers = pace->least_pending != SIZE_MAX;
     /* The sum counts a message once for each consumer. */
     uint32_t count = (uint32_t)min_of(pace->behind.count, all.count);
-    uint64_t bytes = min_of(pace->behind.bytes, all.bytes) + count * subject_len;
+    uint64_t bytes = min_of(pace->behind.bytes, all.bytes) + count * head_len;
     struct report report = {
         .cid = publisher->cid,
         .behind_ns = cost_ns(publisher->type, bytes, count),
@@ -140,7 +140,7 @@ void pace_end_batch(struct shard *shard, const struct source *from, struct pace_
 
     if (from->peer != NULL) {
         struct pace_batch batch = {
-            .bytes = (uint32_t)min_of(all.bytes + all.count * subject_len, UINT32_MAX),
+            .bytes = (uint32_t)min_of(all.bytes + all.count * head_len, UINT32_MAX),
             .unreported = pace->sent + (has_consumers ? all.count : 0),
             .count = (uint16_t)all.count,
             .number = pace->next_number};

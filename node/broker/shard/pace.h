@@ -91,10 +91,10 @@ static inline bool pace_has_notes(const struct pace *pace)
     return (pace->behind.count | pace->sent | pace->has_lagging) != 0;
 }
 
-/* Call this after delivering a batch, which has <all> messages to a subject of <subject_len> bytes. It may pause the
- * publisher (peer_pause()). Messages of the node itself cost nothing. */
+/* Call this after delivering a batch, which has <all> messages with <head_len> bytes before each tail. It may pause
+ * the publisher (peer_pause()). Messages of the node itself cost nothing. */
 void pace_end_batch(struct shard *shard, const struct source *from, struct pace_amount all,
-                    size_t subject_len);
+                    size_t head_len);
 
 /* Handles the contents of a record of the kind SHARD_MESSAGES_PACE. */
 void pace_receive(struct shard *shard, struct bytes contents);

@@ -330,6 +330,14 @@ static void send_status_after_front(struct peer *p, enum status why)
     p->is_closing = true;
 }
 
+bool peer_discards_output(const struct peer *p)
+{
+    if (p->status == STATUS_SLOW_PENDING && p->type == PEER_CLIENT && !p->is_end_user &&
+        !p->kind->is_unauthenticated(p))
+        return peer_has_stopped(p);
+    return status_discards_output(p->status);
+}
+
 void peer_close(struct peer *p, enum status why)
 {
     bool keeps_front = p->kind->explain != NULL && status_fate(why) == CLOSES_SLOW;
@@ -352,7 +360,7 @@ void peer_close(struct peer *p, enum status why)
         p->kind->closed(p);
     if (keeps_front)
         send_status_after_front(p, why);
-    else if (status_discards_output(why))
+    else if (peer_discards_output(p))
         lost_drop_output(p);
 }
 

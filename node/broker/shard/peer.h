@@ -327,6 +327,10 @@ bool peer_move(struct peer *p, struct shard *to);
  * one. Later calls have no effect. */
 void peer_close(struct peer *p, enum status why);
 
+/* Whether a closing peer loses its pending output. A backend that exceeds max_pending, but still reads, has
+ * write_deadline to get it. nats-server also finishes the write that it has begun. */
+bool peer_discards_output(const struct peer *p);
+
 /* Whether a peer that closes for this reason may still receive its pending data. */
 bool peer_may_read_on(enum status why);
 

@@ -175,8 +175,8 @@ void ending_begin(struct connection *conn)
     bool has_reason = conn->peer->kind->explain != NULL;
     /* Whether closing discards what the kernel has not sent yet. A protocol that explains the end does so even to a
      * slow consumer, so its output is only discarded when memory has run out. */
-    bool discards = has_reason ? conn->peer->status == STATUS_OUT_OF_MEMORY
-                               : status_discards_output(conn->peer->status);
+    bool discards =
+        has_reason ? conn->peer->status == STATUS_OUT_OF_MEMORY : peer_discards_output(conn->peer);
     struct ending *ending;
 
     /* A session also ends with this status to pass its socket on to a new client, for an HTTP request. */
